@@ -128,12 +128,14 @@ def test_state_survives_a_change_of_guarantee_a_migration_and_a_rebuild(pipeline
     assert len(pipeline.read("copy")) == 6
 
 
-def test_a_record_that_is_too_large_fails_the_application_and_aborts(pipeline: Pipeline) -> None:
+def test_a_record_that_is_too_large_is_a_dead_letter_until_its_replay(pipeline: Pipeline) -> None:
     pipeline.write("a" * 5000)
-    with pytest.raises(wellhead.KafkaException, match="message.max.bytes"):
-        with pipeline.app({**MANUAL, "message.max.bytes": 4000}) as app:
-            app.catch_up(TIMEOUT_S)
-    with pipeline.app(MANUAL) as app:
+    with pipeline.app({**MANUAL, "message.max.bytes": 4000}) as app:
+        app.catch_up(TIMEOUT_S)
+        with pytest.raises(wellhead.KafkaException, match="message.max.bytes"):
+            app.dropped_records(strict=True)
+    assert len(pipeline.read("copy")) == 1
+    with pipeline.app({**MANUAL, "dead.letter.replay": "1"}) as app:
         app.catch_up(TIMEOUT_S)
     assert len(pipeline.read("copy", at_least=2)) == 2
 

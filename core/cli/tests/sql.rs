@@ -478,13 +478,13 @@ fn registry_credentials_without_a_url_get_a_warning() {
 }
 
 #[test]
-fn a_grace_period_admits_future_rows_only_if_the_sink_does() {
+fn a_grace_period_admits_future_rows_into_any_table() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(dir.path());
     assert!(s.command(&["topic", "create", "limited"]).status().expect("it ends").success());
     s.ok("CREATE STREAM due (k string KEY, at int) WITH (partitions = 1);
           INSERT INTO due VALUES ('a', 1000), ('a', 4000000000000)");
-    for (sink, rows) in [("limited", 1), ("created", 2)] {
+    for sink in ["limited", "created"] {
         let script = format!(
             "CREATE STREAM due (k string KEY, at timestamp)
                  WITH (timestamp = 'at', grace = '36000 days');
@@ -493,8 +493,7 @@ fn a_grace_period_admits_future_rows_only_if_the_sink_does() {
         );
         let o = s.command(&["sql", "-e", &script]).output().expect("it ends");
         let warnings = String::from_utf8_lossy(&o.stderr);
-        assert_eq!(o.stdout.lines().count(), rows, "{warnings}");
-        assert_eq!(warnings.contains("message.timestamp.after.max.ms"), rows == 1, "{warnings}");
+        assert_eq!(o.stdout.lines().count(), 2, "{warnings}");
     }
 }
 

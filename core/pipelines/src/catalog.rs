@@ -40,6 +40,16 @@ pub struct Object {
     pub desired: DesiredState,
     #[serde(default)]
     pub edit: EditState,
+    #[serde(default)]
+    pub recovery: Recovery,
+}
+
+/// The SKIP and REPLAY statements so far. A replacement keeps them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Recovery {
+    pub skipped: Vec<String>,
+    /// The request id of the last REPLAY, or 0.
+    pub replay: u64,
 }
 
 /// A stream, table or view.
@@ -136,6 +146,7 @@ impl Object {
             created_topics: BTreeSet::new(),
             relation: None,
             job: None,
+            recovery: Recovery::default(),
             desired: DesiredState::Unreadable(e.to_string()),
             edit: EditState::default(),
         })

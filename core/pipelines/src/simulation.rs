@@ -124,6 +124,7 @@ impl World {
             uses: BTreeSet::new(),
             created_topics: BTreeSet::new(),
             relation,
+            recovery: crate::catalog::Recovery::default(),
             job: Some(Job {
                 work: Work::Query { plan },
                 reads,

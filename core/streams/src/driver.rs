@@ -3,6 +3,7 @@
 //! Each record is fully processed before `pipe` returns. The test controls both clocks.
 
 use crate::chunk::Chunk;
+use crate::dead_letters::{RecordPosition, SinkRules, TopicLimits};
 use crate::dropped::DroppedRecords;
 use crate::engine::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
@@ -11,13 +12,11 @@ use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
 use crate::plan::{Kind, NodeOp, Plan};
 use crate::types::nearest;
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
-
-/// The default of the producer's `message.max.bytes`.
-const RECORD_BYTES_MAX: usize = 1_000_000;
+use wellhead_client::ProducerRecord;
 
 /// An output record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +47,6 @@ pub struct TestDriver {
     offsets: HashMap<(String, i32), i64>,
     written: HashMap<String, VecDeque<RecordWithHeaders>>,
     wall_ms: i64,
-    warned_topics: HashSet<Arc<str>>,
 }
 
 impl TestDriver {
@@ -94,7 +92,6 @@ impl TestDriver {
             offsets: HashMap::new(),
             written: HashMap::new(),
             wall_ms: 0,
-            warned_topics: HashSet::new(),
         })
     }
 
@@ -168,50 +165,58 @@ impl TestDriver {
     }
     fn run_until_idle(&mut self) -> Result<()> {
         self.engine.step(true, None)?;
-        self.collect();
-        Ok(())
+        self.collect()
     }
     /// Lets a test read the row of an aggregate that has had no input.
     fn emit_empty_rows(&mut self) -> Result<()> {
         self.engine.emit_empty_rows()?;
-        self.collect();
-        Ok(())
+        self.collect()
     }
 
-    fn collect(&mut self) {
-        for b in self.engine.take_outputs() {
-            if let Some(fault) = broker_objection(&b)
-                && self.warned_topics.insert(b.topic.clone())
-            {
-                tracing::warn!("a record of {} {fault}", b.topic);
+    fn collect(&mut self) -> Result<()> {
+        let batches = self.engine.take_outputs();
+        batches.iter().try_for_each(|b| (0..b.len()).try_for_each(|i| self.write(b, i)))
+    }
+
+    /// Applies the rules of a topic that an application has created with default settings.
+    fn write(&mut self, batch: &OutputBatch, i: usize) -> Result<()> {
+        let headers: Vec<_> = batch.headers.iter().flat_map(|h| h.get(i)).collect();
+        let mut record = ProducerRecord {
+            key: batch.key(i),
+            value: batch.value(i),
+            headers: &headers,
+            timestamp_ms: if batch.times[i] < 0 { 1 } else { batch.times[i] },
+            ..ProducerRecord::to(&batch.topic)
+        };
+        if let Some(letter) = TopicLimits::DEFAULT.reject(&record, self.wall_ms) {
+            let letter = letter.at(RecordPosition::of(batch.origin.as_deref(), i));
+            let rules = SinkRules::by_topic(self.engine.plan())[&*batch.topic];
+            if rules.is_strict {
+                return Err(Error::new(Code::BAD_MSG, letter.to_string()));
             }
-            let to = self.written.entry(b.topic.to_string()).or_default();
-            to.extend((0..b.len()).map(|i| {
-                let record = Record {
-                    key: b.key(i).map(<[u8]>::to_vec),
-                    value: b.value(i).map(<[u8]>::to_vec),
-                    timestamp: b.times[i],
-                };
-                let headers = b.headers.iter().flat_map(|h| h.get(i));
-                (
-                    record,
-                    headers.map(|(name, v)| (name.to_owned(), v.map(<[u8]>::to_vec))).collect(),
-                )
-            }));
+            tracing::warn!("{letter}");
+            self.engine.dropped_records_mut().add_unwritable(&letter);
+            record.value = None;
+            if !rules.is_table || TopicLimits::DEFAULT.reject(&record, self.wall_ms).is_some() {
+                return Ok(());
+            }
         }
+        let [key, value] = [record.key, record.value].map(|bytes| bytes.map(<[u8]>::to_vec));
+        let headers = headers.iter().map(|(name, v)| ((*name).to_owned(), v.map(<[u8]>::to_vec)));
+        let written = (Record { key, value, timestamp: record.timestamp_ms }, headers.collect());
+        self.written.entry(batch.topic.to_string()).or_default().push_back(written);
+        Ok(())
     }
     /// Advances the wall clock, which fires timers and idle timeouts.
     pub fn advance_wall(&mut self, ms: i64) -> Result<()> {
         self.wall_ms += ms.max(0);
         self.engine.tick(self.wall_ms)?;
-        self.collect();
-        Ok(())
+        self.collect()
     }
     /// Advances event time to at least `time`, which closes windows and fires timers.
     pub fn advance_time(&mut self, time: i64) -> Result<()> {
         self.engine.advance(time)?;
-        self.collect();
-        Ok(())
+        self.collect()
     }
     /// The next record that was written to a topic.
     ///
@@ -381,40 +386,5 @@ impl TestDriver {
     pub fn is_table(&self, node: usize) -> bool {
         let plan = self.engine.plan();
         plan.of_plan.get(node).is_some_and(|at| plan.nodes[*at].shape != Kind::Stream)
-    }
-}
-
-/// Why a cluster with default settings would not store a record as the driver returns it. It is no
-/// error, because the driver does not know the application's settings.
-fn broker_objection(batch: &OutputBatch) -> Option<String> {
-    (0..batch.len()).find_map(|i| {
-        let headers = batch.headers.as_ref().and_then(|all| all.bytes(i));
-        let bytes: usize =
-            [batch.key(i), batch.value(i), headers].iter().flatten().map(|part| part.len()).sum();
-        if bytes > RECORD_BYTES_MAX {
-            return Some(format!(
-                "has {bytes} bytes, which fails the application unless message.max.bytes and the \
-                 topic's max.message.bytes are raised"
-            ));
-        }
-        (batch.times[i] < 0).then(|| "is from before 1970, so Kafka gets the timestamp 1".into())
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_record_that_a_broker_would_reject_is_a_warning() {
-        let mut plan = Plan::default();
-        let rows = plan.source("a", "stream", &crate::Type::String);
-        let rows = plan.with(rows, &[("g", "repeat('x', v)")]);
-        plan.sink(rows, None);
-        let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
-        for (row, warns) in [(r#"{"v":999000}"#, false), (r#"{"v":999999}"#, true)] {
-            driver.pipe("a", None, Some(row.as_bytes()), 1).unwrap();
-            assert_eq!(driver.warned_topics.contains("out"), warns);
-        }
     }
 }

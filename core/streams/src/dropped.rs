@@ -4,6 +4,7 @@
 //! The engine, queries and file readers add to it; the command and the bindings display it. An
 //! update scans a few entries once per batch, and each example is formatted only once.
 
+use crate::dead_letters::DeadLetter;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 use wellhead_base::{Code, Error, Result};
@@ -11,6 +12,8 @@ use wellhead_expr::failures::Failure;
 
 /// Begins the source of an entry that counts values, and is followed by the kind of failure.
 const EXPRESSION: &str = "expression: ";
+/// Begins the source of an entry that counts output, and is followed by the topic.
+const SINK: &str = "sink: ";
 
 /// The reason that a record was excluded from the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
@@ -26,7 +29,8 @@ pub enum DropReason {
     PartlyLate,
     /// The record was late and was sent to the side output `late()`.
     Aside,
-    /// The record lacks a required key or value, or a SQL expression could not compute one.
+    /// The record lacks a required key or value, a SQL expression could not compute one, or a sink
+    /// does not accept it.
     Skipped,
 }
 impl DropReason {
@@ -102,6 +106,28 @@ impl DroppedRecords {
         self.add(DropReason::Skipped, &format!("{EXPRESSION}{}", kind.name()), *count, first);
     }
 
+    pub(crate) fn add_unwritable(&mut self, letter: &DeadLetter) {
+        let source = format!("{SINK}{}", letter.sink.as_deref().unwrap_or_default());
+        let first = || Example { reason: letter.to_string(), ..Example::default() };
+        self.add(DropReason::Skipped, &source, 1, first);
+    }
+
+    /// Takes back one record of a source that could not be read or computed.
+    pub(crate) fn retract(&mut self, source: &str) {
+        let reasons = [DropReason::Unreadable, DropReason::DeadLetter, DropReason::Skipped];
+        let entries =
+            self.entries.iter_mut().filter(|e| e.source == source && reasons.contains(&e.fate));
+        entries
+            .min_by_key(|e| e.fate == DropReason::Skipped)
+            .into_iter()
+            .for_each(|e| e.count -= 1);
+        self.entries.retain(|entry| entry.count > 0);
+    }
+
+    pub(crate) fn total(&self) -> u64 {
+        self.entries.iter().map(|entry| entry.count).sum()
+    }
+
     /// The entry of the scalar subqueries that had several rows.
     #[doc(hidden)]
     pub fn cardinality_violation(&self) -> Option<&Entry> {
@@ -165,6 +191,12 @@ impl fmt::Display for Entry {
             return match self.count {
                 1 => write!(f, "{kind} in 1 value: {}", self.first),
                 n => write!(f, "{kind} in {n} values; the first: {}", self.first),
+            };
+        }
+        if self.source.starts_with(SINK) {
+            return match self.count {
+                1 => write!(f, "1 row became a dead letter: {}", self.first),
+                n => write!(f, "{n} rows became dead letters; the first: {}", self.first),
             };
         }
         let outcome = match self.fate {

@@ -17,6 +17,7 @@
 #[doc(hidden)]
 pub mod agg;
 pub mod build;
+mod dead_letters;
 pub mod driver;
 pub mod dropped;
 mod engine;

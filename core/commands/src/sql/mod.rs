@@ -34,8 +34,15 @@ use wellhead_session::{Namespace, Parameter, Parameters, SessionOptions};
 const SCRIPT_BYTES_MAX: u64 = 16_000_000;
 
 /// The -X properties that configure continuous queries, and not their clients.
-const STREAMS_PROPERTIES: [&str; 4] =
-    ["max.timestamp.ahead.ms", "num.stream.threads", "state.max.bytes", "state.rebuild"];
+const STREAMS_PROPERTIES: [&str; 7] = [
+    "dead.letter.replay",
+    "dead.letter.skip",
+    "dead.letter.topic",
+    "max.timestamp.ahead.ms",
+    "num.stream.threads",
+    "state.max.bytes",
+    "state.rebuild",
+];
 
 pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let memory_limit = args.memory_limit.as_deref().map(MemoryLimit::parse).transpose()?;

@@ -49,7 +49,7 @@ const SERVER_HELP: &str = "Statements end with ; and the cluster stores what the
 exit ends the session, and the queries keep running.";
 
 /// Words after which a name or an expression stands, for the tab key.
-const WORDS: [&str; 42] = [
+const WORDS: [&str; 44] = [
     "CREATE",
     "STREAM",
     "TABLE",
@@ -79,7 +79,9 @@ const WORDS: [&str; 42] = [
     "SINK",
     "SINKS",
     "PAUSE",
+    "REPLAY",
     "RESUME",
+    "SKIP",
     "DROP",
     "DELETE",
     "TOPIC",

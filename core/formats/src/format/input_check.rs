@@ -20,6 +20,8 @@ use wellhead_expr::types::{Field, Type, nearest};
 
 /// How many records a decoder parses a second time to look for columns that are always null.
 const SAMPLE_RECORDS: usize = 200;
+/// How many logged warnings are kept.
+const LOGGED_MAX: usize = 16;
 const LISTED_MEMBERS_MAX: usize = 12;
 /// The years 1989 to 2286 in each unit. Days (1983 to 2106) are suspected only of Debezium.
 const UNITS: [(Range<i64>, &str, &str); 4] = [
@@ -38,6 +40,7 @@ struct Findings {
     /// By topic, column and kind of check. None: refuted or already logged.
     warnings: BTreeMap<(String, String, CheckKind), Option<String>>,
     logs: bool,
+    logged: Vec<String>,
     /// Cloned by each `InputCheck::defer`.
     deferrals: Arc<()>,
 }
@@ -72,6 +75,7 @@ impl InputCheck {
             let findings = Arc::new(Mutex::new(Findings {
                 warnings: BTreeMap::new(),
                 logs: true,
+                logged: Vec::new(),
                 deferrals: Arc::default(),
             }));
             live.push((source, Arc::downgrade(&findings)));
@@ -90,6 +94,13 @@ impl InputCheck {
     /// The warnings that no record has refuted so far.
     pub fn warnings(&self) -> Vec<String> {
         self.0.lock().warnings.values().flatten().cloned().collect()
+    }
+
+    /// Like `warnings`, with those that were logged.
+    #[doc(hidden)]
+    pub fn all_warnings(&self) -> Vec<String> {
+        let logged = self.0.lock().logged.clone();
+        [logged, self.warnings()].concat()
     }
 
     /// The column, kind and warning of each finding, for `SourceDecoder::replay_findings`.
@@ -118,7 +129,7 @@ impl InputCheck {
                 Some(format!("topic {topic}: column \"{}\" {text}", watch.name))
             }
         };
-        let Findings { warnings, logs, deferrals } = &mut *self.0.lock();
+        let Findings { warnings, logs, logged, deferrals } = &mut *self.0.lock();
         let key = (topic.to_owned(), watch.name.clone(), watch.kind);
         let known = warnings.entry(key).or_insert_with(|| warning.clone());
         if known.is_some() && (strong || warning.is_none()) {
@@ -130,6 +141,9 @@ impl InputCheck {
             let caveat =
                 if watch.kind == CheckKind::Missing { " (later records may differ)" } else { "" };
             tracing::warn!("{warning}{caveat}");
+            if logged.len() < LOGGED_MAX {
+                logged.push(warning + caveat);
+            }
         }
         known.is_some()
     }

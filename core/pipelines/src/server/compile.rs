@@ -5,13 +5,13 @@ mod insert;
 
 use super::instance::load_plan;
 use super::session::Session;
-use super::upgrade;
-use crate::catalog::{DesiredState, Job, Object, ObjectId, Relation, Work, to_stored};
+use super::{dead_letters, upgrade};
+use crate::catalog::{DesiredState, Job, Object, ObjectId, Recovery, Relation, Work, to_stored};
 use crate::edit::EditState;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::plan::{JsonText, NodeOp, Plan, Sink, Source, SourceKind};
+use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::stored::{Command, CreateSink, ScriptStatement};
 use wellhead_streams::sql::{self, Kind, Options, Statement};
 use wellhead_streams::{Format, Scalar};
@@ -89,7 +89,7 @@ impl Compiler<'_> {
         self.catalog.forget(&object.name);
         let mut plan = self.plan(&statement, &mut object)?;
         if has_query {
-            dead_letters.map_or(Ok(()), |topic| add_dead_letters(&mut plan, &topic))?;
+            dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
             self.fit_to_release(&mut plan, &object)?;
             object.job = Some(self.query(&plan, memory)?);
         }
@@ -156,6 +156,7 @@ impl Compiler<'_> {
                     desired,
                     created_topics: old.created_topics.clone(),
                     edit: old.edit.clone(),
+                    recovery: old.recovery.clone(),
                     ..self.new_object(&old.name)?
                 }))
             }
@@ -185,6 +186,7 @@ impl Compiler<'_> {
             job: None,
             desired: DesiredState::Running,
             edit: EditState::default(),
+            recovery: Recovery::default(),
         })
     }
 
@@ -352,29 +354,4 @@ fn parse_size(text: &str) -> Option<u64> {
         _ => return None,
     };
     number.trim().parse::<u64>().ok()?.checked_mul(1 << shift)
-}
-
-/// Writes the unreadable records to a topic, in the query's transactions. Those of a global table
-/// are only counted, because every start reads it again.
-fn add_dead_letters(plan: &mut Plan, topic: &str) -> Result<()> {
-    if plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Sink(sink) if sink.topic == topic)) {
-        return Err(Error::invalid_arg("dead_letter_topic must differ from the query's own topic"));
-    }
-    let is_source = |at: &usize| match &plan.nodes[*at].op {
-        NodeOp::Source(source) => source.kind != SourceKind::Global,
-        _ => false,
-    };
-    for source in (0..plan.nodes.len()).filter(is_source).collect::<Vec<_>>() {
-        let letters = plan.push(NodeOp::DeadLetters, vec![source]);
-        let sink = Sink {
-            topic: topic.to_owned(),
-            format: Format::Json,
-            key_format: None,
-            columns: None,
-            key: None,
-            partitions: Some(1),
-        };
-        plan.push(NodeOp::Sink(sink), vec![letters]);
-    }
-    Ok(())
 }

@@ -1,6 +1,7 @@
 //! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
 //! and cleaning up after the last run.
 
+use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
 use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
 use crate::protocol::QueryState;
@@ -49,8 +50,9 @@ impl Instance {
         let access = node.host.client_access(owner, &object.id.application())?;
         let process = match &job.work {
             Work::Query { plan } => {
-                let config = config(node, object, access.properties(), job.memory_bytes)?;
-                let plan = load_plan(node, owner, plan)?;
+                let mut config = config(node, object, access.properties(), job.memory_bytes)?;
+                let mut plan = load_plan(node, owner, plan)?;
+                config.client.extend(dead_letters::properties(node, object, &mut plan)?);
                 Process::Query(Arc::new(App::start(&plan, Functions::default(), config)?))
             }
             Work::Sink { .. } => {
@@ -88,7 +90,6 @@ impl Instance {
                     if (is_first || now_ms - *probed_ms >= PROBE_INTERVAL_MS)
                         && let Ok(report) = app.dropped_records(PROBE_TIMEOUT)
                     {
-                        self.dropped = report.entries().iter().map(|entry| entry.count).sum();
                         self.warning = report.lost().next().map(ToString::to_string);
                         (*probed_ms, has_started) = (now_ms, true);
                     }

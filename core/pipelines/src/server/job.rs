@@ -1,5 +1,6 @@
 //! The thread that drives one query's [`Supervisor`], and its count of crashes during a start.
 
+use super::dead_letters;
 use super::instance::{self, Instance};
 use super::node::{Node, Wakeup, catch_panic, lower_priority, spawn};
 use super::refill;
@@ -67,6 +68,7 @@ impl JobThread {
             marker,
             checked,
             has_answered,
+            dropped_before: 0,
         };
         Ok(JobThread { shared, thread: spawn("wellhead-query", move || driver.run())? })
     }
@@ -116,6 +118,8 @@ struct Driver {
     checked: u64,
     /// Whether the last action saw the query respond.
     has_answered: bool,
+    /// The records that earlier instances of this revision have dropped and committed.
+    dropped_before: u64,
 }
 
 impl Driver {
@@ -131,6 +135,7 @@ impl Driver {
             let Some(assignment) = self.shared.assignment.lock().clone() else { break };
             let action = self.supervisor.next(self.node.now_ms(), &assignment);
             if let Err(e) = catch_panic(|| self.perform(action, &assignment.object)) {
+                let e = dead_letters::with_skip_statement(e, &assignment.object.name);
                 tracing::warn!("the query {} failed and will retry: {e}", assignment.object.name);
                 self.stop();
                 self.supervisor.fail(self.node.now_ms(), e.message());
@@ -182,6 +187,9 @@ impl Driver {
     }
 
     fn start(&mut self, object: &Object) -> Result<QueryState> {
+        if self.supervisor.status.restarts == 0 {
+            self.dropped_before = 0;
+        }
         self.marker = CrashMarker::create(&self.node, object)?;
         if self.marker.is_none() {
             tracing::error!(
@@ -200,6 +208,9 @@ impl Driver {
         let instance = self.instance.as_mut().expect("the supervisor observes what it started");
         let observed = instance.observe(self.node.now_ms())?;
         self.supervisor.status.dropped += observed.newly_dropped;
+        if let Some(app) = instance.app() {
+            dead_letters::report(&app, self.dropped_before, &mut self.supervisor.status);
+        }
         self.has_answered = observed.has_started;
         if let Some(sink) = instance.sink_status() {
             super::sink::report(&sink, &mut self.supervisor.status);
@@ -222,8 +233,12 @@ impl Driver {
     }
 
     fn stop(&mut self) {
-        *self.shared.app.lock() = None;
+        let app = self.shared.app.lock().take();
         self.instance.take().into_iter().for_each(Instance::stop);
+        if let Some(app) = app {
+            dead_letters::report(&app, self.dropped_before, &mut self.supervisor.status);
+            self.dropped_before += app.dead_letter_counts().dropped;
+        }
         self.marker = None;
     }
 }

@@ -16,6 +16,7 @@
 mod cascade;
 mod checks;
 mod compile;
+mod dead_letters;
 mod instance;
 mod job;
 mod leader;

@@ -24,6 +24,8 @@ pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Execute
             json!(status.error),
             json!(query.owner.principal()),
             json!(query.statement),
+            json!(status.dead_letters),
+            json!(status.warnings),
         ]
     });
     let columns = [
@@ -35,6 +37,8 @@ pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Execute
         ("error", Type::String),
         ("owner", Type::String),
         ("statement", Type::String),
+        ("dead_letters", Type::Int),
+        ("warnings", Type::String),
     ];
     table(columns, rows)
 }

@@ -71,12 +71,16 @@ pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Res
         memory_bytes: usize::try_from(job.memory_bytes).unwrap_or(usize::MAX),
         has_older_nodes: !node.host.standard_sql_enabled()?,
     };
-    load(node, &object.owner, source, options)?.start(&object.name, environment)
+    load(node, &object.owner, source, options)?
+        .with_recovery(&object.recovery.skipped, object.recovery.replay)
+        .start(&object.name, environment)
 }
 
 /// A sink's counts are those of its checkpoint, and are known once it has read that.
 pub fn report(sink: &wellhead_sinks::Status, status: &mut Status) {
+    status.warnings = super::dead_letters::summary(&sink.input_warnings);
     if sink.lag.is_some() {
+        status.dead_letters = Some(sink.dead_letters);
         (status.dropped, status.written, status.lag) = (sink.dropped, Some(sink.written), sink.lag);
     }
 }

@@ -4,7 +4,7 @@ use super::checks::{await_drops, check_is_user_topic, check_job, missing_topic, 
 use super::compile::{self, Compiled};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::session::Session;
-use super::{replace, show};
+use super::{dead_letters, replace, show};
 use crate::catalog::{DesiredState, Object};
 use crate::protocol::{
     Execute, Executed, Files, NodeRequest, QueryState, Version, needs_local_engine, try_again,
@@ -94,7 +94,19 @@ impl<'a> Execution<'a> {
             Command::DropSink { name, if_exists } => self.drop(name, &["sink"], *if_exists, false),
             Command::ShowSinks => Ok(show::sinks(session)),
             Command::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
-            Command::Resume(name) => self.set_desired(name, DesiredState::Running, "Resumed"),
+            Command::Resume(name) => match self.statement.recovery_action() {
+                None => self.set_desired(name, DesiredState::Running, "Resumed"),
+                Some(action) => {
+                    let mut object = self.managed(name)?.clone();
+                    let message = dead_letters::apply(
+                        session.node,
+                        &mut object,
+                        action,
+                        self.request.request_id,
+                    )?;
+                    self.commit(object, message)
+                }
+            },
             Command::Explain(name) => show::explain(session, self.managed(name)?),
             Command::Standard(statement) => match statement {
                 Statement::Show(Show::Queries) => Ok(show::queries(session, |_| true)),

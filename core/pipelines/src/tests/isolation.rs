@@ -7,12 +7,12 @@ use serde_json::json;
 use wellhead_broker::extension::{CLUSTER, Kind, Operation};
 use wellhead_client::admin::{Acl, AclFilter, Quota, ScramChange};
 
-const SECURED: [(&str, &str); 2] = [
+pub(super) const SECURED: [(&str, &str); 2] = [
     ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 ];
 
-fn log_in(broker: &Broker, root: &User, name: &str) -> User {
+pub(super) fn log_in(broker: &Broker, root: &User, name: &str) -> User {
     root.admin.set_password(name, "hunter2", TIMEOUT).unwrap();
     User::new(&[
         ("bootstrap.servers", &broker.listen_addrs()[0].to_string()),
@@ -23,7 +23,7 @@ fn log_in(broker: &Broker, root: &User, name: &str) -> User {
     ])
 }
 
-fn allow(root: &User, user: &str, operation: Operation, name: &str) {
+pub(super) fn allow(root: &User, user: &str, operation: Operation, name: &str) {
     let acl = Acl {
         resource_type: if name == CLUSTER { Kind::Cluster } else { Kind::Topic } as i8,
         name: name.to_owned(),

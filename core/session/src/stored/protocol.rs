@@ -188,6 +188,10 @@ pub struct Status {
     pub state: QueryState,
     pub restarts: u32,
     pub dropped: u64,
+    /// Those that are stored for a replay. None while that is not known.
+    pub dead_letters: Option<u64>,
+    /// About records that are readable, but do not match their declaration.
+    pub warnings: Option<String>,
     pub error: Option<String>,
     /// The records that a sink has committed, and the offsets that remain.
     pub written: Option<u64>,

@@ -63,9 +63,11 @@ const STATEMENTS: [&str; 8] =
 pub(super) const STORED_ONLY: &str = "it needs the cluster's catalog; use `wellhead sql --server`";
 
 /// Statements of other databases, each with a hint.
-const UNSUPPORTED_STATEMENTS: [(&str, &str); 19] = [
+const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
     ("PAUSE", STORED_ONLY),
     ("RESUME", STORED_ONLY),
+    ("SKIP", "it needs `wellhead sql --server`; otherwise set the property dead.letter.skip"),
+    ("REPLAY", "it needs `wellhead sql --server`; otherwise set the property dead.letter.replay"),
     ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
     ("DELETE", "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...)"),
     ("MERGE", "INSERT into a table replaces the row with the same key"),

@@ -1,8 +1,8 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
-//! PAUSE, RESUME and pull queries.
+//! PAUSE, RESUME, SKIP, REPLAY and pull queries.
 
 use super::cursor::{TokenCursor, is_word, offset};
-use crate::syntax::{CreateQuery, CreateSink, Statement};
+use crate::syntax::{CreateQuery, CreateSink, RecoveryAction, Statement};
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
 use wellhead_expr::expr::Expr;
@@ -69,6 +69,23 @@ impl TokenCursor<'_> {
         }
         if self.accept("RESUME") {
             return self.query_name().map(Statement::Resume);
+        }
+        if self.accept("REPLAY") {
+            return Ok(Statement::Recover {
+                name: self.query_name()?,
+                action: RecoveryAction::Replay,
+            });
+        }
+        if self.accept("SKIP") {
+            let Token::SingleQuotedString(record) = self.peek().clone() else {
+                return Err(self.unexpected("a record such as 'orders-0@17'"));
+            };
+            self.p.next_token();
+            self.expect("IN")?;
+            return Ok(Statement::Recover {
+                name: self.query_name()?,
+                action: RecoveryAction::Skip(record),
+            });
         }
         let is_last = matches!(self.p.peek_nth_token_ref(2).token, Token::SemiColon | Token::EOF);
         if (is_last || is_word(self.peek_second(), "QUERY")) && self.accept("EXPLAIN") {

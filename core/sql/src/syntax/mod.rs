@@ -17,6 +17,6 @@ pub use relations::READERS;
 pub use relations::RelationName;
 pub(crate) use relations::relations;
 pub use statement::{
-    Column, CreateQuery, CreateSink, Kind, Options, Parsed, Show, Statement, option,
+    Column, CreateQuery, CreateSink, Kind, Options, Parsed, RecoveryAction, Show, Statement, option,
 };
 pub use unbound::{UnboundNames, is_reversed};

@@ -66,6 +66,10 @@ pub enum Statement {
     ShowSinks,
     Pause(String),
     Resume(String),
+    Recover {
+        name: String,
+        action: RecoveryAction,
+    },
     /// `EXPLAIN name`.
     ExplainStored(String),
     /// `EXPLAIN CREATE ...` or `EXPLAIN INSERT ...`.
@@ -83,6 +87,15 @@ pub struct CreateQuery {
     pub replace: bool,
     pub if_not_exists: bool,
     pub with: Options,
+}
+
+/// What a stored query or sink is to do about records that have failed.
+#[derive(Debug)]
+pub enum RecoveryAction {
+    /// `SKIP 'record' IN name`.
+    Skip(String),
+    /// `REPLAY name`.
+    Replay,
 }
 
 #[derive(Debug)]

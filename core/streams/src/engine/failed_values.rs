@@ -1,8 +1,10 @@
 //! Reports the values that SQL's expressions and aggregates could not compute.
 
+use super::ExecutionPlan;
+use crate::dead_letters::digest;
 use crate::dropped::DroppedRecords;
 use crate::plan::Checked;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::Result;
 use wellhead_expr::failures::FailureScope;
 
 /// What a node does about an overflow, a division by zero or a failed conversion.
@@ -19,7 +21,7 @@ impl FailurePolicy {
     pub fn of(plan: &Checked, at: usize) -> FailurePolicy {
         if !plan.plan.follows_marker(plan.nodes[at].origin) {
             FailurePolicy::Ignore
-        } else if plan.sources().any(|(n, s)| s.strict && plan.ancestors([at]).contains(&n)) {
+        } else if plan.has_strict_source(at) {
             FailurePolicy::Fail
         } else {
             FailurePolicy::Report
@@ -31,11 +33,19 @@ impl FailurePolicy {
         (self != FailurePolicy::Ignore).then(FailureScope::enter)
     }
 
-    pub fn finish(self, scope: Option<FailureScope>, report: &mut DroppedRecords) -> Result<()> {
+    pub fn finish(
+        self,
+        scope: Option<FailureScope>,
+        shared: &ExecutionPlan,
+        report: &mut DroppedRecords,
+    ) -> Result<()> {
         let Some(scope) = scope else { return Ok(()) };
         for failure in scope.take().iter() {
             if self == FailurePolicy::Fail {
-                return Err(Error::new(Code::BAD_MSG, format!("{failure} (a source is strict)")));
+                // State has no single input record. A value that is skipped becomes null.
+                let name = format!("value/{}", digest(failure.example.as_bytes()));
+                let problem = format_args!("{failure} (a source is strict)");
+                shared.rejections.policy.skipped.check(&name, problem)?;
             }
             report.add_failure(failure);
         }

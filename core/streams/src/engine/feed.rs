@@ -68,13 +68,12 @@ impl Engine {
             now_ms: self.now_ms,
             ahead_ms: self.shared.timestamp_ahead_ms?,
             deadline: self.present_deadline(source).unwrap_or(NEVER),
-            sink_limit: self.now_ms.saturating_add(self.shared.sink_ahead_ms),
             latest: self.clocks[self.shared.timing.nodes[source].clock].latest,
         })
     }
 
     /// The bound of a source whose future timestamps would make other rows late.
-    fn outlier_bound(&self, source: usize) -> Option<FutureBound> {
+    pub(super) fn outlier_bound(&self, source: usize) -> Option<FutureBound> {
         let is_stream = self.shared.plan.nodes[source].shape == Kind::Stream;
         self.future_bound(source).filter(|bound| is_stream && bound.deadline != NEVER)
     }
@@ -91,6 +90,9 @@ impl Engine {
         let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
         let latest = self.clocks[timed.clock].latest.max(batch.max_row_time());
         let (future, stamp) = (self.future_bound(node), self.stamps.next(now_ms));
+        if !batch.dead_letters.is_empty() && !shared.readers[node][1].is_empty() {
+            self.side_outputs.push((id, node, batch.dead_letters.clone()));
+        }
         let task = self.task(id)?;
         let source = task.sources.entry(node).or_default();
         source.fed_ms = Some(now_ms);

@@ -10,16 +10,13 @@ pub(crate) struct FutureBound {
     pub ahead_ms: i64,
     /// Earlier times make no row of the present late, given the windows and their grace periods.
     pub deadline: i64,
-    /// A sink rejects later times, which would end the application.
-    pub sink_limit: i64,
     /// The greatest event time so far.
     pub latest: i64,
 }
 
 impl FutureBound {
     pub fn exceeded_by(&self, time: i64) -> bool {
-        time > self.now_ms.saturating_add(self.ahead_ms)
-            && time >= self.deadline.min(self.sink_limit)
+        time > self.now_ms.saturating_add(self.ahead_ms) && time >= self.deadline
     }
 
     /// Whether a batch with this greatest time can have outliers.
@@ -37,18 +34,11 @@ impl FutureBound {
         }
         let (mut latest, mut out) = (self.latest.max(self.now_ms), Vec::new());
         for (row, &time) in times.iter().enumerate() {
-            if time > latest.saturating_add(self.ahead_ms)
-                && time >= self.deadline.min(self.sink_limit)
-            {
-                let consequence = if time < self.deadline {
-                    "a sink may reject it; raise the sinks' message.timestamp.after.max.ms, allow \
-                     DESCRIBE_CONFIGS on them, and restart"
-                } else {
-                    "would make later rows late; check the producer's clock and the time unit, or \
-                     raise the grace period or max.timestamp.ahead.ms"
-                };
+            if time > latest.saturating_add(self.ahead_ms) && time >= self.deadline {
                 let reason = format!(
-                    "its timestamp {time} is {} in the future and {consequence}",
+                    "its timestamp {time} is {} in the future and would make later rows late; \
+                     check the producer's clock and the time unit, or raise the grace period or \
+                     max.timestamp.ahead.ms",
                     format_duration(time.saturating_sub(self.now_ms))
                 );
                 out.push((row, reason));
@@ -67,13 +57,7 @@ mod tests {
     #[test]
     fn only_a_jump_is_an_outlier() {
         let rows = |latest, times: &[i64]| -> Vec<usize> {
-            let bound = FutureBound {
-                now_ms: 1000,
-                ahead_ms: 100,
-                deadline: 1001,
-                sink_limit: i64::MAX,
-                latest,
-            };
+            let bound = FutureBound { now_ms: 1000, ahead_ms: 100, deadline: 1001, latest };
             bound.outliers(times).into_iter().map(|(row, _)| row).collect()
         };
         assert_eq!(rows(5, &[6, 1101, 7, 1100]), [1]);

@@ -5,8 +5,9 @@ use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
+use crate::dead_letters::{DeadLetter, RecordPosition, SkipList};
 use crate::expr::Bound;
-use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
+use crate::format::{Decoded, Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, Checked};
 use crate::state::rows;
@@ -14,9 +15,10 @@ use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, StringArray};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Result};
 
 /// Records of one partition in offset order; all slices have the same length.
 #[derive(Clone, Copy, Debug, Default)]
@@ -65,6 +67,7 @@ pub(crate) struct SourceReader {
     pub(super) future: Option<FutureBound>,
     /// The table has the null key, which a record without a key must not change.
     pub(super) skips_keyless: bool,
+    pub(super) skipped: Arc<SkipList>,
     source: plan::Source,
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
@@ -90,6 +93,7 @@ impl SourceReader {
             schema: schema.clone(),
             dead_schema,
             future: None,
+            skipped: Arc::default(),
             skips_keyless: false,
         })
     }
@@ -103,22 +107,18 @@ impl SourceReader {
         let n = input.len();
         let mut columns: Vec<ArrayRef> = Vec::with_capacity(self.schema.len());
         let mut bad: BTreeMap<usize, String> = BTreeMap::new();
-        let locate = |e: Error, cause: Option<&(usize, String)>| {
-            let Some(at) = cause.map(|(i, _)| input.offsets[*i]) else { return e };
-            Error::new(e.code, format!("{topic}-{partition} at offset {at}: {}", e.message()))
+        let check_skipped = |i: usize, reason: &str| {
+            let offset = input.offsets[i];
+            let name = RecordPosition { topic: topic.into(), partition, offset }.to_string();
+            let problem = format_args!("{topic}-{partition} at offset {offset}: {reason}");
+            self.skipped.check(&name, problem)
         };
         if let Some(d) = &mut self.key {
-            let decoded = d.decode(input.keys);
-            if let Some(e) = decoded.stop {
-                return Err(locate(e, decoded.bad.first()));
-            }
+            let decoded = decode(d, input.keys, &check_skipped)?;
             columns.extend(decoded.columns);
             bad.extend(decoded.bad.into_iter().map(|(i, reason)| (i, format!("key: {reason}"))));
         }
-        let decoded = self.value.decode(input.values);
-        if let Some(e) = decoded.stop {
-            return Err(locate(e, decoded.bad.first()));
-        }
+        let decoded = decode(&mut self.value, input.values, &check_skipped)?;
         columns.extend(decoded.columns);
         for (i, reason) in decoded.bad {
             bad.entry(i).or_insert(reason);
@@ -156,13 +156,8 @@ impl SourceReader {
         for (i, reason) in future.iter().flat_map(|bound| bound.outliers(&times)) {
             bad.entry(i).or_insert(reason);
         }
-        if self.source.strict
-            && let Some((i, reason)) = bad.first_key_value()
-        {
-            return Err(Error::new(
-                Code::BAD_MSG,
-                format!("{topic}-{partition} at offset {}: {reason}", input.offsets[*i]),
-            ));
+        if self.source.strict {
+            bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
@@ -212,6 +207,27 @@ impl SourceReader {
             max_record_time,
             prefiltered: None,
         })
+    }
+}
+
+/// A decoder stops at a record that does not fit an inferred schema, unless that is skipped.
+fn decode(
+    decoder: &mut SourceDecoder,
+    payloads: &[Option<&[u8]>],
+    check_skipped: &dyn Fn(usize, &str) -> Result<()>,
+) -> Result<Decoded> {
+    let (mut payloads, mut skipped) = (Cow::Borrowed(payloads), Vec::new());
+    loop {
+        let mut decoded = decoder.decode(&payloads);
+        let Some(e) = decoded.stop.take() else {
+            decoded.bad.extend(skipped);
+            return Ok(decoded);
+        };
+        let cause = decoded.bad.into_iter().next().filter(|(i, _)| payloads[*i].is_some());
+        let Some((i, reason)) = cause else { return Err(e) };
+        check_skipped(i, e.message())?;
+        payloads.to_mut()[i] = None;
+        skipped.push((i, reason));
     }
 }
 
@@ -267,11 +283,55 @@ impl SinkWriter {
             }
             _ => chunk.clone(),
         };
-        let mut b = OutputBatch::new(&self.topic, self.partition);
-        b.table_task = self.table_task;
-        let picked =
-            |list: &[usize]| list.iter().map(|i| chunk.columns[*i].clone()).collect::<Vec<_>>();
-        let keys = rows::key_columns(&picked(&self.key));
+        self.write_rows(&chunk, outputs).map(|()| chunk.len() as u64)
+    }
+
+    /// Finds the rows that the format cannot hold by bisection, and writes placeholders for them.
+    fn write_rows(&mut self, chunk: &Chunk, outputs: &mut Outputs) -> Result<()> {
+        let e = match self.encode(chunk) {
+            Err(e) if e.code == Code::INVALID_ARG => e,
+            batch => return batch.map(|batch| outputs.push(batch)),
+        };
+        // A failure without any row, such as a schema that the registry refuses, is the sink's.
+        self.encode(&chunk.slice(0, 0))?;
+        if chunk.len() == 1 {
+            return self.placeholder(chunk, e.message()).map(|batch| outputs.push(batch));
+        }
+        let (first, second) = chunk.split_at(chunk.len() / 2);
+        self.write_rows(&first, outputs)?;
+        self.write_rows(&second, outputs)
+    }
+
+    /// A key that cannot be encoded gets a placeholder too, which is the same for all its rows.
+    fn placeholder(&mut self, row: &Chunk, reason: &str) -> Result<OutputBatch> {
+        let mut batch = self.encode_keys(row).or_else(|_| {
+            let fields = self.key.iter().map(|i| row.schema.fields()[*i].clone()).collect();
+            let key = Chunk::new(Schema::new(fields, 0)?, picked(row, &self.key), vec![0]);
+            let mut batch = self.new_batch(row);
+            batch.keys.push(
+                &DeadLetter::of_row(&key, None, "its key cannot be encoded")?.to_placeholder(),
+            );
+            batch.null_keys.push(false);
+            Result::<_>::Ok(batch)
+        })?;
+        let key = batch.key(0).filter(|key| !DeadLetter::is_placeholder(Some(key)));
+        batch.values.push(&DeadLetter::of_row(row, key, reason)?.to_placeholder());
+        batch.null_values.push(row.op(0) == Op::Delete);
+        Ok(batch)
+    }
+
+    fn new_batch(&self, chunk: &Chunk) -> OutputBatch {
+        OutputBatch {
+            table_task: self.table_task,
+            origin: chunk.origin.clone(),
+            times: chunk.times.to_vec(),
+            ..OutputBatch::new(&self.topic, self.partition)
+        }
+    }
+
+    fn encode_keys(&mut self, chunk: &Chunk) -> Result<OutputBatch> {
+        let mut b = self.new_batch(chunk);
+        let keys = rows::key_columns(&picked(chunk, &self.key));
         match &mut self.key_encoder {
             Some(e) => {
                 e.encode(&keys, &mut b.keys.bytes, &mut b.keys.ends)?;
@@ -288,22 +348,27 @@ impl SinkWriter {
         if let Some(key) = self.table_key.as_ref().filter(|_| b.null_keys.contains(&true)) {
             b.replace_null_keys(&key.null_key()?);
         }
-        let values = picked(&self.value);
+        Ok(b)
+    }
+
+    pub(super) fn encode(&mut self, chunk: &Chunk) -> Result<OutputBatch> {
+        let (mut b, values) = (self.encode_keys(chunk)?, picked(chunk, &self.value));
         self.value_encoder.encode(&values, &mut b.values.bytes, &mut b.values.ends)?;
         // Kafka's primitive serializers encode null as a null payload.
         let alone = values.first().filter(|_| self.value_encoder.null_is_none());
         b.null_values = (0..chunk.len())
             .map(|i| chunk.op(i) == Op::Delete || alone.is_some_and(|c| c.is_null(i)))
             .collect();
-        b.times = chunk.times.to_vec();
         b.headers = match self.headers {
             Some(i) => {
                 Headers::with_overrides(chunk.headers.as_ref(), chunk.columns[i].as_string())?
             }
-            None => chunk.headers,
+            None => chunk.headers.clone(),
         };
-        let n = b.len() as u64;
-        outputs.push(b);
-        Ok(n)
+        Ok(b)
     }
+}
+
+fn picked(chunk: &Chunk, columns: &[usize]) -> Vec<ArrayRef> {
+    columns.iter().map(|i| chunk.columns[*i].clone()).collect()
 }

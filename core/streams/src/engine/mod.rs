@@ -30,6 +30,7 @@ mod progress;
 mod pushdown;
 mod queued_rows;
 mod reconcile;
+mod rejections;
 mod repartition;
 mod schedule;
 mod source_progress;
@@ -66,6 +67,8 @@ use inbox::{NEVER, QueueId};
 pub(crate) use io::{DecodedBatch, SourceReader};
 use progress::HybridClock;
 use queued_rows::QueuedRows;
+pub(crate) use rejections::RejectionPolicy;
+use rejections::Rejections;
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -104,8 +107,7 @@ pub struct EngineOptions {
     pub(crate) stores_without_null_group: BTreeSet<String>,
     /// How far an event time may be ahead of the wall clock. None: the clock is simulated.
     pub timestamp_ahead_ms: Option<i64>,
-    /// How far ahead a grace period may admit a row, before a sink would reject its result.
-    pub(crate) sink_ahead_ms: i64,
+    pub(crate) rejections: RejectionPolicy,
     /// How many closed-window results each table retains for queries. 0 disables retention.
     pub closed_results_max: usize,
     /// Engines with clones of these options share it.
@@ -123,7 +125,7 @@ impl EngineOptions {
             changelogs: BTreeMap::new(),
             stores_without_null_group: BTreeSet::new(),
             timestamp_ahead_ms: None,
-            sink_ahead_ms: i64::MAX,
+            rejections: RejectionPolicy::default(),
             closed_results_max: PAST_RESULTS_MAX,
             budget: None,
             replays: false,
@@ -166,8 +168,7 @@ pub(crate) struct ExecutionPlan {
     /// The partitions of each source topic.
     pub source_partitions: BTreeMap<String, i32>,
     pub timestamp_ahead_ms: Option<i64>,
-    /// How far ahead a grace period may admit a row, before a sink would reject its result.
-    pub(crate) sink_ahead_ms: i64,
+    rejections: Arc<Rejections>,
     /// Per subtopology: it has processors, whose timers may be due without a row.
     pub has_timers: Vec<bool>,
     /// See `Engine::cancel_on`.
@@ -223,6 +224,8 @@ pub struct Engine {
     node_by_topic: HashMap<String, usize>,
     topic_by_node: HashMap<usize, String>,
     outputs: Outputs,
+    /// Undecodable records with their task and source: see `release_side_outputs`.
+    side_outputs: Vec<(TaskId, usize, Chunk)>,
     /// Tasks with queued input, and tasks with a source partition that has unread records.
     queued: BTreeSet<TaskId>,
     lagging: BTreeSet<TaskId>,
@@ -281,7 +284,9 @@ impl Engine {
                 NodeKind::Plan(NodeOp::Source(s)) => {
                     node_by_topic.insert(s.topic.clone(), at);
                     if n.shape == Kind::Global {
-                        global_readers.insert(at, SourceReader::new(s, &n.schema)?);
+                        let mut reader = SourceReader::new(s, &n.schema)?;
+                        reader.skipped = options.rejections.skipped.clone();
+                        global_readers.insert(at, reader);
                     }
                 }
                 NodeKind::Move { topic, .. } => {
@@ -322,7 +327,7 @@ impl Engine {
             timing,
             source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
-            sink_ahead_ms: options.sink_ahead_ms,
+            rejections: Rejections::new(options.rejections, options.replays),
             has_timers: timers,
             cancelled: OnceLock::new(),
             budget: options.budget.clone(),
@@ -340,6 +345,7 @@ impl Engine {
             topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
             node_by_topic,
             outputs: Outputs::new(options.budget),
+            side_outputs: Vec::new(),
             queued: BTreeSet::new(),
             lagging: BTreeSet::new(),
             stamps: HybridClock::default(),
@@ -405,6 +411,8 @@ impl Engine {
     /// fetched again from the committed offsets.
     pub fn reset_inputs(&mut self) {
         self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
+        self.shared.rejections.clear();
+        self.side_outputs.clear();
         self.queued.clear();
         self.lagging.clear();
         self.max_watermarks.fill(NEVER);

@@ -3,6 +3,7 @@
 //! A window that closes, or a join with many matches, can emit more than the memory budget in one
 //! step. The older records then wait on disk.
 
+use crate::chunk::Origin;
 use crate::format::NULL_KEY;
 use crate::headers::Headers;
 use crate::state::rows::{self, Rows, put_optional, take_optional};
@@ -19,6 +20,8 @@ pub struct OutputBatch {
     pub partition: i32,
     /// For the rows of a table: the partition number of their task.
     pub(crate) table_task: Option<i32>,
+    /// The input records, for dead letters. It is not spilled.
+    pub(crate) origin: Option<Arc<Origin>>,
     pub keys: Rows,
     pub null_keys: Vec<bool>,
     pub values: Rows,
@@ -33,6 +36,7 @@ impl OutputBatch {
             topic: topic.clone(),
             partition,
             table_task: None,
+            origin: None,
             keys: Rows::default(),
             null_keys: Vec::new(),
             values: Rows::default(),

@@ -164,11 +164,11 @@ fn only_decoding_is_parallel_in_a_subtopology_with_a_user_function() {
 fn the_error_of_the_first_failing_partition_is_reported() {
     let builder = Builder::new();
     let statements = "CREATE STREAM a (v int) WITH (strict = true);
-        CREATE STREAM out WITH (format = 'int32') AS SELECT v FROM a";
+        CREATE STREAM out AS SELECT v * v AS square FROM a";
     builder.sql(statements).unwrap();
     for (values, message) in [
         (["1", "1", "?", "?"], "a-2 at offset 0"),
-        (["1", "5000000000", "6000000000", "1"], "5000000000 of column"),
+        (["1", "5000000000", "6000000000", "1"], "a-1 at offset 0"),
     ] {
         let records = values.map(|v| vec![(String::new(), Some(format!("{{\"v\":{v}}}")), 1); 9]);
         let mut engine =

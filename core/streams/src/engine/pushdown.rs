@@ -59,7 +59,7 @@ impl Task {
                 (from, rows_max) = (from + used, 2 * used);
             }
             unfinished = operator.resume(&mut cx)?;
-            policy.finish(failures, cx.told)?;
+            policy.finish(failures, shared, cx.told)?;
             for (_, out) in cx.out {
                 self.run_pushed_down(shared, later, out, passed)?;
             }

@@ -182,15 +182,22 @@ impl Repartition {
         })
     }
 
+    /// A key that the format cannot hold is in no source, so it may go to any fixed partition.
     fn keys(&self, chunk: &Chunk) -> Result<Rows> {
-        let mut keys = Rows::default();
-        match &self.encoder {
-            None => keys.ends = vec![0; chunk.len()],
-            Some(e) => e.lock().encode(
-                &rows::key_columns(&chunk.columns[..self.key_columns]),
-                &mut keys.bytes,
-                &mut keys.ends,
-            )?,
+        let Some(encoder) = &self.encoder else {
+            return Ok(Rows { ends: vec![0; chunk.len()], ..Rows::default() });
+        };
+        let encode = |chunk: &Chunk| {
+            let (columns, mut keys) =
+                (rows::key_columns(&chunk.columns[..self.key_columns]), Rows::default());
+            encoder.lock().encode(&columns, &mut keys.bytes, &mut keys.ends).map(|()| keys)
+        };
+        let mut keys = match encode(chunk) {
+            Err(e) if e.code == Code::INVALID_ARG => encode(&chunk.slice(0, 0))?,
+            keys => return keys,
+        };
+        for row in 0..chunk.len() {
+            keys.push(&encode(&chunk.slice(row, 1)).unwrap_or_default().bytes);
         }
         Ok(keys)
     }

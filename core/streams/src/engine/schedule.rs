@@ -38,7 +38,7 @@ impl Engine {
                 self.progressed = true;
             }
         }
-        Ok(())
+        if self.release_side_outputs() { self.run(force) } else { Ok(()) }
     }
 
     /// Whether anything was processed since the last call.

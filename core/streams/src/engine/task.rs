@@ -3,9 +3,10 @@
 use super::ExecutionPlan;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
-use super::inbox::{Inbox, NEVER, QueueId, QueueItem};
+use super::inbox::{Inbox, NEVER, QueueId};
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
+use super::rejections::{GuardedOperator, RowRejector};
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
@@ -124,6 +125,7 @@ impl Task {
                     let mut reader = SourceReader::new(s, &n.schema)?;
                     reader.skips_keyless =
                         !s.is_single_row() && shared.plan.rules(at) == Rules::Standard;
+                    reader.skipped = shared.rejections.policy.skipped.clone();
                     t.readers.insert(at, reader);
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}
@@ -178,7 +180,7 @@ impl Task {
                     NodeOp::Map { .. } | NodeOp::Foreach { .. } | NodeOp::Process { .. }
                 )
             );
-        self.operators.insert(at, operator);
+        self.operators.insert(at, GuardedOperator::wrap(operator, shared, at));
         Ok(())
     }
 
@@ -223,7 +225,7 @@ impl Task {
         reader.read(topic, self.id.partition, input)
     }
 
-    /// Counts a batch's records, queues its dead letters and returns its rows.
+    /// Counts a batch's records and returns its rows.
     pub fn accept_decoded(
         &mut self,
         shared: &ExecutionPlan,
@@ -245,21 +247,15 @@ impl Task {
         }
         if !read.dead_letters.is_empty() {
             self.counters.dead += read.dead_letters.len() as u64;
-            let taken = !shared.readers[node][1].is_empty();
+            let taken =
+                !shared.readers[node][1].is_empty() || shared.rejections.policy.keeps_unreadable;
             record_unreadable(
                 &mut self.dropped_records,
                 topic,
                 &read.dead_letters,
                 if taken { DropReason::DeadLetter } else { DropReason::Unreadable },
             );
-            // Dead letters have no event time, so they get a separate queue.
-            for (to, _) in &shared.readers[node][1] {
-                let item = QueueItem {
-                    volatile: true,
-                    ..QueueItem::new(Some(shared.queue(read.dead_letters.clone())), NEVER, NEVER)
-                };
-                self.inbox.queue(QueueId::new(&shared.timing, *to, 0)).push(item);
-            }
+            shared.rejections.add_unreadable(topic, self.id.partition, &read.dead_letters);
         }
         read.rows
     }
@@ -281,8 +277,17 @@ impl Task {
             let (mut from, mut rows_max) = (0, chunk.len());
             while from < chunk.len() {
                 let rows = next_rows(&chunk, from, rows_max, shared.step_bytes);
-                limits::check_result("a row", chunk_bytes(&rows) / rows.len())?;
-                let used = self.offer(env, node, reader, rows)?;
+                let used = match limits::check_result("a row", chunk_bytes(&rows) / rows.len()) {
+                    Ok(()) => self.offer(env, node, reader, rows)?,
+                    Err(e) => {
+                        let rejector = RowRejector::new(shared, node, reader.0);
+                        let rejector = rejector.filter(|r| r.handles(&e) && rows.len() == 1);
+                        let Some(rejector) = rejector else { return Err(e) };
+                        rejector
+                            .reject(&rows, e.message(), &mut self.dropped_records)
+                            .map(|()| 1)?
+                    }
+                };
                 (from, rows_max) = (from + used, 2 * used);
             }
         }
@@ -348,7 +353,7 @@ impl Task {
             let failures = policy.begin();
             act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx))?;
             let unfinished = op.resume(&mut cx)?;
-            policy.finish(failures, cx.told)?;
+            policy.finish(failures, env.shared, cx.told)?;
             for (port, chunk) in cx.out {
                 if port == 0 && env.shared.timing.nodes[node].restamps {
                     self.emit_timed(env, node, chunk, NEVER, &[])?;

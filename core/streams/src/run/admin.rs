@@ -106,6 +106,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     } else {
         Ok(ManifestHistory::default())
     };
+    let dead_letters = internal.remove_entry(&super::dead_letters::topic_name(application));
     // The name alone proves nothing: `shop-eu-totals-changelog` may belong to `shop-eu`.
     let entries = history.iter().flat_map(|history| history.0.values());
     let mut own: BTreeSet<String> =
@@ -117,6 +118,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
                 || name.starts_with(source_table::NAME_PREFIX) && !name.contains('-')
         })
     });
+    internal.extend(dead_letters);
     Ok(ApplicationResources { committed, history, internal, has_plan, endpoints, commit_topic })
 }
 

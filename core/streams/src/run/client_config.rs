@@ -4,9 +4,12 @@
 //! Services often share one configuration among all clients, so setting them is a warning
 //! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
 
+use super::dead_letters::RECORD_BYTES_MAX;
 use super::{dead_members, settings, transactional_id};
+use crate::dead_letters::TopicLimits;
 use wellhead_base::props::{client::TABLE, find, nearest};
 use wellhead_base::{Error, Result};
+use wellhead_record::Codec;
 
 type Pairs = Vec<(String, String)>;
 
@@ -225,10 +228,21 @@ impl ClientConfig {
         out.push(("client.id".to_owned(), dead_members::client_id(&id).unwrap_or(id)));
         out
     }
+    /// What the user's properties allow in any sink.
+    pub fn limits(&self) -> TopicLimits {
+        let codec = self.get("compression.type").and_then(Codec::parse).unwrap_or(Codec::None);
+        let bytes = self.get("message.max.bytes").and_then(|bytes| bytes.parse().ok());
+        TopicLimits {
+            record_bytes: bytes.unwrap_or(RECORD_BYTES_MAX),
+            codecs: [codec; 2],
+            ..TopicLimits::NONE
+        }
+    }
     /// The producer's properties. `partitioner` is the default for sinks; the engine itself
     /// partitions repartition records.
     pub fn producer(&self, partitioner: &str) -> Pairs {
         let partitioner = ("partitioner", partitioner);
+        let record_bytes = self.limits().record_bytes.max(RECORD_BYTES_MAX);
         let defaults = PRODUCER_DEFAULTS
             .iter()
             .chain([&partitioner])
@@ -239,6 +253,8 @@ impl ClientConfig {
                     .into_iter()
                     .filter(|(k, v)| !conflicts_with_idempotence(k, v)),
             )
+            // State must always be written. The user's limit is for sinks: see `limits`.
+            .chain([("message.max.bytes".to_owned(), record_bytes.to_string())])
             .collect()
     }
     /// With exactly-once processing: the transactional id and its producer's properties.

@@ -13,6 +13,7 @@ mod assignor;
 mod client_config;
 mod commit_log;
 mod compaction;
+mod dead_letters;
 mod dead_members;
 mod deploy;
 mod fragments;
@@ -50,6 +51,8 @@ pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
 pub use query::{Query, Until};
 pub use topics::default_topic_config;
+#[doc(hidden)]
+pub use {crate::dead_letters::SKIP_ADVICE, dead_letters::DeadLetterCounts};
 
 use crate::chunk::Chunk;
 use crate::engine::STACK_BYTES;
@@ -309,6 +312,7 @@ pub(crate) struct SharedStatus {
     shutdown: ShutdownSignal,
     /// The final report, available after the worker has stopped.
     dropped_records: Mutex<DroppedRecords>,
+    dead_letter_counts: Mutex<DeadLetterCounts>,
     /// Interrupts the worker's poll.
     waker: Mutex<Option<port::Waker>>,
     /// The handle was dropped after a `stop`, so no caller waits for the final commit.
@@ -325,6 +329,7 @@ impl SharedStatus {
             changed: Condvar::new(),
             shutdown,
             dropped_records: Mutex::new(DroppedRecords::default()),
+            dead_letter_counts: Mutex::default(),
             waker: Mutex::new(None),
             abandoned: Arc::default(),
             activity: AtomicU64::default(),
@@ -413,6 +418,7 @@ impl App {
             start_streams_from_latest(&mut plan);
         }
         let plan = Arc::new(plan.check()?);
+        settings.dead_letters.check(&plan, &config)?;
         plan.log_warnings();
         for warning in clients.ignored(&config.application) {
             tracing::warn!("{}: {warning}", config.application);
@@ -611,6 +617,10 @@ impl App {
             let _ = t.join();
         }
         end
+    }
+    #[doc(hidden)]
+    pub fn dead_letter_counts(&self) -> DeadLetterCounts {
+        *self.status.dead_letter_counts.lock()
     }
     /// A counter that stands still while the application only waits for records.
     #[doc(hidden)]

@@ -17,7 +17,7 @@ use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
 use wellhead_client::admin::{
-    ConfigResource, MemberDescription, NewTopic, OffsetSpec, ResourceType,
+    AlterOp, ConfigChange, ConfigResource, MemberDescription, NewTopic, OffsetSpec, ResourceType,
 };
 use wellhead_client::{
     Admin, DeliveryReport, Event, GroupMetadata, ProducerRecord, TopicPartition,
@@ -94,6 +94,7 @@ pub trait Cluster {
     fn lacks_replicas(&self, _topic: &str) -> bool {
         false
     }
+    fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()>;
     /// Stores a sink's schema, and returns notices about its changes.
     fn store_schema(&self, _topic: &str, _schema: TopicSchema) -> Result<Vec<String>> {
         Err(Error::code(Code::UNSUPPORTED_FEATURE))
@@ -450,6 +451,15 @@ impl Cluster for KafkaCluster {
             .pop();
         let entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
         Ok(entries.filter_map(|e| Some((e.name, e.value?))).collect())
+    }
+    fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()> {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+        let change =
+            ConfigChange { name: name.into(), op: AlterOp::Set, value: Some(value.into()) };
+        let outcomes = self.admin_request(move |admin, timeout| {
+            admin.incremental_alter_configs(&[(topic, vec![change])], timeout, false)
+        })?;
+        outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
     }
     fn store_schema(&self, topic: &str, schema: TopicSchema) -> Result<Vec<String>> {
         let topic = topic.to_owned();

@@ -3,9 +3,14 @@
 
 use super::Config;
 use super::manifest::StateVersion;
+use crate::dead_letters::SkipList;
+use crate::engine::RejectionPolicy;
+use crate::plan::Checked;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 /// The simulations use budgets that hold a few keys.
@@ -13,9 +18,13 @@ const STATE_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1 << 20 };
 /// The worker thread alone polls and produces, so more threads rarely help.
 const DEFAULT_THREADS_MAX: usize = 8;
 pub const NAMES: &[&str] = &[
+    "dead.letter.replay",
+    "dead.letter.skip",
+    "dead.letter.topic",
     "num.standby.replicas",
     "num.stream.threads",
     "query.listener",
+    "sink.configs",
     "sink.exclusive",
     "state.max.bytes",
     "state.version",
@@ -26,6 +35,9 @@ pub const NAMES: &[&str] = &[
 pub struct Settings {
     pub standby_replicas: usize,
     pub query_listener: QueryListener,
+    pub dead_letters: DeadLetterSettings,
+    /// Those of the sinks that the application may not describe.
+    pub sink_configs: TopicConfigs,
     /// 0 selects the default.
     pub stream_threads: usize,
     /// The nice value of the processing thread, on Linux. 0 leaves it unchanged.
@@ -45,6 +57,19 @@ impl Settings {
         let mut settings = Settings::default();
         for (name, value) in properties {
             match name.as_str() {
+                "dead.letter.replay" => settings.dead_letters.replay.clone_from(value),
+                "dead.letter.skip" => settings.dead_letters.skipped = SkipList::parse(value).into(),
+                "dead.letter.topic" => {
+                    settings.dead_letters.topic = Some(value.clone()).filter(|t| !t.is_empty());
+                }
+                "sink.configs" => {
+                    settings.sink_configs =
+                        serde_json::from_slice(value.as_bytes()).map_err(|e| {
+                            Error::invalid_arg(format!(
+                                r#"{name}: expected {{"topic": [["name", "value"]]}}: {e}"#
+                            ))
+                        })?;
+                }
                 "num.standby.replicas" => settings.standby_replicas = number(name, value, 0..=100)?,
                 "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
@@ -82,6 +107,41 @@ impl Settings {
 impl Config {
     pub(super) fn has_exclusive_sinks(&self) -> bool {
         Settings::parse(&self.client).is_ok_and(|settings| settings.exclusive_sinks)
+    }
+}
+
+/// By topic.
+pub type TopicConfigs = BTreeMap<String, Vec<(String, String)>>;
+
+#[derive(Clone, Debug, Default)]
+pub struct DeadLetterSettings {
+    /// Receives a copy of each letter.
+    pub topic: Option<String>,
+    pub skipped: Arc<SkipList>,
+    /// Unless it is empty, the letters that were stored under another value are replayed.
+    pub replay: String,
+}
+
+impl DeadLetterSettings {
+    pub fn check(&self, plan: &Checked, config: &Config) -> Result<()> {
+        if !self.replay.is_empty() && !config.is_exactly_once() {
+            let text = "dead.letter.replay needs processing.guarantee=exactly_once_v2";
+            return Err(Error::invalid_arg(text));
+        }
+        let store = super::dead_letters::topic_name(&config.application);
+        let sinks = super::table_sinks::sink_nodes(plan).map(|(_, sink)| &sink.topic);
+        let mut used = plan.sources().map(|(_, s)| &s.topic).chain(sinks).chain([&store]);
+        match used.find(|topic| Some(*topic) == self.topic.as_ref()) {
+            Some(topic) => Err(Error::invalid_arg(format!(
+                "dead.letter.topic={topic}: the application already uses that topic"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    pub fn policy(&self) -> RejectionPolicy {
+        let (skipped, keeps_unreadable) = (self.skipped.clone(), self.topic.is_some());
+        RejectionPolicy { skipped, has_queue: true, keeps_unreadable }
     }
 }
 

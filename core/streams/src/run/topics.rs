@@ -39,25 +39,13 @@ pub fn default_topic_config(table: bool) -> Vec<(String, String)> {
 }
 /// Overrides the broker's default: `LogAppendTime` would put old rows into current windows.
 const EVENT_TIME: (&str, &str) = ("message.timestamp.type", "CreateTime");
-/// A sink's records have their event time, which a column may put beyond the broker's default of
-/// an hour ahead.
-const FUTURE_LIMIT: &str = "message.timestamp.after.max.ms";
+/// A sink's records have their event time, but by default a broker allows only an hour ahead.
+const ANY_FUTURE: (&str, &str) = ("message.timestamp.after.max.ms", "9223372036854775807");
+/// A row may be larger in an internal topic than in its source. See `RECORD_BYTES_MAX`.
+const ANY_SIZE: (&str, &str) = ("max.message.bytes", "67108864");
 
-/// How far ahead a timestamp may be for all existing sinks to accept it.
-pub fn sink_ahead_ms(cluster: &dyn Cluster, plan: &Checked) -> Result<i64> {
-    let mut ahead_ms = i64::MAX;
-    let has_time_column = plan.sources().any(|(_, source)| source.time.is_some());
-    for node in plan.nodes.iter().filter(|_| has_time_column) {
-        let NodeKind::Plan(NodeOp::Sink(sink)) = &node.kind else { continue };
-        let configs = match cluster.topic_configs(&sink.topic) {
-            Err(e) if e.code == Code::UNKNOWN_TOPIC_OR_PARTITION => continue,
-            Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => return Ok(0),
-            configs => configs?,
-        };
-        let limits = configs.iter().filter(|(name, _)| name == FUTURE_LIMIT);
-        ahead_ms = limits.filter_map(|(_, ms)| ms.parse().ok()).fold(ahead_ms, i64::min);
-    }
-    Ok(ahead_ms)
+fn owned(configs: &[(&str, &str)]) -> Vec<(String, String)> {
+    configs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
 }
 
 /// Merges configs. Those in `first` take precedence.
@@ -170,14 +158,16 @@ pub fn create(cluster: &dyn Cluster, topics: &[NewTopic]) -> Result<()> {
             // Another process created it first.
             Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => {}
             Err(e) => {
-                // Kafka before 3.6 has no such config or limit, and a policy may forbid it.
+                // Kafka before 3.6 lacks one of these configs, and a policy may forbid them.
                 let is_rejected = matches!(e.code, Code::INVALID_CONFIG | Code::POLICY_VIOLATION);
-                let lifted = (FUTURE_LIMIT.to_owned(), i64::MAX.to_string());
-                let topic = topics.iter().find(|t| t.name == name && t.configs.contains(&lifted));
+                let lifted = owned(&[ANY_FUTURE, ANY_SIZE]);
+                let topic = topics
+                    .iter()
+                    .find(|t| t.name == name && t.configs.iter().any(|c| lifted.contains(c)));
                 let Some(mut topic) = topic.filter(|_| is_rejected).cloned() else {
                     return Err(Error::new(e.code, format!("creating {name}: {}", e.message())));
                 };
-                topic.configs.retain(|config| *config != lifted);
+                topic.configs.retain(|config| !lifted.contains(config));
                 create(cluster, &[topic])?;
             }
         }
@@ -192,9 +182,6 @@ fn required_topics(
     partitions: &[i32],
     config: &Config,
 ) -> Vec<(NewTopic, bool)> {
-    let text = |list: &[(&str, &str)]| {
-        list.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect::<Vec<_>>()
-    };
     let new = |name: String, partitions: i32, configs| NewTopic {
         name,
         partitions,
@@ -219,21 +206,35 @@ fn required_topics(
                 out.push(internal(
                     options.repartition_topic(topic),
                     count,
-                    text(&[EVENT_TIME, ("cleanup.policy", "delete"), ("retention.ms", "-1")]),
+                    owned(&[
+                        EVENT_TIME,
+                        ANY_SIZE,
+                        ("cleanup.policy", "delete"),
+                        ("retention.ms", "-1"),
+                    ]),
                 ));
             }
             NodeKind::Plan(NodeOp::Sink(s)) => {
-                let mut configs = default_topic_config(n.writes_table(s));
-                if plan.sources().any(|(_, source)| source.time.is_some()) {
-                    configs.push((FUTURE_LIMIT.to_owned(), i64::MAX.to_string()));
-                }
-                let configs = with_overrides(configs, &config.topics);
-                out.push((new(s.topic.clone(), s.partitions.unwrap_or(count), configs), false));
+                let count = s.partitions.unwrap_or(count);
+                out.push((sink_topic(config, &s.topic, count, n.writes_table(s)), false));
             }
             _ => {}
         }
     }
     out
+}
+
+pub fn sink_topic(config: &Config, name: &str, partitions: i32, is_table: bool) -> NewTopic {
+    let configs = [default_topic_config(is_table), owned(&[ANY_FUTURE])].concat();
+    let (name, configs) = (name.to_owned(), with_overrides(configs, &config.topics));
+    NewTopic { name, partitions, replication: config.replication, configs, ..NewTopic::default() }
+}
+
+/// Each update of an oversized row replaces its letter, so the topic is compacted early.
+pub fn dead_letter_store(config: &Config, name: String) -> NewTopic {
+    let required = [("cleanup.policy", "compact"), ("segment.bytes", "67108864"), ANY_SIZE];
+    let configs = with_overrides(config.topics.clone(), &owned(&required));
+    NewTopic { name, configs, ..plan_topic(config) }
 }
 
 pub fn changelog_topic(
@@ -244,7 +245,8 @@ pub fn changelog_topic(
 ) -> NewTopic {
     let policy = if retention_ms.is_some() { "compact,delete" } else { "compact" };
     let lag = COMPACTION_LAG_MS.to_string();
-    let required = [EVENT_TIME, ("cleanup.policy", policy), ("min.compaction.lag.ms", &lag)];
+    let required =
+        [EVENT_TIME, ANY_SIZE, ("cleanup.policy", policy), ("min.compaction.lag.ms", &lag)];
     let mut required = required.map(|(k, v)| (k.to_owned(), v.to_owned())).to_vec();
     required.extend(
         retention_ms.map(|ms| {

@@ -48,6 +48,7 @@ pub fn is_permanent(e: &Error) -> bool {
             | Code::MSG_SIZE_TOO_LARGE
             | Code::OFFSET_METADATA_TOO_LARGE
             | Code::INVALID_RECORD
+            | Code::RECORD_LIST_TOO_LARGE
             | Code::INVALID_TIMESTAMP
             | Code::INVALID_ARG
     )

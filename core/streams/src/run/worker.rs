@@ -3,6 +3,7 @@
 mod audit;
 mod catch_up;
 mod commit;
+mod dead_letters;
 mod exactly_once;
 mod global_tables;
 mod idle_member;
@@ -20,6 +21,7 @@ mod state;
 pub use state::WorkerState;
 
 use super::commit_log::CommitLog;
+use super::dead_letters::DeadLetterQueue;
 use super::deploy::Deployer;
 use super::input::{decode_ahead, pause_waiting};
 use super::lookup::Peers;
@@ -41,6 +43,7 @@ use outage::OutageState;
 use replicas::ReplicaState;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
@@ -59,7 +62,8 @@ const RESTART_BACKOFF: Duration = Duration::from_millis(500);
 const DAMAGED_FILES_MAX: u32 = 3;
 
 pub struct Worker {
-    cluster: Box<dyn Cluster>,
+    cluster: Rc<dyn Cluster>,
+    dead_letters: Rc<DeadLetterQueue>,
     /// The plan as written. `plan` also has the repartitions that the deployment adds.
     declared_plan: Checked,
     plan: Arc<Checked>,
@@ -116,7 +120,16 @@ impl Worker {
                 plan.sources().map(|(at, _)| plan.nodes[at].schema.len()).fold(1, usize::max);
             config.poll_records = config.poll_records.min((bytes / 16 / (8 * columns)).max(64));
         }
+        let (cluster, shutdown) = (Rc::<dyn Cluster>::from(cluster), status.shutdown.clone());
         Worker {
+            dead_letters: DeadLetterQueue::new(
+                cluster.clone(),
+                clock.clone(),
+                shutdown,
+                &declared_plan,
+                &config,
+                &settings,
+            ),
             commits: RefCell::new(CommitLog::new(&config.application)),
             outage: OutageState::default(),
             unusable: Vec::new(),
@@ -169,6 +182,7 @@ impl Worker {
                 .collect();
             r.logged_drops = self.status.dropped_records.lock().clone();
             r.engine.dropped_records_mut().merge(&r.logged_drops);
+            r.drops.committed = r.engine.dropped_records();
             let end = ops::catch_panic(|| {
                 while !self.run_once(&mut r)? {}
                 Ok(())
@@ -187,6 +201,8 @@ impl Worker {
             if !r.needs_restart || self.status.shutdown.is_requested() {
                 return Ok(());
             }
+            self.dead_letters.dropped.take();
+            *self.status.dropped_records.lock() = r.drops.committed;
             self.status.set(State::Restoring);
             (waiters, self.restarted) = (r.catch_up_waiters, true);
         }
@@ -205,6 +221,7 @@ impl Worker {
             config,
             suspects,
             commits: &self.commits,
+            dead_letters: &self.dead_letters,
             is_operator_error: &self.outage.is_operator_error,
         }
     }
@@ -271,6 +288,7 @@ impl Worker {
         self.watch_plan(r)?;
         self.take_over(r)?;
         self.feed_global_tables(r, global_events)?;
+        self.replay_dead_letters(r)?;
         self.process(r)?;
         self.finish_draining(r)?;
         self.audit_if_due(r)?;
@@ -395,6 +413,7 @@ impl Worker {
             pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;
         }
         self.produce(r)?;
+        self.write_dead_letters(r)?;
         r.writer.poll()
     }
 

@@ -6,13 +6,16 @@
 //! that transaction: the writer then discards all records, and its owner checks `failure`.
 
 use super::commit_log::CommitSequence;
+use super::dead_letters::DeadLetterQueue;
 use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
 use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
 use super::sink_audit::COMMIT_HEADER;
 use super::transactions::{Transactions, is_group_error, is_permanent};
+use crate::dead_letters::RecordPosition;
 use crate::engine::{Engine, OutputBatch, TaskId};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::Clock;
@@ -38,6 +41,7 @@ pub struct RecordWriter {
     /// See `sink_audit::writer_ids`. Empty if output is not tagged.
     writer_ids: BTreeMap<String, String>,
     outputs: BTreeMap<TopicPartition, OutputEnd>,
+    dead_letters: Option<Rc<DeadLetterQueue>>,
 }
 
 /// The acknowledged output of this epoch in one partition.
@@ -90,7 +94,14 @@ impl RecordWriter {
             sequence: CommitSequence::default(),
             writer_ids: BTreeMap::new(),
             outputs: BTreeMap::new(),
+            dead_letters: None,
         }
+    }
+    /// Diverts the records that a sink would reject.
+    pub fn with_dead_letters(self, queue: &Rc<DeadLetterQueue>) -> RecordWriter {
+        // The previous writer's transaction may have been aborted.
+        queue.invalidate();
+        RecordWriter { dead_letters: Some(queue.clone()), ..self }
     }
     /// Writes all records in transactions, each of which begins with its first record.
     pub fn with_transactions(self, transactions: Box<dyn Transactions>) -> RecordWriter {
@@ -107,10 +118,20 @@ impl RecordWriter {
 
     /// Sends; waits while the producer's queue is full.
     pub fn send(&mut self, record: &ProducerRecord<'_>) -> Result<()> {
-        self.send_all(std::slice::from_ref(record))
+        self.route(std::slice::from_ref(record), &|_| None)
     }
-    /// Takes at least one record, all for one topic.
-    fn send_all(&mut self, records: &[ProducerRecord<'_>]) -> Result<()> {
+    fn route(
+        &mut self,
+        records: &[ProducerRecord<'_>],
+        origin: &dyn Fn(usize) -> Option<RecordPosition>,
+    ) -> Result<()> {
+        match self.dead_letters.clone() {
+            Some(queue) => queue.route(records, origin, &mut |records| self.send_all(records)),
+            None => self.send_all(records),
+        }
+    }
+    /// Takes at least one record, all for one topic. They bypass the dead-letter queue.
+    pub fn send_all(&mut self, records: &[ProducerRecord<'_>]) -> Result<()> {
         if self.transactions.is_some() && !self.begin()? {
             return Ok(());
         }
@@ -168,7 +189,8 @@ impl RecordWriter {
                 timestamp_ms: batch.times[i].max(1),
                 token,
             };
-            self.send_all(&rows.map(record).collect::<Vec<_>>())?;
+            let origin = |i| RecordPosition::of(batch.origin.as_deref(), first + i);
+            self.route(&rows.map(record).collect::<Vec<_>>(), &origin)?;
         }
         Ok(())
     }
@@ -233,7 +255,7 @@ impl RecordWriter {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<()> {
-        self.send(&ProducerRecord {
+        self.send_all(&[ProducerRecord {
             topic,
             partition,
             key: Some(key),
@@ -241,7 +263,7 @@ impl RecordWriter {
             headers: &[],
             timestamp_ms: 0,
             token: TRACKED,
-        })
+        }])
     }
     /// Starts tracking a newly assigned changelog partition at its end offset.
     pub fn track_changelog(&mut self, topic: &Arc<str>, partition: i32, next: i64) {
@@ -279,21 +301,23 @@ impl RecordWriter {
     /// Returns the number of reports.
     fn take_reports(&mut self, wait: Duration) -> Result<usize> {
         let reports = self.producer.poll_reports(10_000, wait);
-        reports.iter().try_for_each(|r| self.report(r))?;
+        // A rejection goes first, because it is the cause of the other failures of its transaction.
+        let is_rejection = |report: &&DeliveryReport| {
+            self.dead_letters.as_ref().is_some_and(|q| q.limits.borrow_mut().observe(report))
+        };
+        reports
+            .iter()
+            .find(is_rejection)
+            .into_iter()
+            .chain(&reports)
+            .try_for_each(|r| self.report(r))?;
         Ok(reports.len())
     }
     fn report(&mut self, r: &DeliveryReport) -> Result<()> {
         if let Some(e) = &r.error {
-            let advice = match e.code {
-                Code::INVALID_TIMESTAMP => {
-                    ". Records have their event time: raise the topic's \
-                     message.timestamp.after.max.ms or message.timestamp.before.max.ms"
-                }
-                _ => "",
-            };
             return Err(Error::new(
                 e.code,
-                format!("writing to {} [{}] failed: {}{advice}", r.topic, r.partition, e.message()),
+                format!("writing to {} [{}] failed: {}", r.topic, r.partition, e.message()),
             ));
         }
         if r.tokens.first() == Some(&TRACKED) && r.base_offset >= 0 {

@@ -3,6 +3,7 @@
 use super::{Compiled, Compiler, parse_backfill, take};
 use crate::catalog::{Object, Work};
 use crate::edit::identity::Insert;
+use crate::server::dead_letters::attach_topic;
 use crate::server::upgrade::is_same_definition;
 use wellhead_base::{Error, Result};
 use wellhead_streams::Plan;
@@ -70,7 +71,7 @@ impl Compiler<'_> {
         named: Option<CreateQuery>,
     ) -> Result<()> {
         let mut with = named.map(|query| query.with).unwrap_or_default();
-        let memory = take(&mut with, "memory");
+        let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
             return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
@@ -80,6 +81,7 @@ impl Compiler<'_> {
             ));
         }
         let mut plan = self.plan(statement, object)?;
+        letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;
         self.fit_to_release(&mut plan, object)?;
         object.job = Some(self.query(&plan, memory)?);
         Ok(())

@@ -57,8 +57,7 @@ impl Deployer<'_> {
         repeats: bool,
     ) -> Result<bool> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
-        let (mut options, mut functions) = (self.options(&target.manifest), self.functions.clone());
-        options.sink_ahead_ms = topics::sink_ahead_ms(self.connection.cluster, &target.plan)?;
+        let (options, mut functions) = (self.options(&target.manifest), self.functions.clone());
         if repeats {
             tracing::warn!("{application}: emitting events again, because some were in transit");
         } else {

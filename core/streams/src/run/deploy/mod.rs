@@ -19,6 +19,7 @@ pub use compacted::CONVERTED;
 pub use discover::sample;
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
+use super::dead_letters::DeadLetterQueue;
 use super::manifest::{
     self, FIRST_OFFSET, Manifest, ManifestEntry, ManifestHistory, MisplacedRecord, NEW_GENERATION,
     OUTDATED, checkpoint,
@@ -36,6 +37,7 @@ use crate::state::spill::MemoryBudget;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::rc::Rc;
 use std::sync::Arc;
 use target::{ObservedState, TargetState};
 use wellhead_base::btree::CollectBTree;
@@ -72,6 +74,7 @@ pub struct Deployer<'a> {
     pub config: &'a Config,
     pub suspects: &'a [MisplacedRecord],
     pub commits: &'a RefCell<CommitLog>,
+    pub dead_letters: &'a Rc<DeadLetterQueue>,
     /// Set if an operator or a user function has failed, which no retry corrects.
     pub is_operator_error: &'a Cell<bool>,
 }
@@ -138,7 +141,12 @@ impl Deployer<'_> {
         let dir = self.config.state_dir.as_ref().map(|dir| dir.join(&self.config.application));
         let max_bytes = Settings::parse(&self.config.client).ok().and_then(|s| s.state_max_bytes);
         let budget = max_bytes.map(|max_bytes| MemoryBudget::new(max_bytes, dir));
-        EngineOptions { timestamp_ahead_ms, budget, ..manifest.options(&self.config.application) }
+        EngineOptions {
+            timestamp_ahead_ms,
+            budget,
+            rejections: self.dead_letters.settings.policy(),
+            ..manifest.options(&self.config.application)
+        }
     }
 
     pub fn transactional_writer(&self) -> Result<RecordWriter> {
@@ -148,6 +156,7 @@ impl Deployer<'_> {
         let (producer, transactions) =
             cluster.transactional_producer(&application, partitioner.name())?;
         Ok(RecordWriter::new(producer, clock.clone(), shutdown.clone())
+            .with_dead_letters(self.dead_letters)
             .with_transactions(transactions))
     }
 
@@ -313,7 +322,6 @@ impl Deployer<'_> {
         }
         let tables = self.create_table_changelogs(&plan, &manifest, &observed)?;
         let (mut plan, mut options) = (plan, self.options(&manifest));
-        options.sink_ahead_ms = topics::sink_ahead_ms(self.connection.cluster, &plan)?;
         tables.iter().for_each(|table| table.attach(&mut plan, &mut options));
         let plan = Arc::new(plan);
         let engine = Engine::new(

@@ -56,6 +56,8 @@ pub struct World {
     pub late: RefCell<VecDeque<SentRecord>>,
     /// No record is delivered. A process that waits for one dies, and all of them are late.
     pub holds_records: Cell<bool>,
+    /// The topics without the permission DESCRIBE_CONFIGS.
+    pub undescribable: RefCell<BTreeSet<&'static str>>,
     /// Every request times out.
     pub is_down: Cell<bool>,
     /// Input that arrives while the next probe of end offsets is in flight.
@@ -80,6 +82,7 @@ impl World {
             same_identity: RefCell::default(),
             late: RefCell::default(),
             holds_records: Cell::default(),
+            undescribable: RefCell::default(),
             is_down: Cell::default(),
             during_probe: RefCell::default(),
 
@@ -102,6 +105,13 @@ impl World {
     pub fn configure(&self, name: &str, configs: &[(String, String)]) {
         for (_, log) in self.topics.borrow_mut().iter_mut().filter(|(tp, _)| *tp.topic == *name) {
             log.configs = configs.to_vec();
+        }
+    }
+
+    pub fn set_config(&self, topic: &str, name: &str, value: &str) {
+        for (_, log) in self.topics.borrow_mut().iter_mut().filter(|(tp, _)| *tp.topic == *topic) {
+            log.configs.retain(|(other, _)| other != name);
+            log.configs.push((name.to_owned(), value.to_owned()));
         }
     }
 
@@ -429,9 +439,16 @@ impl Cluster for SimCluster {
         self.world.inject_faults(self.id)
     }
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>> {
+        if self.world.undescribable.borrow().contains(topic) {
+            return Err(Error::code(Code::TOPIC_AUTHORIZATION_FAILED));
+        }
         let topics = self.world.topics.borrow();
         let log = topics.get(&TopicPartition::new(topic, 0));
         log.map(|log| log.configs.clone()).ok_or(Error::code(Code::UNKNOWN_TOPIC_OR_PARTITION))
+    }
+    fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()> {
+        self.world.set_config(topic, name, value);
+        Ok(())
     }
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
         if self.world.below(10_000) < self.world.faults.get().stalls {
@@ -766,7 +783,9 @@ impl SimProducer {
         }
         let Some((sent, token)) = self.pending.borrow_mut().pop_front() else { return };
         let (tp, time) = (sent.0.clone(), sent.1.time);
-        let appended = self.world.deliver(sent, self.transactional.then_some(self.id));
+        let valid = self.world.topics.borrow()[&tp].validate(&sent.1, self.world.clock.wall_ms());
+        let appended =
+            valid.and_then(|()| self.world.deliver(sent, self.transactional.then_some(self.id)));
         self.reports.borrow_mut().push_back(DeliveryReport {
             topic: tp.topic,
             partition: tp.partition,
@@ -854,7 +873,11 @@ impl Drop for SimProducer {
         if self.transactional {
             return;
         }
-        let sent = self.pending.take();
+        let (mut sent, now_ms) = (self.pending.take(), self.world.clock.wall_ms());
+        let topics = self.world.topics.borrow();
+        sent.retain(|((tp, r, _), _)| {
+            topics.get(tp).is_none_or(|log| log.validate(r, now_ms).is_ok())
+        });
         let n = self.world.below(sent.len() as u64 + 1) as usize;
         let n = if self.world.holds_records.get() { sent.len() } else { n };
         self.world.late.borrow_mut().extend(sent.into_iter().take(n).map(|(sent, _)| sent));

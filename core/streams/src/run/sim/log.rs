@@ -2,6 +2,7 @@
 
 use crate::run::compaction::CleanupPolicy;
 use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::{Code, Error, Result};
 
 #[derive(Clone, Debug, Default)]
 pub struct SimRecord {
@@ -40,6 +41,24 @@ pub struct Log {
 }
 
 impl Log {
+    /// Applies the limits that the topic's configs set.
+    pub fn validate(&self, record: &SimRecord, now_ms: i64) -> Result<()> {
+        let config = |name: &str| self.configs.iter().find(|c| c.0 == name).map(|c| &c.1);
+        let exceeds = |name, n: i64| config(name).is_some_and(|max| n > max.parse().unwrap());
+        let bytes = 68 + record.key.iter().chain(&record.value).map(Vec::len).sum::<usize>();
+        if exceeds("max.message.bytes", bytes as i64) {
+            Err(Error::new(Code::MSG_SIZE_TOO_LARGE, format!("a record of {bytes} bytes")))
+        } else if exceeds("message.timestamp.after.max.ms", record.time - now_ms)
+            || exceeds("message.timestamp.before.max.ms", now_ms - record.time)
+        {
+            Err(Error::code(Code::INVALID_TIMESTAMP))
+        } else if record.key.is_none() && config("cleanup.policy").is_some_and(|p| p == "compact") {
+            Err(Error::code(Code::INVALID_RECORD))
+        } else {
+            Ok(())
+        }
+    }
+
     pub fn end(&self) -> i64 {
         self.entries.len() as i64
     }

@@ -12,6 +12,7 @@ mod edits;
 mod failover;
 mod group;
 mod log;
+mod odd_records;
 mod panics;
 mod recovery;
 mod relational;

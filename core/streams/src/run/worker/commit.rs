@@ -79,6 +79,7 @@ impl Worker {
             r.engine.finish_commit();
         }
         self.write_all(r)?;
+        self.commit_dead_letters(r)?;
         self.repair(r)?;
         self.serve_queries_until(r, |r, wait| r.writer.try_flush(wait));
         r.writer.flush()?;
@@ -160,6 +161,7 @@ impl Worker {
 
     pub(super) fn record_commit(&self, r: &mut WorkerState, offsets: Vec<TopicPartitionOffset>) {
         r.metrics.commits += 1;
+        self.publish_drops(r);
         r.writer.sequence.next = r.writer.sequence.next.saturating_add(1);
         self.purge(r, &offsets);
         r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();

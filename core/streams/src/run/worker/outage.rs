@@ -20,6 +20,8 @@ pub struct OutageState {
     pub is_operator_error: Cell<bool>,
     /// The id under which this process last had an assignment.
     pub member_id: Option<String>,
+    /// The sum of the committed source offsets at the last rejection, and the rejections there.
+    pub rejections: (i64, u32),
     lacks_source: Cell<bool>,
     warned_ms: Option<i64>,
 }
@@ -40,6 +42,9 @@ impl Worker {
         #[cfg(test)]
         if crate::run::sim::Bug::OutagesAreFatal.is_planted() {
             return false;
+        }
+        if self.outlasts_rejection(e, running.as_deref()) {
+            return true;
         }
         let has_run_here = || {
             self.config

@@ -40,6 +40,7 @@ impl Worker {
         self.abandon_transaction(r)?;
         // Memory matches the committed state, unless the commit failed.
         r.commit_at_revoke = Some(std::mem::take(&mut r.last_commit)).filter(|_| !lost && !r.dirty);
+        self.roll_back_drops(r, r.commit_at_revoke.is_some());
         r.engine.reset_inputs();
         if r.commit_at_revoke.is_none() {
             r.close_tasks(|_| false);
@@ -152,6 +153,7 @@ impl Worker {
             r.assigned.clear();
             return Ok(());
         }
+        self.open_dead_letters(r)?;
         r.taking_over = self.start_audit(r, &committed)?;
         self.choose_repartition_mode(r)?;
         if r.taking_over {

@@ -1,5 +1,6 @@
 //! Starts a deployment: waits for a conversion, and creates the clients and the worker's state.
 
+use super::dead_letters::DropState;
 use super::global_tables::GlobalProgress;
 use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
 use crate::engine::Engine;
@@ -34,7 +35,9 @@ impl Worker {
         }
         let producer = self.cluster.producer(self.options.partitioner.name())?;
         let mut writer =
-            RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone());
+            RecordWriter::new(producer, self.clock.clone(), self.status.shutdown.clone())
+                .with_dead_letters(&self.dead_letters);
+        self.dead_letters.create_topic()?;
         let Some((deployment, mut engine)) = self.deploy(&mut writer)? else { return Ok(None) };
         engine.set_threads(self.settings.threads());
         (self.plan, self.options) = (deployment.plan.clone(), deployment.options.clone());
@@ -133,9 +136,11 @@ impl Worker {
             is_idle_member: false,
             replicas,
             offsets_fetched_ms: now,
+            drops: DropState::default(),
             logged_drops: DroppedRecords::default(),
         };
         self.load_global_tables(&mut running, &counts)?;
+        running.drops.at_start = running.engine.dropped_records().total();
         let topics: BTreeSet<String> =
             running.all_partitions.iter().map(|t| t.topic.to_string()).collect_btree();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();

@@ -1,5 +1,6 @@
 //! What a worker holds for one deployment: its engine, clients, positions and timers.
 
+use super::dead_letters::DropState;
 use super::global_tables::GlobalProgress;
 use super::source_tables::TableProgress;
 use super::{AuditState, CatchUpWaiter, ReplicaState, TransactionState};
@@ -94,6 +95,7 @@ pub struct WorkerState {
     pub(super) replicas: ReplicaState,
     /// When the group's committed offsets were last fetched.
     pub(super) offsets_fetched_ms: i64,
+    pub(super) drops: DropState,
     /// The dropped records that have been logged.
     pub(super) logged_drops: DroppedRecords,
 }

@@ -106,7 +106,7 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
         S::DropSink { name, if_exists } => return Command::DropSink { name, if_exists },
         S::ShowSinks => return Command::ShowSinks,
         S::Pause(name) => return Command::Pause(name),
-        S::Resume(name) => return Command::Resume(name),
+        S::Resume(name) | S::Recover { name, .. } => return Command::Resume(name),
         S::ExplainStored(name) => return Command::Explain(name),
         S::ExplainScript(_) => return Command::Explain(String::new()),
         S::NamedInsert(_, insert) => return convert(*insert),

@@ -5,6 +5,8 @@ use crate::sql::{Position, Statement};
 use wellhead_base::Result;
 use wellhead_sql::parse::Grammar;
 pub use wellhead_sql::parse::SimpleSelect;
+#[doc(hidden)]
+pub use wellhead_sql::syntax::RecoveryAction;
 use wellhead_sql::syntax::{self, Parsed};
 pub use wellhead_sql::syntax::{CreateQuery, CreateSink};
 
@@ -52,6 +54,16 @@ impl ScriptStatement {
         }
     }
 
+    /// The action of SKIP or REPLAY.
+    #[doc(hidden)]
+    pub fn recovery_action(&self) -> Option<RecoveryAction> {
+        if let syntax::Statement::Recover { action, .. } = self.tree()? {
+            Some(action)
+        } else {
+            None
+        }
+    }
+
     /// `Command` is exhaustive, so what it cannot hold is parsed again.
     fn tree(&self) -> Option<syntax::Statement> {
         let parsed = wellhead_sql::parse::parse_script(&self.positioned_text(), Grammar::Cluster);
@@ -69,6 +81,7 @@ pub enum Command {
     },
     ShowSinks,
     Pause(String),
+    /// Also SKIP and REPLAY, which restart a query too.
     Resume(String),
     /// `EXPLAIN name`.
     Explain(String),

@@ -1,0 +1,155 @@
+//! The dead letters of stored queries: the option `dead_letter_topic`, SKIP, REPLAY and the counts.
+
+use super::node::{Node, REQUEST_TIMEOUT};
+use crate::catalog::{DesiredState, Object, to_json};
+use crate::protocol::Status;
+use std::collections::BTreeMap;
+use wellhead_base::ids::topic_name_valid;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{Identity, Kind, Operation};
+use wellhead_client::admin::{ConfigResource, ResourceType};
+use wellhead_streams::Format;
+use wellhead_streams::format::InputCheck;
+use wellhead_streams::plan::{NodeOp, Plan, Sink, SourceKind};
+use wellhead_streams::run::{App, SKIP_ADVICE};
+use wellhead_streams::sql::stored::RecoveryAction;
+
+/// Errors and warnings travel in every heartbeat. This leaves room for the SKIP statement.
+const TEXT_CHARS_MAX: usize = 700;
+const SKIPPED_MAX: usize = 1_000;
+
+/// Stores the topic as a sink for each source's unreadable records, which release 0.3 can run.
+pub fn attach_topic(plan: &mut Plan, topic: &str) -> Result<()> {
+    if plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Sink(sink) if sink.topic == topic)) {
+        return Err(Error::invalid_arg("dead_letter_topic must differ from the query's own topic"));
+    }
+    let is_source = |at: &usize| match &plan.nodes[*at].op {
+        NodeOp::Source(source) => source.kind != SourceKind::Global,
+        _ => false,
+    };
+    for source in (0..plan.nodes.len()).filter(is_source).collect::<Vec<_>>() {
+        let letters = plan.push(NodeOp::DeadLetters, vec![source]);
+        let sink = Sink {
+            topic: topic.to_owned(),
+            format: Format::Json,
+            key_format: None,
+            columns: None,
+            key: None,
+            partitions: Some(1),
+        };
+        plan.push(NodeOp::Sink(sink), vec![letters]);
+    }
+    Ok(())
+}
+
+/// Undoes `attach_topic`, because the dead-letter queue writes that topic.
+fn detach_topic(plan: &mut Plan) -> Option<String> {
+    let mut topic = None;
+    while let [.., letters, last] = &plan.nodes[..]
+        && let (NodeOp::DeadLetters, NodeOp::Sink(sink)) = (&letters.op, &last.op)
+    {
+        topic = Some(sink.topic.clone());
+        plan.nodes.truncate(plan.nodes.len() - 2);
+    }
+    topic
+}
+
+/// The streams properties of a query's dead-letter queue.
+pub fn properties(node: &Node, object: &Object, plan: &mut Plan) -> Result<[(String, String); 4]> {
+    let replay = Some(object.recovery.replay).filter(|id| *id != 0).map(|id| id.to_string());
+    let all = [
+        ("dead.letter.topic", detach_topic(plan).unwrap_or_default()),
+        ("dead.letter.skip", object.recovery.skipped.join(",")),
+        ("dead.letter.replay", replay.unwrap_or_default()),
+        ("sink.configs", sink_configs(node, object)?),
+    ];
+    Ok(all.map(|(name, value)| (name.to_owned(), value)))
+}
+
+/// The owner needs only Write on the outputs, so the node describes them.
+fn sink_configs(node: &Node, object: &Object) -> Result<String> {
+    let is_hidden = |topic: &&String| {
+        !node.host.permits(&object.owner, Operation::DescribeConfigs, Kind::Topic, topic)
+    };
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for name in object.job.iter().flat_map(|job| &job.writes).filter(is_hidden) {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: name.clone() };
+        let found =
+            node.admin(&Identity::node())?.admin.describe_configs(&[topic], REQUEST_TIMEOUT)?;
+        let entries = found.into_iter().filter_map(|(_, entries)| entries.ok()).flatten();
+        all.insert(name, entries.filter_map(|entry| Some((entry.name, entry.value?))).collect());
+    }
+    Ok(to_json(&all))
+}
+
+/// Records a SKIP or REPLAY in the object, and returns the statement's message.
+pub fn apply(
+    node: &Node,
+    object: &mut Object,
+    action: RecoveryAction,
+    request_id: u64,
+) -> Result<String> {
+    let Object { name, job, recovery, desired, .. } = object;
+    if job.is_none() {
+        return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
+    } else if !node.host.standard_sql_enabled()? {
+        let text = "SKIP and REPLAY need wellhead.version 4: finish the upgrade of all nodes first";
+        return Err(Error::new(Code::UNSUPPORTED_VERSION, text));
+    }
+    let when = if *desired == DesiredState::Running { "" } else { " after RESUME" };
+    let RecoveryAction::Skip(record) = action else {
+        recovery.replay = request_id.max(1);
+        return Ok(format!("{name} replays its dead letters{when}"));
+    };
+    if !is_record_name(&record) {
+        return Err(Error::invalid_arg(format!(
+            "SKIP takes a record such as 'orders-0@17': copy it from the error of {name}"
+        )));
+    }
+    let message = format!("{name} skips {record}{when}");
+    recovery.skipped.retain(|other| *other != record);
+    if recovery.skipped.len() >= SKIPPED_MAX {
+        return Err(Error::invalid_arg(format!(
+            "{name} already skips {SKIPPED_MAX} records: remove the option strict instead"
+        )));
+    }
+    recovery.skipped.push(record);
+    Ok(message)
+}
+
+/// `TOPIC-PARTITION@OFFSET`, or `NAME/DIGEST`.
+fn is_record_name(name: &str) -> bool {
+    let by_offset = || {
+        let (partition, offset) = name.split_once('@')?;
+        let (topic, partition) = partition.rsplit_once('-')?;
+        let (partition, offset): (u32, u64) = (partition.parse().ok()?, offset.parse().ok()?);
+        (format!("{topic}-{partition}@{offset}") == name).then_some(topic)
+    };
+    let is_digest = |text: &str| text.len() == 32 && u128::from_str_radix(text, 16).is_ok();
+    let by_digest = name.split_once('/').filter(|(_, digest)| is_digest(digest));
+    by_digest.map(|(of, _)| of).or_else(by_offset).is_some_and(topic_name_valid)
+}
+
+/// Replaces the advice for programs in the error of a strict query.
+pub fn with_skip_statement(e: Error, query: &str) -> Error {
+    let Some((problem, record)) = e.message().rsplit_once(SKIP_ADVICE) else { return e };
+    let problem: String = problem.chars().take(TEXT_CHARS_MAX).collect();
+    let is_plain = query.starts_with(char::is_alphabetic)
+        && query.chars().all(|c| c.is_alphanumeric() || c == '_');
+    let query =
+        if is_plain { query.to_owned() } else { format!("\"{}\"", query.replace('"', "\"\"")) };
+    Error::new(e.code, format!("{problem}. To skip the record, run SKIP '{record}' IN {query}"))
+}
+
+/// Only committed work counts, because a restart repeats the rest.
+pub fn report(app: &App, dropped_before: u64, status: &mut Status) {
+    let counts = app.dead_letter_counts();
+    status.dropped = status.dropped.max(dropped_before + counts.dropped + counts.dropped_at_start);
+    status.dead_letters = counts.stored.or(status.dead_letters);
+    let sources = app.plan().sources().map(|(_, source)| InputCheck::logged(source));
+    status.warnings = summary(&sources.flat_map(|check| check.all_warnings()).collect::<Vec<_>>());
+}
+
+pub fn summary(warnings: &[String]) -> Option<String> {
+    (!warnings.is_empty()).then(|| warnings.join("\n").chars().take(TEXT_CHARS_MAX).collect())
+}

@@ -1,0 +1,122 @@
+//! Odd records, SKIP and REPLAY.
+
+use super::isolation::{SECURED, allow, log_in};
+use super::*;
+use wellhead_broker::extension::{CLUSTER, Operation};
+use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
+
+impl User {
+    fn limit_size(&self, topic: &str, bytes: usize) {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+        let (name, value) = ("max.message.bytes".to_owned(), Some(bytes.to_string()));
+        let changes = [(topic, vec![ConfigChange { name, op: AlterOp::Set, value }])];
+        self.admin
+            .incremental_alter_configs(&changes, TIMEOUT, false)
+            .unwrap()
+            .remove(0)
+            .1
+            .unwrap();
+    }
+
+    /// Waits for the number of a query's records and of its dead letters.
+    #[track_caller]
+    fn await_counts(&self, name: &str, records: usize, dead_letters: usize) {
+        until("the dead letters", || self.query(name)["dead_letters"] == dead_letters);
+        until("the records", || self.values(name).len() == records);
+    }
+}
+
+#[test]
+fn odd_records_pass_a_chain_of_queries() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, mut user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE STREAM a (at timestamp, pad string, amuont int)
+             WITH (timestamp = 'at', partitions = 1);
+         CREATE STREAM b WITH (dead_letter_topic = 'bad') AS SELECT * FROM a;
+         CREATE STREAM c AS SELECT pad FROM b;
+         CREATE TABLE keys AS SELECT pad, count(*) AS n FROM a GROUP BY pad",
+    );
+    user.properties.push(("message.max.bytes".into(), "2000000".into()));
+    for (at, bytes) in [(253_402_214_400_000_i64, 1), (1 << 51, 1), (-1, 1_020_000), (1, 1_020_000)]
+    {
+        let value = format!(r#"{{"at":{at},"pad":"{}","amount":1}}"#, "x".repeat(bytes));
+        user.produce(&ProducerRecord::to("a").value(value.as_bytes()));
+    }
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.values("c").len(), 3);
+    let [letter] = &user.values("bad")[..] else { panic!("not one letter") };
+    assert!(letter.contains("before 1970") && letter.contains(r#""truncated":true"#), "{letter}");
+    until("the warning", || user.query("b")["warnings"].to_string().contains("amuont"));
+    assert_eq!(user.column("SHOW QUERIES", "restarts"), [0, 0, 0]);
+}
+
+#[test]
+fn a_replay_follows_a_raised_limit_and_needs_no_further_acl() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    let ann = log_in(&broker, &root, "ann");
+    root.run(ORDERS);
+    allow(&root, "ann", Operation::Create, CLUSTER);
+    allow(&root, "ann", Operation::Read, "orders");
+    allow(&root, "ann", Operation::Write, "wide");
+    let create = |memory| {
+        ann.run(&format!(
+            "CREATE OR REPLACE STREAM wide WITH (memory = '{memory} MiB') AS
+         SELECT repeat(item, n) AS x, repeat('y', n) AS y, repeat('z', n) AS z FROM orders"
+        ))
+    };
+    create(16);
+    root.limit_size("wide", 1000);
+    root.run("INSERT INTO orders VALUES ('x', 2000), ('x', 1), ('x', 900000)");
+    root.await_counts("wide", 1, 2);
+    assert_eq!(root.query("wide")["dropped"], 2);
+    root.limit_size("wide", 3_000_000);
+    ann.run("REPLAY wide");
+    root.await_counts("wide", 2, 1);
+    create(64);
+    ann.run("REPLAY wide; REPLAY wide");
+    root.await_counts("wide", 3, 0);
+    assert_eq!(root.values("orders").len(), 3);
+}
+
+#[test]
+fn the_statement_in_a_strict_error_skips_the_record_for_good() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE STREAM a (n int) WITH (partitions = 1, strict = true);
+         CREATE STREAM b AS SELECT repeat('x', n) AS x, repeat('y', n) AS y FROM a",
+    );
+    user.produce(&ProducerRecord::to("a").value(b"oops"));
+    user.run("INSERT INTO a VALUES (600000), (1)");
+    user.await_state("b", "failed", "run SKIP 'a-0@0' IN b");
+    user.refused("SKIP 'a' IN b", "copy it from the error");
+    user.refused("REPLAY a", "has no query");
+    user.run("SKIP 'a-0@0' IN b");
+    user.await_state("b", "failed", "run SKIP 'a-0@1' IN b");
+    until("restarts", || user.query("b")["restarts"].as_i64() > Some(1));
+    assert!(user.query("b")["dropped"].as_i64() <= Some(1));
+    user.run("PAUSE b; SKIP 'a-0@1' IN b");
+    drop((user, broker));
+
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("RESUME b");
+    user.await_counts("b", 1, 2);
+}
+
+#[test]
+fn a_row_without_values_is_not_a_deletion() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE TABLE t (k int KEY, v int) WITH (partitions = 1);
+         CREATE TABLE ids (k int KEY) WITH (partitions = 1);
+         CREATE TABLE plain (k int KEY, v string) WITH (partitions = 1, format = 'text');
+         INSERT INTO t VALUES (1, NULL), (2, 2); INSERT INTO t (k) VALUES (2);
+         INSERT INTO ids VALUES (1); INSERT INTO ids (k) VALUES (2)",
+    );
+    assert_eq!(user.column("SELECT * FROM t", "k"), [1]);
+    assert_eq!(user.column("SELECT * FROM ids", "k"), [1, 2]);
+    user.refused("INSERT INTO plain VALUES (1, NULL)", "cannot hold NULL");
+}

@@ -1,0 +1,13 @@
+//! An application's dead-letter queue (like KIP-1034). See docs/internals/queries.md.
+
+mod limits;
+mod queue;
+mod store;
+
+pub use limits::RECORD_BYTES_MAX;
+pub use queue::{DeadLetterCounts, DeadLetterQueue};
+pub use store::{Entry, EntryAssembler, topic_name};
+
+/// Produces records of one topic, without checking them.
+pub type Produce<'a> =
+    dyn FnMut(&[wellhead_client::ProducerRecord<'_>]) -> wellhead_base::Result<()> + 'a;

@@ -1,0 +1,165 @@
+//! The dead letters that wait for a replay, in the compacted `<application>-streams-dead-letters`.
+//!
+//! A record's key is the letter's id, and its value an [`Entry`]. A large letter is truncated
+//! there, and the slices of its JSON precede it under the keys `ID#0`, `ID#1` and so on.
+
+use super::Produce;
+use crate::dead_letters::DeadLetter;
+use crate::run::ranges::{Connection, OffsetRanges};
+use crate::run::{Config, topics};
+use crate::state::sorted::SortedStore;
+use crate::state::spill::MemoryBudget;
+use crate::state::{Store, rows};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+use wellhead_client::admin::NewTopic;
+use wellhead_client::{ProducerRecord, TopicPartition};
+
+const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 512 << 10 };
+
+pub fn topic_name(application: &str) -> String {
+    format!("{application}-streams-dead-letters")
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Entry {
+    #[serde(skip)]
+    pub id: String,
+    pub letter: DeadLetter,
+    /// It can be replayed while its table or source has this version. None: never.
+    pub version: Option<String>,
+    /// Of the sink; -1: the producer chooses.
+    pub partition: i32,
+    /// The value of `dead.letter.replay` when it last failed.
+    pub replay: String,
+    pub parts: usize,
+}
+
+pub struct LetterStore {
+    topic: NewTopic,
+    exists: bool,
+    /// By id: the offset, or -1 if it was written since the load, and the number of parts.
+    index: SortedStore,
+    pub len: u64,
+    /// What was loaded, if an entry has another value of `dead.letter.replay`.
+    pub due: Option<OffsetRanges>,
+    replay: String,
+}
+
+impl LetterStore {
+    pub fn load(
+        connection: Connection<'_>,
+        config: &Config,
+        replay: &str,
+        budget: Option<&Arc<MemoryBudget>>,
+    ) -> Result<LetterStore> {
+        let topic = topics::dead_letter_store(config, topic_name(&config.application));
+        let found = topics::existing_among(connection.cluster, std::iter::once(&topic.name))?;
+        let ranges = connection.log_extents(found.keys().map(|t| TopicPartition::new(&**t, 0)))?;
+        let (mut index, exists) = (SortedStore::default(), !found.is_empty());
+        budget.inspect(|budget| _ = index.set_budget(budget, "of the dead letters"));
+        let mut store =
+            LetterStore { topic, exists, index, len: 0, due: None, replay: replay.into() };
+        let mut is_due = false;
+        connection.read(ranges.clone(), |set| {
+            for record in set.iter() {
+                let Some(id) = record.key.filter(|key| !key.contains(&b'#')) else { continue };
+                let entry = record.value.and_then(|v| serde_json::from_slice::<Entry>(v).ok());
+                is_due |= entry.as_ref().is_some_and(|entry| entry.replay != replay);
+                store.set(id, entry.map(|entry| (record.offset, entry.parts)))?;
+            }
+            Ok(())
+        })?;
+        store.due = (is_due && store.len > 0 && !replay.is_empty()).then_some(ranges);
+        Ok(store)
+    }
+
+    /// The offset of a letter, and the number of its parts.
+    pub fn get(&self, id: &[u8]) -> Result<Option<(i64, usize)>> {
+        let Some(value) = self.index.get(id)? else { return Ok(None) };
+        let from = &mut &value[..];
+        Ok(Some((rows::take_u64(from)? as i64, rows::take_u64(from)? as usize)))
+    }
+
+    fn set(&mut self, id: &[u8], to: Option<(i64, usize)>) -> Result<()> {
+        self.len = self.len + u64::from(to.is_some()) - u64::from(self.get(id)?.is_some());
+        let value = to.map(|(offset, parts)| [offset, parts as i64].map(i64::to_be_bytes).concat());
+        self.index.apply(id, value.as_deref())
+    }
+
+    /// Adds or replaces a letter. The first one creates the topic.
+    pub fn put(
+        &mut self,
+        connection: Connection<'_>,
+        mut entry: Entry,
+        out: &mut Produce<'_>,
+    ) -> Result<()> {
+        if !self.exists {
+            topics::create(connection.cluster, std::slice::from_ref(&self.topic)).map_err(|e| {
+                let (letter, topic) = (&entry.letter, &self.topic.name);
+                let advice =
+                    format!("To keep such records, allow CREATE, READ and WRITE on {topic}");
+                Error::new(e.code, format!("{letter}. {advice} ({})", e.message()))
+            })?;
+            self.exists = true;
+        }
+        let large = Some(entry.letter.to_json()).filter(|json| json.len() > PART_BYTES);
+        if large.is_some() {
+            entry.letter = entry.letter.truncated();
+        }
+        entry.parts = self.write_parts(&entry.id, &large.unwrap_or_default(), out)?;
+        entry.replay.clone_from(&self.replay);
+        let value = serde_json::to_vec(&entry).expect("an entry is plain data");
+        self.write(&entry.id, Some(&value), out)?;
+        self.set(entry.id.as_bytes(), Some((-1, entry.parts)))
+    }
+
+    pub fn remove(&mut self, id: &str, out: &mut Produce<'_>) -> Result<()> {
+        if self.get(id.as_bytes())?.is_none() {
+            return Ok(());
+        }
+        self.write(id, None, out)?;
+        self.write_parts(id, &[], out)?;
+        self.set(id.as_bytes(), None)
+    }
+
+    /// Also deletes the surplus parts of the previous letter with this id.
+    fn write_parts(&self, id: &str, json: &[u8], out: &mut Produce<'_>) -> Result<usize> {
+        let mut parts = json.chunks(PART_BYTES);
+        let (count, before) = (parts.len(), self.get(id.as_bytes())?.map_or(0, |(_, n)| n));
+        for index in 0..count.max(before) {
+            self.write(&format!("{id}#{index}"), parts.next(), out)?;
+        }
+        Ok(count)
+    }
+
+    fn write(&self, key: &str, value: Option<&[u8]>, out: &mut Produce<'_>) -> Result<()> {
+        let record = ProducerRecord::to(&self.topic.name).key(key.as_bytes());
+        out(&[ProducerRecord { partition: 0, value, ..record }])
+    }
+}
+
+/// Turns the topic's records back into whole entries.
+#[derive(Default)]
+pub struct EntryAssembler(BTreeMap<String, Vec<u8>>);
+
+impl EntryAssembler {
+    /// An entry that has been replaced may have lost its parts to compaction, and is then None.
+    pub fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Entry> {
+        let (key, value) = (std::str::from_utf8(key?).ok()?, value?);
+        if let Some((id, index)) = key.split_once('#') {
+            let json = self.0.entry(id.to_owned()).or_default();
+            json.truncate(if index == "0" { 0 } else { usize::MAX });
+            json.extend(value);
+            return None;
+        }
+        let (json, mut entry) = (self.0.remove(key), serde_json::from_slice::<Entry>(value).ok()?);
+        if entry.parts > 0 {
+            entry.letter = serde_json::from_slice(&json?).ok()?;
+        }
+        Some(Entry { id: key.to_owned(), ..entry })
+    }
+}
