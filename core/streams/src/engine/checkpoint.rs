@@ -1,9 +1,11 @@
 //! The metadata of a committed offset: entries of the form `name=1,2,3`, separated by spaces.
 
 use super::exchange::LEGACY_SENDER;
-use super::inbox::{NEVER, QueueId};
+use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, ROWS_PER_RECORD};
+use super::task::Task;
 use super::{Engine, short_name};
+use crate::plan::CheckedNode;
 use std::collections::BTreeMap;
 use std::fmt;
 use wellhead_base::btree::CollectBTree;
@@ -14,6 +16,14 @@ const WATERMARK: &str = "wm.";
 const SENT: &str = "sent.";
 /// Per sender of a repartition partition: how far its rows are processed beyond the offset.
 const PROCESSED: &str = "skip";
+/// Of a source partition: its greatest processed event time, and 1 if it is live.
+const SEEN: &str = "seen";
+/// Of a source partition: the stream time at which its operators are held, if they are.
+const HOLD: &str = "hold";
+/// Per store that is held: `OperatorHold::deferred`.
+const DEFERRED: &str = "deferred.";
+/// Of a table that is looked up: `Lookahead::first_time`.
+const FIRST_TIME: &str = "oldest";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint(BTreeMap<String, Vec<i64>>);
@@ -41,6 +51,7 @@ impl Checkpoint {
     /// Without what refers to the records at the committed offset.
     pub(crate) fn rewound(mut self) -> Checkpoint {
         self.0.remove(PROCESSED);
+        self.0.remove(SEEN);
         self
     }
 
@@ -51,7 +62,7 @@ impl Checkpoint {
     }
 
     pub fn replace_watermarks(&mut self, from: Checkpoint) {
-        self.0.retain(|name, _| !name.starts_with(WATERMARK));
+        self.0.retain(|name, _| ![WATERMARK, HOLD, DEFERRED].iter().any(|p| name.starts_with(p)));
         self.0.extend(from.0);
     }
 
@@ -75,9 +86,9 @@ impl Engine {
     pub fn first_waiting(&self, topic: &str, partition: i32) -> Option<i64> {
         let node = *self.node_by_topic.get(topic)?;
         let task = self.tasks.get(&self.shared.task_of(node, partition))?;
-        let mut queued = task.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
+        let queued = task.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
         if task.sources.contains_key(&node) {
-            return queued.find_map(|item| item.rows.as_ref()?.first_offset());
+            return task.first_waiting_rows(&self.shared, node)?.first_offset();
         }
         let open = task.uncommitted.iter().filter(|(port, _)| port.node == node);
         let items = open.flat_map(|(_, open)| &open.items).map(|(_, item)| item).chain(queued);
@@ -111,12 +122,63 @@ impl Engine {
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);
         }
-        out
+        self.with_holds(out, task, self.node_by_topic[topic])
+    }
+
+    fn with_holds(&self, mut out: Checkpoint, task: &Task, input: usize) -> Checkpoint {
+        for (node, hold) in task.holds.iter().filter(|(_, hold)| hold.deferred.is_some()) {
+            out = out.with(&deferred_name(&self.shared.plan.nodes[*node]), hold.deferred);
+        }
+        let Some(partition) = task.sources.get(&input) else { return out };
+        let waiting = task.inbox.queues_of(input).find_map(|(_, queue)| queue.items.front());
+        let seen = partition.max_time.min(waiting.map_or(i64::MAX, QueueItem::key));
+        if seen != NEVER || partition.idle_at_ms.is_some() {
+            out.0
+                .insert(SEEN.to_owned(), vec![seen.max(-1), partition.idle_at_ms.is_some().into()]);
+        }
+        let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
+        out.with(HOLD, self.held_stream_time(input, task.id))
+            .with(FIRST_TIME, lookups.find_map(|lookup| lookup.lookahead.lock().first_time))
+    }
+
+    fn resume_holds(&mut self, input: usize, partition: i32, offset: i64, from: &Checkpoint) {
+        let Some(task) = self.tasks.get_mut(&self.shared.task_of(input, partition)) else { return };
+        for (node, hold) in &mut task.holds {
+            let committed = from.get(&deferred_name(&self.shared.plan.nodes[*node]));
+            hold.deferred = hold.deferred.max(committed);
+        }
+        if let (Some(partition), &[seen, is_live]) = (task.sources.get_mut(&input), from.list(SEEN))
+        {
+            partition.max_time = if seen < 0 { NEVER } else { seen };
+            partition.idle_at_ms = (is_live == 1).then_some(i64::MAX);
+            self.sources
+                .entry(input)
+                .and_modify(|s| s.max_time = s.max_time.max(partition.max_time));
+        }
+        // Without the entry, the table may be of any age.
+        if let Some(time) = from.get(FIRST_TIME).or((offset > 0).then_some(0)) {
+            let lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
+            lookups.for_each(|lookup| lookup.lookahead.lock().note_time(time));
+        }
+    }
+
+    /// Keeps a replay from closing the windows that were held open at a commit. Their rows would be
+    /// lost, because a replay emits no events.
+    pub(crate) fn hold_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
+        let node = self.node_by_topic[topic];
+        if let Some((task, time)) =
+            self.tasks.get_mut(&self.shared.task_of(node, partition)).zip(commit.get(HOLD))
+        {
+            task.sources.entry(node).and_modify(|source| source.replay_hold = time);
+        }
     }
 
     /// Continues an input partition from a committed offset.
     pub fn resume(&mut self, topic: &str, partition: i32, offset: i64, from: &Checkpoint) {
         let shared = self.shared.clone();
+        if let Some(&input) = self.node_by_topic.get(topic) {
+            self.resume_holds(input, partition, offset, from);
+        }
         // An edit may have moved a sender to another task of the same partition number.
         for (node, repartition) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
@@ -157,4 +219,8 @@ impl Engine {
             }
         }
     }
+}
+
+fn deferred_name(operator: &CheckedNode) -> String {
+    format!("{DEFERRED}{}", short_name(operator.store.as_ref().map_or("", |store| &store.name)))
 }

@@ -6,6 +6,7 @@
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
 use super::exchange_state::{OutboundRows, RepartitionSender};
+use super::holds::Hold;
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
 use super::task::Task;
@@ -38,10 +39,12 @@ impl Task {
             read_at: self.read_at,
             complete: self.complete(|input| timing.nodes[input].level < level),
             requested,
+            hold: sender.hold,
             ..RepartitionHeader::new(self.id.partition, sender.next_commit())
         };
         let changed = sender.marker.is_none_or(|last| {
             marker.watermark > last.watermark
+                || marker.hold != last.hold
                 || requested > last.requested
                 || last.complete < requested.min(marker.complete)
         });
@@ -152,6 +155,8 @@ impl Engine {
                 let (header, rows) =
                     repartition.read(values[0].unwrap_or_default()).map_err(unreadable)?;
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
+                let released = &mut self.released_times[shared.holds.group_of[node]];
+                *released = header.hold.released.max(*released);
                 let port = QueueId::new(&shared.timing, node, header.sender);
                 self.task(id)?.accept(&shared, port, &header, rows, position(start));
             }
@@ -191,17 +196,29 @@ impl Engine {
     /// and then commits, before any row is processed.
     pub fn take_over(&mut self, now_ms: i64) {
         let stamp = self.request_progress(now_ms);
+        // The hold of the last commit is unknown, and the present one may not cover its rows.
+        let delays_results = self.delays_results();
+        let is_derived = self.sources.values().any(super::SourceState::is_derived);
         for task in self.tasks.values_mut() {
             task.read_at = stamp;
             for (node, sender) in &mut task.senders {
+                let from = &self.shared.timing.nodes[self.shared.plan.nodes[*node].inputs[0].node];
+                let mut hold = Hold::default();
+                if let Some(inputs) = self.shared.holds.repartitions.get(node) {
+                    let is_held = is_derived || delays_results && !inputs.buffers.is_empty();
+                    hold.upstream = if is_held { NEVER } else { hold.upstream };
+                    hold.released = task.watermarks.get(&from.domain).copied().unwrap_or(NEVER);
+                }
                 if sender.commit.epoch > 0 {
                     let marker = RepartitionHeader::new(task.id.partition, sender.commit);
+                    let marker = RepartitionHeader { hold, ..marker };
                     self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
                 }
                 // The clock keeps epochs rising when the group's offsets are replaced.
                 let epoch = sender.commit.epoch.saturating_add(1).max(now_ms);
                 *sender = RepartitionSender {
                     commit: CommitId { epoch, sequence: 0 },
+                    hold,
                     ..RepartitionSender::default()
                 };
             }
@@ -279,6 +296,7 @@ impl Task {
             return;
         }
         open.epoch = commit.epoch;
+        queue.hold.push(position, header.hold);
         open.items.retain(|(of, _)| of.epoch >= commit.epoch);
         let covered = |of: &CommitId| of.epoch == commit.epoch && of.sequence <= commit.sequence;
         for (_, rows) in open.items.extract_if(.., |(of, _)| covered(of)) {

@@ -1,5 +1,6 @@
 //! A task's state as a sender and as a receiver in the `exchange` protocol.
 
+use super::holds::Hold;
 use super::inbox::QueueItem;
 use super::queued_rows::QueuedRows;
 use super::repartition::{CommitId, RepartitionHeader};
@@ -14,6 +15,8 @@ pub(super) struct RepartitionSender {
     /// The marker of that commit, and whether it is still to be written.
     pub marker: Option<RepartitionHeader>,
     pub marker_due: bool,
+    /// The hold for its next marker.
+    pub hold: Hold,
     /// Watermark, stamp and size of the chunks that may still wait at their receivers.
     pub ahead: VecDeque<(i64, i64, usize)>,
 }

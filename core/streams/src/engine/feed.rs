@@ -30,7 +30,7 @@ impl Engine {
         } else {
             let bound = self.outlier_bound(node);
             let batch = self.task(id)?.decode(node, topic, input, bound)?;
-            self.queue_decoded(id, node, topic, batch)
+            self.queue_decoded(id, node, topic, batch, input)
         };
         self.update_run_queues(id);
         fed
@@ -38,11 +38,13 @@ impl Engine {
 
     /// Like `feed`, for a result of `decode_ahead`. Returns false if the records must go to `feed`
     /// instead: which timestamps are outliers depends on the batches before.
+    /// `input` needs no keys or values.
     pub(crate) fn feed_decoded(
         &mut self,
         topic: &str,
         partition: i32,
         batch: DecodedBatch,
+        input: &InputBatch<'_>,
         now_ms: i64,
     ) -> Result<bool> {
         self.now_ms = now_ms;
@@ -51,7 +53,7 @@ impl Engine {
             return Ok(false);
         }
         let id = self.shared.task_of(node, partition);
-        self.queue_decoded(id, node, topic, batch)?;
+        self.queue_decoded(id, node, topic, batch, input)?;
         self.update_run_queues(id);
         Ok(true)
     }
@@ -84,7 +86,17 @@ impl Engine {
         node: usize,
         topic: &str,
         mut batch: DecodedBatch,
+        input: &InputBatch<'_>,
     ) -> Result<()> {
+        self.observe_batch(id, node, &batch);
+        self.note_record_timestamps(node, &batch.rows, input);
+        if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
+            source.measure_skew(&batch.rows.times, input.times, self.now_ms);
+        }
+        if !self.shared.replays {
+            self.preview_rows(node, &batch.rows)?;
+        }
+        let undeferred = self.undeferred_stamp(node);
         let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
         let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
@@ -101,7 +113,12 @@ impl Engine {
         let rows = task.accept_decoded(&shared, node, topic, batch);
         for rows in prefiltered.map_or_else(|| task.prefilter(&shared, node, rows), Ok)? {
             let item = QueueItem::new(Some(rows), task.watermark(timed.domain), read_at);
-            task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
+            let deferred = &mut task.sources.entry(node).or_default().deferred;
+            if read_at <= undeferred && deferred.is_empty() {
+                task.inbox.queue(QueueId::new(timing, node, id.partition)).push(item);
+            } else {
+                deferred.push_back(item);
+            }
         }
         if timing.probed[id.subtopology] {
             self.stamps.observe(read_at, NEVER);

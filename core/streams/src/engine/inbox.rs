@@ -5,6 +5,7 @@
 //! order does not depend on when they arrive. An empty queue holds the others back at its frontier,
 //! unless it is known to have been caught up after their rows were read.
 
+use super::holds::SenderHold;
 use super::queued_rows::QueuedRows;
 use super::timing::Timing;
 use crate::chunk::{Chunk, Origin};
@@ -72,7 +73,7 @@ impl QueueItem {
         }
     }
 
-    fn key(&self) -> i64 {
+    pub fn key(&self) -> i64 {
         self.rows.as_ref().map_or(NEVER, QueuedRows::first_time).max(self.watermark)
     }
 }
@@ -93,6 +94,7 @@ pub(super) struct InputQueue {
     pub remote: bool,
     /// The position behind the last row that was processed.
     pub processed: i64,
+    pub hold: SenderHold,
 }
 
 impl Default for InputQueue {
@@ -106,6 +108,7 @@ impl Default for InputQueue {
             released: NEVER,
             remote: false,
             processed: 0,
+            hold: SenderHold::default(),
         }
     }
 }
@@ -130,7 +133,7 @@ impl InputQueue {
     }
 
     /// Takes the first item. Of one on disk, it takes only the first block.
-    fn pop(&mut self) -> Result<QueueItem> {
+    pub fn pop(&mut self) -> Result<QueueItem> {
         let mut item = self.items.pop_front().expect("the queue has an item");
         let Some(rows) = item.rows.take() else { return Ok(item) };
         let (first, rest) = rows.load()?;

@@ -7,6 +7,7 @@
 //! changes: every record before `first_waiting` is then reflected in the state and the outputs.
 //! docs/guides/event-time.md explains the watermarks.
 
+mod boundary;
 mod checkpoint;
 mod empty_aggregates;
 mod exchange;
@@ -15,12 +16,16 @@ mod failed_values;
 mod feed;
 mod fork_join;
 mod future_timestamps;
+mod hold_plan;
+mod holds;
 mod inbox;
 mod interactive_query;
 mod io;
 mod keying;
 #[cfg(test)]
 mod lateness_tests;
+mod liveness;
+mod lookups;
 mod outputs;
 mod parallel;
 #[cfg(test)]
@@ -42,12 +47,15 @@ mod tests;
 mod timing;
 mod watermark;
 
+pub(crate) use boundary::{SinkWatermark, SourceDemand, WriterProgress};
 pub use checkpoint::Checkpoint;
 #[cfg(test)]
 pub(crate) use fork_join::SPAWNED;
 pub(crate) use fork_join::STACK_BYTES;
+pub(crate) use holds::NO_HOLD;
 pub use io::InputBatch;
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
+pub(crate) use lookups::LookupTopics;
 pub use outputs::{OutputBatch, Outputs};
 pub(crate) use repartition::{MARKER, partition_of};
 pub use task_id::TaskId;
@@ -62,9 +70,12 @@ use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
+use boundary::SourceState;
 use failed_values::FailurePolicy;
+use hold_plan::HoldPlan;
 use inbox::{NEVER, QueueId};
 pub(crate) use io::{DecodedBatch, SourceReader};
+use lookups::Lookup;
 use progress::HybridClock;
 use queued_rows::QueuedRows;
 pub(crate) use rejections::RejectionPolicy;
@@ -165,6 +176,8 @@ pub(crate) struct ExecutionPlan {
     pub stores_without_null_group: BTreeSet<String>,
     pub repartitions: BTreeMap<usize, Repartition>,
     pub timing: Timing,
+    holds: HoldPlan,
+    lookups: Vec<Lookup>,
     /// The partitions of each source topic.
     pub source_partitions: BTreeMap<String, i32>,
     pub timestamp_ahead_ms: Option<i64>,
@@ -230,6 +243,10 @@ pub struct Engine {
     queued: BTreeSet<TaskId>,
     lagging: BTreeSet<TaskId>,
     stamps: HybridClock,
+    /// By node.
+    sources: BTreeMap<usize, SourceState>,
+    /// By group of sources: see `Hold::released`.
+    released_times: Vec<i64>,
     /// By clock.
     clocks: Vec<ClockState>,
     /// By domain: the greatest watermark of any task, and the one that all tasks were given.
@@ -237,6 +254,7 @@ pub struct Engine {
     broadcast_watermarks: Vec<i64>,
     now_ms: i64,
     suspended: bool,
+    may_have_peers: bool,
     /// Rows were processed since `take_progress`.
     progressed: bool,
     /// Sources whose event time was reported to lie in the future.
@@ -295,7 +313,9 @@ impl Engine {
                 _ => {}
             }
         }
-        let (timing, nodes) = (Timing::new(&plan, &partitions), plan.nodes.len());
+        let (mut timing, nodes) = (Timing::new(&plan, &partitions), plan.nodes.len());
+        let lookups = Lookup::all(&plan, options.budget.as_ref());
+        timing.reads_origin |= lookups.iter().any(|lookup| lookup.uses_record_timestamps);
         let has_timers = |s: &plan::Subtopology| {
             s.nodes.iter().any(|n| {
                 matches!(
@@ -324,6 +344,8 @@ impl Engine {
             needs_old_values: before,
             stores_without_null_group: options.stores_without_null_group,
             repartitions,
+            holds: HoldPlan::new(&timing),
+            lookups,
             timing,
             source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
@@ -336,6 +358,8 @@ impl Engine {
             closed_results_max,
         });
         Ok(Engine {
+            sources: SourceState::all(&shared.plan),
+            released_times: vec![NEVER; nodes],
             shared,
             repartition_mode,
             threads: 1,
@@ -354,6 +378,7 @@ impl Engine {
             broadcast_watermarks: vec![NEVER; nodes],
             now_ms: 0,
             suspended: false,
+            may_have_peers: false,
             progressed: false,
             in_future: BTreeSet::new(),
             needs_flush: BTreeSet::new(),
@@ -414,6 +439,9 @@ impl Engine {
         self.shared.rejections.clear();
         self.side_outputs.clear();
         self.queued.clear();
+        self.shared.lookups.iter().for_each(|lookup| lookup.lookahead.lock().clear());
+        self.sources.values_mut().for_each(SourceState::reset);
+        self.released_times.fill(NEVER);
         self.lagging.clear();
         self.max_watermarks.fill(NEVER);
         self.broadcast_watermarks.fill(NEVER);
@@ -548,7 +576,7 @@ impl Engine {
                 let chunks = queue.items.iter().filter_map(|item| item.rows.as_ref());
                 *rows.entry(port.node).or_default() += chunks.map(QueuedRows::len).sum::<usize>();
             }
-            let rows = rows.into_iter().filter(|(_, rows)| *rows > 0);
+            let rows = rows.into_iter().filter(|(at, rows)| *rows > 0 && !self.is_read_ahead(*at));
             rows.filter_map(move |(node, rows)| {
                 Some((self.topic_by_node.get(&node)?.as_str(), id.partition, rows))
             })

@@ -40,7 +40,9 @@ fn poll(engine: &mut Engine, topic: &str, records: &[Records]) -> Result<usize> 
         with_input(&records[index], |input| reader.read(topic, index as i32, input))
     });
     for ((partition, own), decoded) in (0..).zip(records).zip(decoded) {
-        if !decoded.map_or(Ok(false), |batch| engine.feed_decoded(topic, partition, batch?, 0))? {
+        if !decoded.map_or(Ok(false), |batch| {
+            engine.feed_decoded(topic, partition, batch?, &InputBatch::default(), 0)
+        })? {
             with_input(own, |input| engine.feed(topic, partition, input, 0))?;
         }
     }

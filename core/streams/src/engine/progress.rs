@@ -12,7 +12,7 @@ use super::{Engine, TaskId};
 
 /// A caught-up partition follows the others' event time after this silence, unless its source sets
 /// `idle_after`. The delay lets a producer write to partitions one after another.
-const IDLE_AFTER_MS: i64 = 5_000;
+pub(super) const IDLE_AFTER_MS: i64 = 5_000;
 
 #[derive(Default)]
 pub(super) struct HybridClock {
@@ -82,11 +82,24 @@ impl Engine {
                 source.record_probe(end, stamp, frontier, now_ms);
             });
         }
+        self.mark_idle_partitions(now_ms);
     }
 
     /// The offset at which a source partition is read next.
     pub fn set_position(&mut self, topic: &str, partition: i32, offset: i64) {
-        self.update_source(topic, partition, |source| source.next_offset = offset);
+        let node = self.node_by_topic.get(topic).filter(|at| self.global_readers.contains_key(at));
+        match node.and_then(|at| self.sources.get_mut(at)) {
+            Some(global) => drop(global.next_offsets.insert(partition, offset)),
+            None => self.update_source(topic, partition, |source| source.next_offset = offset),
+        }
+    }
+
+    /// Like `set_position`, for a caller that calls `set_has_unread` and does not probe.
+    pub(crate) fn set_replayed(&mut self, topic: &str, partition: i32, offset: i64) {
+        let node = self.node_by_topic[topic];
+        if let Some(task) = self.tasks.get_mut(&self.shared.task_of(node, partition)) {
+            task.sources.entry(node).and_modify(|source| source.next_offset = offset);
+        }
     }
 
     fn update_source(&mut self, topic: &str, partition: i32, f: impl FnOnce(&mut SourceProgress)) {
@@ -161,14 +174,15 @@ impl Engine {
         out
     }
 
-    /// Whether `advance_idle` would do anything. The caller probes in between.
+    /// Whether a probe, followed by `advance_idle`, would do anything.
     pub fn has_idle_partitions(&self, now_ms: i64) -> bool {
-        !self.idle_advances(now_ms).is_empty()
+        self.next_idle_ms().is_some_and(|at| at <= now_ms) || !self.idle_advances(now_ms).is_empty()
     }
 
     /// Raises the watermark of idle partitions to that of the others. With `idle_after` it then
     /// follows the wall clock while all of them are silent.
     pub fn advance_idle(&mut self, now_ms: i64) -> wellhead_base::Result<()> {
+        self.update_holds()?;
         let stamp = self.stamps.probed;
         for (id, idle, time) in self.idle_advances(now_ms) {
             self.stamps.observe(stamp, NEVER);

@@ -87,7 +87,9 @@ impl Engine {
             batch.rows = rows.with_ops(Some(ops.into()));
             batch.rows.origin =
                 Some(Arc::new(Origin { topic: topic.into(), partition: id.partition, offsets }));
-            engine.feed_decoded(topic, id.partition, batch, now_ms).map(drop)
+            engine
+                .feed_decoded(topic, id.partition, batch, &InputBatch::default(), now_ms)
+                .map(drop)
         })?;
         Ok(kept)
     }

@@ -2,6 +2,7 @@
 //! the layout.
 
 use super::EngineOptions;
+use super::holds::Hold;
 use super::inbox::NEVER;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
@@ -42,6 +43,8 @@ pub(super) struct RepartitionHeader {
     pub complete: i64,
     /// The stamp for which the sender asks all tasks to report their progress.
     pub requested: i64,
+    /// Only in a marker. Release 0.3 neither writes nor reads it.
+    pub hold: Hold,
 }
 
 impl RepartitionHeader {
@@ -53,16 +56,23 @@ impl RepartitionHeader {
             read_at: NEVER,
             complete: NEVER,
             requested: NEVER,
+            hold: Hold::default(),
         }
     }
 
     fn write(&self, kind: u8, out: &mut Vec<u8>) {
-        let RepartitionHeader { sender, commit, watermark, read_at, complete, requested } = *self;
+        let RepartitionHeader { sender, commit, watermark, read_at, complete, requested, hold } =
+            *self;
         out.push(kind);
         for n in
             [sender.into(), commit.epoch, commit.sequence, watermark, read_at, complete, requested]
         {
             out.extend_from_slice(&n.to_be_bytes());
+        }
+        if hold != Hold::default() {
+            out.extend(
+                [hold.upstream, hold.live, hold.released].map(i64::to_be_bytes).as_flattened(),
+            );
         }
     }
 
@@ -75,6 +85,7 @@ impl RepartitionHeader {
             read_at: next()?,
             complete: next()?,
             requested: next()?,
+            hold: Hold::default(),
         })
     }
 }
@@ -297,9 +308,14 @@ impl Repartition {
     pub(super) fn read(&self, mut value: &[u8]) -> Result<(RepartitionHeader, Option<Chunk>)> {
         let from = &mut value;
         let kind = rows::take(from, 1)?[0];
-        let header = RepartitionHeader::read(from)?;
+        let mut header = RepartitionHeader::read(from)?;
         let rows = match kind {
-            MARKER => None,
+            MARKER if from.is_empty() => None,
+            MARKER => {
+                let mut next = || rows::take_i64(from);
+                header.hold = Hold { upstream: next()?, live: next()?, released: next()? };
+                None
+            }
             ROWS => Some(read_rows(&self.schema, from)?),
             _ => return Err(rows::corrupt_row()),
         };

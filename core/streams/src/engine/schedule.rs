@@ -19,8 +19,13 @@ impl Engine {
     /// timers that are due at `now_ms`. With `force`, rows do not wait for other partitions.
     pub fn step(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
         self.now_ms = now_ms.unwrap_or(self.now_ms);
+        self.queue_deferred_rows();
+        self.update_holds()?;
         self.run(force)?;
         self.flush()?;
+        if self.update_holds()? {
+            self.flush()?;
+        }
         self.emit_empty_rows()?;
         now_ms.map_or(Ok(()), |now| self.fire_timers(now))
     }
@@ -203,7 +208,7 @@ impl Engine {
         Ok(())
     }
 
-    fn tasks_in(&self, subtopology: usize) -> Vec<TaskId> {
+    pub(super) fn tasks_in(&self, subtopology: usize) -> Vec<TaskId> {
         self.tasks.range(TaskId::all(subtopology)).map(|(id, _)| *id).collect()
     }
 

@@ -1,5 +1,7 @@
 //! The read position of a source partition, relative to the end offsets that `progress` probes.
 
+use super::holds::NO_HOLD;
+use super::inbox::{NEVER, QueueItem};
 use std::collections::VecDeque;
 
 /// The most probes that a partition remembers.
@@ -15,17 +17,42 @@ struct EndOffsetProbe {
     read_at: Option<i64>,
 }
 
-#[derive(Default)]
 pub(super) struct SourceProgress {
     pub next_offset: i64,
     unreached: VecDeque<EndOffsetProbe>,
     pub fed_ms: Option<i64>,
+    /// The end offset of the first probe. Later records are live.
+    pub backlog_end: Option<i64>,
+    /// Set while the partition is live: when a probe may find it idle.
+    pub idle_at_ms: Option<i64>,
+    /// The greatest event time of its own rows.
+    pub max_time: i64,
+    /// A replay stops event time where the replayed commit has held it.
+    pub replay_hold: i64,
+    /// See `lookups`.
+    pub deferred: VecDeque<QueueItem>,
+}
+
+impl Default for SourceProgress {
+    fn default() -> SourceProgress {
+        SourceProgress {
+            next_offset: 0,
+            unreached: VecDeque::new(),
+            fed_ms: None,
+            backlog_end: None,
+            idle_at_ms: None,
+            max_time: NEVER,
+            replay_hold: NO_HOLD,
+            deferred: VecDeque::new(),
+        }
+    }
 }
 
 impl SourceProgress {
     /// Records the end offset that was listed at `stamp`.
     pub fn record_probe(&mut self, end: i64, stamp: i64, frontier: i64, now_ms: i64) {
         self.fed_ms.get_or_insert(now_ms);
+        self.backlog_end.get_or_insert(end);
         self.unreached.retain(|probe| probe.end <= end);
         self.unreached.truncate(PROBES_MAX);
         match self.unreached.back_mut() {

@@ -3,6 +3,7 @@
 use super::ExecutionPlan;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::future_timestamps::FutureBound;
+use super::holds::{NO_HOLD, OperatorHold};
 use super::inbox::{Inbox, NEVER, QueueId};
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
@@ -69,6 +70,7 @@ pub(super) struct Task {
     /// By node.
     pub sources: BTreeMap<usize, SourceProgress>,
     pub senders: BTreeMap<usize, RepartitionSender>,
+    pub holds: BTreeMap<usize, OperatorHold>,
     pub uncommitted: BTreeMap<QueueId, UncommittedRows>,
     /// By domain.
     pub watermarks: BTreeMap<usize, i64>,
@@ -99,6 +101,7 @@ impl Task {
             inbox: Inbox::default(),
             sources: BTreeMap::new(),
             senders: BTreeMap::new(),
+            holds: BTreeMap::new(),
             uncommitted: BTreeMap::new(),
             watermarks: BTreeMap::new(),
             idle_limits: BTreeMap::new(),
@@ -180,6 +183,12 @@ impl Task {
                     NodeOp::Map { .. } | NodeOp::Foreach { .. } | NodeOp::Process { .. }
                 )
             );
+        if shared.holds.operators.contains_key(&at) {
+            self.holds.insert(at, OperatorHold { time: NO_HOLD, deferred: None, reached: NEVER });
+        }
+        if let Some(lookup) = shared.lookups.iter().find(|lookup| lookup.join == at) {
+            operator.set_lookahead(&lookup.lookahead);
+        }
         self.operators.insert(at, GuardedOperator::wrap(operator, shared, at));
         Ok(())
     }
@@ -270,6 +279,7 @@ impl Task {
     ) -> Result<()> {
         let shared = env.shared;
         for &reader in &shared.readers[node][port] {
+            self.hold_rows(shared, reader, &chunk.times);
             if shared.budget.is_none() {
                 self.offer(env, node, reader, chunk.clone())?;
                 continue;

@@ -96,6 +96,8 @@ pub(super) struct NodeTiming {
     pub restamps: bool,
     /// How far its input may be behind the watermark without being late.
     pub input_lag: i64,
+    /// Of an operator that uses event time.
+    pub lateness: Option<Lateness>,
     /// A repartition whose senders may still hold rows when they are caught up.
     pub held: bool,
     /// An input waits only for inputs of its own level or below. A repartition that depends on its
@@ -129,27 +131,27 @@ pub(crate) struct Timing {
     pub(super) ordered: Vec<bool>,
     /// Per subtopology: its rows wait for other partitions, whose end offsets must be current.
     pub(super) probed: Vec<bool>,
-    /// An expression may read `_topic`, `_partition` or `_offset`.
+    /// An expression may read `_topic`, `_partition` or `_offset`, or a lookup the offsets.
     pub(super) reads_origin: bool,
 }
 
-fn is_repartition(plan: &Checked, at: usize) -> bool {
+pub(super) fn is_repartition(plan: &Checked, at: usize) -> bool {
     matches!(plan.nodes[at].kind, NodeKind::Move { .. })
 }
 
-fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
+pub(super) fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
     if let NodeKind::Plan(op) = &plan.nodes[at].kind { Some(op) } else { None }
 }
 
 /// The shape of the right side, if the node joins a stream.
-fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
+pub(super) fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
     let n = &plan.nodes[at];
     (matches!(op(plan, at), Some(NodeOp::Join(_))) && n.shape == Kind::Stream)
         .then(|| plan.nodes[n.inputs[1].node].shape)
 }
 
 /// The inputs that give the node its event time.
-fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
+pub(super) fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
     let lookup = stream_join(plan, at).is_some_and(|right| right != Kind::Stream);
     plan.nodes[at].inputs.iter().take(if lookup { 1 } else { usize::MAX }).map(|e| e.node)
 }
@@ -168,7 +170,7 @@ fn closes_windows(plan: &Checked, at: usize) -> bool {
 }
 
 /// None for an operator without event time; otherwise whether it emits when time passes.
-fn waits(plan: &Checked, at: usize) -> Option<bool> {
+pub(super) fn waits(plan: &Checked, at: usize) -> Option<bool> {
     match (op(plan, at)?, stream_join(plan, at)) {
         (NodeOp::Aggregate(a), _) => a.window.map(|_| closes_windows(plan, at)),
         (NodeOp::Rank(rank), _) if rank.emit_final => Some(true),
@@ -562,6 +564,7 @@ impl Timing {
             self.fix_arrival_order(plan, at);
             return;
         };
+        self.nodes[at].lateness = Some(lateness);
         above.iter().chain([&at]).for_each(|node| self.mark_forks(plan, *node));
         let (path, merges) = (self.path_to(plan, at), self.merges_senders(plan, partitions, at));
         let local_windows = self.local_windows(plan, at);

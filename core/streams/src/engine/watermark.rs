@@ -49,6 +49,9 @@ impl Task {
                 continue;
             };
             self.active_ms = env.now_ms;
+            for lookup in env.shared.lookups.iter().filter(|l| l.table_input == Some(node)) {
+                lookup.lookahead.lock().remove(&rows)?;
+            }
             if rows.times.first().is_some_and(|time| *time >= current) {
                 self.idle_domains.remove(&domain);
             }
@@ -91,6 +94,7 @@ impl Task {
         for listener in shared.timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
             let Some(windows) = listener.local_windows else { continue };
             let time = self.operators.get_mut(&listener.node).and_then(|op| op.store()?.time());
+            let time = time.max(self.holds.get(&listener.node).and_then(|hold| hold.deferred));
             let limit = time.filter(|t| *t >= 0).map_or(NEVER, |t| windows.last_close(t));
             self.idle_limits.entry(listener.node).or_insert(limit);
         }
@@ -101,7 +105,8 @@ impl Task {
         let has_store =
             |at: &&usize| shared.plan.nodes[**at].store.as_ref().is_some_and(|s| s.name == store);
         let node = self.idle_limits.keys().find(has_store)?;
-        Some(self.watermark(shared.timing.nodes[*node].domain))
+        let hold = self.holds.get(node).map_or(i64::MAX, |hold| hold.time);
+        Some(self.watermark(shared.timing.nodes[*node].domain).min(hold)).filter(|t| *t != NEVER)
     }
 
     /// Emits rows of a node at which event time enters its domain.
@@ -194,7 +199,7 @@ impl Task {
         time: i64,
     ) -> Result<()> {
         let limit = self.idle_limits.get(&listener.node).copied().unwrap_or(i64::MAX);
-        let time = time.saturating_sub(listener.delay).min(limit);
+        let time = self.held_time(listener.node, time.saturating_sub(listener.delay).min(limit));
         let store = self.operators.get_mut(&listener.node).and_then(|op| op.store());
         match store.filter(|store| time > NEVER && store.time() < Some(time)) {
             Some(_) if listener.waits => {

@@ -57,6 +57,7 @@ pub struct GroupBy {
     closed_windows: WindowStates,
     retention: WindowRetention,
     stream_time: i64,
+    hold: i64,
     emit_old_values: bool,
     /// The keys of deleted groups, for the changelog.
     tombstones: Vec<Vec<u8>>,
@@ -104,6 +105,7 @@ impl GroupBy {
             closed_windows: BTreeMap::new(),
             retention: WindowRetention::new(readers.past),
             stream_time: NEVER,
+            hold: i64::MAX,
             emit_old_values: readers.before,
             tombstones: Vec::new(),
             old_values: BTreeMap::new(),
@@ -504,6 +506,10 @@ impl WindowState {
 }
 
 impl Operator for GroupBy {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let chunk =
             if self.columns.table { chunk } else { with_keys(chunk, self.columns.rules, cx)? };
@@ -534,7 +540,7 @@ impl Operator for GroupBy {
             let same_pane = later.iter().take_while(|time| pane.contains(time));
             next += 1 + same_pane.inspect(|time| latest = latest.max(**time)).count();
             // A row cannot close its own windows, so the same ones are open for the whole run.
-            self.stream_time = self.stream_time.max(latest);
+            self.stream_time = self.stream_time.max(latest.min(self.hold));
             self.windows(*time, &mut starts);
             let (run, closed) =
                 (first as u32..next as u32, starts.partition_point(|s| self.closed(*s)));

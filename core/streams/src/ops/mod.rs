@@ -37,6 +37,7 @@ mod window_tests;
 
 pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
+pub(crate) use join::{Lookahead, LookupInputs, SharedLookahead};
 pub use process::{Clock, ProcessFn, Processor, State};
 #[doc(hidden)]
 pub use table::{Materialize, TableCodec};
@@ -258,6 +259,10 @@ pub trait Operator: Send {
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
+    /// Keeps rows from advancing event time beyond `time`. The task calls `advance` when it rises.
+    fn set_hold(&mut self, _time: i64) {}
+    /// Shows a lookup join the rows of its table that are still queued.
+    fn set_lookahead(&mut self, _lookahead: &SharedLookahead) {}
     /// Like `advance`, on a standby task whose store has a retention. The output is discarded.
     fn advance_standby(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.advance(time, cx)

@@ -115,6 +115,8 @@ pub struct Process {
     processor: Box<dyn Processor>,
     store: ProcessorStore,
     event_time: Option<i64>,
+    /// It delays only the timers.
+    hold: i64,
     /// How many timers one callback gets. Only a memory budget limits it.
     timer_batch_max: usize,
     /// The first and the last of the due timers that have not fired yet.
@@ -133,6 +135,7 @@ impl Process {
             processor: make(),
             store: ProcessorStore::default(),
             event_time: None,
+            hold: i64::MAX,
             timer_batch_max: usize::MAX,
             firing: None,
         })
@@ -190,6 +193,10 @@ impl Process {
 }
 
 impl Operator for Process {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let mut chunk = chunk;
         // The output consists of inserts, even for input tombstones.
@@ -214,7 +221,7 @@ impl Operator for Process {
         self.fire_batch(cx).map(|()| self.firing.is_some())
     }
     fn round(&mut self, cx: &mut Cx<'_>) -> Result<()> {
-        self.event_time.map_or(Ok(()), |now| self.fire(Clock::Event, now, cx))
+        self.event_time.map_or(Ok(()), |now| self.fire(Clock::Event, now.min(self.hold), cx))
     }
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.event_time = self.event_time.max(Some(time));

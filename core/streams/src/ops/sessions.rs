@@ -87,6 +87,7 @@ pub struct SessionWindows {
     ends: BinaryHeap<Reverse<(i64, u64, u32)>>,
     id: u64,
     stream_time: i64,
+    hold: i64,
     events: Vec<SessionEvent>,
     pending: DirtySlots,
     dirty: DirtySlots,
@@ -125,6 +126,7 @@ impl SessionWindows {
             ends: BinaryHeap::new(),
             id: 0,
             stream_time: NEVER,
+            hold: i64::MAX,
             events: Vec::new(),
             pending: DirtySlots::default(),
             dirty: DirtySlots::default(),
@@ -389,6 +391,10 @@ impl SessionWindows {
 }
 
 impl Operator for SessionWindows {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let chunk = with_keys(chunk, self.accumulators.args.rules, cx)?;
         let (keys, args) = self.accumulators.begin(&chunk)?;
@@ -400,8 +406,8 @@ impl Operator for SessionWindows {
         self.shut();
         for i in 0..chunk.len() {
             let (key, time) = (keys.get(i), chunk.times[i]);
-            if time > self.stream_time {
-                self.stream_time = time;
+            if time.min(self.hold) > self.stream_time {
+                self.stream_time = time.min(self.hold);
                 self.shut();
             }
             overlapping.clear();

@@ -66,6 +66,7 @@ pub struct SlidingWindows {
     closed_windows: ClosedWindows,
     seq: u64,
     stream_time: i64,
+    hold: i64,
     pending: DirtySlots,
     /// Rows that the changelog does not have, by arrival.
     dirty: BTreeMap<u64, (u32, i64)>,
@@ -106,6 +107,7 @@ impl SlidingWindows {
             closed_windows: ClosedWindows::new(readers.past),
             seq: 0,
             stream_time: NEVER,
+            hold: i64::MAX,
             pending: DirtySlots::default(),
             dirty: BTreeMap::new(),
             outdated: BTreeSet::new(),
@@ -368,6 +370,10 @@ impl SlidingWindows {
 }
 
 impl Operator for SlidingWindows {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         self.rebuild_outdated()?;
         let chunk = with_keys(chunk, self.accumulators.args.rules, cx)?;
@@ -378,7 +384,7 @@ impl Operator for SlidingWindows {
         let mut late: Vec<u32> = Vec::new();
         for i in 0..chunk.len() {
             let time = chunk.times[i];
-            self.stream_time = self.stream_time.max(time);
+            self.stream_time = self.stream_time.max(time.min(self.hold));
             if self.late(time) {
                 late.push(i as u32);
                 continue;

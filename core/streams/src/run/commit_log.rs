@@ -17,7 +17,7 @@ use super::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_met
 use super::topics::{self, TopicIds};
 use super::writer::RecordWriter;
 use super::{Config, deploy};
-use crate::engine::{Checkpoint, EngineOptions};
+use crate::engine::{Checkpoint, EngineOptions, SinkWatermark};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
@@ -28,6 +28,15 @@ pub const TOPIC_SUFFIX: &str = "-streams-commits";
 /// Readers ignore unknown fields, so it rises only if a field changes its meaning.
 const FORMAT_VERSION: u32 = 1;
 const KEY_PREFIX: &str = "commit-";
+/// The key of the record without positions that each start writes for the readers of its sinks.
+const REGISTRATION_KEY: &[u8] = b"writer";
+/// One commit per this many output records is kept for readers that start later.
+const HISTORY_RECORDS: i64 = if cfg!(test) { 16 } else { 1 << 16 };
+/// The spacing of the kept commits doubles after about this many.
+const HISTORY_SLOTS: i64 = 32;
+
+/// By topic and partition.
+pub type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// In a commit's metadata: see [`CommitSequence`].
 const SEQUENCE: &str = "seq";
@@ -79,11 +88,13 @@ fn is_same_generation(a: Option<CommitVersion>, b: Option<CommitVersion>) -> boo
 #[serde(default)]
 pub struct CommitRecord {
     version: u32,
-    topic_ids: TopicIds,
+    pub topic_ids: TopicIds,
     /// By partition number, then by input topic or changelog.
     positions: BTreeMap<i32, BTreeMap<String, Position>>,
     /// By topic and partition: the end of what the process has written in this epoch.
-    pub outputs: BTreeMap<String, BTreeMap<i32, i64>>,
+    pub outputs: Offsets,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// Each with the partition numbers that share it.
     audits: Vec<(BTreeSet<i32>, AuditPosition)>,
     #[serde(skip)]
@@ -95,6 +106,23 @@ pub struct CommitRecord {
     versions: BTreeMap<i32, CommitVersion>,
 }
 
+/// What the readers of an application's sinks need to know. See `upstream`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Progress {
+    /// The name of a stored query.
+    pub query: Option<String>,
+    pub sources: BTreeSet<String>,
+    pub repartitions: BTreeSet<String>,
+    /// How many partition numbers the application has.
+    pub partitions: i32,
+    /// It may write only the last of a key's changes.
+    pub coalesces: bool,
+    pub sinks: BTreeMap<String, SinkWatermark>,
+    /// The end offsets at the start of this epoch, of the partitions that `outputs` lacks.
+    pub inherited: Offsets,
+}
+
 #[derive(Clone, Serialize, Deserialize)]
 struct Position {
     offset: i64,
@@ -102,6 +130,34 @@ struct Position {
 }
 
 impl CommitRecord {
+    /// None if the value is corrupt or has a later format.
+    pub fn parse(value: &[u8]) -> Option<CommitRecord> {
+        let record = serde_json::from_slice::<CommitRecord>(value).ok()?;
+        (record.version == FORMAT_VERSION).then(|| record.with_versions())
+    }
+
+    fn with_versions(mut self) -> CommitRecord {
+        for (&partition, positions) in &self.positions {
+            self.versions.extend(latest_version(positions).map(|v| (partition, v)));
+        }
+        self
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = i32> {
+        self.positions.keys().copied()
+    }
+
+    pub fn position(&self, topic: &str, partition: i32) -> Option<i64> {
+        Some(self.positions.get(&partition)?.get(topic)?.offset)
+    }
+
+    /// The sum of its sinks' end offsets.
+    fn output_records(&self) -> i64 {
+        let Some(progress) = &self.progress else { return 0 };
+        let all = self.outputs.iter().chain(&progress.inherited);
+        all.filter(|(t, _)| progress.sinks.contains_key(*t)).flat_map(|(_, e)| e.values()).sum()
+    }
+
     fn offsets(&self, partition: i32) -> impl Iterator<Item = TopicPartitionOffset> {
         self.positions[&partition].iter().map(move |(topic, position)| TopicPartitionOffset {
             metadata: position.metadata.clone(),
@@ -109,7 +165,7 @@ impl CommitRecord {
         })
     }
 
-    fn version_of(&self, partition: i32) -> Option<CommitVersion> {
+    pub fn version_of(&self, partition: i32) -> Option<CommitVersion> {
         self.versions.get(&partition).copied()
     }
 
@@ -317,8 +373,7 @@ impl CommitLog {
         })?;
         let own = [self.partition.topic.clone(), manifest::partition(&self.application).topic];
         for (key, value) in values {
-            let record = serde_json::from_slice::<CommitRecord>(&value).ok();
-            let record = record.filter(|r| r.version == FORMAT_VERSION).ok_or_else(|| {
+            let record = CommitRecord::parse(&value).ok_or_else(|| {
                 let text = format!(
                     "{} has a record that is corrupt or from a later version of Wellhead. Use that \
                      version, or run `wellhead streams reset {}`",
@@ -472,11 +527,10 @@ impl CommitLog {
         let value = serde_json::to_vec(record).expect("a commit record is plain data");
         record.key = format!("{KEY_PREFIX}{:016x}", fnv::hash(&[&value])).into_bytes();
         record.encoded_bytes = value.len();
-        for (index, part) in value.chunks(VALUE_BYTES_MAX).take(record.fragments()).enumerate() {
-            self.send(writer, &fragments::key(&record.key, index), Some(part))?;
+        if let Some(key) = self.history_key(record) {
+            self.send_value(writer, key.as_bytes(), &value)?;
         }
-        let value = if record.fragments() > 0 { fragments::trailer(&value) } else { value };
-        self.send(writer, &record.key, Some(&value))?;
+        self.send_value(writer, &record.key, &value)?;
 
         let needed: BTreeSet<_> = self.latest().values().map(|r| r.key.clone()).collect_btree();
         for old in self.records.values().filter(|old| !needed.contains(&old.key)) {
@@ -486,13 +540,56 @@ impl CommitLog {
         Ok(())
     }
 
-    pub fn insert(&mut self, mut record: CommitRecord) {
+    /// The key of a copy that lets a later reader advance its watermark within a backlog. Keys are
+    /// reused as in a Tower of Hanoi backup rotation, so the copies take logarithmic space.
+    fn history_key(&self, record: &CommitRecord) -> Option<String> {
+        let (partition, new) =
+            (record.partitions().next()?, record.output_records() / HISTORY_RECORDS);
+        let old = self.latest().get(&partition).map_or(0, |r| r.output_records()) / HISTORY_RECORDS;
+        let level = (new > old).then(|| (old ^ new).ilog2())?;
+        Some(format!("history-{partition}-{level}-{}", (new >> (level + 1)) % HISTORY_SLOTS))
+    }
+
+    /// Writes the record by which readers find an application before its first commit.
+    pub fn register(
+        &self,
+        writer: &mut RecordWriter,
+        ids: &TopicIds,
+        progress: Progress,
+    ) -> Result<()> {
+        let record = self.new_record(&[], ids, &BTreeMap::new());
+        let record = CommitRecord { progress: Some(progress), ..record };
+        let value = serde_json::to_vec(&record).expect("a commit record is plain data");
+        self.send_value(writer, REGISTRATION_KEY, &value)?;
+        writer.flush()
+    }
+
+    /// Whether the last records of these partitions have these watermarks.
+    pub fn has_published(
+        &self,
+        partitions: &BTreeSet<TopicPartition>,
+        sinks: &BTreeMap<String, SinkWatermark>,
+    ) -> bool {
+        let latest = self.latest();
+        let published =
+            |tp: &TopicPartition| Some(&latest.get(&tp.partition)?.progress.as_ref()?.sinks);
+        partitions.iter().all(|tp| published(tp) == Some(sinks))
+    }
+
+    pub fn insert(&mut self, record: CommitRecord) {
         if !record.key.is_empty() {
-            for (&partition, positions) in &record.positions {
-                record.versions.extend(latest_version(positions).map(|v| (partition, v)));
-            }
-            self.records.insert(record.key.clone(), record);
+            self.records.insert(record.key.clone(), record.with_versions());
         }
+    }
+
+    fn send_value(&self, writer: &mut RecordWriter, key: &[u8], value: &[u8]) -> Result<()> {
+        if value.len() <= VALUE_BYTES_MAX {
+            return self.send(writer, key, Some(value));
+        }
+        for (index, part) in value.chunks(VALUE_BYTES_MAX).enumerate() {
+            self.send(writer, &fragments::key(key, index), Some(part))?;
+        }
+        self.send(writer, key, Some(&fragments::trailer(value)))
     }
 
     fn delete(&self, writer: &mut RecordWriter, record: &CommitRecord) -> Result<()> {

@@ -42,6 +42,7 @@ pub(crate) mod table_sinks;
 mod topics;
 mod transactional_id;
 mod transactions;
+mod upstream;
 mod worker;
 mod writer;
 
@@ -51,6 +52,8 @@ pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
 pub use query::{Query, Until};
 pub use topics::default_topic_config;
+#[doc(hidden)]
+pub use upstream::{StoredWriter, StoredWriters};
 #[doc(hidden)]
 pub use {crate::dead_letters::SKIP_ADVICE, dead_letters::DeadLetterCounts};
 
@@ -321,6 +324,8 @@ pub(crate) struct SharedStatus {
     activity: AtomicU64,
     /// See [`App::outage`].
     outage: Mutex<Option<Error>>,
+    /// See [`App::awaited_writer`].
+    awaited_writer: Mutex<Option<String>>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -334,6 +339,7 @@ impl SharedStatus {
             abandoned: Arc::default(),
             activity: AtomicU64::default(),
             outage: Mutex::new(None),
+            awaited_writer: Mutex::new(None),
         })
     }
     /// The state, for the error of a call that timed out.
@@ -404,7 +410,17 @@ pub struct App {
 impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
-    pub fn start(plan: &Plan, functions: Functions, mut config: Config) -> Result<App> {
+    pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
+        App::start_among(plan, functions, config, None)
+    }
+    /// Like `start`, for a stored query that also waits for writers that have not started yet.
+    #[doc(hidden)]
+    pub fn start_among(
+        plan: &Plan,
+        functions: Functions,
+        mut config: Config,
+        stored_writers: Option<StoredWriters>,
+    ) -> Result<App> {
         config.state_dir = config.state_dir.map(wellhead_base::paths::resolve);
         let settings = Settings::parse(&config.client)?;
         let mut clients = ClientConfig::new(&config.client)?;
@@ -464,6 +480,7 @@ impl App {
                         worker_status,
                     );
                     worker.peers = peers;
+                    worker.stored_writers = stored_writers;
                     worker.run()
                 };
                 // A panic must set the state to `Failed`.
@@ -495,6 +512,10 @@ impl App {
     pub fn outage(&self) -> Option<Error> {
         let is_waiting = self.state() == State::Restoring;
         self.status.outage.lock().clone().filter(|_| is_waiting)
+    }
+    /// Which upstream query or application delays the results, if one is paused or stuck.
+    pub fn awaited_writer(&self) -> Option<String> {
+        self.status.awaited_writer.lock().clone().filter(|_| self.state() == State::Running)
     }
     /// Fails if called from one of the application's user functions. Call it before handing a
     /// request to another thread.
@@ -596,6 +617,7 @@ impl App {
     }
     /// Waits until all records that the sources hold now are processed and committed. Later queries
     /// reflect them. It also waits for the transactions that are open in the sources.
+    /// Windows then close without waiting for live partitions to become idle.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
         self.request(WorkerRequest::CatchUp, timeout)??;
         self.router.catch_ups.fetch_add(1, Ordering::Relaxed);

@@ -192,8 +192,8 @@ impl KafkaCluster {
         }
     }
     /// Like `standalone_consumer`, but the result is `Send`.
-    pub fn new_standalone_consumer(&self) -> Result<client::Consumer> {
-        client::Consumer::new(self.new_client().reader())
+    pub fn new_standalone_consumer(&self) -> Result<Box<dyn Consumer + Send + Sync>> {
+        Ok(self.interruptible(client::Consumer::new(self.new_client().reader())?))
     }
     /// Fences the producers that crashed with this `state.dir`, and records this process's id.
     pub fn adopt_state_dir(&self, state_dir: &Path, application: &str) -> Option<IdFile> {
@@ -260,7 +260,7 @@ impl KafkaCluster {
             Ok(admin.remove_members(&group, &ids, timeout)?.iter().any(|(_, done)| done.is_ok()))
         })
     }
-    fn interruptible(&self, consumer: client::Consumer) -> Box<dyn Consumer> {
+    fn interruptible(&self, consumer: client::Consumer) -> Box<dyn Consumer + Send + Sync> {
         Box::new(InterruptibleConsumer {
             records_max: self.clients.poll_records_max,
             consumer,
@@ -300,7 +300,7 @@ impl Cluster for KafkaCluster {
         }))
     }
     fn standalone_consumer(&self) -> Result<Box<dyn Consumer>> {
-        Ok(self.interruptible(self.new_standalone_consumer()?))
+        Ok(self.new_standalone_consumer()?)
     }
     fn uncommitted_consumer(&self) -> Result<Box<dyn Consumer>> {
         let mut properties = self.new_client().reader();

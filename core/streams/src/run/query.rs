@@ -6,10 +6,11 @@
 use super::client_config::ClientConfig;
 use super::deploy::sample;
 use super::placement::{self, PlacementConstraints, SourceSample};
-use super::port::{Cluster, KafkaCluster, is_fatal};
+use super::port::{Cluster, Consumer, KafkaCluster, is_fatal};
 use super::ranges::{Connection, partitions_of};
 use super::settings::Settings;
-use super::shutdown::{ShutdownTrigger, shutdown_channel};
+use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
+use super::upstream::Upstream;
 use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
 use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
@@ -29,7 +30,7 @@ use wellhead_expr::limits::{LimitScope, check_result};
 
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::bounded_read::await_open_transactions;
-use wellhead_client::{Consumer, Event, TopicPartition};
+use wellhead_client::{Event, TopicPartition};
 
 /// The name of the `foreach` function that collects the output.
 const OUTPUT_FUNCTION: &str = "wellhead query";
@@ -47,7 +48,11 @@ pub struct Query {
     schema: Arc<Schema>,
     table: bool,
     engine: Engine,
-    consumer: Consumer,
+    consumer: Box<dyn Consumer + Send + Sync>,
+    upstream: Upstream,
+    /// Reads the commit topics of `upstream`.
+    writer_logs: Option<Box<dyn Consumer + Send + Sync>>,
+    awaited_writer: Option<String>,
     poll_records: usize,
     budget_bytes: Option<usize>,
     rows: Arc<Mutex<Results>>,
@@ -60,6 +65,7 @@ pub struct Query {
     clock: Arc<dyn Clock>,
     cluster: KafkaCluster,
     partitions: Vec<TopicPartition>,
+    shutdown: ShutdownSignal,
     _shutdown_trigger: ShutdownTrigger,
     _deferred_warnings: Vec<Box<dyn Send + Sync>>,
     ended: bool,
@@ -236,6 +242,10 @@ impl Query {
             clock.wall_ms(),
             extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)),
         );
+        let upstream = match until {
+            Until::Now => Upstream::for_history(connection, &mut engine, &config)?,
+            Until::Dropped => Upstream::new(&engine, &config, None),
+        };
         let consumer = cluster.new_standalone_consumer()?;
         consumer.assign(&offsets)?;
         let mut waiting = Vec::new();
@@ -249,6 +259,10 @@ impl Query {
             table: shape == Kind::Table,
             engine,
             consumer,
+            upstream,
+            writer_logs: None,
+            awaited_writer: None,
+            shutdown,
             poll_records,
             budget_bytes,
             rows,
@@ -271,7 +285,9 @@ impl Query {
         if self.ended {
             return Ok(None);
         }
-        for e in self.consumer.poll(self.poll_records, wait)? {
+        let wait = wait.min(self.upstream.poll_timeout(self.clock.wall_ms()));
+        let events = self.consumer.poll(self.poll_records, wait)?;
+        for e in self.follow_writers(events)? {
             match e {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
@@ -321,9 +337,34 @@ impl Query {
             }
         }
         self.engine.step(self.ended, now)?;
+        if self.ended {
+            self.upstream.finish(&mut self.engine);
+            self.engine.release_live_holds();
+            self.engine.step(true, now)?;
+        }
         // Discard the output of sinks.
         self.engine.take_outputs();
         Ok(Some(std::mem::take(&mut *self.rows.lock()).chunks))
+    }
+
+    /// Updates the holds of the sources' writers. Returns the events that need not wait for them.
+    fn follow_writers(&mut self, events: Vec<Event>) -> Result<Vec<Event>> {
+        let Query { upstream, engine, consumer, cluster, clock, shutdown, writer_logs, .. } = self;
+        let connection = Connection { cluster, clock, shutdown };
+        if let Some(offsets) = upstream.take_assignment() {
+            writer_logs.insert(cluster.new_standalone_consumer()?).assign(&offsets)?;
+        }
+        upstream.poll(connection, engine, writer_logs.as_deref().map(|logs| logs as _))?;
+        let mut passed = upstream.release(connection, engine, &**consumer, &BTreeSet::new())?;
+        for event in events {
+            upstream.observe(connection, engine, &event)?;
+            passed.extend(upstream.gate.admit(event, &**consumer)?);
+        }
+        let status = upstream.status(engine, clock.wall_ms());
+        if std::mem::replace(&mut self.awaited_writer, status) != self.awaited_writer {
+            self.awaited_writer.iter().for_each(|status| tracing::warn!("{status}"));
+        }
+        Ok(passed)
     }
 
     /// Counts and examples of the records that were unreadable, late or skipped so far.

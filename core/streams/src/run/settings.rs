@@ -29,6 +29,7 @@ pub const NAMES: &[&str] = &[
     "state.max.bytes",
     "state.version",
     "thread.nice",
+    "writer.timeout.ms",
 ];
 
 #[derive(Clone, Debug, Default)]
@@ -49,6 +50,8 @@ pub struct Settings {
     exclusive_sinks: bool,
     /// The memory budget of all state stores.
     pub state_max_bytes: Option<usize>,
+    /// How long a program that writes a source may hold the watermark without a commit.
+    pub writer_timeout_ms: Option<i64>,
     pub state_version: StateVersion,
 }
 
@@ -81,6 +84,9 @@ impl Settings {
                 }
                 "state.version" => settings.state_version = StateVersion::parse(value),
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
+                "writer.timeout.ms" => {
+                    settings.writer_timeout_ms = Some(number(name, value, 0..=i64::MAX)?);
+                }
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
                 "state.max.bytes" => {
                     settings.state_max_bytes = (value != "0")

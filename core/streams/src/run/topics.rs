@@ -3,6 +3,7 @@
 
 use super::Config;
 use super::port::Cluster;
+use super::settings::Settings;
 use crate::engine::{Engine, EngineOptions};
 use crate::plan::{Checked, NodeKind, NodeOp, SourceKind};
 use crate::types::nearest;
@@ -105,7 +106,10 @@ pub fn sources(
     if !missing.is_empty() {
         if !config.create_sources {
             let names: Vec<&str> = have.keys().map(String::as_str).collect();
+            // A stored query sees topics that its owner may not.
+            let is_stored = Settings::parse(&config.client).is_ok_and(|s| s.fixed_identity);
             let suggestion = nearest(missing[0], &names)
+                .filter(|_| !is_stored)
                 .map(|n| format!("; did you mean {n}?"))
                 .unwrap_or_default();
             return Err(Error::new(

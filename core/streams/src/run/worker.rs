@@ -11,6 +11,7 @@ mod inputs;
 mod open_windows;
 mod outage;
 mod poll_timeout;
+mod progress;
 mod queries;
 mod rebalance;
 mod replicas;
@@ -31,7 +32,7 @@ use super::port::{Cluster, is_fatal};
 use super::ranges::Connection;
 use super::settings::Settings;
 use super::transactions::{is_group_error, is_permanent};
-use super::{Config, SharedStatus, State, WorkerRequest, topics};
+use super::{Config, SharedStatus, State, StoredWriters, WorkerRequest, topics};
 use crate::engine::{DecodedBatch, EngineOptions};
 use crate::ops::{self, Functions};
 use crate::plan::Checked;
@@ -93,6 +94,8 @@ pub struct Worker {
     pub damaged_files: u32,
     /// None if the process does not serve the queries of others.
     pub peers: Option<Arc<Peers>>,
+    /// Of a stored query.
+    pub stored_writers: Option<StoredWriters>,
     /// Planted bugs, which the simulation must find.
     #[cfg(test)]
     pub snapshot_before_commit: bool,
@@ -151,6 +154,7 @@ impl Worker {
             queried_ms: None,
             damaged_files: 0,
             peers: None,
+            stored_writers: None,
             #[cfg(test)]
             snapshot_before_commit: false,
             #[cfg(test)]
@@ -178,7 +182,7 @@ impl Worker {
             };
             r.catch_up_waiters = waiters
                 .into_iter()
-                .map(|b| CatchUpWaiter { stamp: None, ends: None, ..b })
+                .map(|b| CatchUpWaiter { stamp: None, ends: None, has_released: false, ..b })
                 .collect();
             r.logged_drops = self.status.dropped_records.lock().clone();
             r.engine.dropped_records_mut().merge(&r.logged_drops);
@@ -279,7 +283,10 @@ impl Worker {
             // What was fetched before a rebalance or a recovery is fetched again.
             let stale = (rebalanced || r.writer.failure().is_some())
                 && matches!(e, Event::Records(_) | Event::PartitionEof { .. });
-            if !r.needs_restart && !stale {
+            if !r.needs_restart
+                && !stale
+                && let Some(e) = self.admit(r, e)?
+            {
                 self.handle_event(r, e, decoded)?;
             }
             rebalanced |= rebalances;
@@ -288,6 +295,7 @@ impl Worker {
         self.watch_plan(r)?;
         self.take_over(r)?;
         self.feed_global_tables(r, global_events)?;
+        self.follow_writers(r)?;
         self.replay_dead_letters(r)?;
         self.process(r)?;
         self.finish_draining(r)?;
@@ -317,11 +325,17 @@ impl Worker {
                     done?;
                 }
                 WorkerRequest::CatchUp(reply) => {
-                    r.catch_up_waiters.push(CatchUpWaiter { stamp: None, ends: None, reply });
+                    r.catch_up_waiters.push(CatchUpWaiter {
+                        stamp: None,
+                        ends: None,
+                        has_released: false,
+                        reply,
+                    });
                 }
             }
         }
         if self.status.shutdown.is_requested() || r.needs_restart {
+            self.release_before_stop(r)?;
             self.commit_and_snapshot(r)?;
             if r.needs_restart && r.writer.failure().is_some() {
                 self.check_may_recover(r)?;

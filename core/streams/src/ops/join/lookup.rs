@@ -4,6 +4,7 @@
 //! results, which keep their timestamps. As in Kafka Streams, a row without a value is skipped, and
 //! one without a key is emitted only by a left join.
 
+use super::lookahead::{SharedLookahead, Version};
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
@@ -22,6 +23,7 @@ pub struct LookupJoin {
     right: TableCodec,
     table: usize,
     global: bool,
+    lookahead: Option<SharedLookahead>,
 }
 
 impl LookupJoin {
@@ -45,11 +47,16 @@ impl LookupJoin {
             right: TableCodec::new(&right.schema),
             table: node.inputs[1].node,
             global,
+            lookahead: None,
         })
     }
 }
 
 impl Operator for LookupJoin {
+    fn set_lookahead(&mut self, lookahead: &SharedLookahead) {
+        self.lookahead = Some(lookahead.clone());
+    }
+
     fn process_some(
         &mut self,
         port: usize,
@@ -72,6 +79,7 @@ impl Operator for LookupJoin {
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
+        let lookahead = self.lookahead.as_ref().map(|l| l.lock()).filter(|l| !l.is_empty());
         for i in 0..chunk.len() {
             if found.bytes() > bytes_max {
                 used = i;
@@ -85,6 +93,15 @@ impl Operator for LookupJoin {
             let mut buffer = None;
             let row =
                 sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?.map(|e| e.row);
+            let version = match lookahead.as_ref().filter(|_| !null) {
+                Some(lookahead) => lookahead.find(keys.get(i), (&chunk, i), row.is_some())?,
+                None => Version::Applied,
+            };
+            let row = match &version {
+                Version::Applied => row,
+                Version::Deleted => None,
+                Version::Row(row) => Some(&row[..]),
+            };
             if self.how.emits(true, row.is_some()) {
                 found.push(row);
                 kept.push(i as u32);

@@ -2,6 +2,7 @@
 //! period), `tables`, `streams` (windowed) and `foreign_key`. `sides` has the shared code.
 
 mod foreign_key;
+mod lookahead;
 mod lookup;
 mod sides;
 mod streams;
@@ -9,6 +10,7 @@ mod tables;
 mod temporal;
 
 pub use foreign_key::{ResponseResolver, SubscriptionReceiver, SubscriptionSender};
+pub(crate) use lookahead::{Lookahead, LookupInputs, SharedLookahead};
 
 use super::Operator;
 use crate::plan::{Checked, CheckedNode, Join, Kind, Rules};

@@ -132,6 +132,7 @@ pub struct StreamStreamJoin {
     grace: i64,
     segment_ms: i64,
     stream_time: i64,
+    hold: i64,
     seq: u64,
     /// Ordered by the end of their window and grace period, then by arrival.
     unmatched: BTreeMap<(i64, u64), RowLocation>,
@@ -171,6 +172,7 @@ impl StreamStreamJoin {
             grace,
             segment_ms: 1,
             stream_time: NEVER,
+            hold: i64::MAX,
             seq: 0,
             unmatched: BTreeMap::new(),
             found: Vec::new(),
@@ -388,6 +390,10 @@ impl StreamStreamJoin {
 }
 
 impl Operator for StreamStreamJoin {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process_some(
         &mut self,
         port: usize,
@@ -407,8 +413,8 @@ impl Operator for StreamStreamJoin {
                 break;
             }
             let time = chunk.times[i];
-            if time > self.stream_time {
-                self.stream_time = time;
+            if time.min(self.hold) > self.stream_time {
+                self.stream_time = time.min(self.hold);
                 self.close(&mut out);
             }
             if chunk.op(i) == Op::Delete {

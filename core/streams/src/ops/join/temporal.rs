@@ -51,6 +51,7 @@ pub struct TemporalJoin {
     right: TableCodec,
     left: Vec<Type>,
     stream_time: i64,
+    hold: i64,
     seq: u64,
     /// By time and arrival.
     buffer: BTreeMap<(i64, u64), BufferedRow>,
@@ -88,6 +89,7 @@ impl TemporalJoin {
             right: TableCodec::new(&right.schema),
             left: left.schema.fields().iter().map(|f| f.ty.clone()).collect(),
             stream_time: NEVER,
+            hold: i64::MAX,
             seq: 0,
             buffer: BTreeMap::new(),
             versions: HashMap::new(),
@@ -197,6 +199,10 @@ impl TemporalJoin {
 }
 
 impl Operator for TemporalJoin {
+    fn set_hold(&mut self, time: i64) {
+        self.hold = time;
+    }
+
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         if port == 1 {
             self.table_changes(&chunk);
@@ -219,7 +225,7 @@ impl Operator for TemporalJoin {
             }
             let key = if null { &[][..] } else { keys.get(i) };
             let headers = chunk.headers_of(i).unwrap_or_default();
-            self.stream_time = self.stream_time.max(time);
+            self.stream_time = self.stream_time.max(time.min(self.hold));
             if time < self.horizon() {
                 self.join(key, (whole.get(i), headers), time, self.horizon(), table, &mut out)?;
             } else {

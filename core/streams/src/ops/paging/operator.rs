@@ -24,6 +24,7 @@ pub(crate) struct PagedOperator {
     input: Option<(usize, Chunk, usize)>,
     /// The stream time to reach before any further row.
     target: Option<i64>,
+    hold: i64,
     /// The deadline that is being crossed in batches.
     crossing: Option<i64>,
     /// The recent growth of the state per row, and the rows since it was measured.
@@ -44,6 +45,7 @@ impl PagedOperator {
             key_columns,
             input: None,
             target: None,
+            hold: i64::MAX,
             crossing: None,
             // The first steps are small, until the growth has been measured.
             row_bytes: budget.batch_bytes() / 64,
@@ -72,7 +74,8 @@ impl PagedOperator {
         if self.pager.tier.spilled {
             let now = self.pager.time().unwrap_or(i64::MIN);
             let advances = |row| self.pager.operator.advances_time(port, chunk, row);
-            let time_of = |row| if advances(row) { now.max(chunk.times[row]) } else { now };
+            let time_of =
+                |row| if advances(row) { now.max(chunk.times[row].min(self.hold)) } else { now };
             let times: Vec<i64> = (from..end).map(time_of).collect();
             let due = due.insert(self.pager.load_due(times.iter().copied().fold(now, i64::max))?);
             end = from + times.iter().take_while(|t| due.horizon.is_none_or(|h| **t < h)).count();
@@ -189,6 +192,11 @@ impl PagedOperator {
 
 /// `process` and `advance` only record their work, which `resume` does.
 impl Operator for PagedOperator {
+    fn set_hold(&mut self, time: i64) {
+        self.pager.operator.set_hold(time);
+        self.hold = time;
+    }
+
     fn process(&mut self, port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
         debug_assert!(self.input.is_none(), "the previous chunk is unfinished");
         self.input = Some((port, chunk, 0));

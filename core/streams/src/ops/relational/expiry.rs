@@ -20,6 +20,8 @@ use wellhead_base::Result;
 pub(super) struct Expiry {
     pub lifetime: Lifetime,
     grace_ms: i64,
+    /// See `Operator::set_hold`.
+    pub hold: i64,
 }
 
 /// The value of an `ACTIVITY` entry.
@@ -43,7 +45,11 @@ pub(super) fn watermark(store: &SortedStore) -> i64 {
 
 impl Expiry {
     pub fn new(plan: &Checked, at: usize, grace_ms: i64) -> Expiry {
-        Expiry { lifetime: lifetime(&plan.nodes, at).unwrap_or(Lifetime::Unbounded), grace_ms }
+        Expiry {
+            lifetime: lifetime(&plan.nodes, at).unwrap_or(Lifetime::Unbounded),
+            grace_ms,
+            hold: i64::MAX,
+        }
     }
 
     pub fn ttl_ms(&self) -> Option<i64> {
@@ -52,8 +58,8 @@ impl Expiry {
 
     /// Raises the watermark, if the state has one.
     pub fn advance(&self, store: &mut SortedStore, time: i64) {
-        if self.lifetime != Lifetime::Unbounded {
-            store.set_time(time);
+        if self.lifetime != Lifetime::Unbounded && self.hold > i64::MIN {
+            store.set_time(time.min(self.hold));
         }
     }
 

@@ -258,6 +258,10 @@ impl SymmetricJoin {
 }
 
 impl Operator for SymmetricJoin {
+    fn set_hold(&mut self, time: i64) {
+        self.expiry.hold = time;
+    }
+
     fn process(&mut self, side: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
         let chunk =
             if self.layout.sides[side].append_only { with_values(chunk, cx)? } else { chunk };

@@ -160,14 +160,14 @@ impl OverWindow {
                 break;
             }
             let row = StoredRow::new(&chunk, i, values.get(i), 0);
-            if row.time > watermark(&self.store) {
-                self.store.set_time(row.time);
+            if row.time.min(self.expiry.hold) > watermark(&self.store) {
+                self.store.set_time(row.time.min(self.expiry.hold));
                 if !self.release(buffer, ready)? {
                     self.input = Some(chunk.split_at(i).1);
                     break;
                 }
             }
-            if row.time > self.due_through() {
+            if row.time > self.due_through() && !self.spec.order.is_empty() {
                 let mut key = timed_key(ROW, row.time, sort_keys.get(i));
                 if self.spec.order.len() > 1 {
                     // Hashed ties spare the engine the cost of a reproducible arrival order.
@@ -195,6 +195,10 @@ impl OverWindow {
 }
 
 impl Operator for OverWindow {
+    fn set_hold(&mut self, time: i64) {
+        self.expiry.hold = time;
+    }
+
     fn process_some(
         &mut self,
         _port: usize,

@@ -289,6 +289,10 @@ impl TopN {
 }
 
 impl Operator for TopN {
+    fn set_hold(&mut self, time: i64) {
+        self.expiry.hold = time;
+    }
+
     fn process_some(
         &mut self,
         _port: usize,

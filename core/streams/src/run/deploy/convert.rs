@@ -17,6 +17,7 @@ use crate::run::restore::{restore_error, store_checkpoint};
 use crate::run::source_table::SYNCED;
 use crate::run::table_sinks::sink_nodes;
 use crate::run::transactions::is_group_error;
+use crate::run::upstream::Upstream;
 use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
 use crate::state::Store;
@@ -359,9 +360,25 @@ impl Deployer<'_> {
         let events =
             sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
         let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
+        let mut step = |engine: &mut Engine| -> Result<()> {
+            engine
+                .step(false, None)
+                .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
+            engine.drain(&mut |_, _, _, _| {});
+            while let Some(batch) = engine.next_output() {
+                if events.contains(&*batch.topic) {
+                    writer.write(&batch)?;
+                }
+                for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
+                    result.put(SinkRow::of(&batch, i))?;
+                }
+            }
+            Ok(())
+        };
         let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();
         open.iter().try_for_each(|tp| engine.set_has_unread(&tp.topic, tp.partition, true))?;
+        let mut upstream = self.prepare_replay(engine, &ranges, offsets)?;
         let mut reader = self.connection.open(ranges)?;
         while let Some(sets) = reader.poll()? {
             for set in sets {
@@ -371,6 +388,7 @@ impl Deployer<'_> {
                 with_input_batch(&set, set.len(), |input| {
                     engine.feed(&set.topic, set.partition, input, now_ms)
                 })?;
+                engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
             }
             if reader.remaining.is_empty() && tail_reads.next().is_some() {
                 unverified = self.superseding_tails(&unverified)?;
@@ -391,23 +409,22 @@ impl Deployer<'_> {
                 engine.set_has_unread(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
             }
             open.retain(|tp| reader.remaining.contains_key(tp));
-            engine
-                .step(false, None)
-                .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
-            engine.drain(&mut |_, _, _, _| {});
-            while let Some(batch) = engine.next_output() {
-                if events.contains(&*batch.topic) {
-                    writer.write(&batch)?;
-                }
-                for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
-                    result.put(SinkRow::of(&batch, i))?;
-                }
-            }
+            upstream.update(self.connection, engine, false);
+            step(engine)?;
             pause_waiting(engine, &*reader.consumer, &open, &mut paused)?;
             if paused == open {
                 // All that is left lies beyond the point where the replay stops.
                 paused.iter().try_for_each(|tp| reader.finish(tp.clone()))?;
             }
+        }
+        // The replayed commit has closed all windows up to its own hold.
+        let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
+        if upstream.has_writers() {
+            if unread.keys().all(is_commit) {
+                upstream.finish(engine);
+            }
+            engine.stop_deferring();
+            step(engine)?;
         }
         for (tp, (offset, checkpoint)) in
             offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))
@@ -427,6 +444,33 @@ impl Deployer<'_> {
             tracing::warn!("{}: during the rebuild, {entry}", self.config.application);
         }
         engine.check_state()
+    }
+
+    /// Holds event time, and reads tables ahead of their lookups, as the first run has done.
+    fn prepare_replay(
+        &self,
+        engine: &mut Engine,
+        ranges: &OffsetRanges,
+        offsets: &Offsets,
+    ) -> Result<Upstream> {
+        if ranges.values().all(std::ops::Range::is_empty) {
+            return Ok(Upstream::default());
+        }
+        for (tp, range) in ranges {
+            engine.set_replayed(&tp.topic, tp.partition, range.start);
+            engine.hold_replay(&tp.topic, tp.partition, &offsets[tp].1);
+        }
+        let upstream = Upstream::for_history(self.connection, engine, self.config)?;
+        let tables = engine.lookup_topics().tables;
+        let tables = ranges.keys().filter(|tp| tables.contains(&*tp.topic));
+        let mut extents = self.connection.extents(tables.cloned())?;
+        extents.iter_mut().for_each(|(tp, extent)| extent.start = ranges[tp].start);
+        self.connection.read(extents, |set| {
+            with_input_batch(set, set.len(), |input| {
+                engine.preview(&set.topic, set.partition, input)
+            })
+        })?;
+        Ok(upstream)
     }
 
     /// Offsets without records are transaction markers, unless the topic is compacted.

@@ -29,6 +29,9 @@ use wellhead_client::{
 use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{BatchBuilder, BuilderOptions};
 
+/// The processes of the application `chain-N` are numbered from N times this.
+pub const IDS_PER_APPLICATION: Id = 10_000;
+
 /// How often things happen, of 10,000 calls.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Faults {
@@ -48,6 +51,8 @@ pub struct World {
     pub faults: Cell<Faults>,
     pub topics: RefCell<BTreeMap<TopicPartition, Log>>,
     pub group: RefCell<Group>,
+    /// Those of the further applications of a chain. See `IDS_PER_APPLICATION`.
+    later_groups: [RefCell<Group>; 4],
     pub coordinator: RefCell<Coordinator>,
     pub dead: RefCell<BTreeSet<Id>>,
     /// The processes that share one `transactional.id` and `group.instance.id`.
@@ -77,6 +82,7 @@ impl World {
             faults: Cell::new(faults),
             topics: RefCell::default(),
             group: RefCell::default(),
+            later_groups: Default::default(),
             coordinator: RefCell::default(),
             dead: RefCell::default(),
             same_identity: RefCell::default(),
@@ -89,6 +95,10 @@ impl World {
             other: RefCell::default(),
             trace: RefCell::default(),
         }
+    }
+    /// The group of a process.
+    pub fn group_of(&self, id: Id) -> &RefCell<Group> {
+        self.later_groups.get((id / IDS_PER_APPLICATION).wrapping_sub(1)).unwrap_or(&self.group)
     }
     pub fn below(&self, n: u64) -> u64 {
         self.rng.borrow_mut().below(n)
@@ -119,7 +129,9 @@ impl World {
     pub fn recreate_topic(&self, name: &str) {
         for (tp, log) in self.topics.borrow_mut().iter_mut().filter(|(tp, _)| *tp.topic == *name) {
             log.recreate();
-            self.group.borrow_mut().offsets.remove(tp);
+            for group in self.later_groups.iter().chain([&self.group]) {
+                group.borrow_mut().offsets.remove(tp);
+            }
         }
     }
 
@@ -177,7 +189,7 @@ impl World {
         self.coordinator.borrow_mut().ongoing(id).expect("it is open").decision = Some(commit);
     }
     fn step_transaction(&self, id: Id) {
-        let (logs, group) = (&mut self.topics.borrow_mut(), &mut self.group.borrow_mut());
+        let (logs, group) = (&mut self.topics.borrow_mut(), &mut self.group_of(id).borrow_mut());
         self.coordinator.borrow_mut().step(
             id,
             self.clock.mono_ms(),
@@ -248,7 +260,7 @@ impl World {
         if dice < f.crashes {
             self.dead.borrow_mut().insert(id);
         } else if dice < f.crashes + f.evictions {
-            self.group.borrow_mut().remove(id);
+            self.group_of(id).borrow_mut().remove(id);
         } else if dice < f.crashes + f.evictions * 3 / 2 {
             self.coordinator.borrow_mut().fence(id);
         }
@@ -378,14 +390,14 @@ impl Cluster for SimCluster {
         }
     }
     fn remove_predecessor(&self, _: &str) -> Result<bool> {
-        let mut group = self.world.group.borrow_mut();
+        let mut group = self.world.group_of(self.id).borrow_mut();
         let members = group.members();
         self.world.others_with_identity_of(self.id).into_iter().for_each(|id| group.remove(id));
         Ok(group.members() < members)
     }
     fn remove_member(&self, _: &str, _: &str) -> Result<()> {
         self.world.inject_faults(self.id)?;
-        self.world.group.borrow_mut().remove(self.id);
+        self.world.group_of(self.id).borrow_mut().remove(self.id);
         Ok(())
     }
     /// `rebalance_event` ends the sessions of the dead.
@@ -422,20 +434,25 @@ impl Cluster for SimCluster {
     }
     fn group_offsets(&self, _: &str) -> Result<Vec<TopicPartitionOffset>> {
         self.world.inject_faults(self.id)?;
-        Ok(self.world.group.borrow().offsets.values().cloned().collect())
+        Ok(self.world.group_of(self.id).borrow().offsets.values().cloned().collect())
     }
-    fn members(&self, _: &str) -> Result<Vec<String>> {
+    fn members(&self, group: &str) -> Result<Vec<String>> {
         self.world.inject_faults(self.id)?;
-        let mut group = self.world.group.borrow_mut();
+        let nth = group.strip_prefix("chain-").map_or(0, |nth| nth.parse().unwrap());
+        let mut group = self.world.group_of(nth * IDS_PER_APPLICATION).borrow_mut();
         self.world.dead.borrow().iter().for_each(|id| group.remove(*id));
         Ok(vec![crate::run::client_config::MARKER_PROTOCOL_TAG.to_owned(); group.members()])
     }
     fn commit_idle(&self, _: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
         self.world.inject_faults(self.id)?;
-        if self.world.group.borrow().members() > 0 {
+        if self.world.group_of(self.id).borrow().members() > 0 {
             return Err(Error::code(Code::UNKNOWN_MEMBER_ID));
         }
-        self.world.group.borrow_mut().offsets.extend(offsets.iter().map(|o| (o.tp(), o.clone())));
+        self.world
+            .group_of(self.id)
+            .borrow_mut()
+            .offsets
+            .extend(offsets.iter().map(|o| (o.tp(), o.clone())));
         self.world.inject_faults(self.id)
     }
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>> {
@@ -543,12 +560,12 @@ impl SimConsumer {
                 .dead
                 .borrow()
                 .iter()
-                .for_each(|id| self.world.group.borrow_mut().remove(*id));
+                .for_each(|id| self.world.group_of(self.id).borrow_mut().remove(*id));
         }
         let counts =
             counts(&self.world).into_iter().filter(|(t, _)| at.topics.contains(t)).collect();
         let silent = |id| self.world.is_dead(id) || self.world.faults.get().evictions > 0;
-        let next = self.world.group.borrow_mut().heartbeat(
+        let next = self.world.group_of(self.id).borrow_mut().heartbeat(
             self.id,
             at.owns,
             &counts,
@@ -651,18 +668,18 @@ impl Consumer for SimConsumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.world.inject_faults(self.id)?;
         for other in self.world.others_with_identity_of(self.id) {
-            self.world.group.borrow_mut().replace(other, self.id);
+            self.world.group_of(self.id).borrow_mut().replace(other, self.id);
         }
         self.at.borrow_mut().topics = topics.iter().map(|t| (*t).to_owned()).collect();
         Ok(())
     }
     fn enforce_rebalance(&self) -> Result<()> {
         self.world.inject_faults(self.id)?;
-        self.world.group.borrow_mut().rebalance();
+        self.world.group_of(self.id).borrow_mut().rebalance();
         Ok(())
     }
     fn set_assignor(&self, assignor: Arc<StandbyAssignor>) {
-        self.world.group.borrow_mut().assignors.insert(self.id, assignor);
+        self.world.group_of(self.id).borrow_mut().assignors.insert(self.id, assignor);
     }
     fn waker(&self) -> Waker {
         Box::new(|| {})
@@ -732,13 +749,13 @@ impl Consumer for SimConsumer {
         })
     }
     fn group_metadata(&self) -> Option<GroupMetadata> {
-        let generation_id = self.world.group.borrow().generation_of(self.id);
+        let generation_id = self.world.group_of(self.id).borrow().generation_of(self.id);
         Some(GroupMetadata { generation_id, ..GroupMetadata::new("program") })
     }
     fn committed(&self, partitions: &[TopicPartition]) -> Result<Vec<TopicPartitionOffset>> {
         self.world.inject_faults(self.id)?;
         self.world.await_stable_offsets(partitions);
-        let group = self.world.group.borrow();
+        let group = self.world.group_of(self.id).borrow();
         Ok(partitions
             .iter()
             .map(|tp| group.offsets.get(tp).cloned().unwrap_or_else(|| tp.at(OFFSET_INVALID)))
@@ -749,7 +766,7 @@ impl Consumer for SimConsumer {
         if !self.at.borrow().owns {
             return Err(Code::UNKNOWN_MEMBER_ID.into());
         }
-        self.world.group.borrow_mut().commit(self.id, offsets)?;
+        self.world.group_of(self.id).borrow_mut().commit(self.id, offsets)?;
         for o in offsets {
             (o.tp(), o.offset).hash(&mut *self.world.trace.borrow_mut());
         }
@@ -760,7 +777,7 @@ impl Consumer for SimConsumer {
     fn close(&self) -> Result<()> {
         self.world.inject_faults(self.id)?;
         if !self.at.borrow().topics.is_empty() {
-            self.world.group.borrow_mut().remove(self.id);
+            self.world.group_of(self.id).borrow_mut().remove(self.id);
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 //! `WELLHEAD_STATE_MAX_BYTES=n` gives every scenario a memory budget.
 
 mod aging;
+mod chains;
 mod cluster;
 mod coordinator;
 mod edits;
@@ -222,7 +223,8 @@ impl SimApplication {
         if self.kind.processes == 1 {
             // It comes back under its name (`group.instance.id`) and so in its place: a dead member
             // beside it would make it one of two.
-            (0..id).for_each(|dead| self.world.group.borrow_mut().remove(dead));
+            let first = id - id % cluster::IDS_PER_APPLICATION;
+            (first..id).for_each(|dead| self.world.group_of(id).borrow_mut().remove(dead));
         }
         self.processes.borrow_mut().insert(id, Some(self.process()));
     }

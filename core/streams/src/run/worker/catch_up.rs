@@ -2,6 +2,7 @@
 
 use super::outage::is_outage;
 use super::{Worker, WorkerState};
+use crate::engine::RepartitionMode;
 use crossbeam_channel::Sender;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
@@ -13,6 +14,8 @@ pub(super) struct CatchUpWaiter {
     pub(super) stamp: Option<i64>,
     /// The offsets that the group must commit, for a member without partitions.
     pub(super) ends: Option<BTreeMap<TopicPartition, i64>>,
+    /// Watermark holds were released for it.
+    pub(super) has_released: bool,
     pub(super) reply: Sender<Result<()>>,
 }
 
@@ -45,6 +48,10 @@ impl Worker {
             r.eager = true;
         }
         let done = |b: &CatchUpWaiter| b.stamp.is_some_and(|stamp| r.engine.is_complete(stamp));
+        if r.catch_up_waiters.iter().any(|b| done(b) && !b.has_released) {
+            let stamps = r.catch_up_waiters.iter().filter(|b| done(b)).map(|b| b.stamp);
+            return self.release_for_catch_ups(stamps.max().flatten(), r);
+        }
         let (ready, rest): (Vec<_>, Vec<_>) =
             std::mem::take(&mut r.catch_up_waiters).into_iter().partition(done);
         r.catch_up_waiters = rest;
@@ -67,5 +74,19 @@ impl Worker {
             let _ = b.reply.send(outcome.clone());
         }
         outcome
+    }
+
+    /// Releases the holds for the calls up to a stamp. The rows that this emits may have to pass
+    /// other processes, so the calls then wait for a second stamp.
+    fn release_for_catch_ups(&mut self, stamp: Option<i64>, r: &mut WorkerState) -> Result<()> {
+        self.release_holds(r)?;
+        let is_done = r.engine.is_idle()
+            && !(r.engine.waits_for_writers()
+                && r.engine.repartition_mode() == RepartitionMode::Topics);
+        for waiter in r.catch_up_waiters.iter_mut().filter(|b| b.stamp <= stamp && !b.has_released)
+        {
+            (waiter.has_released, waiter.stamp) = (true, waiter.stamp.filter(|_| is_done));
+        }
+        self.complete_catch_ups(r)
     }
 }

@@ -27,6 +27,7 @@ const SNAPSHOT_BACKOFF_FACTOR: i64 = 20;
 
 impl Worker {
     pub(super) fn commit_if_due(&mut self, r: &mut WorkerState) -> Result<()> {
+        self.check_published(r);
         if r.transaction.is_committing() {
             return Ok(());
         }
@@ -150,9 +151,10 @@ impl Worker {
         }
     }
 
-    fn commit_record(&self, r: &WorkerState, offsets: &[TopicPartitionOffset]) -> CommitRecord {
+    fn commit_record(&self, r: &mut WorkerState, offsets: &[TopicPartitionOffset]) -> CommitRecord {
         let mut record =
             self.commits.borrow().new_record(offsets, &r.topic_ids, &r.audit.sinks.positions);
+        record.progress = self.publish_progress(r);
         for (tp, end) in r.writer.output_ends() {
             record.outputs.entry(tp.topic.to_string()).or_default().insert(tp.partition, end);
         }

@@ -38,6 +38,7 @@ impl Worker {
         }
         let mut ends = self.end_offsets(&partitions)?;
         r.global_progress.positions.extend(partitions.iter().map(|tp| (tp.clone(), 0)));
+        partitions.iter().for_each(|tp| r.engine.set_position(&tp.topic, tp.partition, 0));
         let consumer = self.cluster.standalone_consumer()?;
         consumer
             .assign(&partitions.iter().map(|tp| tp.at(OFFSET_BEGINNING)).collect::<Vec<_>>())?;
@@ -83,6 +84,7 @@ impl Worker {
                 }
                 _ => continue,
             };
+            r.engine.set_position(&tp.topic, tp.partition, next);
             r.global_progress.positions.insert(tp, next);
         }
         self.report_stalled_partitions(r);

@@ -3,7 +3,7 @@
 
 use super::{Worker, WorkerState};
 use crate::dropped::{DropReason, Example};
-use crate::engine::DecodedBatch;
+use crate::engine::{DecodedBatch, InputBatch};
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::{PlacementMonitor, STORED_EMPTY_KEY};
@@ -120,7 +120,10 @@ impl Worker {
             return Ok(());
         }
         let (now, next) = (self.clock.wall_ms(), set.last_offset() + 1);
-        let feed = |batch: Result<_>| r.engine.feed_decoded(&tp.topic, tp.partition, batch?, now);
+        let input =
+            InputBatch { times: set.timestamps(), offsets: set.offsets(), ..InputBatch::default() };
+        let feed =
+            |batch: Result<_>| r.engine.feed_decoded(&tp.topic, tp.partition, batch?, &input, now);
         if !decoded.map_or(Ok(false), feed)? {
             with_input_batch(set, set.len(), |input| {
                 r.engine.feed(&set.topic, set.partition, input, now)

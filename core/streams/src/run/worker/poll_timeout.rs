@@ -24,7 +24,7 @@ impl Worker {
             || r.engine.has_pending_markers()
             || r.engine.has_wall_clock_timers()
             || self.clock.mono_ms() - r.fed_ms < IDLE_POLL_TIMEOUT.as_millis() as i64;
-        if has_work {
+        let timeout = if has_work {
             POLL_TIMEOUT
         } else if r.engine.peer_interval_ms().is_some() || r.replicas.is_in_use() {
             Duration::from_millis(inputs::IDLE_INTERVAL_MS as u64)
@@ -32,6 +32,7 @@ impl Worker {
             SOLE_IDLE_POLL_TIMEOUT
         } else {
             IDLE_POLL_TIMEOUT
-        }
+        };
+        timeout.min(self.progress_timeout(r))
     }
 }

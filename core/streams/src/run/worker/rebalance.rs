@@ -1,5 +1,6 @@
 //! Rebalance handling: commits before a revocation, and restores state after an assignment.
 
+use super::progress::ProgressState;
 use super::{AuditState, Worker, WorkerState};
 use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::run::State;
@@ -54,8 +55,9 @@ impl Worker {
         r.tables.clear();
         r.windows_due_ms = 0;
         r.audit = AuditState::default();
+        r.progress = ProgressState::default();
         r.taking_over = false;
-        r.catch_up_waiters.iter_mut().for_each(|waiter| waiter.stamp = None);
+        r.catch_up_waiters.iter_mut().for_each(|w| (w.stamp, w.has_released) = (None, false));
         r.draining = None;
         r.paused.clear();
         r.repair.clear();
@@ -153,6 +155,7 @@ impl Worker {
             r.assigned.clear();
             return Ok(());
         }
+        self.start_progress(r, &committed)?;
         self.open_dead_letters(r)?;
         r.taking_over = self.start_audit(r, &committed)?;
         self.choose_repartition_mode(r)?;

@@ -2,6 +2,7 @@
 
 use super::dead_letters::DropState;
 use super::global_tables::GlobalProgress;
+use super::progress::ProgressState;
 use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
 use crate::engine::Engine;
 use crate::plan::{Kind, NodeKind};
@@ -44,6 +45,8 @@ impl Worker {
         if self.settings.fixed_identity {
             // Its supervisor has moved on by then, and a successor repeats the batch.
             engine.cancel_on(self.status.abandoned.clone());
+        } else {
+            engine.expect_peers();
         }
         let mut plan_writer = None;
         if self.config.is_exactly_once() {
@@ -99,6 +102,7 @@ impl Worker {
             verified_ms: now,
             tables: BTreeMap::new(),
             audit: AuditState::default(),
+            progress: ProgressState::default(),
             current_ms: 0,
             windows_due_ms: now,
             assigned: BTreeSet::new(),
@@ -139,6 +143,7 @@ impl Worker {
             drops: DropState::default(),
             logged_drops: DroppedRecords::default(),
         };
+        self.register(&mut running)?;
         self.load_global_tables(&mut running, &counts)?;
         running.drops.at_start = running.engine.dropped_records().total();
         let topics: BTreeSet<String> =

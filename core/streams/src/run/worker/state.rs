@@ -2,6 +2,7 @@
 
 use super::dead_letters::DropState;
 use super::global_tables::GlobalProgress;
+use super::progress::ProgressState;
 use super::source_tables::TableProgress;
 use super::{AuditState, CatchUpWaiter, ReplicaState, TransactionState};
 use crate::engine::{Engine, TaskId};
@@ -36,6 +37,7 @@ pub struct WorkerState {
     /// By source partition.
     pub(super) tables: BTreeMap<TopicPartition, TableProgress>,
     pub(super) audit: AuditState,
+    pub(super) progress: ProgressState,
     pub(super) windows_due_ms: i64,
     /// The wall clock when `last_commit` was known to be the latest.
     pub(super) current_ms: i64,

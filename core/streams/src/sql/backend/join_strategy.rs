@@ -290,7 +290,8 @@ impl JoinPlanner<'_> {
         }
         if !left.table || !right.table {
             // A stream's rows must also meet what a subquery computes after them.
-            return Ok(right.table && !right.derived && how != How::Outer);
+            let revises = right.derived || self.clause.block.cx.avoids_lookups;
+            return Ok(right.table && !revises && how != How::Outer);
         }
         let optimizes = self.clause.block.cx.optimizes();
         if how == How::Outer {

@@ -49,6 +49,8 @@ pub(super) struct Context {
     pub combined: bool,
     /// The statement is new since release 0.3.0 whatever its query, as a materialized view is.
     pub is_new: bool,
+    /// A join of a stream and a table stores the stream, unless the statement asks for a lookup.
+    pub avoids_lookups: bool,
     pub emit: Option<Emit>,
     pub ttl_ms: Option<i64>,
     pub version: RuleVersion,

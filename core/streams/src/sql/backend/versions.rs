@@ -29,6 +29,15 @@ pub(in crate::sql) fn query(
         },
         None => with(RuleVersion::V2)?,
     };
+    if (catalog.plans_once || cx.is_new) && cx.target == Some(Kind::Table) && chosen.can_revise()? {
+        let cx = Context { version: RuleVersion::V2, avoids_lookups: true, ..cx };
+        if let Ok(new) = Candidate::new(plan, catalog, bound, cx)
+            && new.lookups < chosen.lookups
+            && new.rows.schema == chosen.rows.schema
+        {
+            chosen = new;
+        }
+    }
     if is_new {
         chosen.rows.is_new = true;
         chosen.rows.listed =
@@ -47,6 +56,8 @@ struct Candidate {
     deficiencies: usize,
     /// All sources are tables, from which state can be rebuilt.
     reads_tables: bool,
+    /// The number of stream-table joins that do not revise their results.
+    lookups: usize,
 }
 
 impl Candidate {
@@ -83,7 +94,40 @@ impl Candidate {
             _ => false,
         });
         let reads_tables = checked.sources().all(|(_, source)| source.kind == SourceKind::Table);
-        Ok(Candidate { plan, catalog, rows, deficiencies: deficient.count(), reads_tables })
+        let lookups = checked.nodes.iter().filter(|node| {
+            matches!(node.kind, NodeKind::Plan(NodeOp::Join(_)))
+                && node.shape == plan::Kind::Stream
+                && node.store.is_none()
+        });
+        Ok(Candidate {
+            plan,
+            catalog,
+            rows,
+            lookups: lookups.count(),
+            deficiencies: deficient.count(),
+            reads_tables,
+        })
+    }
+
+    /// Whether regular joins could replace its lookups: nothing depends on the time or the order of
+    /// the stream's rows.
+    fn can_revise(&self) -> Result<bool> {
+        const ORDERED: [&str; 4] = ["first", "last", "collect", "string_agg"];
+        if self.lookups == 0 {
+            return Ok(false);
+        }
+        let plan = checked(&self.plan, self.rows.node)?.0.plan;
+        let uses_time = plan.nodes.iter().any(|node| match &node.op {
+            NodeOp::Aggregate(a) => {
+                a.window.is_some()
+                    || a.columns
+                        .iter()
+                        .any(|(_, g)| ORDERED.iter().any(|f| g.function.starts_with(f)))
+            }
+            op => matches!(op, NodeOp::Over(_) | NodeOp::ToTable | NodeOp::ProcessingTime { .. }),
+        });
+        let aggregates = plan.nodes.iter().any(|node| matches!(node.op, NodeOp::Aggregate(_)));
+        Ok(aggregates && !uses_time && !plan.to_json().contains("\"_timestamp\""))
     }
 
     /// Whether release 0.3.0 ran the statement of this plan of version 1.

@@ -1,0 +1,240 @@
+//! Event time at the topics between applications: what the engine learns from the writers of its
+//! sources, and what it promises to the readers of its sinks. `run::upstream` carries both.
+
+use super::Engine;
+use super::hold_plan::{TimeInputs, output_watermark};
+use super::holds::NO_HOLD;
+use super::inbox::NEVER;
+use super::progress::IDLE_AFTER_MS;
+use super::queued_rows::max_time;
+use super::timing::op;
+use crate::plan::{Checked, Kind, NodeOp};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The skew of a source is the least of this period and the one before.
+const SKEW_PERIOD_MS: i64 = 60_000;
+
+/// How far the applications that write a source topic have got.
+#[derive(Clone, Copy)]
+pub(crate) struct WriterProgress {
+    /// No unprocessed row has an earlier event time, unless it was out of order at its origin.
+    pub watermark: i64,
+    /// Event time has reached this, even if no row shows it.
+    pub announced: i64,
+    /// The results of all input that they had at this stamp are processed.
+    pub complete: i64,
+    /// They may replace several changes of a key by the last one.
+    pub coalesces: bool,
+}
+
+impl Default for WriterProgress {
+    /// Of a topic without such writers.
+    fn default() -> WriterProgress {
+        WriterProgress { watermark: NO_HOLD, announced: NEVER, complete: NO_HOLD, coalesces: false }
+    }
+}
+
+/// What the engine needs from the writers of a source topic.
+pub(crate) struct SourceDemand {
+    /// By partition: the offset of the first unprocessed record.
+    pub processed: BTreeMap<i32, i64>,
+    /// The watermark at which nothing would be held back.
+    pub watermark: i64,
+    /// The least event time minus record timestamp of recent rows. None before the first row.
+    pub skew_ms: Option<i64>,
+    /// Table rows wait for `WriterProgress::complete` to reach this stamp.
+    pub complete: i64,
+    /// The topic has just ended a silence, so its other writers may resume too.
+    pub is_resuming: bool,
+}
+
+/// A promise to the readers of a sink.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SinkWatermark {
+    /// Later records have no earlier timestamp, unless they were out of order at their origin.
+    pub time: i64,
+    /// An input is not idle.
+    pub live: bool,
+    /// Rows near `time` may follow without further input.
+    pub buffered: bool,
+    /// Readers may advance to `time`. Otherwise it only holds them back.
+    pub exact: bool,
+}
+
+/// The state of a source across its partitions.
+pub(super) struct SourceState {
+    pub writers: WriterProgress,
+    pub max_time: i64,
+    /// When it last had a live record, and when it last ended a silence.
+    pub live_ms: Option<i64>,
+    pub resumed_ms: Option<i64>,
+    /// Of a global table, by partition.
+    pub next_offsets: BTreeMap<i32, i64>,
+    skews_ms: [Option<i64>; 2],
+    skew_period: i64,
+}
+
+impl SourceState {
+    pub fn all(plan: &Checked) -> BTreeMap<usize, SourceState> {
+        plan.sources().map(|(at, source)| (at, SourceState::new(source.time.is_some()))).collect()
+    }
+
+    /// Forgets what depends on the assigned partitions.
+    pub fn reset(&mut self) {
+        (self.writers, self.max_time, self.live_ms) = (WriterProgress::default(), NEVER, None);
+    }
+
+    fn new(has_time_column: bool) -> SourceState {
+        SourceState {
+            writers: WriterProgress::default(),
+            max_time: NEVER,
+            live_ms: None,
+            resumed_ms: None,
+            next_offsets: BTreeMap::new(),
+            skews_ms: [(!has_time_column).then_some(0); 2],
+            skew_period: 0,
+        }
+    }
+
+    pub fn is_derived(&self) -> bool {
+        self.writers.complete != NO_HOLD
+    }
+
+    /// Writers promise record timestamps, but the source may take its time from another column.
+    pub fn measure_skew(&mut self, event_times: &[i64], timestamps: &[i64], now_ms: i64) {
+        let skew_ms = if event_times.len() == timestamps.len() {
+            event_times.iter().zip(timestamps).map(|(time, of)| time.saturating_sub(*of)).min()
+        } else {
+            event_times.iter().min().map(|time| time.saturating_sub(max_time(timestamps)))
+        };
+        let Some(skew_ms) = skew_ms else { return };
+        if std::mem::replace(&mut self.skew_period, now_ms / SKEW_PERIOD_MS) != self.skew_period {
+            self.skews_ms = [None, self.skews_ms[0]];
+        }
+        self.skews_ms[0] = Some(skew_ms.min(self.skews_ms[0].unwrap_or(skew_ms)));
+    }
+}
+
+impl Engine {
+    /// The source topics whose writers matter to an operator or a sink.
+    pub(crate) fn followed_topics(&self) -> Vec<String> {
+        let matters = |at: usize| {
+            self.shared.holds.group(at).is_some()
+                || self.shared.lookups.iter().any(|lookup| lookup.reads(at))
+        };
+        let sources = self.shared.plan.sources().filter(|(at, _)| matters(*at));
+        sources.map(|(_, source)| source.topic.clone()).collect()
+    }
+
+    /// Whether an operator's results depend on how far the writers have got.
+    pub(crate) fn waits_for_writers(&self) -> bool {
+        !self.shared.holds.operators.is_empty() || !self.shared.lookups.is_empty()
+    }
+
+    pub(crate) fn source_demand(&self, topic: &str, now_ms: i64) -> SourceDemand {
+        let (node, mut processed) = (self.node_by_topic[topic], self.next_offsets(topic));
+        for (partition, offset) in &mut processed {
+            *offset = self.first_waiting(topic, *partition).unwrap_or(*offset);
+        }
+        let source = &self.sources[&node];
+        SourceDemand {
+            processed,
+            watermark: self.awaited_time(node),
+            skew_ms: source.skews_ms.into_iter().flatten().min(),
+            complete: self.last_deferred_stamp(node),
+            is_resuming: source.resumed_ms.is_some_and(|at| (now_ms - at).abs() < IDLE_AFTER_MS),
+        }
+    }
+
+    /// By partition of this process: the offset at which a source is read next.
+    pub(crate) fn next_offsets(&self, topic: &str) -> BTreeMap<i32, i64> {
+        let node = self.node_by_topic[topic];
+        let mut offsets = self.sources[&node].next_offsets.clone();
+        if self.shared.plan.nodes[node].shape != Kind::Global {
+            for (id, task) in self.tasks.range(self.shared.tasks_of(node)) {
+                offsets.extend(task.sources.get(&node).map(|p| (id.partition, p.next_offset)));
+            }
+        }
+        offsets
+    }
+
+    /// The greatest event time of the operators and sinks that a source can hold back.
+    pub(super) fn awaited_time(&self, source: usize) -> i64 {
+        let nodes = self.shared.holds.operators.iter().chain(&self.shared.holds.sinks);
+        let fed = nodes.filter(|(_, inputs)| inputs.all_sources().any(|s| s == source));
+        let times = fed.map(|(node, inputs)| match self.unheld_time(*node, inputs) {
+            time @ 0.. if inputs.table_sources.contains(&source) => time.saturating_add(1),
+            time => time,
+        });
+        times.fold(NEVER, i64::max)
+    }
+
+    /// The event time that a node would have without holds.
+    fn unheld_time(&self, node: usize, inputs: &TimeInputs) -> i64 {
+        let tasks = self.tasks.range(self.shared.tasks_of(node));
+        let deferred = tasks.filter_map(|(_, task)| task.holds.get(&node)?.deferred);
+        let of_source = |source: &usize| {
+            let timing = &self.shared.timing.nodes[*source];
+            let of_clock = if timing.timed { self.clocks[timing.clock].latest } else { NEVER };
+            self.sources[source].max_time.max(of_clock).max(self.max_watermarks[timing.domain])
+        };
+        inputs.sources.iter().map(of_source).chain(deferred).fold(NEVER, i64::max)
+    }
+
+    /// Takes effect in the next step.
+    pub(crate) fn set_writer_progress(&mut self, topic: &str, progress: WriterProgress) {
+        let node = self.node_by_topic[topic];
+        let source = self.sources.get_mut(&node).expect("the topic is a source");
+        (source.writers, source.max_time) = (progress, source.max_time.max(progress.announced));
+        let clock = &mut self.clocks[self.shared.timing.nodes[node].clock];
+        if progress.announced > clock.latest {
+            (clock.latest, clock.active_ms) = (progress.announced, self.now_ms);
+        }
+    }
+
+    /// By topic. Valid once the outputs so far are written and all repartitions are consumed.
+    pub(crate) fn sink_watermarks(&self) -> BTreeMap<String, SinkWatermark> {
+        let mut watermarks = BTreeMap::new();
+        for (&node, inputs) in &self.shared.holds.sinks {
+            let Some(NodeOp::Sink(sink)) = op(&self.shared.plan, node) else { continue };
+            let own = self.sink_watermark(node, inputs);
+            let all = watermarks.entry(sink.topic.clone()).or_insert(own);
+            *all = SinkWatermark {
+                time: all.time.min(own.time),
+                live: all.live || own.live,
+                buffered: all.buffered || own.buffered,
+                exact: all.exact && own.exact,
+            };
+        }
+        watermarks
+    }
+
+    fn sink_watermark(&self, node: usize, inputs: &TimeInputs) -> SinkWatermark {
+        if inputs.sources.is_empty() {
+            return SinkWatermark { time: NO_HOLD, live: false, buffered: false, exact: false };
+        }
+        let (shared, hold) = (&self.shared, self.hold_of(node, inputs, None));
+        let latest = self.unheld_time(node, inputs);
+        let (mut input, mut live) = (hold.time().min(latest), hold.live != NO_HOLD);
+        for &source in &inputs.sources {
+            for (_, task) in self.tasks.range(shared.tasks_of(source)) {
+                if task.sources.get(&source).is_some_and(|partition| partition.has_unread())
+                    || task.first_waiting_rows(shared, source).is_some()
+                {
+                    (input, live) = (input.min(task.processed_time(shared, source)), true);
+                }
+            }
+        }
+        let (mut time, mut buffered) = (input, hold.upstream < latest);
+        for &buffer in &inputs.buffers {
+            let domain = shared.timing.nodes[shared.plan.nodes[buffer].inputs[0].node].domain;
+            let tasks = self.tasks.range(shared.tasks_of(buffer));
+            let slowest = tasks.map(|(_, t)| t.watermark(domain)).filter(|t| *t != NEVER).min();
+            let watermark = input.min(slowest.unwrap_or(input));
+            time = time.min(output_watermark(&shared.timing.plan, buffer, watermark));
+            buffered |= slowest.is_some();
+        }
+        SinkWatermark { time: time.max(-1), live, buffered, exact: inputs.is_exact }
+    }
+}
