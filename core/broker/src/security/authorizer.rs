@@ -163,6 +163,9 @@ impl Authorizer {
     }
 }
 
+const STORED_QUERY_PREFIX: &str = "wellhead-query-";
+const COMMIT_TOPIC_SUFFIX: &str = "-streams-commits";
+
 /// Authorizes the operations of one request.
 #[derive(Clone)]
 pub struct RequestAuthorizer(Option<Arc<AclSubject>>);
@@ -258,6 +261,17 @@ impl AclSubject {
     fn permits(&self, operation: Operation, kind: Kind, name: &str) -> bool {
         if matches!(kind, Kind::Topic | Kind::Group | Kind::TransactionalId)
             && self.owned_prefix.as_ref().is_some_and(|prefix| name.starts_with(prefix))
+        {
+            return true;
+        }
+        // A stored query compares the commit records of its upstream queries, which hold no rows,
+        // with the end offsets of their sources. Its owner sees neither.
+        let is_commit_topic =
+            || name.starts_with(STORED_QUERY_PREFIX) && name.ends_with(COMMIT_TOPIC_SUFFIX);
+        if self.owned_prefix.as_ref().is_some_and(|prefix| prefix.starts_with(STORED_QUERY_PREFIX))
+            && kind == Kind::Topic
+            && (operation == Operation::Describe
+                || operation == Operation::Read && is_commit_topic())
         {
             return true;
         }

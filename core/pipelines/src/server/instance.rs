@@ -12,7 +12,7 @@ use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operatio
 use wellhead_sinks::{self as sinks, RunningSink};
 use wellhead_streams::ops::Functions;
 use wellhead_streams::plan::{NodeOp, Plan};
-use wellhead_streams::run::{App, Config, State};
+use wellhead_streams::run::{App, Config, State, StoredWriter, StoredWriters};
 
 /// A query's thread answers a probe between two batches, which shows that it makes progress.
 const PROBE_INTERVAL_MS: i64 = 1_000;
@@ -44,7 +44,7 @@ pub struct Observation {
 }
 
 impl Instance {
-    pub fn start(node: &Node, object: &Object) -> Result<Instance> {
+    pub fn start(node: &Arc<Node>, object: &Object) -> Result<Instance> {
         let (owner, job) = (&object.owner, object.job.as_ref().expect("only a job is started"));
         check_may_run(node, object)?;
         let access = node.host.client_access(owner, &object.id.application())?;
@@ -53,7 +53,9 @@ impl Instance {
                 let mut config = config(node, object, access.properties(), job.memory_bytes)?;
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
-                Process::Query(Arc::new(App::start(&plan, Functions::default(), config)?))
+                let writers = Some(stored_writers(node.clone()));
+                let app = App::start_among(&plan, Functions::default(), config, writers)?;
+                Process::Query(Arc::new(app))
             }
             Work::Sink { .. } => {
                 Process::Sink(super::sink::start(node, object, access.properties())?)
@@ -78,6 +80,7 @@ impl Instance {
     /// Returns the error of an instance that has failed.
     pub fn observe(&mut self, now_ms: i64) -> Result<Observation> {
         let (before, mut has_started) = (self.dropped, false);
+        let mut awaited = None;
         let state = match &self.process {
             Process::Query(app) => match app.state() {
                 State::Starting => QueryState::Starting,
@@ -94,7 +97,8 @@ impl Instance {
                         (*probed_ms, has_started) = (now_ms, true);
                     }
                     if now_ms - *probed_ms < UNRESPONSIVE_MS {
-                        QueryState::Running
+                        awaited = app.awaited_writer();
+                        if awaited.is_some() { QueryState::Waiting } else { QueryState::Running }
                     } else {
                         let seconds = (now_ms - *probed_ms) / 1000;
                         self.warning = Some(format!("it has made no progress for {seconds} s"));
@@ -118,7 +122,12 @@ impl Instance {
             }
         };
         let newly_dropped = self.dropped.saturating_sub(before);
-        Ok(Observation { state, has_started, newly_dropped, warning: self.warning.clone() })
+        Ok(Observation {
+            state,
+            has_started,
+            newly_dropped,
+            warning: awaited.or(self.warning.clone()),
+        })
     }
 
     pub fn stop(self) {
@@ -205,6 +214,22 @@ fn config(
     let own = own.map(|(name, value)| (name.to_owned(), value));
     let config = Config::from_pairs(client.into_iter().chain(own))?;
     Ok(Config { state_dir: Some(node.directory_of(object.id)), ..config })
+}
+
+/// Lists nothing while a query may run on release 0.3, which publishes no watermarks.
+fn stored_writers(node: Arc<Node>) -> StoredWriters {
+    Arc::new(move || {
+        let (catalog, is_enabled) = (node.cached_catalog(), node.host.standard_sql_enabled());
+        let queries = catalog.jobs().filter(|(o, _)| !o.is_sink() && is_enabled != Ok(false));
+        let writers = queries.map(|(object, job)| {
+            let mut writer = StoredWriter::default();
+            (writer.application, writer.name) = (object.id.application(), object.name.clone());
+            (writer.reads, writer.writes) = (job.reads.clone(), job.writes.clone());
+            writer.is_paused = object.desired != DesiredState::Running;
+            writer
+        });
+        writers.collect()
+    })
 }
 
 /// Whether the object may have a group and a transactional id. A sink has neither. A query without

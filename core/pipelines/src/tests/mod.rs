@@ -1,5 +1,6 @@
 //! Tests with real brokers in this process, and their helpers.
 
+mod chains;
 mod dead_letters;
 mod edited_chains;
 mod edits;

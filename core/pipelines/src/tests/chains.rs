@@ -1,0 +1,91 @@
+//! Queries that read the results of other queries.
+
+use super::isolation::{SECURED, allow, log_in};
+use super::*;
+use wellhead_broker::extension::{CLUSTER, Operation};
+
+#[test]
+fn a_window_waits_for_a_paused_writer_of_another_owner() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    for name in ["east", "west", "visits"] {
+        root.run(&format!(
+            "CREATE STREAM {name} (page string, at timestamp)
+             WITH (timestamp = 'at', partitions = 2)"
+        ));
+    }
+    root.run("INSERT INTO visits SELECT * FROM east; INSERT INTO visits SELECT * FROM west");
+    root.run("PAUSE insert_visits_2");
+    root.await_state("insert_visits_2", "paused", "");
+    let ann = log_in(&broker, &root, "ann");
+    allow(&root, "ann", Operation::Create, CLUSTER);
+    allow(&root, "ann", Operation::Read, "visits");
+    allow(&root, "ann", Operation::Write, "counts");
+    ann.run(
+        "CREATE TABLE counts AS SELECT page, count(*) AS n FROM visits
+         GROUP BY page, TUMBLE('1m') EMIT FINAL",
+    );
+    for name in ["east", "west"] {
+        root.run(&format!("INSERT INTO {name} VALUES ('/', 1000), ('/', 61000), ('/', 121000)"));
+    }
+    root.client.catch_up(TIMEOUT).unwrap();
+    root.await_state("counts", "waiting", "upstream query insert_visits_2, which is paused");
+    assert!(root.values("counts").is_empty());
+
+    root.run("RESUME insert_visits_2");
+    root.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(root.column("SELECT * FROM counts", "n"), [2, 2]);
+
+    root.run("PAUSE insert_visits_2");
+    root.await_state("insert_visits_2", "paused", "");
+    root.run("INSERT INTO east VALUES ('/', 181000); INSERT INTO west VALUES ('/', 122000)");
+    root.run("TERMINATE insert_visits_2");
+    until("the window that the dropped writer held", || {
+        root.client.catch_up(TIMEOUT).unwrap();
+        root.column("SELECT * FROM counts", "n") == [2, 2, 2]
+    });
+
+    // The reader's access to commit records does not pass to its owner.
+    assert!(ann.topics().iter().all(|topic| !topic.starts_with(PREFIX)));
+    let log = root.topics().into_iter().find(|t| t.ends_with("-streams-commits")).unwrap();
+    let script = format!(
+        "CREATE STREAM log (version int) WITH (topic = '{log}');
+         CREATE STREAM leak AS SELECT * FROM log"
+    );
+    ann.refused(&script, PREFIX);
+}
+
+#[test]
+fn a_lookup_waits_for_the_query_of_its_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!("{ORDERS} {TOTALS} PAUSE totals"));
+    user.await_state("totals", "paused", "");
+    user.run(
+        "INSERT INTO orders VALUES ('tea', 1);
+         CREATE STREAM seen AS SELECT t.n FROM orders o JOIN totals t ON o.item = t.item",
+    );
+    user.await_state("seen", "waiting", "upstream query totals");
+    user.run("RESUME totals");
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.values("seen").len(), 1);
+}
+
+#[test]
+fn an_aggregate_over_a_stream_and_a_table_follows_both() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!(
+        "{ORDERS} CREATE TABLE items (item string KEY, shelf string) WITH (partitions = 2);
+         CREATE TABLE shelves AS SELECT shelf, sum(n) AS n FROM orders o
+           JOIN items i ON o.item = i.item GROUP BY shelf;
+         INSERT INTO orders VALUES ('tea', 3)"
+    ));
+    user.client.catch_up(TIMEOUT).unwrap();
+    for shelf in ["top", "bottom"] {
+        user.run(&format!("INSERT INTO items VALUES ('tea', '{shelf}')"));
+        user.client.catch_up(TIMEOUT).unwrap();
+        let expected = serde_json::json!([{"shelf": shelf, "n": 3}]);
+        assert_eq!(rows(&user.run("SELECT * FROM shelves")), expected);
+    }
+}
