@@ -1,8 +1,11 @@
 """`wellhead load --follow` through kill -9 and rotation. core/files has the rotation's own tests."""
 
+import os
+import random
 import shutil
 import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -16,11 +19,11 @@ class Logs:
         self.processes: list[subprocess.Popen[bytes]] = []
         self.written: list[str] = []
 
-    def follow(self, *args: str) -> subprocess.Popen[bytes]:
+    def follow(self, *args: str, ready: str = "Following into") -> subprocess.Popen[bytes]:
         command = [WELLHEAD, "load", "--follow", "*.log", "-t", "logs", "-b", self.server.address]
         with (self.home / "messages").open("a") as log:
             self.processes.append(subprocess.Popen([*command, *args], cwd=self.home, stderr=log))
-        until(lambda: self.messages().count("Following into") == len(self.processes))
+        until(lambda: self.messages().count(ready) == len(self.processes))
         return self.processes[-1]
 
     def messages(self) -> str:
@@ -116,6 +119,57 @@ def test_a_follower_fences_its_predecessor_and_again_starts_over(logs: Logs) -> 
     logs.written *= 2
     logs.append(1)
     logs.assert_exactly_once()
+
+
+@pytest.mark.parametrize("is_down_at_start", [True, False])
+def test_a_file_that_lives_only_during_an_outage_is_loaded(
+    logs: Logs, is_down_at_start: bool
+) -> None:
+    def is_open(name: str) -> bool:
+        descriptors = Path(f"/proc/{follower.pid}/fd").iterdir()
+        with suppress(FileNotFoundError):
+            return any(os.readlink(descriptor).endswith(name) for descriptor in descriptors)
+        return False
+
+    if is_down_at_start:
+        logs.server.kill()
+    follower = logs.follow(ready="retrying" if is_down_at_start else "Following into")
+    logs.server.kill()
+    # The first file's commit blocks the follower.
+    for name in ("first.log", "brief.log"):
+        logs.append(2, name)
+        until(lambda: is_open(name))
+    (logs.home / "brief.log").unlink()
+    logs.server.start()
+    until(lambda: "Following into" in logs.messages(), 90)
+    logs.append(1, "first.log")
+    logs.committed()
+    logs.append(1, "first.log")
+    assert sorted(r.value().decode() for r in logs.committed()) == logs.written
+
+
+@pytest.mark.parametrize("args", [[], ["-z", "zstd"], ["-X", "message.max.bytes=2000"]])
+def test_an_oversized_line_is_reported_and_blocks_nothing(logs: Logs, args: list[str]) -> None:
+    create = [WELLHEAD, "topic", "create", "logs", "-c", "max.message.bytes=2000"]
+    subprocess.run([*create, "-b", logs.server.address], check=True)
+    for size in (6000, 4000, 5000):
+        with (logs.home / "app.log").open("a") as file:
+            print(random.Random(size).randbytes(size).hex(), file=file)
+        logs.append(50)
+    logs.follow(*args)
+    logs.assert_exactly_once()
+    until(lambda: logs.messages().count("skipped a line of") == 3)
+
+
+def test_an_error_that_is_no_outage_ends_the_start(server: Server, tmp_path: Path) -> None:
+    login = "security.protocol=sasl_plaintext sasl.mechanism=PLAIN sasl.username=a sasl.password=b"
+    for args, error in [
+        (["--replication-factor", "3"], "replication factor"),
+        ([f"-X{setting}" for setting in login.split()], "SASL"),
+    ]:
+        command = [WELLHEAD, "load", "--follow", "a.log", "-t", "logs", "-b", server.address, *args]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60)
+        assert done.returncode == 1 and error in done.stderr
 
 
 def test_unsupported_input_is_refused(server: Server, tmp_path: Path) -> None:

@@ -4,15 +4,18 @@
 
 use super::args::Load;
 use super::job::ensure_topic;
+use super::oversized::OversizedLines;
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure};
 use crate::key_value_topic::{KeyValueTopic, TRANSACTION_TIMEOUT};
 use crate::stderr::{note, print_status};
 use crate::stop::{self, Stop};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 use wellhead::admin::NewTopic;
-use wellhead::{Admin, Code, Producer, ProducerRecord, Result};
+use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_files::follow::{Batch, Follower};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,20 +32,45 @@ pub fn run(cluster: &Cluster, args: &Load, topic: &str) -> CommandResult {
     // Every followed file stays open. If this fails, a file that cannot be opened is reported.
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    if cluster.addresses().is_empty() {
+        return cluster.check_reachable();
+    }
+    let follower = &Mutex::new(follower);
     let mut shipper = Shipper {
         cluster,
         args,
         topic,
         name: &name,
         owner: format!("{} {:?}", std::process::id(), SystemTime::now()),
-        admin: cluster.admin()?,
+        admin: Admin::new(cluster.properties(&[]))?,
         store: KeyValueTopic::new(format!("wellhead-load-{topic}"), format!("{name} ")),
         follower,
+        oversized: OversizedLines::default(),
     };
-    let producer = shipper.connect(args.again).map_err(|e| cluster.failure(&e))?;
     let stop = stop::listen(|_| {})?;
-    print_status(format_args!("Following into {topic} as {name}. Press Ctrl-C to stop."));
-    shipper.run(producer, &stop)
+    print_warnings(&lock(follower).watch());
+    std::thread::scope(|scope| {
+        let (heartbeat, heartbeats) = sync_channel(1);
+        scope.spawn(move || watch_while_stalled(follower, &heartbeats));
+        let Some(producer) = shipper.wait_for_broker(&stop)? else { return Ok(()) };
+        print_status(format_args!("Following into {topic} as {name}. Press Ctrl-C to stop."));
+        shipper.run(producer, &stop, &heartbeat)
+    })
+}
+
+/// Opens new files while the shipper waits for the broker, so that their deletion loses no line.
+fn watch_while_stalled(follower: &Mutex<Follower>, heartbeats: &Receiver<()>) {
+    loop {
+        match heartbeats.recv_timeout(2 * POLL_INTERVAL) {
+            Ok(()) => {}
+            Err(RecvTimeoutError::Timeout) => print_warnings(&lock(follower).watch()),
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
+
+fn lock(follower: &Mutex<Follower>) -> MutexGuard<'_, Follower> {
+    follower.lock().expect("the follower does not panic")
 }
 
 struct Shipper<'a> {
@@ -54,13 +82,39 @@ struct Shipper<'a> {
     admin: Admin,
     /// The followers of a topic share it. Each key starts with its follower's name.
     store: KeyValueTopic,
-    follower: Follower,
+    follower: &'a Mutex<Follower>,
+    oversized: OversizedLines,
 }
 
 impl Shipper<'_> {
-    fn run(&mut self, producer: Producer, stop: &Stop) -> CommandResult {
+    /// Makes the first connection. None if the follower is stopped before that.
+    fn wait_for_broker(&mut self, stop: &Stop) -> Result<Option<Producer>, Failure> {
+        let mut is_reported = false;
+        while !stop.requested() {
+            let reason =
+                match self.cluster.check_reachable().map(|()| self.connect(self.args.again)) {
+                    Ok(Ok(producer)) => return Ok(Some(producer)),
+                    Ok(Err(e)) if !is_outage(&e) => return Err(self.cluster.failure(&e)),
+                    Ok(Err(e)) => e.to_string(),
+                    Err(_) => format!("no broker is reachable at {}", self.cluster.bootstrap),
+                };
+            if !std::mem::replace(&mut is_reported, true) {
+                note(format_args!("Cannot write to {}, retrying: {reason}", self.topic));
+            }
+            std::thread::sleep(RETRY_INTERVAL);
+        }
+        Ok(None)
+    }
+
+    fn run(
+        &mut self,
+        producer: Producer,
+        stop: &Stop,
+        heartbeat: &SyncSender<()>,
+    ) -> CommandResult {
         let (mut producer, mut last_error) = (Some(producer), None);
         while !stop.requested() {
+            let oversized_before = self.oversized.count();
             let shipped = match producer.take().map_or_else(|| self.reconnect(), |p| Ok(Some(p))) {
                 Ok(Some(producer)) => self.ship(&producer).map(|()| producer),
                 Ok(None) => {
@@ -74,10 +128,12 @@ impl Shipper<'_> {
             match shipped {
                 Ok(healthy) => {
                     producer = Some(healthy);
+                    let _ = heartbeat.try_send(());
                     if last_error.take().is_some() {
                         print_status(format_args!("Writing to {} again.", self.topic));
                     }
                 }
+                Err(_) if self.oversized.count() > oversized_before => {}
                 Err(e) => {
                     if last_error.replace(e.code) != Some(e.code) {
                         note(format_args!("Cannot write to {}, retrying: {e}", self.topic));
@@ -117,54 +173,93 @@ impl Shipper<'_> {
             claim.state.extend(std::mem::take(&mut state).into_keys().map(|key| (key, None)));
         }
         claim.state.push((OWNER.to_owned(), Some(self.owner.clone())));
-        self.follower.restore(&state)?;
-        let baseline = self.follower.baseline();
-        print_warnings(&baseline);
+        lock(self.follower).restore(&state)?;
+        let baseline = lock(self.follower).baseline();
+        print_warnings(&baseline.warnings);
         claim.state.extend(baseline.state);
         self.commit(&producer, &claim)?;
         Ok(producer)
     }
 
     fn ship(&mut self, producer: &Producer) -> Result<()> {
-        let batch = self.follower.poll();
-        print_warnings(&batch);
+        let batch = lock(self.follower).poll();
+        print_warnings(&batch.warnings);
         if !batch.state.is_empty() {
             self.commit(producer, &batch)?;
         }
         if !batch.has_more {
+            // The limit may be raised.
+            self.oversized = OversizedLines::default();
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn commit(&self, producer: &Producer, batch: &Batch) -> Result<()> {
-        // The commit reports any failed record, so the delivery reports are not needed.
-        let discard_reports = || while !producer.poll_reports(1024, Duration::ZERO).is_empty() {};
-        let send = |record: &ProducerRecord<'_>| match producer.send(record) {
-            Err(e) if e.code == Code::QUEUE_FULL => {
-                let _ = producer.flush(TRANSACTION_TIMEOUT);
-                discard_reports();
-                producer.send(record)
+    fn commit(&mut self, producer: &Producer, batch: &Batch) -> Result<()> {
+        let committed =
+            producer.transaction(TRANSACTION_TIMEOUT, |_| self.send_batch(producer, batch));
+        self.oversized.drain_reports(producer);
+        committed.map(|skipped| print_warnings(&skipped))
+    }
+
+    /// Returns a warning for each line that it skips.
+    fn send_batch(&mut self, producer: &Producer, batch: &Batch) -> Result<Vec<String>> {
+        let is_compressed = self.args.codec.is_some()
+            || self
+                .cluster
+                .properties(&[])
+                .iter()
+                .any(|(name, _)| name.starts_with("compression."));
+        let mut skipped = Vec::new();
+        for (path, line) in batch.lines() {
+            let size = OversizedLines::size_of(path, line);
+            if self.oversized.contains(size, is_compressed) {
+                skipped.push(format!(
+                    "{path}: skipped a line of {} bytes, which exceeds the topic's \
+                     max.message.bytes or the producer's message.max.bytes",
+                    line.len()
+                ));
+                continue;
             }
-            result => result,
-        };
-        discard_reports();
-        producer.transaction(TRANSACTION_TIMEOUT, |_| {
-            for (path, line) in batch.lines() {
-                send(&ProducerRecord {
-                    key: Some(self.name.as_bytes()),
-                    value: Some(line),
-                    headers: &[("file", Some(path.as_bytes()))],
-                    ..ProducerRecord::to(self.topic)
-                })?;
-            }
-            batch.state.iter().try_for_each(|(k, v)| self.store.write(k, v.as_deref(), send))
-        })
+            let record = ProducerRecord {
+                key: Some(self.name.as_bytes()),
+                value: Some(line),
+                headers: &[("file", Some(path.as_bytes()))],
+                token: size,
+                ..ProducerRecord::to(self.topic)
+            };
+            send(producer, &record, &mut self.oversized)?;
+        }
+        for (key, value) in &batch.state {
+            self.store.write(key, value.as_deref(), |r| send(producer, r, &mut self.oversized))?;
+        }
+        Ok(skipped)
     }
 }
 
-fn print_warnings(batch: &Batch) {
-    batch.warnings.iter().for_each(|warning| note(format_args!("{warning}.")));
+fn send(
+    producer: &Producer,
+    record: &ProducerRecord<'_>,
+    oversized: &mut OversizedLines,
+) -> Result<()> {
+    match producer.send(record) {
+        Err(e) if e.code == Code::QUEUE_FULL => {
+            let _ = producer.flush(TRANSACTION_TIMEOUT);
+            oversized.drain_reports(producer);
+            producer.send(record)
+        }
+        result => result.inspect_err(|e| oversized.observe(Some(e), &[record.token])),
+    }
+}
+
+/// False for what waiting does not cure, such as a wrong password or a missing ACL.
+fn is_outage(error: &Error) -> bool {
+    let codes = [Code::TRANSPORT, Code::ALL_BROKERS_DOWN, Code::RESOLVE, Code::TIMED_OUT];
+    error.retriable() || codes.contains(&error.code)
+}
+
+fn print_warnings(warnings: &[String]) {
+    warnings.iter().for_each(|warning| note(format_args!("{warning}.")));
 }
 
 fn host_name() -> Option<String> {

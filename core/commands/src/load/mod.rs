@@ -5,6 +5,7 @@ mod args;
 mod checkpoint;
 mod follow;
 mod job;
+mod oversized;
 mod records;
 mod schema;
 

@@ -9,7 +9,9 @@ use std::time::SystemTime;
 use wellhead_base::fnv;
 
 /// The bytes that a fingerprint covers at each end.
-const WINDOW_BYTES: usize = 1024;
+pub const WINDOW_BYTES: usize = 1024;
+/// Unrelated files often share a shorter beginning.
+pub const DISTINCTIVE_BYTES: u64 = 64;
 
 /// Identifies the first `len` bytes of a file by hashes. The head alone would confuse files that
 /// start with the same banner.
@@ -68,7 +70,11 @@ impl Content {
 
     /// The fingerprint of the first kilobyte, which is cheap also for a compressed file.
     pub fn head(&self) -> io::Result<Fingerprint> {
-        Ok(Fingerprint::default().extend(&self.read_at(0, WINDOW_BYTES)?))
+        Ok(Fingerprint::default().extend(&self.head_bytes()?))
+    }
+
+    pub fn head_bytes(&self) -> io::Result<Vec<u8>> {
+        self.read_at(0, WINDOW_BYTES)
     }
 
     /// The fingerprint of the whole content.

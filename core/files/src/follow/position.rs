@@ -1,19 +1,23 @@
 //! How far one generation of a log has been read, and reading its next whole lines.
 
 use super::content::{Content, Fingerprint};
-use super::listing::{FileId, Stage};
+use super::listing::{Entry, FileId, Log, Stage};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
 /// Leaves room for the key and headers within Kafka's default record size.
 pub const LINE_BYTES_MAX: usize = 960 << 10;
 
+/// Older files have lower numbers.
+pub type Positions = BTreeMap<u64, Position>;
+
 /// Stored as JSON, so a new field needs a default.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    pub directory: String,
-    /// The name of the log's live file.
-    pub log: String,
+    #[serde(flatten)]
+    pub log: Log,
     pub file: FileId,
     #[serde(default)]
     pub stage: Stage,
@@ -24,6 +28,12 @@ pub struct Position {
     pub is_drained: bool,
     /// The file is not read any more: it predates the follower, or was compressed and read.
     pub is_closed: bool,
+    /// Where the file was last listed. Release 0.3 ignores this field and the next.
+    #[serde(default)]
+    pub location: Option<String>,
+    /// The file is gone, and no archive was found.
+    #[serde(default)]
+    pub is_missing: bool,
 }
 
 #[derive(Default)]
@@ -38,8 +48,38 @@ pub struct Chunk {
 }
 
 impl Position {
-    pub fn path(&self) -> String {
-        format!("{}/{}", self.directory.trim_end_matches('/'), self.log)
+    pub fn new(file: FileId, entry: &Entry) -> Position {
+        Position {
+            log: entry.log.clone(),
+            file,
+            stage: entry.stage,
+            read: Fingerprint::default(),
+            in_long_line: false,
+            is_drained: false,
+            is_closed: false,
+            location: Some(entry.location().into_owned()),
+            is_missing: false,
+        }
+    }
+
+    pub fn location(&self) -> Option<&Path> {
+        self.location.as_deref().map(Path::new)
+    }
+
+    /// The location of a file that was rotated.
+    pub fn archive(&self) -> Option<&Path> {
+        self.location().filter(|_| self.stage != Stage::Live)
+    }
+
+    pub fn is_at(&self, file: FileId, entry: &Entry) -> bool {
+        (self.file, self.stage, self.location.as_deref())
+            == (file, entry.stage, Some(&entry.location()))
+    }
+
+    pub fn attach(&mut self, file: FileId, entry: &Entry) {
+        (self.file, self.stage, self.is_missing) = (file, entry.stage, false);
+        self.log.clone_from(&entry.log);
+        self.location = Some(entry.location().into_owned());
     }
 
     pub fn read_lines(&mut self, content: &Content) -> io::Result<Chunk> {

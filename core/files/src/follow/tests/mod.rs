@@ -1,6 +1,8 @@
 //! Rotation of real files, with a follower that is restarted from its committed state.
 
-use super::follower::IDLE_POLLS_MAX;
+mod schemes;
+
+use super::open_files::IDLE_POLLS_MAX;
 use super::position::LINE_BYTES_MAX;
 use super::{Batch, Follower};
 use std::collections::BTreeMap;
