@@ -50,7 +50,8 @@ def pairs(**attributes: str) -> list[Row]:
 
 
 def logs(records: list[Row], **resource: str) -> bytes:
-    group = {"resource": {"attributes": pairs(**resource)}, "scope_logs": [{"log_records": records}]}
+    scopes = [{"log_records": records}]
+    group = {"resource": {"attributes": pairs(**resource)}, "scope_logs": scopes}
     return bytes(LogsData(resource_logs=[group]).SerializeToString())
 
 

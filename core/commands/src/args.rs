@@ -122,7 +122,7 @@ pub struct Serve {
     /// Serve a Confluent-compatible schema registry at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub registry: Option<String>,
-    /// Accept JSON lines over HTTP at this address: POST /topics/NAME [default: nowhere]
+    /// Accept JSON (POST /topics/NAME) and OTLP over HTTP at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub ingest: Option<String>,
     #[command(flatten)]

@@ -110,7 +110,8 @@ impl Signal {
         let (tx, rx): (SyncSender<()>, _) = sync_channel(1);
         let asked = tx.clone();
         let stop = listen(move |stop| {
-            tracing::info!(target: "wellhead_cli::shutdown", "shutting down on {}", stop.signal_name());
+            let signal = stop.signal_name();
+            tracing::info!(target: "wellhead_cli::shutdown", "shutting down on {signal}");
             let _ = asked.try_send(());
         })?;
         Ok(Self(rx, tx, stop))

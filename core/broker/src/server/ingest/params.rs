@@ -108,7 +108,7 @@ pub(super) fn check_request<B>(request: &Request<B>) -> IngestResult<()> {
         (StatusCode::METHOD_NOT_ALLOWED, ROUTES)
     } else if is_otlp && media_type != otlp::MEDIA_TYPE {
         let reason = "send OTLP as application/x-protobuf: set \
-                      OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or the Collector's encoding: proto";
+                      OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or a Collector's encoding: proto";
         (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason)
     } else if !is_otlp && !is_json(&media_type) {
         let reason = "send Content-Type: application/x-ndjson or application/json. OTLP goes to \
