@@ -120,9 +120,11 @@ fn rows_that_cannot_be_read_are_named() {
         !desk.ok(&["topic", "list"]).0.contains("sales"),
         "a strict load that fails makes nothing"
     );
-    let output = desk.ok(&["load", &file]).1;
+    let output = desk.ok(&["load", &file, "--type", "amount=int"]).1;
     assert!(output.contains("Line 2,001") && output.contains("2,999 rows"), "{output}");
     assert_eq!(desk.values("sales").len(), 2_999);
+    let output = desk.ok(&["load", &file, "-t", "inferred"]).1;
+    assert!(output.contains("json, since line 2001") && output.contains("3,000 rows"), "{output}");
 }
 
 /// Records delivered by a killed load are not sent again.

@@ -85,12 +85,17 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_word_among_numbers_is_reported_as_a_mistake() {
-        let text = format!("a,b\n{0}tbd,1\n{0}", "7,1\n".repeat(600));
+    fn a_rare_word_widens_its_column_and_keeps_the_other_values() {
+        use arrow_array::cast::AsArray;
+        let text = format!("a;b;c\n{}tbd;soon;maybe\n", "1.007,5;31.01.2024;TRUE\n".repeat(1200));
         let mut reader =
             crate::read("a.csv", std::io::Cursor::new(text), &Options::default()).unwrap();
-        while reader.next_batch().unwrap().is_some() {}
-        assert_eq!((reader.rows(), reader.unreadable().first[0].line), (1200, 602));
+        let mut rows = Vec::new();
+        while let Some(batch) = reader.next_batch().unwrap() {
+            let row = |i| [0, 1, 2].map(|c| batch.column(c).as_string::<i32>().value(i)).join(" ");
+            rows.extend((0..batch.num_rows()).map(row));
+        }
+        assert_eq!(rows[1199..], ["1007.5 2024-01-31 true", r#""tbd" soon "maybe""#]);
     }
 
     #[test]

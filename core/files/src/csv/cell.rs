@@ -8,7 +8,7 @@ use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
 use wellhead_base::{Error, Result};
-use wellhead_expr::Type;
+use wellhead_expr::{Type, calendar};
 use wellhead_formats::format::Column;
 
 /// How the values of a column are read.
@@ -28,6 +28,10 @@ pub enum CellParser {
     Time(Order, Option<TimeUnit>),
     /// Days of a spreadsheet.
     Serial,
+    /// A JSON number or boolean, or else a JSON string.
+    NumberOrText(Decimal),
+    /// Text, in which a date or time has the form of ISO 8601.
+    TimeOrText(Order),
 }
 
 impl CellParser {
@@ -52,6 +56,15 @@ impl CellParser {
                 )));
             }
         })
+    }
+
+    /// For a column that [`InferredType::widen`] has changed.
+    pub fn widened(m: &InferredType) -> CellParser {
+        if m.ty == Type::Json {
+            CellParser::NumberOrText(m.decimal)
+        } else {
+            CellParser::TimeOrText(m.order)
+        }
     }
 
     /// Appends a value, or returns why it does not fit the column.
@@ -119,6 +132,10 @@ impl CellParser {
                     .or_else(|| value.parse().ok().map(millis));
                 column.int(when.ok_or_else(|| not("a date or a time"))?);
             }
+            CellParser::NumberOrText(decimal) => {
+                column.bytes(json_value(value, decimal).to_string().as_bytes())?;
+            }
+            CellParser::TimeOrText(order) => column.bytes(&iso_time(value, order))?,
             CellParser::Serial => {
                 let when = value.parse().ok().and_then(time::serial);
                 column.int(when.ok_or_else(|| not("a spreadsheet day number"))?.ms);
@@ -126,4 +143,22 @@ impl CellParser {
         }
         Ok(())
     }
+}
+
+fn json_value(text: &str, decimal: Decimal) -> serde_json::Value {
+    let number = number::normalize(text, decimal).and_then(|plain| {
+        let fits = number::classify(&plain)?;
+        let float = || plain.parse().ok().filter(|x: &f64| fits.float && x.is_finite());
+        plain.parse::<i64>().ok().map(Into::into).or_else(|| float().map(Into::into))
+    });
+    number.unwrap_or_else(|| {
+        text.to_ascii_lowercase().parse::<bool>().map_or_else(|_| text.into(), Into::into)
+    })
+}
+
+fn iso_time(text: &str, order: Order) -> Vec<u8> {
+    let Some(when) = time::parse(text, order) else { return text.into() };
+    let mut iso = Vec::new();
+    calendar::write(when.ms, &mut iso);
+    iso.into_iter().take_while(|byte| !(when.date && *byte == b'T')).collect()
 }

@@ -2,14 +2,15 @@
 //!
 //! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
 //! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
-//! among thousands of values are reported and skipped. More of them make the column text, so that
-//! no data is lost.
+//! among thousands of values widen the type as they would in a topic, so the other values keep
+//! their meaning. More of them make the column text.
 
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
 use wellhead_expr::{Type, calendar};
+use wellhead_formats::topic_schema::{SqlType, common_type};
 
 /// Texts that stand for a value that is not there, in columns of anything but text.
 const NULLS: &[&str] = &[
@@ -117,6 +118,17 @@ pub struct InferredType {
     pub ambiguity: Option<Ambiguity>,
 }
 
+impl InferredType {
+    pub fn has_outliers(&self) -> bool {
+        matches!(self.ambiguity, Some(Ambiguity::Outlier(..)))
+    }
+
+    /// Makes room for the outliers.
+    pub fn widen(&mut self) {
+        self.ty = common_type(&SqlType::from(&self.ty), &SqlType::String).physical();
+    }
+}
+
 /// A doubt to report about a column, usually why it stays text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ambiguity {
@@ -125,7 +137,7 @@ pub enum Ambiguity {
     /// Digits that may be a phone's.
     Identifier(String),
     Unparsed(u64, String),
-    /// It is no text: this value is a mistake.
+    /// The first of a few words among values of the type.
     Outlier(u64, String),
     /// Amounts in two currencies, which numbers could not tell apart.
     Currencies(char, char),

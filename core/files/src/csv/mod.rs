@@ -105,10 +105,17 @@ pub fn open(
             return Err(Error::invalid_arg(format!("column \"{name}\": {why}")));
         }
     }
-    for (name, m) in dialect.names.iter().zip(&inferred) {
+    // An event time cannot widen. If one is invalid, the file has bad rows, and all are reported.
+    let is_bad_time =
+        |(name, m): (&String, &InferredType)| all.time.as_ref() == Some(name) && m.has_outliers();
+    let widens = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
+    for (name, m) in dialect.names.iter().zip(&mut inferred) {
         let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
         cells.push(if declared == Some(&DeclaredType::Serial) {
             CellParser::Serial
+        } else if widens && m.has_outliers() {
+            m.widen();
+            CellParser::widened(m)
         } else {
             CellParser::of(name, m, declared.is_some(), all.time_unit)?
         });
@@ -337,7 +344,8 @@ fn table_findings(
                 out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
             }
             Some(Ambiguity::Outlier(line, value)) => {
-                let what = format!("{}, but line {line} has \"{}\"", m.ty, short(value));
+                let link = if matches!(m.ty, Type::Json | Type::String) { "since" } else { "but" };
+                let what = format!("{}, {link} line {line} has \"{}\"", m.ty, short(value));
                 out.push(Finding::open(name.clone(), what, "type"));
             }
             Some(Ambiguity::Currencies(a, b)) => {

@@ -14,3 +14,5 @@ pub use json_fields::{EXACT_INT_MAX, JsonField, JsonFields};
 pub use schema::{Column, TopicSchema};
 pub use store::{Types, fetch, replace, store};
 pub use wellhead_expr::logical::SqlType;
+#[doc(hidden)]
+pub use widen::common_type;

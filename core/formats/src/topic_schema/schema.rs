@@ -14,7 +14,7 @@ pub struct Column {
     /// `Null` in a stored schema if the writer saw no value.
     #[serde(rename = "type")]
     pub ty: SqlType,
-    /// The time zone of a data frame's timestamps. The values are UTC.
+    /// The time zone of a data frame's timestamps, or empty if they are naive. The values are UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
 }

@@ -8,7 +8,7 @@ const INT_DIGITS: u8 = 19;
 const FLOAT_DIGITS: u8 = 15;
 
 /// The type that reads the JSON values of both types.
-pub(super) fn common_type(a: &SqlType, b: &SqlType) -> SqlType {
+pub fn common_type(a: &SqlType, b: &SqlType) -> SqlType {
     use SqlType::{Date, Decimal, Float, Int, Json, List, Map, Null, String, Struct, Timestamp};
     let is_text = |ty: &SqlType| {
         matches!(ty, Date | Timestamp | String | SqlType::Time | SqlType::Interval | SqlType::Bytes)
