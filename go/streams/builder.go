@@ -230,7 +230,14 @@ func (b *Builder) push(op any, inputs ...nodeRef) nodeRef {
 
 func (a nodeRef) then(op any) nodeRef { return a.b.push(op, a) }
 
-func (a nodeRef) named(name string) { a.b.nodes[a.id].Name = name }
+// named keeps the suffix with which SQL tags its nodes.
+func (a nodeRef) named(name string) {
+	n := &a.b.nodes[a.id]
+	if at := strings.Index(n.Name, "#sql:"); at >= 0 {
+		name += n.Name[at:]
+	}
+	n.Name = name
+}
 
 // expr parses an expression. On failure it records the error and returns a null placeholder.
 func (b *Builder) expr(text string) json.RawMessage {

@@ -466,7 +466,7 @@ impl Node {
         self.builder.push(op, vec![self.id])
     }
     fn named(&self, name: &str) {
-        self.builder.0.borrow_mut().plan.nodes[self.id].name = Some(name.to_owned());
+        self.builder.0.borrow_mut().plan.nodes[self.id].set_label(name);
     }
     /// Parses an expression. On failure, records the error and returns a placeholder.
     fn expr(&self, e: impl IntoExpr) -> Expr {

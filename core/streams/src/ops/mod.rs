@@ -85,7 +85,7 @@ impl Cx<'_> {
         format!(
             "the {}{}",
             node.op.word(),
-            node.name.as_ref().map_or_else(String::new, |n| format!(" {n}"))
+            node.label().map_or_else(String::new, |n| format!(" {n}"))
         )
     }
     /// Counts skipped rows.

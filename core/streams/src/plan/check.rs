@@ -51,7 +51,7 @@ impl Plan {
                     e.code,
                     format!(
                         "{} (node {id}, {}): {}",
-                        node.name.as_deref().unwrap_or("-"),
+                        node.label().unwrap_or("-"),
                         node.op.word(),
                         e.message()
                     ),
@@ -87,11 +87,12 @@ impl Checker<'_> {
 
     fn node(&mut self, id: NodeId, node: &Node) -> Result<usize> {
         check_node(node)?;
+        let is_marker = node.as_extension()?.is_some();
         if let NodeOp::Source(s) = &node.op {
             return self.source(id, s);
         }
         let input = self.input(node, 0)?;
-        if node.as_extension()?.is_some() {
+        if is_marker {
             return Ok(input);
         }
         let from = self.nodes[input].clone();

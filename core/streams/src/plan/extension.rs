@@ -1,8 +1,9 @@
 //! Options of an operator for which the exhaustive plan types have no field.
 //!
-//! An extension is a marker node before the operator's first input. It is stored as a filter that
-//! calls [`MARKER`], so release 0.3 rejects the plan and cannot misread it. The checker elides
-//! markers: they change no physical node, store name or lineage.
+//! Programs depend on the node ids of the statements that release 0.3 accepted, so the options of
+//! those are a *tag* at the end of a node's name. Any other extension is a *marker* node before the
+//! operator's first input: a filter that calls [`MARKER`], which release 0.3 rejects. Neither
+//! changes a physical node, store name or lineage.
 
 use super::{Checked, Kind, Node, NodeId, NodeKind, NodeOp, OverFunction, Plan, UnboundedJoin};
 use crate::expr::{Expr, Scalar};
@@ -10,6 +11,12 @@ use serde::{Deserialize, Serialize};
 use wellhead_base::{Error, Result};
 
 const MARKER: &str = "requires_wellhead_0_4";
+/// Separates a node's name from its tag. go/streams/builder.go has it too.
+const TAG_SEPARATOR: &str = "#sql:";
+/// The tag of [`Extension::Standard`].
+const STANDARD_TAG: &str = "standard";
+/// Begins the tag of a source, and is followed by the indexes of its DATE columns.
+const DATES_TAG: &str = "dates=";
 const NEW_AGGREGATES: [&str; 5] = ["mode", "bit_and", "bit_or", "bit_xor", "single_value"];
 
 /// Each extension gives its operator [`Rules::Standard`].
@@ -63,6 +70,28 @@ impl super::Source {
 }
 
 impl Node {
+    /// The name that the program gave it.
+    pub(crate) fn label(&self) -> Option<&str> {
+        let name = self.name.as_deref()?;
+        match name.split_once(TAG_SEPARATOR) {
+            Some((label, _)) => Some(label).filter(|label| !label.is_empty()),
+            None => Some(name),
+        }
+    }
+
+    pub(crate) fn set_label(&mut self, label: &str) {
+        let tag = self.tag().map(|tag| format!("{TAG_SEPARATOR}{tag}")).unwrap_or_default();
+        self.name = Some(format!("{label}{tag}"));
+    }
+
+    fn tag(&self) -> Option<&str> {
+        Some(self.name.as_deref()?.split_once(TAG_SEPARATOR)?.1)
+    }
+
+    fn is_standard(&self) -> bool {
+        self.tag() == Some(STANDARD_TAG)
+    }
+
     fn marker_text(&self) -> Option<&str> {
         let NodeOp::Filter { when: Expr::Call { name, args } } = &self.op else { return None };
         match (&args[..], &self.inputs[..]) {
@@ -71,11 +100,17 @@ impl Node {
         }
     }
 
-    /// The extension, if the node is a marker.
+    /// The extension, if the node is a marker. Fails for an unknown extension or tag.
     pub(super) fn as_extension(&self) -> Result<Option<Extension>> {
-        self.marker_text().map(serde_json::from_str).transpose().map_err(|e| {
-            Error::invalid_arg(format!("the plan needs a later version of Wellhead: {e}"))
-        })
+        let unknown = |what: String| {
+            Error::invalid_arg(format!("the plan needs a later version of Wellhead: {what}"))
+        };
+        if let Some(tag) =
+            self.tag().filter(|tag| *tag != STANDARD_TAG && !tag.starts_with(DATES_TAG))
+        {
+            return Err(unknown(format!("unknown tag {tag}")));
+        }
+        self.marker_text().map(serde_json::from_str).transpose().map_err(|e| unknown(e.to_string()))
     }
 }
 
@@ -121,8 +156,41 @@ impl Plan {
         mut inputs: Vec<NodeId>,
         extension: &Extension,
     ) -> NodeId {
+        if *extension == Extension::Standard {
+            return self.push_tagged(op, inputs, STANDARD_TAG);
+        }
         inputs[0] = self.push_marker(inputs[0], extension);
         self.push(op, inputs)
+    }
+
+    fn push_tagged(&mut self, op: NodeOp, inputs: Vec<NodeId>, tag: &str) -> NodeId {
+        self.nodes.push(Node { op, inputs, name: Some(format!("{TAG_SEPARATOR}{tag}")) });
+        self.nodes.len() - 1
+    }
+
+    /// Adds a source that truncates the timestamp columns at these indexes to their dates.
+    pub(crate) fn push_source(&mut self, source: super::Source, dates: &[usize]) -> NodeId {
+        if dates.is_empty() {
+            return self.push(NodeOp::Source(source), Vec::new());
+        }
+        let indexes: Vec<_> = dates.iter().map(usize::to_string).collect();
+        let tag = format!("{DATES_TAG}{}", indexes.join(","));
+        self.push_tagged(NodeOp::Source(source), Vec::new(), &tag)
+    }
+
+    /// The plan as a cluster stores it. Release 0.3 would take a tag for the name of a store, so a
+    /// last marker makes it reject the plan.
+    pub(super) fn with_guard(&self) -> Plan {
+        let mut plan = self.clone();
+        if let Some(tagged) = self.nodes.iter().rposition(|node| node.tag().is_some()) {
+            plan.push_marker(tagged, &Extension::Standard);
+        }
+        plan
+    }
+
+    pub(super) fn without_guard(mut self) -> Plan {
+        self.nodes.pop_if(|last| matches!(last.as_extension(), Ok(Some(Extension::Standard))));
+        self
     }
 
     /// The node through which SQL reads `input`. A table source without a key needs a marker.
@@ -148,7 +216,7 @@ impl Plan {
     pub(crate) fn follows_marker(&self, id: NodeId) -> bool {
         let mut path =
             std::iter::successors(self.nodes.get(id), |n| self.first_input(n)).take(id + 1);
-        path.any(|node| node.marker_text().is_some())
+        path.any(|node| node.is_standard() || node.marker_text().is_some())
     }
 
     fn first_input(&self, node: &Node) -> Option<&Node> {
@@ -156,10 +224,9 @@ impl Plan {
     }
 
     pub(super) fn rules(&self, id: NodeId) -> Rules {
-        match self.first_input(&self.nodes[id]).and_then(Node::marker_text) {
-            Some(_) => Rules::Standard,
-            None => Rules::KafkaStreams,
-        }
+        let node = &self.nodes[id];
+        let has_marker = self.first_input(node).and_then(Node::marker_text).is_some();
+        if has_marker || node.is_standard() { Rules::Standard } else { Rules::KafkaStreams }
     }
 
     pub(crate) fn join_rules(&self, id: NodeId) -> JoinRules {
@@ -181,7 +248,8 @@ impl Plan {
     /// Whether release 0.3 would reject the plan.
     #[doc(hidden)]
     pub fn has_extensions(&self) -> bool {
-        self.nodes.iter().any(|node| node.marker_text().is_some()) || self.has_new_operators()
+        self.nodes.iter().any(|node| node.tag().or(node.marker_text()).is_some())
+            || self.has_new_operators()
     }
 
     /// Whether it has an aggregate, a window function or an UNNEST that release 0.3 lacks.
@@ -202,26 +270,25 @@ impl Plan {
         })
     }
 
-    /// The plan with the rules of release 0.3, where its statements have a meaning with them. Nodes
-    /// are renumbered.
+    /// The plan with the rules of release 0.3, where its statements have a meaning with them.
     #[doc(hidden)]
     pub fn with_released_rules(&self) -> Plan {
-        let (mut plan, mut ids) = (Plan::default(), Vec::new());
-        for node in &self.nodes {
-            let inputs: Vec<NodeId> =
-                node.inputs.iter().map(|n| *ids.get(*n).unwrap_or(n)).collect();
-            if matches!(node.as_extension(), Ok(Some(Extension::Standard))) {
-                ids.push(inputs[0]);
-            } else {
-                ids.push(plan.nodes.len());
-                plan.nodes.push(Node { inputs, ..node.clone() });
-            }
-        }
+        let mut plan = self.clone();
+        plan.nodes.iter_mut().for_each(|node| node.name = node.label().map(str::to_owned));
         plan
     }
 }
 
 impl Checked {
+    /// See [`Plan::push_source`].
+    pub(crate) fn date_columns(&self, source: usize) -> Vec<usize> {
+        let node = &self.nodes[source];
+        let list = self.plan.nodes[node.origin].tag().and_then(|tag| tag.strip_prefix(DATES_TAG));
+        let indexes = list.unwrap_or_default().split(',').filter_map(|index| index.parse().ok());
+        let type_of = |at: usize| node.schema.fields().get(at).map(|field| &field.ty);
+        indexes.filter(|at| type_of(*at) == Some(&crate::Type::Timestamp)).collect()
+    }
+
     /// The rules of a physical node. A table source, and a materialization that the checker
     /// inserted, have those of their readers.
     pub(crate) fn rules(&self, at: usize) -> Rules {

@@ -22,4 +22,13 @@ macro_rules! json_text {
     )*};
 }
 
-json_text!(Plan, Source, Node, serde_json::Value);
+json_text!(Source, Node, serde_json::Value);
+
+impl JsonText for Plan {
+    fn from_json_text(text: &str) -> serde_json::Result<Plan> {
+        serde_json::from_str(text).map(Plan::without_guard)
+    }
+    fn to_json_text(&self) -> String {
+        self.with_guard().to_json()
+    }
+}

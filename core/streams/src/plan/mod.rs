@@ -61,7 +61,8 @@ pub struct Node {
     pub op: NodeOp,
     #[serde(default)]
     pub inputs: Vec<NodeId>,
-    /// Names the node's store and internal topics. The default is a hash of its definition.
+    /// Names the node's store and internal topics. The default is a hash of its definition. SQL
+    /// appends a suffix from `#sql:` on, without which the node has the rules of release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -310,13 +311,13 @@ impl Plan {
             Some(id) => Err(Error::invalid_arg(format!(
                 "{} (node {id}, join): a stream-stream join needs a time window (within, or \
                  before and after)",
-                self.nodes[*id].name.as_deref().unwrap_or("-")
+                self.nodes[*id].label().unwrap_or("-")
             ))),
             None => Ok(()),
         }
     }
     pub fn to_json(&self) -> String {
-        self.to_json_text()
+        serde_json::to_string(self).expect("a plan is plain data")
     }
     /// Appends a node and returns its id.
     pub fn push(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {

@@ -80,7 +80,8 @@ impl StoreNames {
             };
             content.push(text);
         }
-        let explicit: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
+        let explicit: Vec<Option<String>> =
+            plan.nodes.iter().map(|n| n.label().map(str::to_owned)).collect();
         let operators = plan.nodes.iter().map(|n| n.op.word()).collect();
         StoreNames {
             content,

@@ -16,7 +16,7 @@ impl Checked {
             if expressions(&node.op).into_iter().any(calls_log_without_base) {
                 found.push(LOG_BASE.to_owned());
             }
-            let (name, op) = (node.name.as_deref().unwrap_or("-"), node.op.word());
+            let (name, op) = (node.label().unwrap_or("-"), node.op.word());
             all.extend(found.iter().map(|text| format!("{name} (node {id}, {op}): {text}")));
         }
         all

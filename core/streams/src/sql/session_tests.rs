@@ -210,7 +210,7 @@ fn plan_and_catalog_as_json() {
     )
     .unwrap();
     let first: serde_json::Value = serde_json::from_str(&first).unwrap();
-    assert_eq!(first["answers"][1], serde_json::json!({"query": 3, "kind": "stream"}));
+    assert_eq!(first["answers"][1], serde_json::json!({"query": 2, "kind": "stream"}));
     let (plan, catalog) = (first["plan"].to_string(), first["catalog"].to_string());
     let second = run_json(
         &plan,
@@ -221,7 +221,7 @@ fn plan_and_catalog_as_json() {
     let second: serde_json::Value = serde_json::from_str(&second).unwrap();
     assert_eq!(
         second["answers"][0],
-        serde_json::json!({"made": {"name": "t", "node": 6}, "kind": "table"})
+        serde_json::json!({"made": {"name": "t", "node": 4}, "kind": "table"})
     );
     assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(8));
     for (catalog, part) in [
