@@ -38,8 +38,8 @@ pub struct StoreLayout {
     /// What the entries depend on that no migration can convert.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) fixed: Vec<String>,
-    /// An aggregate of a table has had its null group from the start. One that has skipped rows
-    /// with a null key cannot begin the group later, because it would retract them.
+    /// An aggregate without windows has the null group. One of a table that has skipped rows with
+    /// a null key cannot begin the group later, because it would retract them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub null_group: bool,
 }
@@ -179,6 +179,20 @@ impl StoreLayout {
         self.null_group = has_null_group(self.kind, plan, at);
     }
 
+    /// Continues state that was built without the null group.
+    pub fn continue_without_null_group(&mut self, application: &str) {
+        if self.kind == StoreKind::TableAggregate {
+            self.null_group = false;
+        } else if self.null_group && !self.key.is_empty() {
+            tracing::warn!(
+                "{application}: an earlier release skipped any rows of {} whose group is null, so \
+                 that group has only later rows. To recompute it, run `wellhead streams reset`, or \
+                 drop the stored query with DELETE TOPIC and create it again",
+                self.name
+            );
+        }
+    }
+
     /// Whether it aggregates a table and must skip null keys.
     pub fn lacks_null_group(&self) -> bool {
         self.kind == StoreKind::TableAggregate && !self.null_group
@@ -186,7 +200,8 @@ impl StoreLayout {
 }
 
 fn has_null_group(kind: StoreKind, plan: &Checked, at: usize) -> bool {
-    kind == StoreKind::TableAggregate && plan.rules(at) == Rules::Standard
+    matches!(kind, StoreKind::TableAggregate | StoreKind::Aggregate { window: None })
+        && plan.rules(at) == Rules::Standard
 }
 
 /// An OVER window's functions, and the rows that a retraction finds by a hash of their values.

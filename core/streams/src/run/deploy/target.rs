@@ -7,7 +7,7 @@ use crate::engine::{Checkpoint, KeyGroup, key_groups};
 use crate::evolve::{self, Migration, StoreChange, StoreLayout};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::Config;
-use crate::run::commit_log::{HISTORY_LOST, RECREATED};
+use crate::run::commit_log::{HISTORY_LOST, RECREATED, version_of};
 use crate::run::manifest::{
     ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, MisplacedRecord,
     NEW_GENERATION, Partitioning, Placement, WHOLE_SINK, checkpoint,
@@ -85,6 +85,12 @@ impl ObservedState {
     /// Whether an offset was committed by something else than this application.
     pub fn is_foreign(&self, offset: &TopicPartitionOffset) -> bool {
         self.active.is_some() && checkpoint(offset).get(GENERATION).is_none()
+    }
+
+    /// Whether release 0.3, which leaves the manifest as it is, made the last commit of an input.
+    fn ran_on_earlier_release(&self) -> bool {
+        let mut read = self.inputs().filter(|o| !consumed(o).is_empty());
+        read.any(|o| checkpoint(o).get(GENERATION).is_some() && version_of(o).is_none())
     }
 
     fn layouts(&self) -> Vec<StoreLayout> {
@@ -344,7 +350,11 @@ impl TargetState {
                 };
                 self.manifest.stores.entry(name).and_modify(|store| {
                     store.generation = generation;
-                    store.layout.null_group &= old.layout.null_group || !observed.has_state();
+                    if observed.has_state()
+                        && (!old.layout.null_group || observed.ran_on_earlier_release())
+                    {
+                        store.layout.continue_without_null_group(application);
+                    }
                 });
             }
         }
