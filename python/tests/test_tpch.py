@@ -11,7 +11,6 @@ import re
 import subprocess
 import tempfile
 from dataclasses import dataclass
-from datetime import date, datetime, time, timezone
 from pathlib import Path
 from typing import Any
 
@@ -156,20 +155,13 @@ def write_changes(producer: wellhead.Producer, old: Snapshot, new: Snapshot) -> 
         assert producer.flush(300) == 0
 
 
-def as_stored(value: Any) -> Any:
-    """A pull query returns a date as its midnight."""
-    return datetime.combine(value, time(), timezone.utc) if type(value) is date else value
-
-
 def assert_same(rows: list[dict[str, Any]], expected: list[dict[str, Any]]) -> None:
     """DuckDB divides decimals as floats. Everything else is exact."""
     first = expected[0] if expected else {}
     inexact = [name for name, value in first.items() if isinstance(value, float)]
     exact = [name for name in first if name not in inexact]
     got, want = (
-        sorted(
-            ([as_stored(row[n]) for n in exact], [float(row[n]) for n in inexact]) for row in side
-        )
+        sorted(([row[n] for n in exact], [float(row[n]) for n in inexact]) for row in side)
         for side in (rows, expected)
     )
     assert got == [(values, pytest.approx(floats, rel=1e-9, abs=1e-6)) for values, floats in want]
