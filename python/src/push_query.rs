@@ -23,6 +23,9 @@ pub struct PushQuery {
     /// None once it is closed.
     query: ForkGuard<Mutex<Option<Query>>>,
     key: Option<Vec<String>>,
+    /// The indexes of the columns to display.
+    #[pyo3(get)]
+    select_list: Vec<usize>,
     schema: Arc<Schema>,
     types: Vec<SqlType>,
 }
@@ -32,7 +35,14 @@ impl PushQuery {
         let key = query.schema().key_fields().iter().map(|f| f.name.clone());
         let key = query.is_table().then(|| key.collect());
         let (schema, types) = (query.schema().clone(), query.types().to_vec());
-        PushQuery { query: ForkGuard::new(Mutex::new(Some(query))), key, schema, types }
+        let select_list = query.select_list().to_vec();
+        PushQuery {
+            query: ForkGuard::new(Mutex::new(Some(query))),
+            key,
+            select_list,
+            schema,
+            types,
+        }
     }
 
     /// The rows with the Arrow types of their SQL types. Those of a table end with `_deleted`.

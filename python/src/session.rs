@@ -122,9 +122,10 @@ impl Script {
                 let source = serde_json::from_str(&source).map_err(invalid)?;
                 declared.add_topic(&name, source, typed.collect::<Result<_>>()?)?;
             }
-            let names = Namespace::new(&client, seconds(Some(timeout)))?;
+            let mut names = Namespace::new(&client, seconds(Some(timeout)))?;
             declared.registry.clone_from(&names.declared.registry);
-            let session = Session::new(Namespace { declared, ..names }, SessionOptions::default());
+            names.declared = declared;
+            let session = Session::new(names, SessionOptions::default());
             execute(session, &statements, frames.as_deref())
         };
         wait::run_with_stack(py, STACK_BYTES, work)?.map_err(|e| raise(&self.bound.relocate(e)))
@@ -181,7 +182,6 @@ fn describe(catalog: &Catalog, Relation { name, schema, .. }: &Relation) -> Resu
         "name": name,
         "source": catalog.find(name)?.0.source,
         "columns": catalog.columns(name)?,
-        "is_topic": schema.is_some(),
         "zones": stored.filter_map(|column| Some((column.name, column.zone?))).collect::<Value>(),
         "pandas": schema.as_ref().and_then(TopicSchema::pandas_metadata),
     }))

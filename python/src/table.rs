@@ -63,7 +63,8 @@ impl Table {
 #[pymethods]
 impl Table {
     /// `source` is a plan source as JSON. `columns` may include `_timestamp`, `_partition`,
-    /// `_offset` and `_topic`; each has its SQL type and time zone. `pandas` is schema metadata.
+    /// `_offset` and `_topic`; each has its SQL type and time zone, which is empty for naive times.
+    /// `pandas` is schema metadata.
     /// With `has_null_keys`, a record without a key is a row of the table, as in SQL.
     #[new]
     fn new(
@@ -109,9 +110,9 @@ impl Table {
             let field = rows.field(at).clone();
             fields.push(match (field.data_type().clone(), zone) {
                 _ if !ty.is_physical() => field.with_data_type(ty.arrow()),
-                (DataType::Timestamp(unit, _), Some(zone)) => {
-                    field.with_data_type(DataType::Timestamp(unit, Some(zone.into())))
-                }
+                (DataType::Timestamp(unit, _), Some(zone)) => field.with_data_type(
+                    DataType::Timestamp(unit, (!zone.is_empty()).then(|| zone.into())),
+                ),
                 _ => field,
             });
             typed.push((at, ty));

@@ -132,8 +132,8 @@ def test_exports_pushdown_and_warnings(run: Run, tmp_path: Path) -> None:
     ])  # fmt: skip
     assert results == [[[None]], [[0]], [[1]], [[2]], [[2]]]
     overflow, conversion = warnings.splitlines()
-    assert "overflow: 1 value is null (first: " in overflow
-    assert "2 values are null" in conversion
+    assert "overflow in 1 value: " in overflow
+    assert "failed conversion in 2 values" in conversion
     at = "1970-01-01T00:00:01.000Z"
     written = (tmp_path / "out.json").read_text().splitlines()
     assert written == [f'{{"j":[1],"at":"{at}"}}', '{"j":null,"at":null}']

@@ -1,11 +1,23 @@
 """The columns and types of stored results and loaded topics, in every front end."""
 
 import datetime
+import json
+import subprocess
+import sys
 from decimal import Decimal
 
 import pandas
 import pytest
-from differential.front_ends import BINARY, FRONT_ENDS, Server, binary, console, wheel
+from differential.front_ends import (
+    BINARY,
+    FRONT_ENDS,
+    PLAIN_WHEEL,
+    Server,
+    binary,
+    console,
+    console_result,
+    wheel,
+)
 
 import wellhead
 
@@ -59,15 +71,99 @@ def test_a_new_result_has_its_select_list(server, name):
     assert name not in str(server.execute("SHOW TABLES").to_pylist())
 
 
-def test_a_chain_hides_a_generated_key_and_refuses_its_lookup(server):
+def test_a_subquery_keeps_a_selected_key_and_hides_a_generated_one(server):
     server.execute("""
         CREATE MATERIALIZED VIEW high AS SELECT x, id FROM a WHERE x > (SELECT avg(x) FROM a);
-        CREATE TABLE chained AS SELECT * FROM high""")
+        CREATE TABLE unkeyed AS SELECT x, id + 0 AS i FROM a WHERE x > (SELECT avg(x) FROM a);
+        CREATE TABLE chained AS SELECT * FROM unkeyed""")
     server.queries.catch_up(180)
     for front_end in FRONT_ENDS:
         assert [list(map(int, r)) for r in front_end(server, "SELECT * FROM chained")] == [[8, 3]]
     with pytest.raises(Exception, match="generated column _row_id"):
-        server.queries.get("high", "3", timeout=180)
+        server.queries.get("unkeyed", "3", timeout=180)
+    assert server.queries.get("high", 3, timeout=180) == {"x": 8, "id": 3}
+
+
+def test_a_top_n_hides_the_rank_that_it_does_not_select(server):
+    query = "SELECT id FROM a ORDER BY id DESC LIMIT 2"
+    server.execute(f"CREATE TABLE best AS {query}")
+    server.queries.catch_up(180)
+    assert sorted(wheel(server, "SELECT * FROM best")) == [[2], [3]]
+    assert server.queries.get("best", 1, timeout=180) == {"id": 3}
+
+
+def test_a_live_table_displays_its_select_list(server):
+    from wellhead.notebook import live
+
+    query = "SELECT x FROM a GROUP BY ROLLUP (x) EMIT CHANGES LIMIT 1"
+    assert live(query, bootstrap=server.address).columns == ["x"]
+    result = console_result(server, query)
+    assert ([c["name"] for c in result["columns"]], len(result["rows"][0])) == (["x"], 1)
+
+
+def test_the_console_names_logical_types(server):
+    result = console_result(server, "SELECT d, TIME '09:30', [d] FROM a WHERE id = 1")
+    assert [c["type"] for c in result["columns"]] == ["date", "time", "list<date>"]
+
+
+def test_a_pull_query_compares_null_with_no_row(server):
+    for operator in ("=", ">"):
+        query = f"SELECT x FROM a WHERE id {operator} ?"
+        assert server.queries.execute(query, 180, params=[None]).to_pylist() == []
+
+
+def test_a_date_loses_the_time_that_a_producer_wrote(server):
+    server.execute("""CREATE STREAM times (d timestamp) WITH (partitions = 1);
+        INSERT INTO times VALUES ('2024-03-01 10:00'), ('2024-03-01 11:00');
+        CREATE STREAM dates (d date) WITH (topic = 'times');
+        CREATE TABLE daily AS SELECT d, count(*) AS n FROM dates GROUP BY d""")
+    server.queries.catch_up(180)
+    assert server.queries.find("daily", timeout=180) == [{"d": DAY, "n": 2}]
+    assert wheel(server, "SELECT d, count(*) FROM dates GROUP BY d") == [[DAY, 2]]
+
+
+def test_both_engines_parse_and_report_the_same_values(server):
+    server.execute("""CREATE STREAM mixed (k string KEY, n json) WITH (partitions = 1);
+        INSERT INTO mixed VALUES ('bad', '[]'), ('good', '1')""")
+    script = """CREATE STREAM m (k string KEY, n int) WITH (topic = 'mixed');
+        CREATE TABLE latest (k string KEY, n int) WITH (topic = 'mixed');
+        CREATE VIEW constant AS SELECT 1 / 0 AS n;
+        SELECT n FROM m WHERE _offset = 1;
+        SELECT n FROM latest WHERE k > 'c';
+        SELECT count(*) AS n FROM (SELECT * FROM m);
+        SELECT n FROM constant"""
+    arguments = ["sql", "--json", "--timeout", "180", "-b", server.address, "-e", script]
+    linked, plain = (
+        subprocess.run([*program, *arguments], capture_output=True, text=True, check=True)
+        for program in ([BINARY], [sys.executable, "-c", PLAIN_WHEEL])
+    )
+    rows = [json.loads(line) for line in plain.stdout.splitlines()]
+    assert [row["n"] for row in rows if "n" in row] == [1, 1, 2, None]
+    assert "division by zero" in plain.stderr and "invalid" not in plain.stderr
+    assert (plain.stdout, plain.stderr) == (linked.stdout, linked.stderr)
+
+
+def test_a_data_frame_has_the_released_types_of_parquet(server, tmp_path):
+    file = tmp_path / "typed.parquet"
+    pandas.DataFrame({"d": [DAY], "s": [{"a": 1}], "t": [datetime.time(9)]}).to_parquet(file)
+    midnight = datetime.datetime(2024, 3, 1, tzinfo=datetime.timezone.utc)
+    rows = wheel(server, f"SELECT *, CAST(d AS date) AS day FROM '{file}'")
+    assert rows == [[midnight, '{"a":1}', "09:00:00", DAY]]
+    later = f"SELECT max(t + INTERVAL '1 hour'), min(t) FROM '{file}' WHERE t > '08:30' GROUP BY t"
+    assert binary(server, later) == [["10:00:00", "09:00:00"]]
+
+
+def test_a_rare_word_drops_no_row_of_a_file(server, tmp_path):
+    file = tmp_path / "rare.csv"
+    file.write_text("at,n\n" + "2024-03-01,2\n" * 1200 + "2024-03-01,tbd\n")
+    totals = f"SELECT count(*), CAST(sum(n) AS int) FROM '{file}'"
+    assert binary(server, totals) == [[1201, 2400]]
+    with pytest.warns(UserWarning, match="tbd"):
+        assert wellhead.load(file, "rare", server.address, time="at").rows == 1201
+    file.write_text(file.read_text() + "yesterday,1\n")
+    with pytest.warns(UserWarning):
+        errors = wellhead.load(file, "untimely", server.address, time="at").errors
+    assert [error.line for error in errors] == [1202, 1203]
 
 
 def test_a_materialized_stream_may_end_with_order_by(server):
@@ -119,7 +215,7 @@ def test_a_frame_keeps_its_durations_and_long_integers(server):
     frame = pandas.DataFrame({
         "took": pandas.to_timedelta(["10h", "2h", "-1.5s", "0s", None]).as_unit("us"),
         "id": pandas.array([1712238412889623559, None, 1, 2, 3], "Int64"),
-    })
+    }).set_index(pandas.DatetimeIndex([DAY] * 5, name="naive").as_unit("ms"))
     wellhead.load(frame, "frame", bootstrap=server.address, partitions=1)
     found = wellhead.table("frame", bootstrap=server.address).to_pandas()
     pandas.testing.assert_frame_equal(found, frame)
@@ -141,6 +237,9 @@ def test_a_stored_schema_keeps_the_names_key_and_value(server, tmp_path):
     table = wellhead.table("as_json", bootstrap=server.address)
     assert table.select("key", "n").to_pylist() == [{"key": "k", "n": 1}]
     assert table.to_pylist() == [{"key": "k", "k": "k", "n": 1}]
+    assert select(server, "SELECT * FROM as_json") == table.to_pylist()
+    assert binary(server, "SELECT key, n FROM as_json EMIT CHANGES LIMIT 1") == [["k", 1]]
+    assert select(server, "SELECT * FROM as_text") == [{"key": "k", "value": 1}]
 
 
 @pytest.mark.parametrize("column, name", [("id", "key"), ("key", "_key")])
@@ -149,6 +248,7 @@ def test_a_loaded_topic_lists_its_record_key_first(server, column, name):
     wellhead.load(frame, f"by_{column}", bootstrap=server.address, key=column, partitions=1)
     table = wellhead.table(f"by_{column}", bootstrap=server.address)
     assert unordered(table.to_pandas().to_dict("records")) == [[(name, "7"), (column, 7), ("n", 1)]]
+    assert select(server, f"SELECT * FROM by_{column}") == table.to_pylist()
 
 
 def test_a_binary_record_key_is_bytes(server):
@@ -159,13 +259,10 @@ def test_a_binary_record_key_is_bytes(server):
     assert rows == [{"key": b"\xff" * 8, "m": -1, "n": 1}]
 
 
-@pytest.mark.parametrize("query, name", [
-    ("SELECT x FROM a GROUP BY GROUPING SETS ((x), GROUPING SETS ((y)))", "nested GROUPING SETS"),
-    ("SELECT sum(x) OVER (ORDER BY id ROWS 1 PRECEDING EXCLUDE CURRENT ROW) FROM a", "EXCLUDE in"),
-])
-def test_unsupported_syntax_is_refused_by_name(server, query, name):
+def test_unsupported_syntax_is_refused_by_name(server):
+    query = "SELECT sum(x) OVER (ORDER BY id ROWS 1 PRECEDING EXCLUDE CURRENT ROW) FROM a"
     for front_end in (binary, wheel):
-        with pytest.raises(Exception, match=f"{name} .* not supported"):
+        with pytest.raises(Exception, match="EXCLUDE in .* not supported"):
             front_end(server, query)
 
 

@@ -11,7 +11,7 @@ from read_rust import TYPE, Module, Names, Workspace, describe, parts
 
 Definition = tuple[Module, str]
 #: Signatures expose these for tests and for the other crates. They lead to the implementation.
-INTERNAL = {"Namespace", "Node", "Pageable", "Rng", "SessionOptions"}
+INTERNAL = {"Node", "Pageable", "Rng"}
 
 
 def members(workspace: Workspace, item: Definition) -> list[tuple[Module, Names]]:

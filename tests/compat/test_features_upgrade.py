@@ -1,6 +1,7 @@
 """Transactions, stored queries and topic schemas outlast an upgrade and its rollback."""
 
 import json
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -103,6 +104,28 @@ def test_a_repeated_script_keeps_its_queries_through_a_rollback(node: Node, tmp_
     restart(node, WELLHEAD)
     write_and_expect(4)
     expect("counts", 4)
+
+
+def test_dates_and_null_groups_of_an_earlier_release(node: Node, tmp_path: Path) -> None:
+    Deployment(tmp_path, node.address).sql("CREATE STREAM days (d date) WITH (partitions = 1)")
+    restart(node, WELLHEAD)
+
+    def local(binary: Path, statement: str) -> str:
+        script = f"""CREATE TABLE t (id int KEY, g int) WITH (partitions = 1);
+            CREATE STREAM s (g int) WITH (topic = 't'); {statement};
+            CREATE TABLE events AS SELECT g, count(*) AS n FROM s GROUP BY g;
+            CREATE TABLE sizes AS SELECT g, count(*) AS n FROM t GROUP BY g"""
+        command = [binary, "sql", "-b", node.address, "-e", script]
+        done = subprocess.run(command, capture_output=True, text=True, check=True)
+        return done.stdout + done.stderr
+
+    first = local(WELLHEAD, "DESCRIBE days; INSERT INTO t VALUES (1, 1)")
+    assert '"date"' in first and "group is null" not in first
+    local(released("0.3.0"), "INSERT INTO t VALUES (2, 1)")
+    Deployment(tmp_path, node.address).sql("CREATE STREAM w (id int KEY, x int) WITH (topic = 't')")
+    after_rollback = local(WELLHEAD, "INSERT INTO w VALUES (3, 0)")
+    assert "has only later rows" in after_rollback
+    assert "the state is from a release without that group" in after_rollback
 
 
 JOINS = """CREATE OR REPLACE TABLE a (id int KEY, x int) WITH (partitions = 1);

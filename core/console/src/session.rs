@@ -128,7 +128,8 @@ impl Session {
         let own = [("allow.auto.create.topics", "false"), ("reconnect.backoff.max.ms", "1000")];
         let properties = with(&properties, &own);
         let alias = registry.as_ref().map(|registry| (REGISTRY_URL, registry.alias()));
-        let names = Namespace::new(&with(&properties, alias.as_slice()), TIMEOUT)?;
+        let mut names = Namespace::new(&with(&properties, alias.as_slice()), TIMEOUT)?;
+        names.uses_cluster_registry = false;
         let mut token = [0; 24];
         getrandom::fill(&mut token)
             .map_err(|e| Error::new(Code::FAIL, format!("cannot generate a token: {e}")))?;
@@ -136,7 +137,7 @@ impl Session {
             token: data_encoding::HEXLOWER.encode(&token),
             admin: Admin::new(properties.clone())?,
             // That registry's client may have the credentials of a node in this process.
-            names: Namespace { uses_cluster_registry: false, ..names },
+            names,
             lag_consumer: Mutex::default(),
             registry,
             properties,

@@ -37,6 +37,8 @@ mod workbook;
 mod writer;
 mod zip;
 
+#[doc(hidden)]
+pub use arrow::type_of;
 pub use arrow::{Table, convert, uuids};
 #[expect(deprecated)]
 pub use deprecated::{About, As, Folders, Found, Packing, Together, Told, about, unmarked};

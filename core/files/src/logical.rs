@@ -21,7 +21,8 @@ pub fn restore(schema: &mut TopicSchema, source: &Schema, converted: &[Column]) 
             column.ty = ty;
         }
         if let DataType::Timestamp(_, zone) = field.data_type() {
-            column.zone = zone.as_deref().map(str::to_owned);
+            let naive = source.metadata().contains_key("pandas").then_some("");
+            column.zone = zone.as_deref().or(naive).map(str::to_owned);
         }
     }
     schema.index = pandas_index(source).unwrap_or_default();

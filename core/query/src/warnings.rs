@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_expr::failures::Failures;
+use wellhead_streams::dropped::DroppedRecords;
 use wellhead_streams::format::InputCheck;
 
 /// Records of a topic that could not be read, with one of them.
@@ -85,11 +86,13 @@ impl QueryWarnings {
                 ),
             }
         };
+        let mut failed = DroppedRecords::default();
+        self.failures().iter().for_each(|failure| failed.add_failure(failure));
         self.notes()
             .into_iter()
             .chain(self.input_check.warnings())
             .chain(self.all().iter().map(one))
-            .chain(self.failures().iter().map(ToString::to_string))
+            .chain(failed.entries().iter().map(ToString::to_string))
             .collect()
     }
     pub fn notes(&self) -> Vec<String> {

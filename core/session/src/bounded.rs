@@ -43,7 +43,8 @@ impl Engine for StreamsEngine {
         let schema = Schema::new(fields.collect(), 0)?;
         let open =
             || Query::open(&plan.plan, plan.node, &self.properties, Until::Now, self.timeout);
-        let query = plan.reads_topics.then(open).transpose()?;
+        let mut query = plan.reads_topics.then(open).transpose()?;
+        query.iter_mut().try_for_each(|query| query.filter_before_parsing(&plan.plan))?;
         let has_budget = self.properties.iter().any(|(name, _)| name == "state.max.bytes");
         let warning = (self.has_memory_limit && !has_budget)
             .then(|| format!("--memory-limit has no effect without {INSTALL}"));
@@ -90,8 +91,9 @@ impl BoundedRows {
         let Some(query) = &mut self.query else {
             let mut driver = TestDriver::new(&self.plan.plan, Functions::default())?;
             driver.advance_wall(0)?;
+            let rows = driver.table(self.plan.node)?;
             self.dropped = driver.dropped_records();
-            return Ok(Some((driver.table(self.plan.node)?, true)));
+            return Ok(Some((rows, true)));
         };
         let is_whole = query.is_table() || !self.plan.order_by.is_empty();
         let rows = if is_whole {

@@ -12,6 +12,7 @@ use wellhead_streams::{Plan, registry};
 
 /// A clone shares the connections, and has its own declarations.
 #[derive(Clone)]
+#[non_exhaustive]
 pub struct Namespace {
     /// Its registry is that of the session.
     pub declared: Catalog,

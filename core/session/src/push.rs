@@ -14,6 +14,7 @@ pub struct PushQuery {
     types: Vec<SqlType>,
     /// The select list and its fields' indexes. A live table has none: updates need the whole key.
     projection: Option<(Arc<Schema>, Vec<usize>)>,
+    select_list: Vec<usize>,
     /// The rows that LIMIT still allows.
     remaining: usize,
 }
@@ -38,7 +39,16 @@ impl PushQuery {
         let projection = listed.map(|names| projection(query.schema(), names)).transpose()?;
         let schema = projection.as_ref().map_or(query.schema(), |(schema, _)| schema);
         let types = schema.fields().iter().map(|f| catalog.result_type(node, f)).collect();
-        Ok(PushQuery { query, until, types, projection, remaining })
+        let select_list = match catalog.table_fields(schema) {
+            Some(names) => self::projection(schema, &names)?.1,
+            None => (0..schema.len()).collect(),
+        };
+        Ok(PushQuery { query, until, types, projection, select_list, remaining })
+    }
+
+    /// The indexes of the columns to display.
+    pub fn select_list(&self) -> &[usize] {
+        &self.select_list
     }
 
     pub fn schema(&self) -> &Arc<Schema> {

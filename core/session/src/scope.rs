@@ -109,6 +109,11 @@ impl<'a> Resolver<'a> {
         }
         if !undeclared.is_empty() {
             self.usage.add(&statement.to_string());
+            self.usage.needs_key_columns = match statement {
+                Statement::Ask(_) | Statement::Describe(_) => false,
+                Statement::Select(query) => seen.len() > 1 || !query.joins.is_empty(),
+                _ => true,
+            };
         }
         for (name, position) in undeclared {
             self.add_topic(&name, position)?;
@@ -180,7 +185,11 @@ impl<'a> Resolver<'a> {
         }
         let mut found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
         found.apply_inferred_names(&self.usage);
-        scope.catalog.add_topic(&name, found.source(&name, &self.usage), found.listed())?;
+        scope.catalog.add_topic(
+            &name,
+            found.source(&name, &self.usage),
+            found.listed(&self.usage),
+        )?;
         scope.warnings.extend(found.warning);
         scope.relations.push(Relation { name, origin: found.origin, schema: Some(found.schema) });
         Ok(())

@@ -27,6 +27,7 @@ pub struct Session {
 }
 
 #[derive(Default)]
+#[non_exhaustive]
 pub struct SessionOptions {
     pub memory_limit: Option<MemoryLimit>,
     pub cache: Option<bool>,
@@ -126,6 +127,7 @@ impl Session {
         let result = self.names.client.execute_statement(statement, self.names.topics.timeout)?;
         let Some(rows) = result.rows else { return sink.message(result.message) };
         sink.warnings(result.message.lines().map(str::to_owned).collect());
+        sink.set_types(&result.types);
         sink.rows(&printable(rows, &result.types, self.options.keeps_physical)?)
     }
 
@@ -165,6 +167,7 @@ impl Session {
             let rows = names.zip(types.iter().map(ToString::to_string));
             return sink.listing(["column", "type"], rows.collect());
         }
+        sink.set_types(&types);
         sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
         while sink.wants_more()
             && let Some(columns) = result.next(&mut || sink.wants_more())?
@@ -215,7 +218,9 @@ impl Session {
         let mut query = self.open(select, &scope.catalog)?;
         if !self.options.bounds_push_queries {
             sink.set_live(query.is_table());
+            sink.set_select_list(query.select_list());
         }
+        sink.set_types(query.types());
         let mut next = Some(vec![Chunk::empty(query.schema())]);
         while let Some(chunks) = next.take() {
             for chunk in chunks {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, StringArray};
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Field, Schema, Type};
 
 /// Receives the result of a statement while it runs.
@@ -19,6 +20,12 @@ pub trait RowSink {
     }
     /// Announces that the rows will not end. Those of a table replace earlier ones by key.
     fn set_live(&mut self, _is_table: bool) {}
+    /// Announces which columns of live rows to display. The others only identify a table's row.
+    #[doc(hidden)]
+    fn set_select_list(&mut self, _indexes: &[usize]) {}
+    /// Announces the SQL type of each column, if they are known.
+    #[doc(hidden)]
+    fn set_types(&mut self, _types: &[SqlType]) {}
     /// The result of SHOW or DESCRIBE. By default it becomes two columns of text.
     fn listing(&mut self, titles: [&str; 2], rows: Vec<(String, String)>) -> Result<()> {
         let fields = titles.map(|title| Field::new(title, Type::String)).to_vec();

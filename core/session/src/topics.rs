@@ -36,6 +36,10 @@ pub struct Topics {
 #[derive(Default)]
 pub struct Usage {
     pub is_continuous: bool,
+    /// A continuous join, and a table that a query writes, depend on the key columns of a table.
+    pub needs_key_columns: bool,
+    /// It has `*`, or needs no select list.
+    has_wildcard: bool,
     /// Its names and keywords, apart from aliases.
     words: Vec<String>,
     /// The names in the windows of a continuous query. One of them is the event time.
@@ -44,12 +48,15 @@ pub struct Usage {
 
 impl Usage {
     pub fn add(&mut self, text: &str) {
-        let mut in_window = false;
-        for pair in tokenize(text).windows(2) {
+        let (tokens, mut in_window) = (tokenize(text), false);
+        self.has_wildcard |= !tokens.iter().any(|t| is_any(&t.token, "SELECT"));
+        for pair in tokens.windows(2) {
             match (&pair[0].token, &pair[1].token) {
                 (name, Token::LParen) => {
                     in_window = is_any(name, "TUMBLE HOP SESSION SLIDE CUMULATE DESCRIPTOR");
                 }
+                (Token::Comma | Token::Period, Token::Mul) => self.has_wildcard = true,
+                (before, Token::Mul) => self.has_wildcard |= is_any(before, "SELECT DISTINCT ALL"),
                 (_, Token::RParen) => in_window = false,
                 (_, Token::Word(word)) if in_window => {
                     self.window_arguments.push(word.value.clone());
@@ -60,6 +67,10 @@ impl Usage {
                 _ => {}
             }
         }
+    }
+
+    fn reads(&self, name: &str) -> bool {
+        self.has_wildcard || self.mentions(name)
     }
 
     fn mentions(&self, name: &str) -> bool {
@@ -202,14 +213,14 @@ impl Discovered {
             }
         };
         if let [key] = &mut schema.key[..]
-            && usage.mentions(KEY)
+            && usage.reads(KEY)
             && is_unnamed(&schema.key_format)
             && !has_column(&schema.value, &key.name)
         {
             rename(key, KEY);
         }
         if let [value] = &mut schema.value[..]
-            && (usage.mentions(VALUE) || value.name == LINE)
+            && (usage.reads(VALUE) || value.name == LINE)
             && is_unnamed(&schema.format)
             && schema.time.is_none()
         {
@@ -217,8 +228,32 @@ impl Discovered {
         }
     }
 
-    /// The columns of `*`. A query's internal key columns, such as `_row_id`, are not among them.
-    pub fn listed(&self) -> Vec<(String, SqlType)> {
+    /// The columns of `*`.
+    pub fn listed(&self, usage: &Usage) -> Vec<(String, SqlType)> {
+        let key = self.record_key(usage).map(|(key, _)| (key.name, key.ty));
+        key.into_iter().chain(self.own_columns()).collect()
+    }
+
+    /// The whole key as inference gives it, if the value repeats its columns.
+    fn record_key(&self, usage: &Usage) -> Option<(Column, Format)> {
+        let schema = &self.schema;
+        let is_redundant = !schema.key.is_empty()
+            && (schema.source_columns().0.is_empty()
+                || !usage.needs_key_columns && self.origin == Origin::Stored)
+            && self.own_columns().iter().all(|(name, _)| has_column(&schema.value, name));
+        let name = if has_column(&schema.value, KEY) { "_key" } else { KEY };
+        let is_read = usage.mentions(name) || usage.has_wildcard && self.origin == Origin::Stored;
+        let (ty, format) = if has_text_key(schema) {
+            (SqlType::String, Format::Text)
+        } else {
+            (SqlType::Bytes, Format::Raw)
+        };
+        (is_read && is_redundant && !has_column(&schema.value, name))
+            .then(|| (Column::new(name, ty), format))
+    }
+
+    /// The schema's columns, without a query's internal key columns such as `_row_id`.
+    fn own_columns(&self) -> Vec<(String, SqlType)> {
         let is_internal = |name: &str| {
             self.origin == Origin::Stored
                 && name.starts_with('_')
@@ -234,18 +269,8 @@ impl Discovered {
         let fields = |columns: &[Column]| columns.iter().map(Column::field).collect::<Vec<_>>();
         let ((mut key, mut value), mut key_format) =
             (schema.source_columns(), schema.key_format.clone());
-        // Continuous joins depend on a table's key columns.
-        let is_key_redundant = !schema.key.is_empty()
-            && (key.is_empty() || !usage.is_continuous && self.origin == Origin::Stored)
-            && self.listed().iter().all(|(name, _)| has_column(&schema.value, name));
-        let name = if has_column(&schema.value, KEY) { "_key" } else { KEY };
-        if usage.mentions(name) && is_key_redundant && !has_column(&schema.value, name) {
-            value.clone_from(&schema.value);
-            (key, key_format) = if has_text_key(schema) {
-                (vec![Column::new(name, SqlType::String)], Format::Text)
-            } else {
-                (vec![Column::new(name, SqlType::Bytes)], Format::Raw)
-            };
+        if let Some((column, format)) = self.record_key(usage) {
+            (key, key_format, value) = (vec![column], format, schema.value.clone());
         }
         let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
             matches!(column.ty, SqlType::Timestamp | SqlType::Date | SqlType::Int)

@@ -87,8 +87,7 @@ def table(
 
 
 def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
-    # A stored schema has these columns only for a query that names them.
-    script = _Script(f"SELECT key, _key, value FROM {quoted(name)}", "null")
+    script = _Script(f"SELECT * FROM {quoted(name)}", "null")
     executed = script.execute(cluster.properties(), timeout, None, None, [])
     for warning in executed["warnings"]:
         logging.getLogger("wellhead").warning(warning)
@@ -103,17 +102,7 @@ def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
         query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
         return sql(query, bootstrap=bootstrap, config=dict(config), timeout=timeout)
 
-    relation = {**json.loads(executed["relations"])[0], "select": select}
-    if relation["is_topic"]:
-        _list_record_key(relation)
-    return relation
-
-
-def _list_record_key(relation: Dict[str, Any]) -> None:
-    """Puts the record key first, as inference does. SQL's `*` omits it if the value repeats it."""
-    for name, type in _types(relation["source"].get("key", [])).items():
-        if name in ("key", "_key") and name not in dict(relation["columns"]):
-            relation["columns"].insert(0, (name, type))
+    return {**json.loads(executed["relations"])[0], "select": select}
 
 
 def _replace_key(relation: Dict[str, Any], declared: Dict[str, Any]) -> None:

@@ -61,6 +61,10 @@ def wheel(server, query):
 
 
 def console(server, query):
+    return console_result(server, query)["rows"]
+
+
+def console_result(server, query):
     base, _, token = server.console_url.partition("#/?token=")
     headers = {"Content-Type": "application/json", "X-Wellhead-Token": token}
     request = Request(f"{base}api/sql/run", json.dumps({"sql": query}).encode(), headers)
@@ -68,7 +72,7 @@ def console(server, query):
         result = json.loads(response.read().splitlines()[-1])
     if "error" in result:
         raise ValueError(result["error"])
-    return result["rows"]
+    return result
 
 
 FRONT_ENDS = [binary, wheel, plain_wheel, console]

@@ -66,12 +66,9 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let registry = cluster
         .registry(args.registry.as_ref())?
         .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
-    let mut options = SessionOptions {
-        memory_limit,
-        cache: args.cache.as_ref().map(|mode| mode == "on"),
-        keeps_physical: json,
-        ..SessionOptions::default()
-    };
+    let mut options = SessionOptions::default();
+    (options.memory_limit, options.keeps_physical) = (memory_limit, json);
+    options.cache = args.cache.as_ref().map(|mode| mode == "on");
     options.streams_properties.clone_from(&streams_properties);
     options.streams_properties.retain(|(name, _)| name == "max.timestamp.ahead.ms");
     let mut properties = cluster.properties(&[]);

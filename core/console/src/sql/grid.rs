@@ -9,6 +9,7 @@ use wellhead_base::Result;
 use wellhead_session::RowSink;
 use wellhead_streams::array::{Array, AsArray, Float64Type};
 use wellhead_streams::format::write_json;
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Field, Type};
 
 const ROWS_MAX: usize = 10_000;
@@ -34,7 +35,10 @@ enum Mode {
 pub struct Grid<'a> {
     request: &'a Request<'a>,
     mode: Mode,
-    columns: Vec<Field>,
+    columns: Vec<serde_json::Value>,
+    /// By column of a chunk, in which a date is text.
+    types: Vec<SqlType>,
+    select_list: Option<Vec<usize>>,
     /// By sequence number or by key. The last rows are evicted.
     rows: BTreeMap<(i64, Row), Row>,
     bytes: usize,
@@ -51,6 +55,8 @@ impl<'a> Grid<'a> {
             request,
             mode: Mode::Finite,
             columns: Vec::new(),
+            types: Vec::new(),
+            select_list: None,
             rows: BTreeMap::new(),
             bytes: 0,
             received: 0,
@@ -80,7 +86,13 @@ impl<'a> Grid<'a> {
 
 impl RowSink for Grid<'_> {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
-        chunk.schema.fields().clone_into(&mut self.columns);
+        let shown = self.select_list.clone().unwrap_or_else(|| (0..chunk.schema.len()).collect());
+        let column = |at: &usize| {
+            let Field { name, ty } = &chunk.schema.fields()[*at];
+            let logical = self.types.get(*at).filter(|ty| !ty.is_physical());
+            json!({ "name": name, "type": logical.cloned().unwrap_or_else(|| ty.into()) })
+        };
+        self.columns = shown.iter().map(column).collect();
         self.changed = true;
         for index in 0..chunk.len() {
             if self.is_complete() {
@@ -93,17 +105,19 @@ impl RowSink for Grid<'_> {
                 Mode::Stream => (-self.received, Row::new()),
                 Mode::Table => (0, row[..chunk.schema.key_len()].to_vec()),
             };
+            let key_bytes = size(&key.1);
+            let row: Row = shown.iter().map(|at| row[*at].clone()).collect();
             let replaced = if self.mode != Mode::Table || chunk.op(index).adds() {
-                self.bytes += size(&row);
+                self.bytes += size(&row) + key_bytes;
                 self.rows.insert(key, row)
             } else {
                 self.rows.remove(&key)
             };
-            self.bytes -= replaced.as_ref().map_or(0, size);
+            self.bytes -= replaced.as_ref().map_or(0, |row| size(row) + key_bytes);
             while (self.rows.len() > ROWS_MAX || self.bytes > BYTES_MAX)
-                && let Some((_, evicted)) = self.rows.pop_last()
+                && let Some(((_, key), evicted)) = self.rows.pop_last()
             {
-                self.bytes -= size(&evicted);
+                self.bytes -= size(&evicted) + size(&key);
                 self.truncated = true;
             }
         }
@@ -135,6 +149,14 @@ impl RowSink for Grid<'_> {
         !self.is_complete()
             && self.request.check_active().is_ok()
             && (self.sent.elapsed() < interval || self.send().is_ok())
+    }
+
+    fn set_select_list(&mut self, indexes: &[usize]) {
+        self.select_list = Some(indexes.to_vec());
+    }
+
+    fn set_types(&mut self, types: &[SqlType]) {
+        self.types = types.to_vec();
     }
 
     fn set_live(&mut self, is_table: bool) {

@@ -69,12 +69,15 @@ fn apply_script(request: &Request<'_>, script: &str) -> Result<Value> {
 pub fn relations(request: &Request<'_>) -> Result<Value> {
     let catalog = request.session.names.cluster_catalog()?;
     let found = catalog.entries().filter_map(|entry| catalog.find(&entry.name).ok());
-    let relations = found.map(|(entry, kind, schema)| {
+    let relations = found.map(|(entry, kind, _)| {
+        // A view's inputs may be hidden from this user.
+        let columns = catalog.columns(&entry.name).unwrap_or_default();
+        let columns = columns.iter().map(|(name, ty)| json!({ "name": name, "type": ty }));
         json!({
             "name": entry.name,
             "topic": entry.source.as_ref().map(|source| &source.topic),
             "kind": if kind == Kind::Stream { "stream" } else { "table" },
-            "columns": schema.fields(),
+            "columns": columns.collect::<Value>(),
         })
     });
     Ok(json!({ "relations": relations.collect::<Value>() }))

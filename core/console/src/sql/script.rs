@@ -13,14 +13,13 @@ pub fn run(
     is_download: bool,
     sink: &mut dyn RowSink,
 ) -> Result<()> {
-    let options = SessionOptions {
-        memory_limit: Some(MemoryLimit::new(QUERY_MEMORY_BYTES)?),
-        // The console's users share its disk, so their data is never cached.
-        cache: Some(false),
-        streams_properties: vec![("state.max.bytes".to_owned(), QUERY_MEMORY_BYTES.to_string())],
-        bounds_push_queries: is_download,
-        keeps_physical: false,
-    };
+    let mut options = SessionOptions::default();
+    options.memory_limit = Some(MemoryLimit::new(QUERY_MEMORY_BYTES)?);
+    // The console's users share its disk, so their data is never cached.
+    options.cache = Some(false);
+    options.streams_properties =
+        vec![("state.max.bytes".to_owned(), QUERY_MEMORY_BYTES.to_string())];
+    options.bounds_push_queries = is_download;
     let mut session = Session::new(request.session.names.clone(), options);
     Parameters::from_json(&args.params)?
         .apply(&args.sql, |script| execute(request, &mut session, script, sink))?;

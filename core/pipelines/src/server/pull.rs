@@ -84,7 +84,8 @@ fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, 
 fn check_key_is_visible(columns: &ViewColumns, key_len: usize, lookup: &Lookup) -> Result<()> {
     let given = columns.fields[..key_len.min(lookup.key.len())].iter().enumerate();
     let mut hidden = given.filter(|(at, _)| !columns.listed.contains(at)).map(|(_, f)| &f.name);
-    match hidden.find(|name| name.starts_with('_') && !name.starts_with("_key")) {
+    let is_derived = |name: &str| ["_key", "_by", "_window"].iter().any(|p| name.starts_with(p));
+    match hidden.find(|name| name.starts_with('_') && !is_derived(name)) {
         None => Ok(()),
         Some(name) => Err(Error::invalid_arg(format!(
             "the key of {} has the generated column {name}: filter it in a one-off query, or end \

@@ -155,7 +155,7 @@ pub fn narrowed(result: &Type, is_mean: bool) -> Definition {
         let narrow = arrow_cast::cast(&wide, &ty.arrow()).map_err(kernel)?;
         let overflows = (narrow.null_count() - wide.null_count()) as u64;
         if overflows > 0 {
-            let example = || format!("the result of {function}() does not fit {ty}");
+            let example = || format!("an aggregate that exceeds {ty}");
             failures::report(FailureKind::Overflow, overflows, &example);
         }
         Ok(narrow)

@@ -104,8 +104,7 @@ impl Translator<'_> {
         let is_outer = join.kind == JoinKind::Left && join.on.iter().all(|e| *e == lit(true));
         if join.kind != JoinKind::Inner && !is_outer {
             return Err(Error::invalid_arg(
-                "UNNEST of a column needs CROSS JOIN, JOIN, or LEFT JOIN with ON TRUE: filter the \
-                 list instead, as in UNNEST(filter(tags, t -> t <> ''))",
+                "UNNEST of a column needs CROSS JOIN, JOIN or LEFT JOIN",
             ));
         }
         let columns = self.unnest_item(rows, &join.right, is_outer)?;

@@ -1,12 +1,13 @@
 //! The outermost SELECT: its row order, its column names, and its form in a data frame.
 
 use super::Translator;
-use super::value::{Origin, Value, identifier};
+use super::value::{Definition, Origin, Value, identifier};
 
 use super::scalar::ascending;
 use super::scan::ROW_NUMBER;
 use crate::export::Export;
-use arrow_schema::DataType;
+use crate::function::Kernel;
+use arrow_schema::{DataType, Field};
 use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_sql::SqlType;
@@ -44,10 +45,28 @@ impl Translator<'_> {
             if is_arrow && *ty == SqlType::Date && value.origin == Origin::File {
                 *ty = SqlType::Timestamp;
             }
+            let is_parquet = data_frame && value.origin == Origin::Parquet;
+            let value = if is_parquet { self.with_loaded_type(value, ty)? } else { value };
             let value = if data_frame { self.for_data_frame(value, ty.clone())? } else { value };
             list.push(format!("{} AS {}", value.sql, identifier(name)));
         }
         Ok(block.rows.select(&list.join(", "), &block.tail))
+    }
+
+    /// Released programs get a Parquet column with the type that the file reader gives it. Only a
+    /// timestamp keeps its digits below a millisecond.
+    fn with_loaded_type(&mut self, value: Value, ty: &mut SqlType) -> Result<Value> {
+        let field = Field::new("", value.ty.clone(), true);
+        let loaded = wellhead_files::type_of(&field);
+        if *ty == SqlType::Timestamp || loaded.arrow() == value.ty {
+            return Ok(value);
+        }
+        *ty = SqlType::from(&loaded);
+        let (description, to) = (format!("convert to {loaded}"), loaded.arrow());
+        let convert: Kernel =
+            Box::new(move |args| wellhead_files::convert(&args[0], &field, &loaded));
+        let converted = self.apply(Definition::new(&description, to, convert), &[value])?;
+        Ok(Value { origin: Origin::File, ..converted })
     }
 
     fn for_data_frame(&mut self, value: Value, ty: SqlType) -> Result<Value> {

@@ -8,9 +8,10 @@ use crate::output::needs_export;
 use arrow_schema::DataType;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, paths};
-use wellhead_expr::expr::{Expr, PSEUDO, Scalar};
+use wellhead_expr::expr::{Expr, PSEUDO, Scalar, call, lit};
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{FromItem, Scan};
+use wellhead_sql::typing::{Typed, scanned};
 
 /// Metadata that numbers the rows of a scan.
 pub const ROW_NUMBER: &str = "_row";
@@ -77,9 +78,21 @@ impl Translator<'_> {
         let origin = match table.source {
             InputSource::Frame => Origin::Frame,
             InputSource::Files(_) => Origin::File,
-            _ => Origin::Stored,
+            InputSource::Parquet(_) => Origin::Parquet,
+            InputSource::Topic(_) => Origin::Topic,
         };
         let value = Value { origin, ..Value::new(identifier(name), field.data_type().clone()) };
+        if let (InputSource::Topic(scan), SqlType::Date) = (&table.source, ty)
+            && scan.topic.source.fields.iter().any(|field| field.name == name)
+        {
+            // A producer may have written a time of day.
+            let time = self.define(value, SqlType::Timestamp);
+            return self.scalar(&call("date_trunc", [lit("day"), time]));
+        }
+        if (origin, ty) == (Origin::File, &SqlType::Time) {
+            let text = Typed::new(self.define(value, SqlType::Time), SqlType::Time);
+            return self.scalar(&scanned(text).expr);
+        }
         let is_uuid = *ty == SqlType::String && value.ty == DataType::FixedSizeBinary(16);
         if is_uuid { self.physical(&value, ty) } else { Ok(value) }
     }

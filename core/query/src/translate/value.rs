@@ -28,8 +28,8 @@ pub struct Value {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     Computed,
-    /// A topic, or Parquet.
-    Stored,
+    Topic,
+    Parquet,
     /// Any other file.
     File,
     Frame,

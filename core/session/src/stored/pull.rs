@@ -12,6 +12,8 @@ const COMPARISONS: [(&str, &str); 5] =
 pub fn parse(statement: &str) -> Option<Lookup> {
     let SimpleSelect { columns, table, filter, limit } = SimpleSelect::parse(statement)?;
     let conditions = filter.as_ref().map_or(Some(Vec::new()), conditions)?;
+    // A comparison with null holds for no row.
+    let limit = if conditions.iter().any(|c| c.value.is_null()) { Some(0) } else { limit };
     Some(Lookup { table, columns, conditions, limit, ..Lookup::default() })
 }
 
@@ -34,6 +36,7 @@ fn conditions(filter: &Expr) -> Option<Vec<Condition>> {
 fn condition(column: &Expr, operator: &str, literal: &Expr) -> Option<Condition> {
     let (Expr::Col(column), Expr::Lit(literal)) = (column, literal) else { return None };
     let value = match literal {
+        Scalar::Null => Value::Null,
         Scalar::Bool(value) => Value::from(*value),
         Scalar::Int(value) | Scalar::Timestamp(value) => Value::from(*value),
         Scalar::Float(value) if value.is_finite() => Value::from(*value),

@@ -105,7 +105,9 @@ impl Binder<'_> {
     ) -> Input {
         let binding = |id: &ColumnId| {
             let value = self.typed(*id);
-            let is_scan = matches!(source, Source::Scan(_));
+            // The scan of a file or frame knows whether its times are text.
+            let is_scan =
+                matches!(source, Source::Scan(_)) && (has_metadata || value.ty != SqlType::Time);
             let value = if is_scan { typing::scanned(value) } else { value };
             Binding::new(qualifier, &self.columns[*id].name, value)
         };

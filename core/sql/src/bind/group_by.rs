@@ -1,6 +1,6 @@
 //! Binds GROUP BY, and makes the later clauses read its results.
 
-use super::naming::first_argument;
+use super::naming::{first_argument, function_name};
 use super::scope::{Block, Clause, ROW_METADATA, WINDOW_BOUNDS};
 use super::{Binder, Mode, clauses};
 use crate::plan::{
@@ -114,6 +114,11 @@ impl Binder<'_> {
         check_set_count(lists.len())?;
         let mut units = Sets::new();
         for list in lists {
+            if let (ast::Expr::GroupingSets(_), Some(nested)) = (e, rollup_or_cube(list)) {
+                units.extend(self.sets_of(&nested, element)?);
+                check_set_count(units.len())?;
+                continue;
+            }
             let keys = list.iter().filter_map(|e| self.group_key(e, element).transpose());
             units.push(keys.collect::<Result<_>>()?);
         }
@@ -321,6 +326,20 @@ fn after_grouping(select: &mut Select) -> Vec<(&mut Expr, Position)> {
         all.extend(keys.iter_mut().map(|e| (e, *position)));
     }
     all
+}
+
+/// Inside GROUPING SETS, sqlparser reads ROLLUP and CUBE as calls.
+fn rollup_or_cube(set: &[ast::Expr]) -> Option<ast::Expr> {
+    let [ast::Expr::Function(call)] = set else { return None };
+    clauses::function(call).and(clauses::scalar_function(call)).ok()?;
+    let unit =
+        |e: &ast::Expr| if let ast::Expr::Tuple(list) = e { list.clone() } else { vec![e.clone()] };
+    let units = syntax::arguments_of(call).ok()?.into_iter().map(unit);
+    match &*function_name(call) {
+        "rollup" => Some(ast::Expr::Rollup(units.collect())),
+        "cube" => Some(ast::Expr::Cube(units.collect())),
+        _ => None,
+    }
 }
 
 /// The union of each set of `a` with each set of `b`.

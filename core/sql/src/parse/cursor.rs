@@ -77,17 +77,12 @@ impl<'a> TokenCursor<'a> {
     /// Explains a syntax error in the statement at `start`, if a known construct causes it.
     pub fn unsupported_syntax(&self, start: Location) -> Option<Error> {
         let mut t = TokenCursor::new(self.source.0).ok()?;
-        // For each open parenthesis, whether it follows SETS.
-        let mut open = Vec::new();
+
         let mut previous = Token::EOF;
         while *t.peek() != Token::EOF && t.location() < start {
             t.p.advance_token();
         }
         while !t.at_end() {
-            if open.contains(&true) && t.at_words(&["GROUPING", "SETS"]) {
-                let why = "nested GROUPING SETS are not supported: list all sets in the outer one";
-                return Some(t.unexpected(why));
-            }
             let ends_frame =
                 ["ROW", "PRECEDING", "FOLLOWING"].iter().any(|w| is_word(&previous, w));
             if ends_frame && t.at_word("EXCLUDE") {
@@ -95,11 +90,7 @@ impl<'a> TokenCursor<'a> {
                            at 1 PRECEDING with one that starts at 1 FOLLOWING";
                 return Some(t.unexpected(why));
             }
-            match t.peek() {
-                Token::LParen => open.push(is_word(&previous, "SETS")),
-                Token::RParen => drop(open.pop()),
-                _ => {}
-            }
+
             previous = t.p.next_token().token;
         }
         None

@@ -7,7 +7,7 @@
 
 use super::cursor::{TokenCursor, is_word};
 use crate::plan::{Emit, TimeWindow};
-use crate::syntax::{Annotations, JoinClauses, Part, Query, WindowClause, relations, to_position};
+use crate::syntax::{Annotations, JoinClauses, Part, Query, WindowClause, to_position};
 use crate::{Position, with_large_stack};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
@@ -30,6 +30,8 @@ struct Level {
     /// The position of the current SELECT.
     select: Position,
     has_window: bool,
+    /// The number of open GROUPING SETS. Nested ones are flattened into the list of the outermost.
+    grouping_sets: usize,
     /// The call of a WINDOW clause, until the pass reaches the position of GROUP BY.
     pending_window: Vec<TokenWithSpan>,
 }
@@ -93,8 +95,7 @@ impl TokenCursor<'_> {
                 let (tree, position) = (Arc::new(tree), to_position(start));
                 let query =
                     Query { tree, annotations: found, text, position, relations: Vec::new() };
-                let relations = relations(&*query.rows()?, &query.annotations.joins);
-                return Ok(Query { relations, ..query });
+                return query.with_relations();
             }
             Err(rest.unexpected(if rest.at_word("EMIT") {
                 NO_EMIT_MODE
@@ -141,7 +142,7 @@ impl Pass<'_, '_> {
             self.standard.push(TokenWithSpan { token, span });
             return Ok(());
         }
-        if self.file_name() {
+        if self.file_name() || self.grouping_sets() {
             return Ok(());
         }
         let is_name = self.standard.last().is_some_and(|t| t.token == Token::Period)
@@ -176,6 +177,23 @@ impl Pass<'_, '_> {
             self.mark_start();
         }
         Ok(())
+    }
+
+    /// Consumes `GROUPING SETS (`, or the end of a nested one.
+    fn grouping_sets(&mut self) -> bool {
+        let opens = self.text.at_words(&["GROUPING", "SETS"])
+            && self.text.p.peek_nth_token_ref(2).token == Token::LParen;
+        if opens && self.level.grouping_sets == 0 {
+            (0..3).for_each(|_| self.copy());
+            self.outer.push(std::mem::take(&mut self.level));
+        } else if opens {
+            (0..3).for_each(|_| self.text.p.advance_token());
+        }
+        let closes =
+            !opens && self.level.grouping_sets > 1 && self.text.accept_token(&Token::RParen);
+        self.level.grouping_sets += usize::from(opens);
+        self.level.grouping_sets -= usize::from(closes);
+        opens || closes
     }
 
     /// Whether a clause's keyword is next where no clause can start: `SELECT from, to FROM ...`.

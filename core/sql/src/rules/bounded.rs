@@ -4,8 +4,10 @@
 use crate::SqlType;
 use crate::plan::{
     AggregateCall, Body, BoundQuery, ColumnId, Columns, FromItem, GroupKey, Join, JoinKind,
-    Located, Query, Select, SortKey, Source, TimeWindow, WindowFunction, conjunction,
+    Located, Naming, Query, Select, SortKey, Source, TimeWindow, WindowFunction, conjunction,
 };
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, call, col, lit};
 
@@ -18,6 +20,34 @@ pub fn bounded(bound: &mut BoundQuery) -> bool {
         uses_time |= bound.columns.named(e).columns().contains(EVENT_TIME);
     });
     uses_time
+}
+
+/// The indexes of the columns that the streams engine reads of each stream and table.
+pub fn scanned_columns(mut bound: BoundQuery) -> Result<BTreeMap<String, BTreeSet<usize>>> {
+    if let Body::Select(select) = &mut bound.query.body {
+        // The caller sorts by the hidden items.
+        select.items.iter_mut().for_each(|item| item.naming = Naming::Alias);
+        bound.query.output = select.items.iter().map(|item| item.id).collect();
+    }
+    (bound.query.limit, bound.query.offset) = (None, 0);
+    super::continuous(&mut bound, super::RuleVersion::V2)?;
+    let (mut open, mut scans) = (vec![&mut bound.query], BTreeMap::<_, BTreeSet<_>>::new());
+    while let Some(query) = open.pop() {
+        if let Body::Select(select) = &mut query.body {
+            let read = super::references::read_by(select.expressions_mut());
+            for item in select.inputs() {
+                let Source::Scan(scan) = &item.source else { continue };
+                let is_read =
+                    |at: &usize| item.window.is_some() || read.contains(&item.columns[*at]);
+                scans
+                    .entry(scan.name.clone())
+                    .or_default()
+                    .extend((0..item.columns.len()).filter(is_read));
+            }
+        }
+        open.extend(query.children_mut());
+    }
+    Ok(scans)
 }
 
 fn query(q: &mut Query, columns: &mut Columns) -> bool {

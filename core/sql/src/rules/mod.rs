@@ -9,15 +9,18 @@ mod decorrelate;
 mod grouping_sets;
 mod join_order;
 mod limits;
+mod outer_unnest;
 mod predicates;
 mod prune;
 mod references;
+mod result_key;
 mod row_order;
 mod set_operations;
 mod subqueries;
 
-pub use bounded::bounded;
+pub use bounded::{bounded, scanned_columns};
 pub use predicates::{is_movable, null_safe_operands};
+pub use result_key::with_result_key;
 pub use row_order::choose_order;
 pub use subqueries::SUBQUERY;
 
@@ -73,6 +76,7 @@ impl Rewriter<'_> {
         if self.version >= RuleVersion::V2 {
             predicates::normalize_block(select);
         }
+        self.filter_outer_unnests(select)?;
         self.join_subqueries(select)?;
         if self.continuous {
             self.ensure_input(select);

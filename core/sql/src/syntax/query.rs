@@ -45,6 +45,12 @@ impl Query {
         }
     }
 
+    /// Finds the names in FROM, also after an edit of the tree.
+    pub fn with_relations(self) -> Result<Query> {
+        let relations = super::relations(&*self.rows()?, &self.annotations.joins);
+        Ok(Query { relations, ..self })
+    }
+
     /// Its text, split before each clause that is not in parentheses.
     pub fn clauses(&self) -> Vec<(Part, &str)> {
         let bytes = |at: Position| offset(&self.annotations.script, (at.line, at.column).into());

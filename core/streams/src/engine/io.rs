@@ -68,6 +68,8 @@ pub(crate) struct SourceReader {
     /// The table has the null key, which a record without a key must not change.
     pub(super) skips_keyless: bool,
     pub(super) skipped: Arc<SkipList>,
+    /// The DATE columns, for which a producer may have written a time of day.
+    dates: Vec<usize>,
     source: plan::Source,
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
@@ -95,7 +97,12 @@ impl SourceReader {
             future: None,
             skipped: Arc::default(),
             skips_keyless: false,
+            dates: Vec::new(),
         })
+    }
+
+    pub(super) fn with_dates(self, dates: Vec<usize>) -> SourceReader {
+        SourceReader { dates, ..self }
     }
 
     pub fn read(
@@ -159,6 +166,7 @@ impl SourceReader {
         if self.source.strict {
             bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
+        self.dates.iter().for_each(|at| truncate_to_days(&mut columns[*at]));
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
         let mut rows = Chunk::new(self.schema.clone(), columns, times)
@@ -228,6 +236,15 @@ fn decode(
         check_skipped(i, e.message())?;
         payloads.to_mut()[i] = None;
         skipped.push((i, reason));
+    }
+}
+
+fn truncate_to_days(column: &mut ArrayRef) {
+    use wellhead_expr::calendar::DAY_MS;
+    let times = column.as_primitive::<TimestampMillisecondType>();
+    if times.values().iter().any(|ms| ms % DAY_MS != 0) {
+        let midnight = |ms: i64| ms.saturating_sub(ms.rem_euclid(DAY_MS));
+        *column = Arc::new(times.unary::<_, TimestampMillisecondType>(midnight));
     }
 }
 

@@ -304,7 +304,7 @@ impl Engine {
                     if n.shape == Kind::Global {
                         let mut reader = SourceReader::new(s, &n.schema)?;
                         reader.skipped = options.rejections.skipped.clone();
-                        global_readers.insert(at, reader);
+                        global_readers.insert(at, reader.with_dates(plan.date_columns(at)));
                     }
                 }
                 NodeKind::Move { topic, .. } => {

@@ -125,7 +125,8 @@ impl Task {
             let store = n.store.as_ref().map_or("", |store| &store.name);
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
-                    let mut reader = SourceReader::new(s, &n.schema)?;
+                    let mut reader =
+                        SourceReader::new(s, &n.schema)?.with_dates(shared.plan.date_columns(at));
                     reader.skips_keyless =
                         !s.is_single_row() && shared.plan.rules(at) == Rules::Standard;
                     reader.skipped = shared.rejections.policy.skipped.clone();

@@ -25,6 +25,7 @@ mod placement;
 mod port;
 mod query;
 mod ranges;
+mod record_filter;
 mod restore;
 mod settings;
 mod shutdown;

@@ -8,6 +8,7 @@ use super::deploy::sample;
 use super::placement::{self, PlacementConstraints, SourceSample};
 use super::port::{Cluster, Consumer, KafkaCluster, is_fatal};
 use super::ranges::{Connection, partitions_of};
+use super::record_filter::RecordFilters;
 use super::settings::Settings;
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::upstream::Upstream;
@@ -48,6 +49,7 @@ pub struct Query {
     schema: Arc<Schema>,
     table: bool,
     engine: Engine,
+    filters: RecordFilters,
     consumer: Box<dyn Consumer + Send + Sync>,
     upstream: Upstream,
     /// Reads the commit topics of `upstream`.
@@ -258,6 +260,7 @@ impl Query {
             schema,
             table: shape == Kind::Table,
             engine,
+            filters: RecordFilters::default(),
             consumer,
             upstream,
             writer_logs: None,
@@ -279,6 +282,13 @@ impl Query {
         })
     }
 
+    /// Skips the records that its `plan` excludes by their key or position. They then advance no
+    /// watermark, and are not reported if their values are unreadable.
+    #[doc(hidden)]
+    pub fn filter_before_parsing(&mut self, plan: &Plan) -> Result<()> {
+        RecordFilters::new(plan).map(|filters| self.filters = filters)
+    }
+
     /// Waits up to `wait` for rows; the result may be empty. Returns None after the end of an
     /// `Until::Now` query. Rows with `Op::Delete` are tombstones.
     pub fn next(&mut self, wait: Duration) -> Result<Option<Vec<Chunk>>> {
@@ -292,8 +302,10 @@ impl Query {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
                     let now = self.clock.wall_ms();
-                    with_input_batch(&set, set.len(), |i| {
-                        self.engine.feed(&set.topic, set.partition, i, now)
+                    with_input_batch(&set, set.len(), |all| {
+                        self.filters.apply(&tp, all, &mut |kept| {
+                            self.engine.feed(&set.topic, set.partition, kept, now)
+                        })
                     })?;
                     let next = set.last_offset() + 1;
                     self.engine.set_position(&tp.topic, tp.partition, next);

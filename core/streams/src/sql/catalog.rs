@@ -17,7 +17,7 @@ mod views;
 pub use bounded::BoundedPlan;
 pub use views::Definition;
 pub(super) use {
-    columns::type_of,
+    columns::{WithRankingKeys, type_of},
     saved::EntryDetails,
     views::{names_in, view_text},
 };

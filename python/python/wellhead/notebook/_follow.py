@@ -71,7 +71,7 @@ class Rows:
             columns = [[row[i] for row in self._latest.values()] for i in range(len(self.names))]
             now = pa.table(columns, schema=self._schema)
             order = [(k, "ascending") for k in self._key if not pa.types.is_nested(now[k].type)]
-            return now.sort_by(order) if order else now
+            return (now.sort_by(order) if order else now).select(self._query.select_list)
         if not self._last:
             return self._schema.empty_table()
         return pa.concat_tables([pa.table(f) for f in self._last]).select(self.names)

@@ -41,12 +41,7 @@ impl Fingerprint {
         };
         let reads = catalog.reads(statement);
         let views = reads.iter().filter_map(|n| Some(catalog.definition_of(n)?.text.to_owned()));
-        let selection = selection.map(|query| {
-            let keys = query.joins.iter().flat_map(|join| &join.on);
-            keys.fold(statement.to_string(), |text, (left, right)| {
-                text.replace(&right.to_string(), &left.to_string())
-            })
-        });
+        let selection = selection.map(|query| query.with_merged_join_keys().join(" "));
         Ok(Fingerprint {
             plan: plan_hash(&plan.json_for_naming()),
             route: hash(&mut sources(&plan).iter().map(topic).chain([target])),

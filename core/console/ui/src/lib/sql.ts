@@ -9,7 +9,7 @@ export const KEYWORDS = new Set(
   watermark when where window with within`.split(/\s+/),
 );
 
-export const isNumeric = (column: SqlColumn) => /^(int|float|decimal)/.test(column.type);
+export const isNumeric = (column: SqlColumn) => /^(int|float|decimal)\b/.test(column.type);
 
 export function identifier(name: string): string {
   const isPlain = /^[a-z_]\w*$/i.test(name) && !KEYWORDS.has(name.toLowerCase());

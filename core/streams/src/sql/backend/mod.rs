@@ -20,6 +20,7 @@ mod versions;
 mod window;
 mod window_functions;
 
+pub(super) use over::without_ranking_key;
 pub(super) use relation::{Relation, output};
 pub(super) use versions::query;
 

@@ -33,6 +33,17 @@ pub(super) fn plan(
     Ok(Relation { derived: true, ..planner.at })
 }
 
+/// The other fields, if the key has a rank or a partition that the query does not select.
+pub(in crate::sql) fn without_ranking_key(schema: &crate::Schema) -> Option<Vec<String>> {
+    let is_generated = |name: &str| {
+        let number = name.strip_prefix("_window").or(name.strip_prefix("_by"));
+        number.is_some_and(|n| n.trim_end_matches('_').parse::<u32>().is_ok())
+    };
+    let key = schema.key_fields().iter().filter(|field| !is_generated(&field.name));
+    let names: Vec<_> = key.chain(schema.value_fields()).map(|field| field.name.clone()).collect();
+    (names.len() < schema.len()).then_some(names)
+}
+
 struct OverPlanner<'a> {
     plan: &'a mut Plan,
     at: Relation,

@@ -30,7 +30,7 @@ pub(super) fn in_from(
     let (condition, outer) = (conjunction(on), join.kind == JoinKind::Left);
     if join.nearest.is_some() || !(join.kind == JoinKind::Inner || (outer && condition.is_none())) {
         return Err(Error::invalid_arg(
-            "this kind of join with UNNEST is not supported: write LEFT JOIN UNNEST(...) ON TRUE",
+            "this kind of join with UNNEST is not supported: write JOIN or LEFT JOIN",
         ));
     }
     let lists = lists.iter().map(|e| scope.resolve(e)).collect::<Result<Vec<_>>>()?;

@@ -29,6 +29,13 @@ pub(in crate::sql) fn query(
         },
         None => with(RuleVersion::V2)?,
     };
+    let lacks_key = is_new && cx.target == Some(Kind::Table) && chosen.rows.is_key(plan::ROW_ID);
+    let keyed = lacks_key.then(|| rules::with_result_key(bound)).flatten();
+    let bound = keyed.as_ref().unwrap_or(bound);
+    if keyed.is_some() {
+        let cx = Context { version: RuleVersion::V2, ..cx };
+        chosen = Candidate::new(plan, catalog, bound, cx).unwrap_or(chosen);
+    }
     if (catalog.plans_once || cx.is_new) && cx.target == Some(Kind::Table) && chosen.can_revise()? {
         let cx = Context { version: RuleVersion::V2, avoids_lookups: true, ..cx };
         if let Ok(new) = Candidate::new(plan, catalog, bound, cx)

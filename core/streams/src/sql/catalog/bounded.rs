@@ -1,11 +1,12 @@
 //! Plans a one-off query for the streams engine, where DataFusion is not installed.
 
-use super::Catalog;
+use super::{Catalog, CatalogObject};
 use crate::expr::{Expr, PROCTIME, Scalar, col};
 use crate::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
 use crate::sql::backend::{self, Context, NO_INPUT};
 use crate::sql::{Kind, OneOffQuery, parse_one};
+use crate::{Format, Schema, Type};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::plan::{
@@ -38,16 +39,43 @@ impl Catalog {
             bound.query.visit_expressions(&mut |e| rewrite(e, &mut |part| now(part)));
             rules::choose_order(&mut bound);
             let mut catalog = self.for_bounded_reads(rules::bounded(&mut bound))?;
+            catalog.accept_unread_values(&bound);
             catalog.plan_unordered(&mut bound).map_err(|e| {
                 Error::new(Code::NOT_IMPLEMENTED, bound.columns.name_in_error(&e).message())
             })
         })
     }
 
-    fn for_bounded_reads(&self, uses_time: bool) -> Result<Catalog> {
+    /// A copy that can plan a query of constants.
+    pub(super) fn with_placeholder_source(&self) -> Result<Catalog> {
         let mut catalog = self.clone();
         let placeholder = parse_one(&format!("CREATE STREAM \"{NO_INPUT}\" (unused int)"))?;
-        catalog.execute(&mut Plan::default(), &placeholder)?;
+        catalog.execute(&mut Plan::default(), &placeholder).map(|_| catalog)
+    }
+
+    /// As in a DataFusion scan, a JSON field that the query does not read may have any type.
+    fn accept_unread_values(&mut self, bound: &BoundQuery) {
+        let Ok(read) = rules::scanned_columns(bound.clone()) else { return };
+        for CatalogObject { entry, schema, .. } in self.objects.iter_mut().map(Arc::make_mut) {
+            let (Some(source), Some(read)) = (&mut entry.source, read.get(&entry.name)) else {
+                continue;
+            };
+            if *source.format.declared() != Format::Json {
+                continue;
+            }
+            let time = source.time_expr(schema);
+            for (field, at) in source.fields.iter_mut().zip(source.key.len()..) {
+                if !read.contains(&at) && time.iter().all(|e| !e.columns().contains(&*field.name)) {
+                    field.ty = Type::Json;
+                }
+            }
+            let fields = [&source.key[..], &source.fields].concat();
+            *schema = Schema::new(fields, source.key.len()).expect("the names are unchanged");
+        }
+    }
+
+    fn for_bounded_reads(&self, uses_time: bool) -> Result<Catalog> {
+        let mut catalog = self.with_placeholder_source()?;
         for object in catalog.objects.iter_mut().map(Arc::make_mut) {
             let Some(source) = &mut object.entry.source else { continue };
             // A source drops the rows that lack their event time.

@@ -8,7 +8,7 @@ use crate::sql::{EncodedRecord, Kind, Query, backend, values};
 use crate::types::Field;
 use wellhead_base::Result;
 use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
-use wellhead_sql::{Relation, RelationKind, SqlType};
+use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};
 
 impl Catalog {
     /// Adds a topic that can only be read. `*` lists `columns`, in that order; the source's
@@ -36,7 +36,8 @@ impl Catalog {
     #[doc(hidden)]
     pub fn columns(&self, name: &str) -> Result<Vec<(String, SqlType)>> {
         self.object(name)?;
-        let plan = self.bind(&Query::select_all(name))?;
+        let all = Query::select_all(name).syntax()?;
+        let plan = with_large_stack(|| wellhead_sql::bind(&all, self, Mode::Continuous))?;
         let columns = plan.query.output.iter().map(|id| plan.columns[*id].clone());
         Ok(columns.map(|column| (column.name, column.ty)).collect())
     }
@@ -56,6 +57,12 @@ impl Catalog {
     #[doc(hidden)]
     pub fn field_type(&self, name: &str, field: &Field) -> Result<SqlType> {
         Ok(type_of(&self.objects[self.object(name)?].types, field))
+    }
+
+    /// The fields to show of a live table, whose changes also have the rest of its key.
+    #[doc(hidden)]
+    pub fn table_fields(&self, schema: &crate::Schema) -> Option<Vec<String>> {
+        self.last_select_list.clone().or_else(|| backend::without_ranking_key(schema))
     }
 
     /// The fields to show of the last SELECT. None: all of them.
@@ -89,13 +96,36 @@ impl wellhead_sql::Catalog for Catalog {
                 .map(|f| (f.name.clone(), type_of(&o.types, f)))
                 .collect(),
             key_len: o.schema.key_len(),
-            listed: o.listed.clone(),
+            listed: o.listed.clone().or_else(|| o.without_ranking_key()),
             definition: o.definition.clone(),
         })
     }
 
     fn user_function(&self, name: &str) -> Option<Signature> {
         self.functions.iter().find(|f| f.name.eq_ignore_ascii_case(name)).cloned()
+    }
+}
+
+/// The catalog of continuous queries. Released plans depend on the key of a ranking in their `*`.
+pub(in crate::sql) struct WithRankingKeys<'a>(pub &'a Catalog);
+
+impl wellhead_sql::Catalog for WithRankingKeys<'_> {
+    fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        let listed = self.0.objects[self.0.object(name)?].listed.clone();
+        Ok(Relation { listed, ..wellhead_sql::Catalog::relation(self.0, name, options)? })
+    }
+
+    fn user_function(&self, name: &str) -> Option<Signature> {
+        self.0.user_function(name)
+    }
+}
+
+impl CatalogObject {
+    /// The other columns of a query's result, if its key has a rank that it does not select.
+    fn without_ranking_key(&self) -> Option<Vec<String>> {
+        // A declaration always has a key format.
+        self.entry.sink.as_ref().filter(|sink| sink.key_format.is_none())?;
+        backend::without_ranking_key(&self.schema)
     }
 }
 
@@ -111,6 +141,12 @@ pub(super) fn result_types(bound: &BoundQuery, rows: &backend::Relation) -> Logi
     }
     types.retain(|name, ty| !ty.is_physical() && rows.schema.index(name).is_some());
     types
+}
+
+/// The indexes of a source's DATE values. A key stays as it was written, like its partition.
+pub(super) fn date_columns(source: &Source, types: &LogicalTypes) -> Vec<usize> {
+    let values = source.fields.iter().zip(source.key.len()..);
+    values.filter(|(field, _)| type_of(types, field) == SqlType::Date).map(|(_, at)| at).collect()
 }
 
 /// A logical type does not apply once a program has changed the physical one.

@@ -86,11 +86,12 @@ impl Catalog {
     pub(in crate::sql) fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
         let at = self.object(name)?;
         if self.objects[at].entry.node.is_none() {
-            let entry = &mut Arc::make_mut(&mut self.objects[at]).entry;
+            let CatalogObject { entry, types, .. } = Arc::make_mut(&mut self.objects[at]);
             let source = entry.source.clone().expect("what is made by a query has its node");
             let same =
                 plan.nodes.iter().position(|n| matches!(&n.op, NodeOp::Source(s) if *s == source));
-            entry.node = Some(same.unwrap_or_else(|| plan.push(NodeOp::Source(source), vec![])));
+            let dates = columns::date_columns(&source, types);
+            entry.node = Some(same.unwrap_or_else(|| plan.push_source(source, &dates)));
             self.newly_read.push(at);
         }
         let o = &self.objects[at];

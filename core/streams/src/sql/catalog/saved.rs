@@ -2,7 +2,8 @@
 
 use super::{Catalog, CatalogObject, Entry, defined};
 use crate::plan::Plan;
-use crate::sql::facade::LogicalTypes;
+use crate::sql::facade::{LogicalTypes, declared_types};
+use crate::sql::{Statement, parse_one};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
@@ -53,6 +54,24 @@ impl Catalog {
             details: self.entry_details(&o.entry),
         })
         .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
+    }
+
+    /// Release 0.3.0 exported a declaration without its logical types. Returns that JSON text with
+    /// those of its `statement`, or None if it lacks none.
+    #[doc(hidden)]
+    pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
+        let statement = match wellhead_sql::with_large_stack(|| parse_one(statement)).ok()? {
+            Statement::Replace(inner) => *inner,
+            other => other,
+        };
+        let Statement::Create { with, .. } = statement else { return None };
+        let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
+        let types = declared_types(&with);
+        if types.is_empty() || !saved.details.types.is_empty() {
+            return None;
+        }
+        saved.details.types = types;
+        Some(serde_json::to_value(saved).ok()?.to_string())
     }
 
     /// Adds an exported object. It does no I/O.

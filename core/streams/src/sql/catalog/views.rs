@@ -87,7 +87,10 @@ impl Catalog {
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
         let cx = Context { nested: true, ..Context::default() };
-        Ok(self.clone().plan_query(&mut plan.clone(), &Query::select_all(name), cx)?.0)
+        Ok(self
+            .with_placeholder_source()?
+            .plan_query(&mut plan.clone(), &Query::select_all(name), cx)?
+            .0)
     }
 
     pub(super) fn check_no_view_reads(&self, name: &str) -> Result<()> {

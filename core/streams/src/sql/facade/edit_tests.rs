@@ -60,8 +60,55 @@ fn an_edited_query_has_the_plan_of_the_edited_text() {
         |q| q.filter = Some(col("n").gt(1)),
         "SELECT * FROM (SELECT n FROM s UNION ALL SELECT n FROM u) WHERE n > 1",
     );
-    let e = edited("SELECT n FROM (SELECT n FROM s)", |q| q.from.name = "u".to_owned());
-    assert!(e.unwrap_err().message().contains("cannot be edited"));
+}
+
+#[test]
+fn an_edited_input_keeps_what_the_fields_omit() {
+    let same = |text: &str, edit: fn(&mut Query), old, new| {
+        let want = text.replace(old, new);
+        assert_eq!(edited(text, edit).as_ref(), Ok(session(&want).plan()), "{want}");
+    };
+    for text in [
+        "SELECT a.n FROM s a RIGHT JOIN (SELECT n FROM u) b TTL '1s' ON a.n < b.n",
+        "SELECT e FROM s , UNNEST([n, 1]) t (e)",
+        "SELECT n FROM TABLE(TUMBLE(TABLE s , DESCRIPTOR(_timestamp), INTERVAL '1' SECOND))",
+    ] {
+        same(text, |q| q.from.name = "u".to_owned(), " s ", " u ");
+    }
+    let join = "JOIN u b WITHIN '1s' ON a.k = b.k AND b.n > 1";
+    let text = &format!("SELECT a.n FROM s a {join}");
+    same(text, |q| q.joins[0].with.name = "s".to_owned(), " u ", " s ");
+    same(text, |q| q.joins[0].within = Some((2000, 2000)), "1s", "2s");
+    same(text, |q| q.joins[0].how = crate::plan::How::Left, "JOIN", "LEFT JOIN");
+    same(text, |q| q.joins[0].on = vec![(col("a.n"), col("b.n"))], ".k", ".n");
+    same(text, |q| q.joins.clear(), join, "");
+    let add = |q: &mut Query| {
+        q.joins.push(q.joins[0].clone());
+        (q.joins[1].with.alias, q.joins[1].on[0].1) = (Some("c".to_owned()), col("c.k"));
+    };
+    same(text, add, "> 1", "> 1 JOIN u c WITHIN '1s' ON a.k = c.k");
+}
+
+#[test]
+fn the_rules_of_sql_take_no_node_and_survive_a_name() {
+    use crate::plan::JsonText;
+    let mut plan = session("SELECT k, count(*) FROM s GROUP BY k").plan().clone();
+    assert_eq!(plan.nodes.len(), 2);
+    plan.nodes[1].set_label("counts");
+    let checked = plan.check().unwrap();
+    assert_eq!(checked.rules(checked.of_plan[1]), crate::plan::Rules::Standard);
+    assert_eq!(checked.nodes[checked.of_plan[1]].store.as_ref().unwrap().name, "counts");
+    let stored = plan.to_json_text();
+    assert!(stored.contains("requires_wellhead_0_4"));
+    assert_eq!(Plan::from_json_text(&stored).unwrap(), plan);
+}
+
+#[test]
+fn a_declaration_of_an_earlier_release_regains_its_dates() {
+    let exported = |text| session(text).catalog().export("x").unwrap().to_string();
+    let (text, old) = ("CREATE OR REPLACE STREAM x (d DATE)", "CREATE STREAM x (d timestamp)");
+    assert_eq!(Catalog::restore_types(&exported(old), text), Some(exported(text)));
+    assert_eq!(Catalog::restore_types(&exported(old), old), None);
 }
 
 #[test]

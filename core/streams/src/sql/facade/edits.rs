@@ -4,6 +4,7 @@
 use super::query::{FieldReader, PROCTIME_COLUMN};
 use crate::expr::{Expr, col};
 use crate::plan::Emit;
+use crate::sql::catalog::WithRankingKeys;
 use crate::sql::{Catalog, Item, Query};
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
@@ -18,8 +19,10 @@ impl Catalog {
         let modes = [bound::Emit::Every, bound::Emit::Changes, bound::Emit::Final];
         query.annotations.emit = modes.into_iter().find(|mode| Some(Emit::from(*mode)) == q.emit);
         query.annotations.constant_groups = q.places.constant_groups;
-        let mut plan = with_large_stack(|| wellhead_sql::bind(&query, self, Mode::Continuous))
-            .map_err(|e| q.locate(e))?;
+        let mut plan = with_large_stack(|| {
+            wellhead_sql::bind(&query, &WithRankingKeys(self), Mode::Continuous)
+        })
+        .map_err(|e| q.locate(e))?;
         if q.places.parsed.as_ref().is_some_and(|parsed| parsed.fields.limit.is_some()) {
             plan.query.limit = None;
         }
@@ -56,14 +59,20 @@ impl Query {
                     continue;
                 }
                 if part == Part::From && !reader.has_plain_inputs {
-                    return Err(Error::invalid_arg(
-                        "`from` and `joins` do not describe all inputs of this query, so they \
-                         cannot be edited: edit its text, and parse that",
-                    ));
+                    let added = self.joins.iter().skip(parsed.fields.joins.len());
+                    if let Some((_, from)) = clauses.iter_mut().find(|(own, _)| *own == part) {
+                        from.extend(added.map(|join| format!("\n{join}")));
+                    }
+                    continue;
                 }
                 replace_clause(&mut clauses, part, text);
             }
-            parse_query(&clauses.into_iter().map(|(_, text)| text + " ").collect::<String>())
+            let query =
+                parse_query(&clauses.into_iter().map(|(_, text)| text + " ").collect::<String>())?;
+            if reader.has_plain_inputs {
+                return Ok(query);
+            }
+            super::input_edits::apply(query, &parsed.fields, self)
         })
     }
 

@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod edit_tests;
 mod edits;
+mod input_edits;
+mod join_keys;
 mod query;
 mod statement;
 pub mod stored;
