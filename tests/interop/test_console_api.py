@@ -246,6 +246,7 @@ def test_sql_opens_no_files_or_urls(node, api, tmp_path):
         ("download", f"COPY (SELECT 2) TO '{file}'"),
         ("run", f"CREATE STREAM s {options}"),
         ("run", f"EXPLAIN CREATE STREAM s {options}"),
+        ("run", f"EXPLAIN SCRIPT SHOW SINKS; CREATE STREAM s {options}"),
         ("apply", f"CREATE OR REPLACE STREAM s {options}"),
         ("run", f"CREATE STREAM s WITH (format = 'avro', registry = '{node.registry}')"),
     ]:

@@ -476,3 +476,15 @@ def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:
     versions = s.minio.request("GET", "/lake", "prefix=prefix%2F_wellhead%2Fv&versions=")
     assert b".json" in versions and b".staged" not in versions
     s.expect_numbers("v=1", [1], "s3")
+
+
+def test_a_sink_follows_the_edits_of_its_table(s: Setup) -> None:
+    table = "CREATE OR REPLACE TABLE sold AS SELECT item, {} FROM sales {} GROUP BY item"
+    s.create("STREAM sales (item string, n int)")
+    s.sql("INSERT INTO sales VALUES ('tea', 2), ('tea', 3), ('cake', 1)")
+    s.sql(table.format("sum(n) AS n", "WHERE item = 'cake'"))
+    s.sinks("sold", "db")
+    s.expect_rows("sold", ("cake", 1))
+    s.sql(table.format("sum(n) AS total, count(*) AS orders", "WHERE n > 1"))
+    columns = ("item", "total", "orders")
+    eventually(lambda: [[r.get(c) for c in columns] for r in s.rows("db", "sold")], [["tea", 5, 2]])

@@ -312,9 +312,24 @@ fn a_table_follows_the_edit_of_its_stream() {
              {create} TABLE total AS SELECT sum(amount) AS n FROM big; SELECT n FROM total"
         )
     };
+    let run = |args: &[&str]| {
+        let output = s.command(args).output().expect("it ends");
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
+    };
+    let dry_run = |least| run(&["sql", "--dry-run", "-e", &script(least, "CREATE OR REPLACE")]);
+    let topics = s.ok("SHOW TOPICS");
+    assert!(dry_run(0).contains("total: reads its sources"));
+    let stored = run(&["sql", "--server", "--dry-run", "-e", &script(0, "CREATE")]);
+    assert!(stored.contains("Created table total"), "{stored}");
+    assert_eq!(s.ok("SHOW TOPICS"), topics);
     assert_eq!(s.ok(&script(0, "CREATE")), "{\"n\":12}\n");
+    assert!(dry_run(5).contains("total: rebuilt") && dry_run(0).contains("total: kept"));
     assert!(s.fails(&script(5, "CREATE")).contains("rows of the earlier big"));
     assert_eq!(s.ok(&script(5, "CREATE OR REPLACE")), "{\"n\":10}\n");
+    let listed = run(&["streams", "list"]);
+    let table = listed.split_whitespace().filter(|word| word.starts_with("wellhead-sql-"));
+    let said: String = table.map(|name| run(&["streams", "reset", name])).collect();
+    assert!(said.contains("total keeps the rows"), "{said}");
 }
 
 /// A statement is corrected and typed again, as everybody does: what the former one wrote is in no

@@ -481,9 +481,8 @@ pub struct Sql {
     /// Use the cluster's catalog: it stores streams, tables and sinks, and runs their queries
     #[arg(long, conflicts_with_all = ["state_dir", "processing_guarantee", "replication_factor"])]
     pub server: bool,
-    /// With --server: show what the script would create, keep, migrate or rebuild, and change
-    /// nothing
-    #[arg(long, requires = "server", conflicts_with = "keep_running")]
+    /// Show what the script would create, keep, migrate or rebuild, and change nothing
+    #[arg(long, conflicts_with = "keep_running")]
     pub dry_run: bool,
     /// Keep the continuous queries running until SIGINT or SIGTERM
     #[arg(short = 'k', long)]

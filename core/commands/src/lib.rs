@@ -100,6 +100,10 @@ fn log(command: &Command) {
             let filter = format!("{USAGE_WARNINGS},{STREAMS_WARNINGS}");
             return logging::start(LogFormat::Text, Some(&filter));
         }
+        Command::Streams { .. } => {
+            let filter = format!("{USAGE_WARNINGS},wellhead_streams::run::admin=warn");
+            return logging::start(LogFormat::Text, Some(&filter));
+        }
         _ => return logging::start(LogFormat::Text, Some(USAGE_WARNINGS)),
     };
     logging::start(format, wanted.as_deref());

@@ -1,6 +1,7 @@
 //! `wellhead sql`: reads statements from a prompt, a file, standard input or the arguments.
 //! `session` executes them, and `terminal` and `print` show their results.
 
+mod dry_run;
 mod error;
 mod history;
 mod identity;

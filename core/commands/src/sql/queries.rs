@@ -132,7 +132,7 @@ impl ContinuousQueries {
             Statement::CreateAs { name, .. } => Some(name.as_str()),
             _ => None,
         };
-        let resolver = Resolver::load(&self.cluster, admin, &self.identities, self.replicas)
+        let resolver = Resolver::load(&self.cluster, admin, &self.identities, Some(self.replicas))
             .map_err(|e| self.cluster.failure(&e))?;
         let identity = resolver.resolve(catalog, request)?;
         let mut plan = Plan::default();

@@ -1,6 +1,7 @@
 //! The statements of `wellhead sql`. The shared session runs the reads. Changes go to the cluster
 //! with `--server`, and otherwise to `queries` and `insert`.
 
+use super::dry_run::DryRun;
 use super::error::{Outcome, StatementError};
 use super::identity::QueryRequest;
 use super::queries::ContinuousQueries;
@@ -112,8 +113,8 @@ impl Session {
     }
 
     fn run_script(&mut self, text: &str) -> CommandResult {
-        if self.is_dry_run {
-            return self.dry_run(text);
+        if self.is_dry_run && self.uses_server {
+            return self.dry_run_on_server(text);
         }
         let go_on = self.signals.not_interrupted();
         let statements = pipelines::parse_script(text)?;
@@ -125,9 +126,13 @@ impl Session {
             let error = error.unwrap_or_else(|| Failure::new("The session has no stored queries"));
             return Err(error.hint("This statement needs `wellhead sql --server`."));
         }
+        let mut dry_run = DryRun::default();
+        dry_run.identities.resume.clone_from(&self.queries.identities.resume);
         for (i, statement) in statements.iter().enumerate().take_while(|_| go_on()) {
             let outcome = if self.uses_server {
                 self.run_on_server(&statements, i)
+            } else if self.is_dry_run {
+                self.preview(&mut dry_run, statement, &standard[i + 1..])
             } else {
                 self.run(statement, &standard[i].0, &standard[i + 1..])
             };
@@ -136,10 +141,27 @@ impl Session {
                 StatementError::Other(f) => f,
             })?;
         }
+        if self.is_dry_run {
+            let lines = dry_run.lines.join("\n");
+            print::plan(self.json, &format!("Dry run: nothing is changed.\n{lines}"))?;
+        }
         Ok(())
     }
 
-    fn dry_run(&mut self, script: &str) -> CommandResult {
+    fn preview(
+        &mut self,
+        dry_run: &mut DryRun,
+        statement: &ScriptStatement,
+        following: &[(Statement, Position)],
+    ) -> Outcome {
+        let Some(s) = statement.standard().filter(|_| !is_read(statement)) else { return Ok(()) };
+        let mut scope = self.resolve(statement)?;
+        dry_run.change((&self.cluster, &self.admin), &mut scope.catalog, s, following)?;
+        self.sql.names.adopt(scope);
+        Ok(())
+    }
+
+    fn dry_run_on_server(&mut self, script: &str) -> CommandResult {
         self.check_reachable()?;
         let report = self.sql.names.client.dry_run(script, self.cluster.timeout);
         print::plan(self.json, &report.map_err(|e| self.cluster.failure(&e))?.message)

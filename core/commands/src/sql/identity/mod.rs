@@ -51,6 +51,14 @@ pub struct Identity {
     fingerprint: Fingerprint,
 }
 
+/// How a statement relates to what its application has run.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Continuity {
+    NewQuery,
+    SamePlan,
+    NewPlan,
+}
+
 /// An application that may have run an earlier form of a statement.
 struct Candidate {
     application: String,
@@ -73,15 +81,22 @@ pub struct Resolver<'a> {
 }
 
 impl<'a> Resolver<'a> {
+    /// Without a replication factor, it creates no topic.
     pub fn load(
         cluster: &'a Cluster,
         admin: &'a Admin,
         session: &'a SessionIdentities,
-        replication: i32,
+        replication: Option<i32>,
     ) -> Result<Resolver<'a>> {
         let store = KeyValueTopic::new(format!("{PREFIX}queries"), String::new());
-        let stored = ensure_topic(admin, &store.new_topic(replication), cluster.timeout)
-            .and_then(|_| store.read(cluster, admin));
+        let topics = admin.metadata(None, cluster.timeout)?.topics;
+        let topic = store.new_topic(replication.unwrap_or(-1));
+        let stored = match replication {
+            Some(_) => ensure_topic(admin, &topic, cluster.timeout)
+                .and_then(|_| store.read(cluster, admin)),
+            None if topics.iter().any(|t| *t.name == topic.name) => store.read(cluster, admin),
+            None => Ok(BTreeMap::new()),
+        };
         let (store, stored) = match stored {
             Ok(stored) => (Some(store), stored),
             Err(e) => tolerate_denial(e).map(|()| (None, BTreeMap::new()))?,
@@ -89,7 +104,6 @@ impl<'a> Resolver<'a> {
         // The query of an unreadable record is found like one of an earlier release.
         let decode = |(id, text): (String, String)| Some((id, Fingerprint::decode(&text)?));
         let records = stored.into_iter().filter_map(decode).collect();
-        let topics = admin.metadata(None, cluster.timeout)?.topics;
         let topic_ids = topics.iter().map(|t| (t.name.to_string(), t.id.to_string())).collect();
         Ok(Resolver { cluster, admin, session, store, records, topic_ids })
     }
@@ -116,6 +130,18 @@ impl<'a> Resolver<'a> {
             identity.application.push('0');
         }
         Ok(identity)
+    }
+
+    pub fn continuity(&self, identity: &Identity) -> Result<Continuity> {
+        let Identity { application, fingerprint, .. } = identity;
+        let recorded = self.records.get(application).map(Fingerprint::application);
+        Ok(if recorded.is_none() && self.describe(application)?.is_none() {
+            Continuity::NewQuery
+        } else if *recorded.as_ref().unwrap_or(application) == fingerprint.application() {
+            Continuity::SamePlan
+        } else {
+            Continuity::NewPlan
+        })
     }
 
     /// Whether a source topic was created again since the query last started.
@@ -250,7 +276,10 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn was_written(&self, topic: &str) -> Result<bool> {
+    pub fn was_written(&self, topic: &str) -> Result<bool> {
+        if !self.topic_ids.contains_key(topic) {
+            return Ok(false);
+        }
         let found = self.admin.metadata(Some(topic), self.cluster.timeout)?.topics;
         let partitions = found.iter().flat_map(|t| 0..t.partitions.len() as i32);
         let request: Vec<_> =
