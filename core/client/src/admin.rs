@@ -11,6 +11,7 @@ mod configs;
 mod describe_groups;
 mod extension;
 mod features;
+mod foreign_records;
 mod groups;
 mod log_dirs;
 mod members;

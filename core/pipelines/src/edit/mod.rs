@@ -34,9 +34,19 @@ pub struct EditState {
     pub is_refill: bool,
     /// It is such a predecessor, whose clean-up empties the topic.
     pub truncates: bool,
+    /// How to create that topic again, in case it cannot be truncated.
+    pub topic: Option<TopicSpec>,
     /// It starts once these run or are gone, and once those have stopped.
     pub awaits_ready: BTreeSet<ObjectId>,
     pub awaits_stop: BTreeSet<ObjectId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TopicSpec {
+    pub id: String,
+    pub partitions: i32,
+    pub replication: i32,
+    pub configs: Vec<(String, String)>,
 }
 
 impl EditState {

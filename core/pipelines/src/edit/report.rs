@@ -16,7 +16,7 @@ pub fn describe(impact: &Impact, is_replaced: bool) -> Vec<String> {
             "kept; rows that it upserts get the new columns, and appended ones stay".to_owned()
         }
         None if state.migrates => "migrated".to_owned(),
-        None if impact.backfills && !impact.output.is_empty() => {
+        None if kind == "table" && state.replay_reason.is_none() && !impact.output.is_empty() => {
             "kept; its rows are rewritten from its state".to_owned()
         }
         None => "kept; it continues with the new definition".to_owned(),

@@ -3,6 +3,7 @@
 use super::cascade::Cascade;
 use super::checks::await_drops;
 use super::node::REQUEST_TIMEOUT;
+use super::refill;
 use super::session::Session;
 use super::upgrade::is_same_definition;
 use crate::catalog::Object;
@@ -68,7 +69,11 @@ pub fn plan(
     let mut objects: Vec<Object> = declarations.map(|o| Object::clone(o)).collect();
     objects.extend(jobs.into_iter().map(|job| job.object));
     objects.sort_by_key(|object| object.name != new.name);
-    objects.extend(predecessors);
+    for mut predecessor in predecessors {
+        let topic = predecessor.topic().unwrap_or_default();
+        predecessor.edit.topic = refill::topic_spec(session.node, topic)?;
+        objects.push(predecessor);
+    }
     Ok((objects, lines.join("\n")))
 }
 
@@ -98,6 +103,11 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<()> {
     if let Some(topic) = object.topic().filter(|_| job.action == Action::Refill) {
         let refused = |e: Error| cannot_backfill(&object.name, e.message());
         session.authorize_topic(Operation::Delete, topic).map_err(refused)?;
+        // In a dry run, an earlier statement may already have decided to empty the topic.
+        let is_emptied = session.catalog.all().any(|o| o.is_dropped() && o.topic() == Some(topic));
+        if object.edit.backfill.is_none() && !is_emptied {
+            refill::check_owns_records(session.node, object, topic)?;
+        }
     }
     let access = session.node.host.client_access(&object.owner, &application)?;
     let applications = Applications::new(&access.properties(), REQUEST_TIMEOUT)?;

@@ -2,6 +2,7 @@
 
 use super::*;
 use serde_json::json;
+use wellhead_client::admin::{ConfigResource, NewTopic, ResourceType};
 
 impl User {
     #[track_caller]
@@ -103,6 +104,16 @@ fn an_edited_insert_keeps_its_offsets_and_its_siblings() {
 fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
+    let configs = [("cleanup.policy", "compact"), ("segment.ms", "7000000")];
+    let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    let prices = NewTopic {
+        name: "prices".into(),
+        partitions: 3,
+        replication: 1,
+        configs,
+        assignment: vec![],
+    };
+    user.admin.create_topics(&[prices], TIMEOUT, false).unwrap();
     let view = |n| format!("CREATE OR REPLACE VIEW taxed AS SELECT item, p * {n} AS p FROM net;");
     user.run(&format!(
         "{ORDERS} CREATE TABLE net (item string KEY, p int) WITH (partitions = 2); {}
@@ -118,4 +129,14 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
     user.await_state("totals", "pending", "waits for the edit of prices");
     user.run("RESUME prices");
     assert_eq!(user.order("tea", 10), json!({"item": "tea", "n": 33}));
+    assert_eq!(user.admin.describe_topics(&["prices"], TIMEOUT).unwrap()[0].partitions.len(), 3);
+    let prices = [ConfigResource { kind: ResourceType::Topic, name: "prices".into() }];
+    let (_, configs) =
+        user.admin.describe_config(&prices, "segment.ms", TIMEOUT).unwrap().remove(0);
+    assert_eq!(configs.unwrap()[0].value.as_deref(), Some("7000000"));
+
+    user.run("INSERT INTO sold VALUES ('cake', 1)");
+    let edit = |with| format!("CREATE OR REPLACE STREAM sold {with} AS SELECT * FROM orders");
+    user.refused(&edit(""), "may be from another producer");
+    user.says(&format!("EXPLAIN {}", edit("WITH (backfill = true)")), &["sold: rebuilt"]);
 }

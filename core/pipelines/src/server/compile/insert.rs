@@ -77,7 +77,7 @@ impl Compiler<'_> {
             return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
         } else if object.edit.backfill == Some(true) {
             return Err(Error::invalid_arg(
-                "an INSERT cannot backfill a stream that others may write: use CREATE STREAM ... AS",
+                "an INSERT cannot backfill a shared stream: use CREATE STREAM ... AS",
             ));
         }
         let mut plan = self.plan(statement, object)?;
