@@ -121,9 +121,20 @@ impl LetterStore {
         if self.get(id.as_bytes())?.is_none() {
             return Ok(());
         }
-        self.write(id, None, out)?;
         self.write_parts(id, &[], out)?;
+        self.write(id, None, out)?;
         self.set(id.as_bytes(), None)
+    }
+
+    /// Deletes the parts that no entry followed, because a process without transactions crashed.
+    pub fn remove_orphans(&self, rest: EntryAssembler, out: &mut Produce<'_>) -> Result<()> {
+        for (id, json) in rest.0 {
+            let used = self.get(id.as_bytes())?.map_or(0, |(_, parts)| parts);
+            for index in used..json.len().div_ceil(PART_BYTES) {
+                self.write(&format!("{id}#{index}"), None, out)?;
+            }
+        }
+        Ok(())
     }
 
     /// Also deletes the surplus parts of the previous letter with this id.

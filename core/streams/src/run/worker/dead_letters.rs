@@ -135,6 +135,9 @@ impl Worker {
                 }
             }
         }
+        self.poll_commit(r, true)?;
+        queue.store()?.remove_orphans(assembler, &mut |records| r.writer.send_all(records))?;
+        r.dirty = true;
         self.replay_batch(r, batch).map(drop)
     }
 
