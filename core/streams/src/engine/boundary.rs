@@ -26,12 +26,20 @@ pub(crate) struct WriterProgress {
     pub complete: i64,
     /// They may replace several changes of a key by the last one.
     pub coalesces: bool,
+    /// How many of them are known.
+    pub count: i64,
 }
 
 impl Default for WriterProgress {
     /// Of a topic without such writers.
     fn default() -> WriterProgress {
-        WriterProgress { watermark: NO_HOLD, announced: NEVER, complete: NO_HOLD, coalesces: false }
+        WriterProgress {
+            watermark: NO_HOLD,
+            announced: NEVER,
+            complete: NO_HOLD,
+            coalesces: false,
+            count: 0,
+        }
     }
 }
 
@@ -65,6 +73,8 @@ pub(crate) struct SinkWatermark {
 /// The state of a source across its partitions.
 pub(super) struct SourceState {
     pub writers: WriterProgress,
+    /// The most writers that it has had. The claims of one that is dropped are deleted with it.
+    pub writers_max: i64,
     pub max_time: i64,
     /// When it last had a live record, and when it last ended a silence.
     pub live_ms: Option<i64>,
@@ -88,6 +98,7 @@ impl SourceState {
     fn new(has_time_column: bool) -> SourceState {
         SourceState {
             writers: WriterProgress::default(),
+            writers_max: 0,
             max_time: NEVER,
             live_ms: None,
             resumed_ms: None,
@@ -186,11 +197,21 @@ impl Engine {
     pub(crate) fn set_writer_progress(&mut self, topic: &str, progress: WriterProgress) {
         let node = self.node_by_topic[topic];
         let source = self.sources.get_mut(&node).expect("the topic is a source");
+        source.writers_max = source.writers_max.max(progress.count);
         (source.writers, source.max_time) = (progress, source.max_time.max(progress.announced));
         let clock = &mut self.clocks[self.shared.timing.nodes[node].clock];
         if progress.announced > clock.latest {
             (clock.latest, clock.active_ms) = (progress.announced, self.now_ms);
         }
+    }
+
+    /// Lets the next step process all that has waited for the end of a replay's input. Returns
+    /// whether a source has had writers.
+    pub(crate) fn end_replay(&mut self) -> bool {
+        for source in self.sources.values_mut() {
+            (source.writers.complete, source.writers.count) = (NO_HOLD, source.writers_max);
+        }
+        self.sources.values().any(|source| source.writers_max > 0)
     }
 
     /// By topic. Valid once the outputs so far are written and all repartitions are consumed.

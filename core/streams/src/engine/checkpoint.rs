@@ -20,6 +20,8 @@ const PROCESSED: &str = "skip";
 const SEEN: &str = "seen";
 /// Of a source partition: the stream time at which its operators are held, if they are.
 const HOLD: &str = "hold";
+/// Of a source: `SourceState::writers_max`.
+const WRITERS: &str = "writers";
 /// Per store that is held: `OperatorHold::deferred`.
 const DEFERRED: &str = "deferred.";
 /// Of a table that is looked up: `Lookahead::first_time`.
@@ -138,10 +140,18 @@ impl Engine {
         }
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
         out.with(HOLD, self.held_stream_time(input, task.id))
+            .with(WRITERS, Some(self.sources[&input].writers_max).filter(|count| *count > 0))
             .with(FIRST_TIME, lookups.find_map(|lookup| lookup.lookahead.lock().first_time))
     }
 
+    fn resume_writers(&mut self, input: usize, from: &Checkpoint) {
+        if let Some((source, count)) = self.sources.get_mut(&input).zip(from.get(WRITERS)) {
+            source.writers_max = source.writers_max.max(count);
+        }
+    }
+
     fn resume_holds(&mut self, input: usize, partition: i32, offset: i64, from: &Checkpoint) {
+        self.resume_writers(input, from);
         let Some(task) = self.tasks.get_mut(&self.shared.task_of(input, partition)) else { return };
         for (node, hold) in &mut task.holds {
             let committed = from.get(&deferred_name(&self.shared.plan.nodes[*node]));
@@ -166,6 +176,7 @@ impl Engine {
     /// lost, because a replay emits no events.
     pub(crate) fn hold_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
         let node = self.node_by_topic[topic];
+        self.resume_writers(node, commit);
         if let Some((task, time)) =
             self.tasks.get_mut(&self.shared.task_of(node, partition)).zip(commit.get(HOLD))
         {

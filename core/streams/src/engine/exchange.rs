@@ -198,7 +198,7 @@ impl Engine {
         let stamp = self.request_progress(now_ms);
         // The hold of the last commit is unknown, and the present one may not cover its rows.
         let delays_results = self.delays_results();
-        let is_derived = self.sources.values().any(super::SourceState::is_derived);
+        let is_derived = self.sources.values().any(|source| source.writers_max > 0);
         for task in self.tasks.values_mut() {
             task.read_at = stamp;
             for (node, sender) in &mut task.senders {

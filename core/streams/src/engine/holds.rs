@@ -4,9 +4,10 @@
 //! yet, or that an upstream application has written out of order. Rows are processed at once, but
 //! no window closes and no state expires beyond the hold. docs/internals/watermarks.md has more.
 
+use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;
 use super::inbox::{DequeueMode, NEVER, QueueId};
-use super::queued_rows::max_time;
+use super::queued_rows::{QueuedRows, max_time};
 use super::task::{Task, TaskContext};
 use super::timing::stream_join;
 use super::{Engine, ExecutionPlan, TaskId};
@@ -135,11 +136,18 @@ impl Task {
         self.first_waiting_rows(shared, source).map_or(max_time, |r| max_time.min(r.first_time()))
     }
 
+    /// Whether records that a source partition had at the start are unprocessed.
+    fn is_in_backlog(&self, shared: &ExecutionPlan, source: usize) -> bool {
+        let partition = &self.sources[&source];
+        let waiting = self.first_waiting_rows(shared, source).and_then(QueuedRows::first_offset);
+        partition.backlog_end.is_none_or(|end| waiting.unwrap_or(partition.next_offset) < end)
+    }
+
     pub(super) fn first_waiting_rows(
         &self,
         shared: &ExecutionPlan,
         source: usize,
-    ) -> Option<&super::QueuedRows> {
+    ) -> Option<&QueuedRows> {
         let queue = self.inbox.queues.get(&QueueId::new(&shared.timing, source, self.id.partition));
         let mut items = queue?.items.iter().chain(&self.sources.get(&source)?.deferred);
         items.find_map(|item| item.rows.as_ref())
@@ -237,13 +245,17 @@ impl Engine {
         for source in inputs.all_sources() {
             // At equal times, a table changes before a stream looks it up.
             let margin = i64::from(inputs.table_sources.contains(&source));
-            let watermark = self.sources[&source].writers.watermark;
+            let SourceState { writers, writers_max, .. } = self.sources[&source];
+            let watermark = writers.watermark;
             if watermark != NO_HOLD {
                 hold.upstream = hold.upstream.min(watermark.saturating_sub(margin));
             }
             for task in tasks(source) {
                 let Some(partition) = task.sources.get(&source) else { continue };
                 hold.upstream = hold.upstream.min(partition.replay_hold);
+                if writers.count < writers_max && task.is_in_backlog(shared, source) {
+                    hold.upstream = NEVER;
+                }
                 if partition.idle_at_ms.is_some() {
                     hold.live =
                         hold.live.min(task.processed_time(shared, source).saturating_sub(margin));

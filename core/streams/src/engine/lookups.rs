@@ -175,11 +175,6 @@ impl Engine {
         partitions.filter_map(|p| p.deferred.back()).map(|item| item.read_at).fold(NEVER, i64::max)
     }
 
-    /// Lets the next step apply all rows of tables, at the end of a replay.
-    pub(crate) fn stop_deferring(&mut self) {
-        self.sources.values_mut().for_each(|source| source.writers.complete = i64::MAX);
-    }
-
     pub(super) fn queue_deferred_rows(&mut self) {
         let shared = self.shared.clone();
         for &table in shared.lookups.iter().flat_map(|lookup| &lookup.tables) {

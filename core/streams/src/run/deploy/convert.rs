@@ -419,11 +419,10 @@ impl Deployer<'_> {
         }
         // The replayed commit has closed all windows up to its own hold.
         let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
-        if upstream.has_writers() {
-            if unread.keys().all(is_commit) {
-                upstream.finish(engine);
-            }
-            engine.stop_deferring();
+        if unread.keys().all(is_commit) {
+            upstream.finish(engine);
+        }
+        if engine.end_replay() || upstream.may_lack_writers() {
             step(engine)?;
         }
         for (tp, (offset, checkpoint)) in

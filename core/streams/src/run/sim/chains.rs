@@ -245,6 +245,12 @@ fn a_later_reader_and_its_rebuild_follow_the_history() {
     let edited = |from| sums(from).replace("sum(v)", "count(*) AS c, sum(v)");
     chain.edit(2, &edited("m"));
     assert_eq!(chain.settle(&[2]), over_backlog(&edited(UNION), &input));
+
+    // One writer is dropped, and its claims with it.
+    let edited = |from| sums(from).replace("sum(v)", "max(v) AS top, sum(v)");
+    chain.edit(2, &edited("m"));
+    chain.world.topics.borrow_mut().retain(|tp, _| !tp.topic.starts_with("chain-1"));
+    assert_eq!(chain.settle(&[2]), over_backlog(&edited(UNION), &input));
 }
 
 #[test]

@@ -235,10 +235,6 @@ impl Upstream {
         own.map(|stored| stored.name.clone())
     }
 
-    pub fn has_writers(&self) -> bool {
-        !self.graph.writers.is_empty() || self.graph.is_partial
-    }
-
     fn is_waiting(&self) -> bool {
         self.gate.is_waiting() || !self.awaited.is_empty()
     }
@@ -248,7 +244,8 @@ impl Upstream {
         heard.chain(self.fetched_ms.values()).all(|ms| now_ms - ms >= QUIET_AFTER_MS)
     }
 
-    fn may_lack_writers(&self) -> bool {
+    /// Whether everything waits for a scan that can examine all applications.
+    pub fn may_lack_writers(&self) -> bool {
         self.partial_ms.is_some_and(|since_ms| self.scanned_ms - since_ms < STARTUP_MS)
     }
 
@@ -387,6 +384,7 @@ impl Upstream {
         }
         progress.watermark = progress.watermark.min(watermark);
         progress.complete = progress.complete.min(complete);
+        progress.count += 1;
         progress.coalesces |= self.graph.coalesces(application);
     }
 }
