@@ -28,8 +28,8 @@ impl Rewriter<'_> {
             let mut condition = conjunction(take(&mut join.on)).expect("it has a condition");
             let read = ColumnId::all_in(&condition);
             if let Some(subquery) = select.subqueries.iter().find(|s| read.contains(&s.id)) {
-                let why = "a subquery in the ON of LEFT JOIN UNNEST is not supported: use LEFT JOIN \
-                           LATERAL (SELECT ... FROM UNNEST(...) WHERE ...)";
+                let why = "a subquery in the ON of LEFT JOIN UNNEST is not supported: use LEFT \
+                           JOIN LATERAL (SELECT ... FROM UNNEST(...) WHERE ...)";
                 return Err(refusal(subquery.position, why));
             }
             let (domain, values) = domain_and_columns(lists, take(ordinality), &take(members));
