@@ -184,7 +184,9 @@ impl StoreLayout {
         if self.kind == StoreKind::TableAggregate {
             self.null_group = false;
         } else if self.null_group && !self.key.is_empty() {
+            // The command shows the warnings of a deployment.
             tracing::warn!(
+                target: "wellhead_streams::run::deploy",
                 "{application}: an earlier release skipped any rows of {} whose group is null, so \
                  that group has only later rows. To recompute it, run `wellhead streams reset`, or \
                  drop the stored query with DELETE TOPIC and create it again",
