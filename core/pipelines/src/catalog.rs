@@ -69,6 +69,9 @@ pub struct Job {
     pub reads: BTreeSet<String>,
     pub writes: BTreeSet<String>,
     pub memory_bytes: u64,
+    /// The option `disk`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<u64>,
     /// The version of the SQL rules that made the plan, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_version: Option<u32>,

@@ -24,6 +24,8 @@ pub enum NodeRequest {
         dependents: Vec<Object>,
     },
     CatchUp(ObjectId),
+    /// Returns the space of each of the node's log directories.
+    Volumes,
 }
 
 /// Identifies the catalog's contents. Each load starts a new random session.

@@ -130,6 +130,7 @@ impl World {
                 reads,
                 writes,
                 memory_bytes: 1,
+                disk_bytes: None,
                 rule_version: None,
             }),
             desired,

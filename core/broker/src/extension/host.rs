@@ -7,7 +7,7 @@ use crate::node::extension::{Caller, CredentialKind, Identity, decode_result, no
 use crate::node::{Node, StaleMetadata};
 use crate::security::authorizer::{ANY_PERMISSION, RequestAuthorizer};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -75,6 +75,22 @@ impl Host {
         plan_replicas(&node.metadata.image(), factor, is_selected)
     }
 
+    /// The nodes with a replica of the selected topics.
+    pub fn replica_nodes(&self, is_selected: &dyn Fn(&str) -> bool) -> BTreeSet<i32> {
+        let Ok(node) = self.node() else { return BTreeSet::new() };
+        let (image, mut nodes) = (node.metadata.image(), BTreeSet::new());
+        for topic in image.topics().filter(|topic| is_selected(&topic.name)) {
+            nodes.extend(topic.partitions.iter().flat_map(|p| p.replicas.iter().copied()));
+        }
+        nodes
+    }
+
+    /// The log directories that are online.
+    pub fn log_directories(&self) -> Vec<PathBuf> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        node.dirs.all().iter().filter(|dir| dir.is_online()).map(|dir| dir.path.clone()).collect()
+    }
+
     /// A folder for the extension's files, which it creates itself.
     pub fn directory(&self) -> PathBuf {
         self.directory.clone()
@@ -88,6 +104,11 @@ impl Host {
     /// The value or default of a property in the broker's table.
     pub fn property(&self, name: &str) -> String {
         self.node().map(|node| node.config.text(name)).unwrap_or_default()
+    }
+
+    /// Whether the node was started with a value for the property.
+    pub fn is_configured(&self, name: &str) -> bool {
+        self.node().is_ok_and(|node| node.config.given(name).is_some())
     }
 
     /// The `wellhead.connection.*` properties, which hold secrets.

@@ -83,6 +83,7 @@ impl Compiler<'_> {
         let mut job_option = |name| if has_query { take(with, name) } else { None };
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
         object.edit.backfill = parse_backfill(job_option("backfill"))?;
+        let disk_bytes = parse_disk(job_option("disk"))?;
 
         self.catalog = self.session.resolve(&statement)?.catalog;
         let old_source = self.source_of(&object.name);
@@ -91,7 +92,7 @@ impl Compiler<'_> {
         if has_query {
             dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
             self.fit_to_release(&mut plan, &object)?;
-            object.job = Some(self.query(&plan, memory)?);
+            object.job = Some(Job { disk_bytes, ..self.query(&plan, memory)? });
         }
         let (entry, kind, _) = self.catalog.find(&object.name)?;
         let definition = self.stored(&self.catalog.export(&object.name)?);
@@ -136,6 +137,7 @@ impl Compiler<'_> {
             reads: BTreeSet::from([topic]),
             writes: BTreeSet::new(),
             memory_bytes,
+            disk_bytes: None,
             rule_version: None,
         });
         self.check_replacement(&object, None)?;
@@ -269,17 +271,19 @@ impl Compiler<'_> {
         }
         let memory_bytes = self.memory_bytes(memory)?;
         let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
-        Ok(Job { work: Work::Query { plan: stored }, reads, writes, memory_bytes, rule_version })
+        Ok(Job {
+            work: Work::Query { plan: stored },
+            reads,
+            writes,
+            memory_bytes,
+            disk_bytes: None,
+            rule_version,
+        })
     }
 
     fn memory_bytes(&self, option: Option<String>) -> Result<u64> {
         let Some(text) = option else { return Ok(self.session.node.query_memory_bytes.max(1)) };
-        parse_size(&text).filter(|bytes| *bytes >= MEMORY_BYTES_MIN).ok_or_else(|| {
-            Error::invalid_arg(format!(
-                "the option memory is '{text}', but must be a size of at least '{} MiB'",
-                MEMORY_BYTES_MIN >> 20
-            ))
-        })
+        size("memory", &text, MEMORY_BYTES_MIN)
     }
 
     /// The records that a query has written may stay, so a replacement must be able to read them.
@@ -328,6 +332,19 @@ impl Compiler<'_> {
 
 fn not_explainable() -> Error {
     Error::invalid_arg("EXPLAIN takes a name, a SELECT, a CREATE or an INSERT ... SELECT")
+}
+
+fn parse_disk(option: Option<String>) -> Result<Option<u64>> {
+    option.map(|text| size("disk", &text, 1 << 20)).transpose()
+}
+
+fn size(option: &str, text: &str, min_bytes: u64) -> Result<u64> {
+    parse_size(text).filter(|bytes| *bytes >= min_bytes).ok_or_else(|| {
+        Error::invalid_arg(format!(
+            "the option {option} is '{text}', but must be a size of at least '{} MiB'",
+            min_bytes >> 20
+        ))
+    })
 }
 
 fn take(options: &mut Options, name: &str) -> Option<String> {

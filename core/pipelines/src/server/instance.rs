@@ -1,11 +1,15 @@
 //! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
 //! and cleaning up after the last run.
 
+use super::advice::for_stored_query;
 use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
+use super::resources::QueryResources;
+use super::volume::Volume;
 use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
 use crate::protocol::QueryState;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operation};
@@ -20,13 +24,16 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const UNRESPONSIVE_MS: i64 = 10_000;
 /// How long a query that is stopped may take to finish its batch.
 const BATCH_GRACE: Duration = Duration::from_secs(1);
+/// The client's maximum. The group has no other member that could take over from a slow one.
+const POLL_INTERVAL_MAX_MS: i64 = 86_400_000;
 
 pub struct Instance {
     process: Process,
     dropped: u64,
     warning: Option<String>,
-    /// When the query last answered a probe.
+    /// When the query last answered a probe, or wrote within a long step.
     probed_ms: Option<i64>,
+    resources: Arc<QueryResources>,
     _access: ClientAccess,
 }
 
@@ -47,21 +54,32 @@ impl Instance {
     pub fn start(node: &Arc<Node>, object: &Object) -> Result<Instance> {
         let (owner, job) = (&object.owner, object.job.as_ref().expect("only a job is started"));
         check_may_run(node, object)?;
+        let resources = node.resources.of(&node.host, object);
+        resources.begin_run()?;
         let access = node.host.client_access(owner, &object.id.application())?;
         let process = match &job.work {
             Work::Query { plan } => {
                 let mut config = config(node, object, access.properties(), job.memory_bytes)?;
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
+                let supervision = Some(resources.supervision.clone());
                 let writers = Some(stored_writers(node.clone()));
-                let app = App::start_among(&plan, Functions::default(), config, writers)?;
+                let app =
+                    App::start_among(&plan, Functions::default(), config, writers, supervision)?;
                 Process::Query(Arc::new(app))
             }
             Work::Sink { .. } => {
                 Process::Sink(super::sink::start(node, object, access.properties())?)
             }
         };
-        Ok(Instance { process, dropped: 0, warning: None, probed_ms: None, _access: access })
+        Ok(Instance {
+            process,
+            dropped: 0,
+            warning: None,
+            probed_ms: None,
+            resources,
+            _access: access,
+        })
     }
 
     pub fn app(&self) -> Option<Arc<App>> {
@@ -86,15 +104,19 @@ impl Instance {
                 State::Starting => QueryState::Starting,
                 State::Restoring => QueryState::Restoring,
                 State::Stopped => return Err(Error::new(Code::STATE, "it stopped by itself")),
-                State::Failed(e) => return Err(e),
+                State::Failed(e) => return Err(self.resources.end_run(&e)),
                 State::Running => {
                     let is_first = self.probed_ms.is_none();
                     let probed_ms = self.probed_ms.get_or_insert(now_ms);
                     if (is_first || now_ms - *probed_ms >= PROBE_INTERVAL_MS)
                         && let Ok(report) = app.dropped_records(PROBE_TIMEOUT)
                     {
-                        self.warning = report.lost().next().map(ToString::to_string);
+                        self.warning =
+                            report.lost().next().map(|lost| for_stored_query(&lost.to_string()));
                         (*probed_ms, has_started) = (now_ms, true);
+                    }
+                    if self.resources.supervision.has_written.swap(false, Relaxed) {
+                        *probed_ms = (now_ms - PROBE_INTERVAL_MS).max(*probed_ms);
                     }
                     if now_ms - *probed_ms < UNRESPONSIVE_MS {
                         awaited = app.awaited_writer();
@@ -194,11 +216,19 @@ fn config(
     // Heartbeats and empty fetches serve to detect the failure of another node.
     let (heartbeat_ms, fetch_wait_ms) =
         if node.is_alone() { ("15000", "50000") } else { ("3000", "5000") };
+    // A successor aborts the transaction, so a short timeout would only limit the size of a step.
+    let timeout_ms = node.host.property("transaction.max.timeout.ms").parse().unwrap_or(0);
+    let timeout_ms = timeout_ms.clamp(1_000, POLL_INTERVAL_MAX_MS);
+    let half_volume = Volume::of(&node.host.directory()).map_or(0, |v| v.total_bytes / 2);
+    let disk_bytes = object.job.as_ref().and_then(|job| job.disk_bytes).unwrap_or(half_volume);
     let own = [
         ("application.id", id.clone()),
         ("group.instance.id", id.clone()),
         ("transactional.id", id),
         ("processing.guarantee", "exactly_once_v2".to_owned()),
+        ("transaction.timeout.ms", timeout_ms.to_string()),
+        ("max.poll.interval.ms", POLL_INTERVAL_MAX_MS.to_string()),
+        ("state.disk.max.bytes", disk_bytes.to_string()),
         ("replication.factor", node.replication_factor().to_string()),
         ("heartbeat.interval.ms", heartbeat_ms.to_owned()),
         // A failover moves coordinators and leaders too, and each step of a start may meet one.

@@ -9,14 +9,18 @@
 //! | `replace`, `cascade`, `refill` | edits |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
 //! | `sink` | compiling and starting sinks |
+//! | `resources`, `disk_account`, `volume` | the memory and disk space of queries |
+//! | `advice` | the engine's errors in the terms of a stored query |
 //! | `upgrade` | plans in a cluster with older nodes |
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 
+mod advice;
 mod cascade;
 mod checks;
 mod compile;
 mod dead_letters;
+mod disk_account;
 mod instance;
 mod job;
 mod leader;
@@ -25,6 +29,7 @@ mod pull;
 mod refill;
 mod replace;
 mod replication;
+mod resources;
 mod row_store;
 mod runner;
 mod session;
@@ -33,6 +38,7 @@ mod sink;
 mod statements;
 mod upgrade;
 mod view;
+pub mod volume;
 
 #[cfg(test)]
 pub use {job::DORMANT, node::FULL_DISK};
@@ -138,6 +144,11 @@ impl QueryServer {
                     .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &all)?)))
             }
             NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
+            NodeRequest::Volumes => {
+                let directories = self.node.host.log_directories();
+                let volumes = directories.iter().filter_map(|path| volume::Volume::of(path));
+                Ok(encode(&volumes.collect::<Vec<_>>()))
+            }
         }
     }
 

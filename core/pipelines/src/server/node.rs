@@ -1,6 +1,8 @@
 //! What all parts of the extension share: the node's settings, its copy of the catalog, and clients
 //! that act for a principal.
 
+use super::resources::NodeResources;
+use super::volume::Volume;
 use crate::catalog::{Catalog, ObjectId, from_stored, uses_registry};
 use crate::protocol::{NodeRequest, Report, Snapshot, Status, Version, decode, encode, try_again};
 use serde::de::DeserializeOwned;
@@ -21,8 +23,7 @@ use wellhead_streams::plan::JsonText;
 
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
-/// Or 5 % of a smaller disk.
-const DISK_RESERVE_BYTES: u64 = 256 << 20;
+const NODE_MEMORY: &str = "wellhead.queries.node.memory.bytes";
 /// Parsing and planning recurse. Only the pages that they touch take memory.
 pub const STACK_BYTES: usize = 64 << 20;
 /// The ACLs of this topic govern the schema registry.
@@ -32,8 +33,10 @@ pub struct Node {
     pub host: Host,
     /// The memory budget of a query without the option `memory`.
     pub query_memory_bytes: u64,
-    /// The sum of the budgets that this node accepts.
-    pub capacity_bytes: u64,
+    memory_bytes: u64,
+    /// Whether queries count with less than their budgets while they use less.
+    overcommits: bool,
+    pub resources: NodeResources,
     /// Requests a heartbeat before the next one is due.
     pub heartbeat: Wakeup,
     pub metadata_changes: AtomicU64,
@@ -56,10 +59,12 @@ impl Node {
             host.property(name).parse().map_err(|e| Error::invalid_arg(format!("{name}: {e}")))
         };
         let is_enabled = host.property("wellhead.queries.enable").eq_ignore_ascii_case("true");
-        let capacity_bytes = bytes("wellhead.queries.node.memory.bytes")?;
+        let capacity_bytes = bytes(NODE_MEMORY)?;
         Ok(Node {
             query_memory_bytes: bytes("wellhead.queries.memory.bytes")?,
-            capacity_bytes: if is_enabled { capacity_bytes } else { 0 },
+            memory_bytes: if is_enabled { capacity_bytes } else { 0 },
+            overcommits: is_enabled && !host.is_configured(NODE_MEMORY),
+            resources: NodeResources::default(),
             connections: Connections::parse(host.connections())?,
             clock: SystemClock::default(),
             cached: Mutex::default(),
@@ -67,6 +72,14 @@ impl Node {
             metadata_changes: AtomicU64::default(),
             host,
         })
+    }
+
+    /// The sum of the budgets that this node accepts. If its queries grow, the sum falls, and the
+    /// scheduler takes some away.
+    pub fn capacity_bytes(&self) -> u64 {
+        let spare =
+            || self.resources.spare_memory_bytes(&self.cached_catalog(), self.host.node_id());
+        self.memory_bytes.saturating_add(if self.overcommits { spare() } else { 0 })
     }
 
     pub fn now_ms(&self) -> i64 {
@@ -222,9 +235,8 @@ pub static FULL_DISK: Mutex<Option<PathBuf>> = Mutex::new(None);
 
 /// Fails a query or view before it fills the disk that it shares with the log.
 pub fn check_free_space(directory: &Path) -> Result<()> {
-    let Ok(disk) = rustix::fs::statvfs(directory) else { return Ok(()) };
-    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
-    let (free, reserve) = (bytes(disk.f_bavail), DISK_RESERVE_BYTES.min(bytes(disk.f_blocks) / 20));
+    let Some(volume) = Volume::of(directory) else { return Ok(()) };
+    let (free, reserve) = (volume.free_bytes, volume.reserve_bytes());
     #[cfg(test)]
     let free =
         FULL_DISK.lock().as_ref().filter(|full| directory.starts_with(full)).map_or(free, |_| 0);

@@ -110,18 +110,23 @@ impl Runner {
         let mut replicator = Replicator::default();
         while !self.is_stopping.load(Ordering::SeqCst) {
             let awake = self.jobs.lock().values().filter(|job| !job.poll_dormant(node)).count();
-            let report = Report { capacity_bytes: node.capacity_bytes, statuses: self.statuses() };
+            let capacity_bytes = node.capacity_bytes();
+            let report = Report { capacity_bytes, statuses: self.statuses() };
             let sent_ms = node.now_ms();
             let Ok(synced) = node.sync(Some(report)).inspect_err(|e| tracing::debug!("{e}")) else {
                 node.heartbeat.wait(HEARTBEAT_RETRY);
                 continue;
             };
+            if node.capacity_bytes() > capacity_bytes.saturating_add(node.query_memory_bytes / 2) {
+                node.heartbeat.set();
+            }
             self.assign(&synced.catalog, sent_ms);
             self.views.evict(&synced.catalog, sent_ms);
             replicator.poll(node, &synced.catalog);
             let current = (synced.version, self.jobs.lock().len());
             if std::mem::replace(&mut swept, current) != current {
                 self.delete_unused_directories(&synced.catalog);
+                node.resources.forget_dropped(&synced.catalog);
             }
             let is_idle = !synced.catalog.all().any(|object| object.needs_node())
                 || awake == 0 && node.is_alone();

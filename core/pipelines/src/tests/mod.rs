@@ -1,5 +1,6 @@
 //! Tests with real brokers in this process, and their helpers.
 
+mod bounds;
 mod chains;
 mod dead_letters;
 mod edited_chains;
@@ -9,6 +10,8 @@ mod names;
 mod pull;
 mod recovery;
 mod statements;
+
+pub use bounds::simulated_volume;
 
 use crate::{Client, PREFIX, QueryServer, StatementResult};
 use serde_json::Value;

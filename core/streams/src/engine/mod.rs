@@ -38,6 +38,7 @@ mod reconcile;
 mod rejections;
 mod repartition;
 mod schedule;
+mod slicing;
 mod source_progress;
 mod standby;
 mod task;
@@ -58,6 +59,7 @@ pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
 pub(crate) use lookups::LookupTopics;
 pub use outputs::{OutputBatch, Outputs};
 pub(crate) use repartition::{MARKER, partition_of};
+pub(crate) use slicing::StepLimit;
 pub use task_id::TaskId;
 pub(crate) use timing::upstream_subtopologies;
 
@@ -239,6 +241,7 @@ pub struct Engine {
     outputs: Outputs,
     /// Undecodable records with their task and source: see `release_side_outputs`.
     side_outputs: Vec<(TaskId, usize, Chunk)>,
+    slicer: slicing::Slicer,
     /// Tasks with queued input, and tasks with a source partition that has unread records.
     queued: BTreeSet<TaskId>,
     lagging: BTreeSet<TaskId>,
@@ -370,6 +373,7 @@ impl Engine {
             node_by_topic,
             outputs: Outputs::new(options.budget),
             side_outputs: Vec::new(),
+            slicer: slicing::Slicer::default(),
             queued: BTreeSet::new(),
             lagging: BTreeSet::new(),
             stamps: HybridClock::default(),

@@ -1,7 +1,7 @@
 //! The records that wait for the producer.
 //!
-//! A window that closes, or a join with many matches, can emit more than the memory budget in one
-//! step. The older records then wait on disk.
+//! A window that closes, or a join with many matches, can emit more than the memory budget for one
+//! row. The older records then wait on disk.
 
 use crate::chunk::Origin;
 use crate::format::NULL_KEY;
@@ -78,11 +78,23 @@ impl OutputBatch {
     }
 }
 
+/// The size of a step's work.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct StepCost {
+    /// Counted only under a limit.
+    pub input_rows: usize,
+    /// Its output, and an estimate of its changelog records.
+    pub write_bytes: usize,
+    /// Its output, and under a memory budget the rows that it has repartitioned.
+    pub queued_bytes: usize,
+}
+
 /// Output batches in emission order.
 #[derive(Default)]
 pub struct Outputs {
     batches: VecDeque<OutputBatch>,
     overflow: Option<Overflow>,
+    pub(super) cost: StepCost,
 }
 
 struct Overflow {
@@ -98,16 +110,26 @@ impl Outputs {
             queue: SpillQueue::new(&budget),
             charge: QueueCharge::new(&budget, 0),
         });
-        Outputs { batches: VecDeque::new(), overflow }
+        Outputs { overflow, ..Outputs::default() }
+    }
+
+    /// Appends the outputs of another thread. Threads have no budget, so nothing has spilled.
+    pub(super) fn append(&mut self, mut other: Outputs) {
+        self.batches.append(&mut other.batches);
+        self.cost.write_bytes += other.cost.write_bytes;
+        self.cost.queued_bytes += other.cost.queued_bytes;
     }
 
     pub fn push(&mut self, batch: OutputBatch) {
         if batch.is_empty() {
             return;
         }
+        let bytes = batch.memory_bytes();
+        self.cost.write_bytes += bytes;
+        self.cost.queued_bytes += bytes;
         if let Some(Overflow { queue, charge }) = &mut self.overflow {
             // The batch's arrays have grown by doubling.
-            let bytes = 2 * (batch.memory_bytes() + size_of::<OutputBatch>());
+            let bytes = 2 * (bytes + size_of::<OutputBatch>());
             if charge.budget.must_spill_queued(bytes) {
                 self.batches.drain(..).for_each(|batch| encode(&batch, queue));
                 charge.resize(0);

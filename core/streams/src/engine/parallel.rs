@@ -105,10 +105,8 @@ impl Engine {
             act(task, &mut env).map(|result| (result, outputs, clocks, reached))
         });
         for (&id, result) in ids.iter().zip(results) {
-            let (result, mut outputs, clocks, reached) = result?;
-            while let Some(batch) = outputs.pop() {
-                self.outputs.push(batch);
-            }
+            let (result, outputs, clocks, reached) = result?;
+            self.outputs.append(outputs);
             for (clock, raised) in self.clocks.iter_mut().zip(clocks) {
                 clock.latest = clock.latest.max(raised.latest);
             }

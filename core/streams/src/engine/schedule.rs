@@ -35,15 +35,20 @@ impl Engine {
         self.suspended = suspended;
     }
 
-    /// Processes every row that need not wait.
+    /// Processes every row that need not wait, up to the step's limit.
     pub fn run(&mut self, force: bool) -> Result<()> {
+        self.run_in_slices(force)?;
+        if self.release_side_outputs() { self.run(force) } else { Ok(()) }
+    }
+
+    pub(super) fn run_queued(&mut self, force: bool) -> Result<()> {
         let shared = self.shared.clone();
         for component in &shared.timing.components {
             while self.pass(component, force)? {
                 self.progressed = true;
             }
         }
-        if self.release_side_outputs() { self.run(force) } else { Ok(()) }
+        Ok(())
     }
 
     /// Whether anything was processed since the last call.

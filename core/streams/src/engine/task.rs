@@ -8,6 +8,7 @@ use super::inbox::{Inbox, NEVER, QueueId};
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
 use super::rejections::{GuardedOperator, RowRejector};
+use super::slicing::entries_per_row;
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
@@ -15,7 +16,7 @@ use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{NodeKind, NodeOp, Rules, StoreSpec};
-use crate::state::spill::{chunk_bytes, next_rows};
+use crate::state::spill::{chunk_bytes, next_rows, value_bytes};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -23,6 +24,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits;
+
+/// What a changelog record takes beside its row.
+const CHANGE_BYTES: usize = 32;
 
 /// The greatest event time of a clock in any process, and when its sources last had a record.
 #[derive(Clone, Copy)]
@@ -316,7 +320,10 @@ impl Task {
         let (shared, mut used) = (env.shared, rows.len());
         match &shared.plan.nodes[reader].kind {
             NodeKind::Move { topic, .. } => {
-                shared.budget.as_ref().map_or(Ok(()), |budget| budget.check_queues(topic))?;
+                if let Some(budget) = &shared.budget {
+                    budget.check_queues(topic)?;
+                    env.outputs.cost.queued_bytes += chunk_bytes(&rows);
+                }
                 let watermark = self.watermark(shared.timing.nodes[node].domain);
                 for (partition, part) in shared.repartitions[&reader].split(&rows)? {
                     let rows = shared.queue(part);
@@ -334,9 +341,15 @@ impl Task {
                 let sink = self.sinks.get_mut(&reader).expect("the task has its sinks");
                 self.counters.records_out += sink.write(&rows, env.outputs)?;
             }
-            _ => self.with_operator(env, reader, |op, cx| {
-                op.process_some(input, rows, shared.step_bytes, cx).map(|count| used = count)
-            })?,
+            _ => {
+                let entries = entries_per_row(&shared.plan, reader);
+                let columns = rows.columns.iter().take_while(|_| entries > 0);
+                let row_bytes = columns.map(|c| value_bytes(c)).sum::<usize>() / used.max(1);
+                self.with_operator(env, reader, |op, cx| {
+                    op.process_some(input, rows, shared.step_bytes, cx).map(|count| used = count)
+                })?;
+                env.outputs.cost.write_bytes += used * entries * (row_bytes + CHANGE_BYTES);
+            }
         }
         Ok(used)
     }

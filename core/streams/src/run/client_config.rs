@@ -5,6 +5,7 @@
 //! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
 
 use super::dead_letters::RECORD_BYTES_MAX;
+use super::pacing::TransactionTimeout;
 use super::{dead_members, settings, transactional_id};
 use crate::dead_letters::TopicLimits;
 use wellhead_base::props::{client::TABLE, find, nearest};
@@ -32,6 +33,7 @@ const MEMBER_DEFAULTS: &[(&str, &str)] = &[("heartbeat.interval.ms", "500")];
 const PRODUCER_OVERRIDES: &[(&str, &str)] =
     &[("acks", "all"), ("enable.idempotence", "true"), ("delivery.report.only.error", "false")];
 const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
+    NO_DELIVERY_TIMEOUT,
     ("linger.ms", "1"),
     ("queue.buffering.max.messages", "2000000"),
     ("queue.buffering.max.kbytes", "262144"),
@@ -56,9 +58,14 @@ pub const STREAMS_PROPERTIES: &[&str] = &[
 ];
 
 pub const GUARANTEE: &str = "processing.guarantee";
-const TRANSACTION_TIMEOUT: &str = "transaction.timeout.ms";
+pub const TRANSACTION_TIMEOUT: &str = "transaction.timeout.ms";
 /// Kafka Streams' default. A dead process can block `read_committed` consumers for this long.
 const TRANSACTION_TIMEOUT_MS: i64 = 10_000;
+/// How far that default is extended. After the default `max.poll.interval.ms`, the group would
+/// reject the commit.
+const TRANSACTION_TIMEOUT_MAX_MS: i64 = 300_000;
+/// Under a quota, a full queue takes long to send. The writer times out only without progress.
+const NO_DELIVERY_TIMEOUT: (&str, &str) = ("message.timeout.ms", "0");
 
 /// Whether the properties select exactly-once processing.
 pub fn is_exactly_once(properties: &[(String, String)]) -> Result<bool> {
@@ -94,6 +101,7 @@ pub struct ClientConfig {
     pub fixed_transactional_id: Option<String>,
     /// What the memory budget allows for one poll of any consumer.
     pub poll_records_max: usize,
+    has_default_transaction_timeout: bool,
 }
 
 impl ClientConfig {
@@ -124,6 +132,7 @@ impl ClientConfig {
             transactional_suffix,
             fixed_transactional_id,
             poll_records_max,
+            has_default_transaction_timeout: false,
         })
     }
     /// Makes sure that a transaction does not time out before its commit is due.
@@ -140,9 +149,17 @@ impl ClientConfig {
             None => {
                 let ms = commit_interval_ms.saturating_mul(2).max(TRANSACTION_TIMEOUT_MS);
                 self.properties.push((TRANSACTION_TIMEOUT.to_owned(), ms.to_string()));
+                self.has_default_transaction_timeout = true;
                 Ok(())
             }
         }
+    }
+    /// A configured timeout is never extended, nor is one whose retry would fence a successor.
+    pub fn transaction_timeout(&self) -> TransactionTimeout {
+        let ms = self.get(TRANSACTION_TIMEOUT).and_then(|ms| ms.parse().ok());
+        let ms = ms.unwrap_or(TRANSACTION_TIMEOUT_MS);
+        let grows = self.has_default_transaction_timeout && self.fixed_transactional_id.is_none();
+        TransactionTimeout::new(ms, if grows { TRANSACTION_TIMEOUT_MAX_MS } else { ms })
     }
     /// A standby takes over when the owner's session expires, and the default of 45 s is too late.
     pub fn shorten_default_session(&mut self) {
@@ -266,6 +283,8 @@ impl ClientConfig {
         let id = format!("{application}{}", self.transactional_suffix.as_ref()?);
         let id = self.fixed_transactional_id.clone().unwrap_or(id);
         let mut properties = self.producer(partitioner);
+        // A transaction's records expire with it.
+        properties.retain(|(k, _)| k != NO_DELIVERY_TIMEOUT.0 || self.get(k).is_some());
         properties.push(("transactional.id".to_owned(), id.clone()));
         Some((id, properties))
     }

@@ -21,6 +21,7 @@ mod handle;
 mod input;
 mod lookup;
 mod manifest;
+mod pacing;
 mod placement;
 mod port;
 mod query;
@@ -39,6 +40,7 @@ mod sink_schemas;
 pub(crate) mod snapshot;
 mod source_table;
 mod standby;
+mod supervision;
 pub(crate) mod table_sinks;
 mod topics;
 mod transactional_id;
@@ -57,6 +59,11 @@ pub use topics::default_topic_config;
 pub use upstream::{StoredWriter, StoredWriters};
 #[doc(hidden)]
 pub use {crate::dead_letters::SKIP_ADVICE, dead_letters::DeadLetterCounts};
+#[doc(hidden)]
+pub use {
+    crate::state::spill::{DiskGuard, DiskWrite},
+    supervision::Supervision,
+};
 
 use crate::chunk::Chunk;
 use crate::engine::STACK_BYTES;
@@ -412,7 +419,7 @@ impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
     pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
-        App::start_among(plan, functions, config, None)
+        App::start_among(plan, functions, config, None, None)
     }
     /// Like `start`, for a stored query that also waits for writers that have not started yet.
     #[doc(hidden)]
@@ -421,6 +428,7 @@ impl App {
         functions: Functions,
         mut config: Config,
         stored_writers: Option<StoredWriters>,
+        supervision: Option<Arc<Supervision>>,
     ) -> Result<App> {
         config.state_dir = config.state_dir.map(wellhead_base::paths::resolve);
         let settings = Settings::parse(&config.client)?;
@@ -463,7 +471,8 @@ impl App {
             .spawn(move || {
                 let _exit_guard = exit_guard;
                 let run = || {
-                    let cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
+                    let mut cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
+                    cluster.supervision = supervision;
                     // After the first client, so that the shared I/O threads do not inherit it.
                     set_thread_nice(settings.thread_nice);
                     let _id_file = config

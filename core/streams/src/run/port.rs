@@ -4,9 +4,11 @@
 //! cluster, so `sim` can substitute one that injects crashes, stalls and rebalances at any call.
 
 use super::assignor::StandbyAssignor;
-use super::client_config::ClientConfig;
+use super::client_config::{ClientConfig, TRANSACTION_TIMEOUT};
 use super::dead_members;
+use super::pacing::TransactionTimeout;
 use super::shutdown::{BackgroundCall, COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
+use super::supervision::Supervision;
 use super::transactional_id::{self, IdFile};
 use super::transactions::{KafkaTransactions, Transactions};
 use crate::topic_schema::{self, TopicSchema, Types};
@@ -64,6 +66,11 @@ pub trait Cluster {
         application: &str,
         partitioner: &str,
     ) -> Result<TransactionalProducer>;
+    fn transaction_timeout(&self) -> &TransactionTimeout;
+    /// Set for a stored query.
+    fn supervision(&self) -> Option<&Supervision> {
+        None
+    }
     /// Aborts the open transaction of the configured `transactional.id`, if there is one.
     fn fence_predecessor(&self);
     /// Removes the member that has this process's `group.instance.id`. Returns whether there was
@@ -163,6 +170,8 @@ pub struct KafkaCluster {
     brokers: Mutex<Vec<String>>,
     timeout: Duration,
     shutdown: ShutdownSignal,
+    transaction_timeout: TransactionTimeout,
+    pub supervision: Option<Arc<Supervision>>,
 }
 
 impl KafkaCluster {
@@ -172,7 +181,21 @@ impl KafkaCluster {
         shutdown: ShutdownSignal,
     ) -> Result<KafkaCluster> {
         let admin = Admin::new(clients.admin().iter().cloned())?;
-        Ok(KafkaCluster { clients, admin, brokers: Mutex::default(), timeout, shutdown })
+        Ok(KafkaCluster {
+            transaction_timeout: clients.transaction_timeout(),
+            clients,
+            admin,
+            brokers: Mutex::default(),
+            timeout,
+            shutdown,
+            supervision: None,
+        })
+    }
+    fn guarded(&self, producer: client::Producer) -> Box<dyn Producer> {
+        match &self.supervision {
+            Some(supervision) => supervision.guard(Box::new(producer)),
+            None => Box::new(producer),
+        }
     }
     /// The configuration of a new client, which must connect while the bootstrap servers are down.
     fn new_client(&self) -> ClientConfig {
@@ -312,10 +335,11 @@ impl Cluster for KafkaCluster {
         application: &str,
         partitioner: &str,
     ) -> Result<TransactionalProducer> {
-        let (transactional_id, properties) = self
+        let (transactional_id, mut properties) = self
             .new_client()
             .transactional_producer(application, partitioner)
             .expect("the application is exactly-once");
+        properties.push((TRANSACTION_TIMEOUT.into(), self.transaction_timeout.ms().to_string()));
         let producer = client::Producer::new(properties)?;
         let (initializing, timeout) = (producer.clone(), self.timeout);
         self.shutdown
@@ -335,10 +359,16 @@ impl Cluster for KafkaCluster {
             shutdown: self.shutdown.clone(),
             commit: None,
         };
-        Ok((Box::new(producer), Box::new(transactions)))
+        Ok((self.guarded(producer), Box::new(transactions)))
+    }
+    fn transaction_timeout(&self) -> &TransactionTimeout {
+        &self.transaction_timeout
+    }
+    fn supervision(&self) -> Option<&Supervision> {
+        self.supervision.as_deref()
     }
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
-        Ok(Box::new(client::Producer::new(self.new_client().producer(partitioner))?))
+        Ok(self.guarded(client::Producer::new(self.new_client().producer(partitioner))?))
     }
     fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>> {
         let (found, brokers) = self.admin_request(move |admin, timeout| {

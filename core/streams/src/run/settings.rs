@@ -26,6 +26,7 @@ pub const NAMES: &[&str] = &[
     "query.listener",
     "sink.configs",
     "sink.exclusive",
+    "state.disk.max.bytes",
     "state.max.bytes",
     "state.version",
     "thread.nice",
@@ -53,6 +54,8 @@ pub struct Settings {
     /// How long a program that writes a source may hold the watermark without a commit.
     pub writer_timeout_ms: Option<i64>,
     pub state_version: StateVersion,
+    /// The greatest size of the spill file.
+    pub disk_max_bytes: Option<u64>,
 }
 
 impl Settings {
@@ -88,6 +91,10 @@ impl Settings {
                     settings.writer_timeout_ms = Some(number(name, value, 0..=i64::MAX)?);
                 }
                 "transactional.id" => settings.fixed_identity = !value.is_empty(),
+                "state.disk.max.bytes" => {
+                    settings.disk_max_bytes =
+                        Some(number(name, value, 0..=u64::MAX)?).filter(|bytes| *bytes > 0);
+                }
                 "state.max.bytes" => {
                     settings.state_max_bytes = (value != "0")
                         .then(|| number(name, value, STATE_BYTES_MIN..=usize::MAX / 2))

@@ -4,6 +4,7 @@
 //! u32 value length, key, value; u32 0xffffffff; u64 number of entries; u32 CRC-32C of all
 //! preceding bytes. Files are replaced by atomic rename, and corrupt files are ignored.
 
+use crate::state::spill::{DiskGuard, DiskWrite};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
@@ -83,6 +84,25 @@ pub fn write(
         .inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     fs::rename(&temporary, path).map_err(|e| io(path, e))?;
     File::open(dir).and_then(|d| d.sync_all()).map_err(|e| io(dir, e))
+}
+
+type OnEntry<'a> = dyn FnMut(&[u8], &[u8]) + 'a;
+
+/// Passes on the entries of `scan` until the guard refuses one.
+pub fn scan_admitted(
+    guard: Option<&dyn DiskGuard>,
+    each: &mut OnEntry<'_>,
+    scan: &mut dyn FnMut(&mut OnEntry<'_>) -> Result<()>,
+) -> Result<()> {
+    let Some(guard) = guard else { return scan(each) };
+    let mut admitted = Ok(());
+    scan(&mut |key, value| {
+        if admitted.is_ok() {
+            let bytes = 2 * size_of::<u32>() + key.len() + value.len();
+            admitted = guard.admit(DiskWrite::Snapshot, bytes as u64).map(|()| each(key, value));
+        }
+    })?;
+    admitted
 }
 
 struct ChecksumWriter {

@@ -51,6 +51,7 @@ pub fn is_permanent(e: &Error) -> bool {
             | Code::RECORD_LIST_TOO_LARGE
             | Code::INVALID_TIMESTAMP
             | Code::INVALID_ARG
+            | Code::FS
     )
 }
 

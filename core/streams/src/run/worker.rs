@@ -18,6 +18,7 @@ mod replicas;
 mod source_tables;
 mod startup;
 mod state;
+mod steps;
 
 pub use state::WorkerState;
 
@@ -27,6 +28,7 @@ use super::deploy::Deployer;
 use super::input::{decode_ahead, pause_waiting};
 use super::lookup::Peers;
 use super::manifest::MisplacedRecord;
+use super::pacing::Pacer;
 use super::placement::without_self_joins;
 use super::port::{Cluster, is_fatal};
 use super::ranges::Connection;
@@ -46,6 +48,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::env::Clock;
@@ -81,6 +84,7 @@ pub struct Worker {
     /// Changelog positions that compaction may have passed. A table then uses its source.
     unusable: Vec<TopicPartitionOffset>,
     outage: OutageState,
+    pacer: Pacer,
     /// Since when the start waits for other members to leave.
     waiting_since: Option<i64>,
     /// An earlier deployment of this process became outdated.
@@ -124,7 +128,12 @@ impl Worker {
             config.poll_records = config.poll_records.min((bytes / 16 / (8 * columns)).max(64));
         }
         let (cluster, shutdown) = (Rc::<dyn Cluster>::from(cluster), status.shutdown.clone());
+        let mut pacer = Pacer::new(config.is_exactly_once(), config.commit_interval_ms);
+        if cluster.supervision().is_some_and(|node| node.has_minimal_steps.load(Relaxed)) {
+            pacer.minimize();
+        }
         Worker {
+            pacer,
             dead_letters: DeadLetterQueue::new(
                 cluster.clone(),
                 clock.clone(),
@@ -266,8 +275,9 @@ impl Worker {
 
     fn iterate(&mut self, r: &mut WorkerState) -> Result<bool> {
         let wait = if r.eager { Duration::ZERO } else { self.poll_timeout(r) };
-        let events =
-            r.consumer.poll_balanced(self.config.poll_records, r.engine.threads(), wait)?;
+        let records =
+            r.engine.feed_records_max(self.pacer.is_minimal()).min(self.config.poll_records);
+        let events = r.consumer.poll_balanced(records, r.engine.threads(), wait)?;
         r.eager = !events.is_empty();
         if r.eager || wait <= POLL_TIMEOUT {
             self.status.record_activity();
@@ -303,6 +313,7 @@ impl Worker {
         self.renew_open_windows(r)?;
         self.complete_catch_ups(r)?;
         self.commit_if_due(r)?;
+        self.observe_transaction(r)?;
         self.update_standbys(r);
         // Only those that wait now, so that a stream of queries cannot starve processing.
         self.deferred.extend(self.inbox.try_iter().take(self.inbox.len()));
@@ -415,7 +426,9 @@ impl Worker {
             return r.writer.poll();
         }
         let now = self.clock.wall_ms();
-        if self.probe(r) {
+        let has_idle_partitions = self.probe(r);
+        self.begin_step(r);
+        if has_idle_partitions {
             r.engine.advance_idle(now)?;
         }
         // A sink's schema registry reports its outage as TRANSPORT.
@@ -426,9 +439,7 @@ impl Worker {
         if r.draining.is_none() {
             pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;
         }
-        self.produce(r)?;
-        self.write_dead_letters(r)?;
-        r.writer.poll()
+        self.end_step(r)
     }
 
     /// Logs the first dropped record of each kind, and the totals at the end. Records that the

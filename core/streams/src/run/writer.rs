@@ -73,6 +73,9 @@ struct ChangelogEnd {
 /// How many records go to the producer in one call, which may hold a partition's lock throughout.
 const RECORDS_PER_SEND: usize = 256;
 
+/// How long a full queue may go without any delivery.
+const FULL_QUEUE_TIMEOUT: Duration = Duration::from_secs(300);
+
 /// The delivery token of changelog records.
 const TRACKED: u64 = 1;
 
@@ -147,8 +150,7 @@ impl RecordWriter {
                     if self.take_reports(Duration::from_millis(100))? > 0 {
                         last_progress_ms = None;
                     }
-                    // The producer reports its own timeout (message.timeout.ms).
-                    if self.timed_out(*last_progress_ms.get_or_insert(now), Duration::MAX) {
+                    if self.timed_out(*last_progress_ms.get_or_insert(now), FULL_QUEUE_TIMEOUT) {
                         return Err(Error::new(
                             Code::TIMED_OUT,
                             format!("writing to {topic}: the cluster is not accepting records"),

@@ -75,6 +75,8 @@ fn large_intermediate_results_are_computed_in_steps() {
           FROM a JOIN (SELECT k, WIDE AS w FROM tb) r ON a.g = r.k", &[("tb", 1), ("a", 200)]),
         ("TABLE o AS SELECT ta.k, ta.n + octet_length(w) AS x
           FROM ta JOIN (SELECT k, WIDE AS w FROM tb) r ON ta.g = r.k", &[("ta", 120), ("tb", 1)]),
+        ("STREAM o AS SELECT a.n + octet_length(w) AS x
+          FROM a LEFT JOIN (SELECT g, WIDE AS w FROM b) r WITHIN 1 HOUR ON a.g = r.g", &[("a", 300), ("b", 2)]),
         // The wide rows are repartitioned in order.
         ("STREAM o AS SELECT n, octet_length(lag(w) OVER (PARTITION BY g ORDER BY _timestamp)) AS x
           FROM (SELECT g, n, WIDE AS w FROM a)", &[("a", 200)]),
@@ -113,12 +115,6 @@ fn what_cannot_be_divided_fails_within_the_budget() {
             "processes more than 32 MiB",
         ),
         ("STREAM o AS SELECT translate(WIDE, WIDE, g) AS x FROM a", &[("a", 1)], "processes more"),
-        (
-            "STREAM o AS SELECT octet_length(w) AS x
-          FROM a JOIN (SELECT g, WIDE AS w FROM b) r WITHIN 1 HOUR ON a.g = r.g",
-            &[("a", 300), ("b", 1)],
-            "windowed join needs",
-        ),
         (
             "STREAM o AS SELECT cardinality(collect(WIDE) OVER (ORDER BY _timestamp)) AS x FROM a",
             &[("a", 300)],

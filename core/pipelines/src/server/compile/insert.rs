@@ -1,7 +1,7 @@
 //! Compiles INSERT ... SELECT, as a new query or as the replacement of a stored one.
 
-use super::{Compiled, Compiler, parse_backfill, take};
-use crate::catalog::{Object, Work};
+use super::{Compiled, Compiler, parse_backfill, parse_disk, take};
+use crate::catalog::{Job, Object, Work};
 use crate::edit::identity::Insert;
 use crate::server::dead_letters::attach_topic;
 use crate::server::upgrade::is_same_definition;
@@ -72,6 +72,7 @@ impl Compiler<'_> {
     ) -> Result<()> {
         let mut with = named.map(|query| query.with).unwrap_or_default();
         let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
+        let disk_bytes = parse_disk(take(&mut with, "disk"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
             return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
@@ -83,7 +84,7 @@ impl Compiler<'_> {
         let mut plan = self.plan(statement, object)?;
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;
         self.fit_to_release(&mut plan, object)?;
-        object.job = Some(self.query(&plan, memory)?);
+        object.job = Some(Job { disk_bytes, ..self.query(&plan, memory)? });
         Ok(())
     }
 

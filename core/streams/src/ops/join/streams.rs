@@ -21,10 +21,11 @@ use crate::types::Schema;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::Result;
-use wellhead_expr::limits::check_result;
 
 /// Segments per retention period. Four keeps both the lookups per row and the expired rows few.
 const SEGMENTS: i64 = 4;
+/// Each part of one row's matches repeats the search, so it has at least this size.
+const PART_BYTES_MIN: usize = 64 << 10;
 const NONE: u32 = u32::MAX;
 const NEVER: i64 = i64::MIN;
 /// In the changelog, marks an unmatched row that is preceded by headers.
@@ -138,6 +139,8 @@ pub struct StreamStreamJoin {
     unmatched: BTreeMap<(i64, u64), RowLocation>,
     /// Scratch space for a row's matches.
     found: Vec<(i64, u64, i64, u32)>,
+    /// How many matches of the next row are emitted already. An eviction keeps it.
+    emitted_matches: usize,
 }
 
 /// The output for one chunk.
@@ -149,6 +152,7 @@ struct JoinOutput {
     headers: SparseHeaders,
     /// The estimated memory of the matches.
     matched_bytes: usize,
+    bytes_max: usize,
 }
 
 impl StreamStreamJoin {
@@ -176,6 +180,7 @@ impl StreamStreamJoin {
             seq: 0,
             unmatched: BTreeMap::new(),
             found: Vec::new(),
+            emitted_matches: 0,
         };
         s.segment_ms = (s.retention_ms() / SEGMENTS).max(1);
         s
@@ -199,7 +204,8 @@ impl StreamStreamJoin {
         (time.saturating_sub(back), time.saturating_add(ahead))
     }
 
-    /// Joins a row with the other side's stored rows, then stores it.
+    /// Joins a row with the other side's stored rows, then stores it. Returns false if the output
+    /// is full before the last match. The next call must then have the same row.
     fn join_row(
         &mut self,
         port: usize,
@@ -208,7 +214,7 @@ impl StreamStreamJoin {
         key: &[u8],
         value: (&[u8], &[u8]),
         out: &mut JoinOutput,
-    ) -> Result<()> {
+    ) -> bool {
         let other = 1 - port;
         let (from, to) = self.window(port, time);
         let mut found = std::mem::take(&mut self.found);
@@ -225,7 +231,11 @@ impl StreamStreamJoin {
             }
         }
         found.sort_unstable();
-        for (t, seq, s, n) in &found {
+        for (t, seq, s, n) in found.iter().skip(self.emitted_matches) {
+            if out.matched_bytes > out.bytes_max {
+                return false;
+            }
+            self.emitted_matches += 1;
             let segment = self.sides[other].segments.get_mut(s).expect("the row was found in it");
             let e = segment.entries[*n as usize];
             out.key.row(i);
@@ -234,7 +244,6 @@ impl StreamStreamJoin {
             out.headers.encode_header(out.times.len(), Some(value.1));
             out.times.push(time.max(*t));
             out.matched_bytes += key.len() + value.0.len() + value.1.len() + e.len as usize + 64;
-            check_result("one row's windowed join", out.matched_bytes)?;
             if !e.matched {
                 segment.entries[*n as usize].matched = true;
                 segment.mark(*n);
@@ -242,13 +251,13 @@ impl StreamStreamJoin {
             }
         }
         let matched = !found.is_empty() || !self.how.emits_unmatched(port);
-        self.found = found;
+        (self.found, self.emitted_matches) = (found, 0);
         self.seq += 1;
         let location = self.put(port, key, value, time, self.seq, matched);
         let segment =
             self.sides[port].segments.get_mut(&location.1).expect("the row was put into it");
         segment.mark(location.2);
-        Ok(())
+        true
     }
     /// `value`: the row and its headers.
     fn put(
@@ -403,7 +412,8 @@ impl Operator for StreamStreamJoin {
     ) -> Result<usize> {
         let keys = self.sides[port].codec.keys(chunk.key_columns(), chunk.len());
         let values = self.sides[port].codec.values(chunk.value_columns(), chunk.len());
-        let mut out = JoinOutput::default();
+        let mut out =
+            JoinOutput { bytes_max: bytes_max.max(PART_BYTES_MIN), ..JoinOutput::default() };
         let mut late: Vec<u32> = Vec::new();
         let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
         let mut rows = chunk.len();
@@ -434,7 +444,10 @@ impl Operator for StreamStreamJoin {
                 late.push(i as u32);
             } else {
                 let value = (values.get(i), chunk.headers_of(i).unwrap_or_default());
-                self.join_row(port, i, time, keys.get(i), value, &mut out)?;
+                if !self.join_row(port, i, time, keys.get(i), value, &mut out) {
+                    rows = i;
+                    break;
+                }
                 // Its own window may be over already.
                 self.close(&mut out);
             }

@@ -14,6 +14,7 @@ use crate::run::manifest::{
 };
 use crate::run::ranges::{OffsetRanges, partition_of, partitions_of};
 use crate::run::restore::{restore_error, store_checkpoint};
+use crate::run::shutdown::stopped;
 use crate::run::source_table::SYNCED;
 use crate::run::table_sinks::sink_nodes;
 use crate::run::transactions::is_group_error;
@@ -174,12 +175,10 @@ impl Deployer<'_> {
         });
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
         let committed = if self.config.is_exactly_once() {
-            let mut writer = self.transactional_writer()?;
-            let committed = changes
-                .write(&mut writer)
-                .and_then(|_| self.commit_transaction(&mut writer, observed, &offsets));
-            writer.close();
-            committed
+            self.transact(&|writer| {
+                changes.write(writer)?;
+                self.commit_transaction(writer, observed, &offsets)
+            })
         } else {
             let written = changes.write(writer)?;
             let committed = cluster.commit_idle(application, &offsets);
@@ -219,10 +218,8 @@ impl Deployer<'_> {
         writer.start_commit(&[], &group)?;
         writer.poll_commit(true)?;
         if let Some(e) = writer.failure() {
-            let text = format!(
-                "cannot commit the converted state of {application}: {e}. Start it again, with a \
-                 higher transaction.timeout.ms if its tables are large"
-            );
+            let text =
+                format!("cannot commit the converted state of {application}: {e}. Start it again");
             return Err(Error::new(e.code, text));
         }
         let partitions: Vec<TopicPartition> =
@@ -361,19 +358,28 @@ impl Deployer<'_> {
             sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
         let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
         let mut step = |engine: &mut Engine| -> Result<()> {
-            engine
-                .step(false, None)
-                .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
-            engine.drain(&mut |_, _, _, _| {});
-            while let Some(batch) = engine.next_output() {
-                if events.contains(&*batch.topic) {
-                    writer.write(&batch)?;
+            loop {
+                engine.begin_step(Some(self.replay_limit()));
+                engine
+                    .step(false, None)
+                    .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
+                engine.end_step();
+                engine.drain(&mut |_, _, _, _| {});
+                while let Some(batch) = engine.next_output() {
+                    if events.contains(&*batch.topic) {
+                        writer.write(&batch)?;
+                    }
+                    for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
+                        result.put(SinkRow::of(&batch, i))?;
+                    }
                 }
-                for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
-                    result.put(SinkRow::of(&batch, i))?;
+                if !engine.has_backlog() {
+                    return Ok(());
+                }
+                if self.connection.shutdown.is_requested() {
+                    return Err(stopped());
                 }
             }
-            Ok(())
         };
         let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();

@@ -2,9 +2,10 @@
 //! state.
 //!
 //! Internal topics change only while the group has no members. A change writes new topics and then
-//! commits once, so a crash at any point leaves the old generation intact. Nothing is deleted.
+//! commits once, so a crash at any point leaves the old generation intact. It is not deleted.
 //! docs/guides/state.md describes it for users.
 
+mod attempts;
 mod compacted;
 mod convert;
 mod discover;
@@ -33,7 +34,7 @@ use super::{Config, Rebuild, topics};
 use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
-use crate::state::spill::MemoryBudget;
+use crate::state::spill::{DiskBudget, MemoryBudget};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -139,8 +140,10 @@ impl Deployer<'_> {
     fn options(&self, manifest: &Manifest) -> EngineOptions {
         let timestamp_ahead_ms = Some(self.config.timestamp_ahead_ms);
         let dir = self.config.state_dir.as_ref().map(|dir| dir.join(&self.config.application));
-        let max_bytes = Settings::parse(&self.config.client).ok().and_then(|s| s.state_max_bytes);
-        let budget = max_bytes.map(|max_bytes| MemoryBudget::new(max_bytes, dir));
+        let settings = Settings::parse(&self.config.client).unwrap_or_default();
+        let guard = self.connection.cluster.supervision().map(|node| node.disk.clone());
+        let disk = DiskBudget { max_bytes: settings.disk_max_bytes, guard };
+        let budget = settings.state_max_bytes.map(|max| MemoryBudget::with_disk(max, dir, disk));
         EngineOptions {
             timestamp_ahead_ms,
             budget,
@@ -238,7 +241,7 @@ impl Deployer<'_> {
             return self.continue_with(writer, observed, target);
         }
         // The second: the rebuilt tables do not fit into `transaction.timeout.ms`.
-        let rejections = [Code::STATE, Code::INVALID_PRODUCER_EPOCH];
+        let rejections = [Code::STATE, Code::INVALID_TRANSACTION_TIMEOUT];
         match self.start_generation(writer, &observed, target, waiting) {
             Err(e) if is_optional && (rejections.contains(&e.code) || topics::is_refusal(&e)) => {
                 tracing::warn!("{application} continues with state that may be incomplete: {e}");
@@ -293,7 +296,9 @@ impl Deployer<'_> {
             return Ok(StartOutcome::Wait(members));
         }
         target.manifest.assign_generation(generation);
-        if self.convert(writer, observed, &target, generation, repeats)? {
+        let converted = self.convert(writer, observed, &target, generation, repeats);
+        self.clean_up_attempt(observed, generation, &converted);
+        if converted? {
             self.append(
                 writer,
                 &ManifestEntry::amendment(&target.manifest, generation, generation),

@@ -7,6 +7,7 @@ use super::group::{Group, Next};
 use super::log::{Log, SimRecord};
 use crate::run::assignor::StandbyAssignor;
 use crate::run::commit_log;
+use crate::run::pacing::TransactionTimeout;
 use crate::run::port::{
     Cluster, Consumer, PendingCommit, Producer, TopicInfo, TransactionalProducer, Waker,
 };
@@ -63,6 +64,11 @@ pub struct World {
     pub holds_records: Cell<bool>,
     /// The topics without the permission DESCRIBE_CONFIGS.
     pub undescribable: RefCell<BTreeSet<&'static str>>,
+    /// The cluster accepts this many bytes per millisecond, as under a quota.
+    pub write_rate: Cell<Option<u64>>,
+    /// Under that quota, with aborted records.
+    pub written_bytes: Cell<u64>,
+    pub transaction_timeout: TransactionTimeout,
     /// Every request times out.
     pub is_down: Cell<bool>,
     /// Input that arrives while the next probe of end offsets is in flight.
@@ -89,6 +95,9 @@ impl World {
             late: RefCell::default(),
             holds_records: Cell::default(),
             undescribable: RefCell::default(),
+            write_rate: Cell::default(),
+            written_bytes: Cell::default(),
+            transaction_timeout: TransactionTimeout::new(2_000, 300_000),
             is_down: Cell::default(),
             during_probe: RefCell::default(),
 
@@ -182,7 +191,7 @@ impl World {
     }
     pub fn start_timeout(&self, id: Id) {
         if let Some(transaction) = self.coordinator.borrow_mut().transactions.get_mut(&id) {
-            transaction.started_ms = Some(self.clock.mono_ms());
+            transaction.deadline_ms = Some(self.clock.mono_ms() + self.transaction_timeout.ms());
         }
     }
     pub fn decide(&self, id: Id, commit: bool) {
@@ -229,7 +238,13 @@ impl World {
         all.iter().copied().filter(|other| *other != id && all.contains(&id)).collect()
     }
     fn deliver(&self, (tp, record, tag): SentRecord, producer: Option<Id>) -> Result<i64> {
+        let bytes = [&record.key, &record.value].into_iter().flatten().map(Vec::len).sum::<usize>();
         let offset = self.append_as(&tp, record, producer)?;
+        if let Some(rate) = self.write_rate.get() {
+            let before = self.written_bytes.replace(self.written_bytes.get() + bytes as u64);
+            self.clock.advance((self.written_bytes.get() / rate - before / rate) as i64);
+            producer.inspect(|id| self.step_transaction(*id));
+        }
         self.topics.borrow_mut().entry(tp).or_default().tags.extend(tag.map(|tag| (offset, tag)));
         Ok(offset)
     }
@@ -251,7 +266,8 @@ impl World {
     }
     fn late_one(&self) -> bool {
         let Some(sent) = self.late.borrow_mut().pop_front() else { return false };
-        self.deliver(sent, None).is_ok()
+        let is_deleted = !self.topics.borrow().contains_key(&sent.0);
+        is_deleted || self.deliver(sent, None).is_ok()
     }
     /// Every call of a process passes here.
     fn inject_faults(&self, id: Id) -> Result<()> {
@@ -383,6 +399,9 @@ impl Cluster for SimCluster {
         self.world.await_stable_offsets(partitions);
         Ok(())
     }
+    fn transaction_timeout(&self) -> &TransactionTimeout {
+        &self.world.transaction_timeout
+    }
     fn fence_predecessor(&self) {
         for other in self.world.others_with_identity_of(self.id) {
             self.world.coordinator.borrow_mut().fence(other);
@@ -426,8 +445,10 @@ impl Cluster for SimCluster {
         };
         Ok(topics.iter().map(|t| (t.name.clone(), one(t))).collect())
     }
-    fn delete_topic(&self, _: &str) -> Result<()> {
-        unreachable!("programs here share their topics")
+    fn delete_topic(&self, topic: &str) -> Result<()> {
+        self.world.inject_faults(self.id)?;
+        self.world.topics.borrow_mut().retain(|tp, _| *tp.topic != *topic);
+        Ok(())
     }
     fn groups(&self) -> Result<Vec<String>> {
         unreachable!("programs here share their topics")

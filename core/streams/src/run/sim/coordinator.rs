@@ -9,13 +9,11 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 
-const TIMEOUT_MS: i64 = 2_000;
-
 /// A transaction whose markers are not all written.
 #[derive(Default)]
 pub struct Transaction {
     /// None: it never times out.
-    pub started_ms: Option<i64>,
+    pub deadline_ms: Option<i64>,
     /// The partitions without a marker.
     pub partitions: BTreeSet<TopicPartition>,
     pub pending_offsets: Vec<TopicPartitionOffset>,
@@ -89,7 +87,7 @@ impl Coordinator {
             (None, Some(_)) => {
                 self.commit_results.insert(id, Err(Code::ILLEGAL_GENERATION.into()));
             }
-            (None, None) if transaction.started_ms.is_some_and(|ms| now_ms - ms > TIMEOUT_MS) => {
+            (None, None) if transaction.deadline_ms.is_some_and(|ms| now_ms > ms) => {
                 self.fence(id);
             }
             (None, None) => {}

@@ -11,6 +11,7 @@ mod cluster;
 mod coordinator;
 mod edits;
 mod failover;
+mod fan_out;
 mod group;
 mod log;
 mod odd_records;

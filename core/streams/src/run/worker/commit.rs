@@ -28,6 +28,11 @@ const SNAPSHOT_BACKOFF_FACTOR: i64 = 20;
 impl Worker {
     pub(super) fn commit_if_due(&mut self, r: &mut WorkerState) -> Result<()> {
         self.check_published(r);
+        let is_full = self.pacer.room_bytes() == Some(0);
+        if is_full {
+            r.dirty = true;
+            self.poll_commit(r, true)?;
+        }
         if r.transaction.is_committing() {
             return Ok(());
         }
@@ -39,7 +44,8 @@ impl Worker {
         {
             self.log_dropped_records(r, false);
             self.commit_and_snapshot(r)?;
-        } else if r.dirty && since >= self.config.commit_interval_ms
+        } else if is_full
+            || r.dirty && since >= self.config.commit_interval_ms
             || since >= EXCHANGE_COMMIT_MS && r.engine.has_pending_markers()
         {
             self.log_dropped_records(r, false);
@@ -84,6 +90,9 @@ impl Worker {
         self.repair(r)?;
         self.serve_queries_until(r, |r, wait| r.writer.try_flush(wait));
         r.writer.flush()?;
+        if r.writer.failure().is_none() {
+            self.pacer.on_flush(self.clock.mono_ms() - r.committed_ms);
+        }
         // A zombie process may have written to these changelogs. Overwrite its keys.
         for round in 1.. {
             let foreign = r.writer.take_foreign();
@@ -393,8 +402,12 @@ impl Worker {
                     current_ms: Some(r.current_ms),
                 };
                 let path = snapshot::path(dir, &self.config.application, &spec.name, id.partition);
-                let written =
-                    snapshot::write(&path, &header, |each| r.engine.scan(id, &spec.name, each));
+                let guard = self.cluster.supervision().map(|node| &*node.disk);
+                let written = snapshot::write(&path, &header, |each| {
+                    snapshot::scan_admitted(guard, each, &mut |each| {
+                        r.engine.scan(id, &spec.name, each)
+                    })
+                });
                 // Not fatal: the changelog has the state.
                 if let Err(e) = written {
                     tracing::warn!("cannot write a snapshot of {}: {}", spec.name, e.message());

@@ -9,6 +9,7 @@ use super::{Worker, WorkerState};
 use crate::engine::OutputBatch;
 use crate::run::commit_log::CommitRecord;
 use crate::run::transactions::is_group_error;
+use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartitionOffset};
 
@@ -65,6 +66,9 @@ impl Worker {
     pub(super) fn produce(&self, r: &mut WorkerState) -> Result<()> {
         let share = self.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
         while let Some(batch) = r.engine.next_output() {
+            if self.settings.fixed_identity && self.status.abandoned.load(Relaxed) {
+                return Err(Error::new(Code::TIMED_OUT, "stopped before its output was written"));
+            }
             r.dirty = true;
             let Some(commit) = &mut r.transaction.in_flight else {
                 r.writer.write(&batch)?;
@@ -107,7 +111,7 @@ impl Worker {
         if r.transaction.failures >= FAILURES_MAX {
             let text = format!(
                 "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. If they \
-                 time out, raise transaction.timeout.ms or lower poll.records"
+                 time out, raise transaction.timeout.ms"
             );
             return Err(Error::new(e.code, text));
         }

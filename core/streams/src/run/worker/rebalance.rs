@@ -74,6 +74,7 @@ impl Worker {
     ) -> Result<()> {
         self.status.set(State::Restoring);
         let started_ms = self.clock.mono_ms();
+        self.pacer.discard();
         r.assigned = partitions;
         r.is_idle_member = r.assigned.is_empty();
         let tasks = Self::assigned_tasks(r);
@@ -382,6 +383,7 @@ impl Worker {
     pub(super) fn finish_draining(&mut self, r: &mut WorkerState) -> Result<()> {
         let Some(ends) = &r.draining else { return Ok(()) };
         if r.taking_over
+            || r.engine.has_backlog()
             || ends.iter().any(|(tp, end)| r.positions[tp] < *end)
             || self.commit(r)?.is_some()
         {

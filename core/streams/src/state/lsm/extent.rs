@@ -1,6 +1,7 @@
 //! An unlinked file that is never synced, divided into extents of one size.
 
 use super::block::BlockCache;
+use crate::state::spill::DiskBudget;
 #[cfg(test)]
 use crate::state::spill::{FAULT, Fault};
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ thread_local! {
 
 pub struct ExtentFile {
     file: File,
+    budget: DiskBudget,
     extents: Mutex<Extents>,
     last_chain: AtomicU64,
     pub(super) index_blocks: Mutex<BlockCache>,
@@ -40,9 +42,18 @@ struct Extents {
 
 impl ExtentFile {
     pub fn create(dir: &Path, cache_bytes: usize) -> io::Result<Arc<ExtentFile>> {
+        ExtentFile::with_budget(dir, cache_bytes, DiskBudget::default())
+    }
+
+    pub(crate) fn with_budget(
+        dir: &Path,
+        cache_bytes: usize,
+        budget: DiskBudget,
+    ) -> io::Result<Arc<ExtentFile>> {
         fs::create_dir_all(dir)?;
         Ok(Arc::new(ExtentFile {
             file: unlinked_file(dir)?,
+            budget,
             extents: Mutex::default(),
             last_chain: AtomicU64::new(0),
             index_blocks: Mutex::new(BlockCache::new(cache_bytes / 4 * 3)),
@@ -60,6 +71,8 @@ impl ExtentFile {
         if let Some(free) = extents.free.pop() {
             return Ok(free);
         }
+        let len = u64::from(extents.count) * EXTENT_BYTES;
+        self.budget.check_growth(len, EXTENT_BYTES).map_err(io::Error::other)?;
         extents.count = extents.count.checked_add(1).ok_or(ErrorKind::StorageFull)?;
         Ok(extents.count - 1)
     }

@@ -1,6 +1,7 @@
 //! The memory budget of an application (`state.max.bytes`). docs/internals/spilling.md lists its
 //! shares; `run::client_config` applies those of the clients.
 
+use super::disk::DiskBudget;
 use super::file::{SpillFile, SpillTable};
 use std::fmt;
 use std::path::PathBuf;
@@ -27,10 +28,18 @@ pub struct MemoryBudget {
 impl MemoryBudget {
     /// Without `dir`, state beyond the budget is an error.
     pub(crate) fn new(max_bytes: usize, dir: Option<PathBuf>) -> Arc<MemoryBudget> {
+        MemoryBudget::with_disk(max_bytes, dir, DiskBudget::default())
+    }
+
+    pub(crate) fn with_disk(
+        max_bytes: usize,
+        dir: Option<PathBuf>,
+        disk: DiskBudget,
+    ) -> Arc<MemoryBudget> {
         Arc::new(MemoryBudget {
             max_bytes,
             can_spill: dir.is_some(),
-            file: SpillFile::new(dir.unwrap_or_default(), max_bytes),
+            file: SpillFile::new(dir.unwrap_or_default(), max_bytes, disk),
             used_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicUsize::new(0),
             stores: AtomicUsize::new(0),
@@ -81,6 +90,12 @@ impl MemoryBudget {
     /// Whether the stores may keep a key group that would be loaded again at once.
     pub(crate) fn has_room_for_large_group(&self) -> bool {
         self.used_bytes.load(Relaxed) <= self.max_bytes / 2
+    }
+
+    /// The memory of stores and queues, or the whole budget once a store has spilled.
+    pub(crate) fn demand_bytes(&self) -> usize {
+        let used = self.used_bytes.load(Relaxed) + self.queued_bytes.load(Relaxed);
+        if self.has_spilled() { self.max_bytes } else { used }
     }
 
     pub(crate) fn has_spilled(&self) -> bool {

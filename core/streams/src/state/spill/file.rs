@@ -3,6 +3,7 @@
 //! Writes are buffered and applied in key order, and return no error. The first failure is latched
 //! instead: every later read returns it, and so does `check`, which precedes every commit.
 
+use super::disk::DiskBudget;
 use super::filter::KeyFilter;
 use super::{Change, MemoryBudget, OnEntry};
 use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree};
@@ -20,6 +21,7 @@ use wellhead_base::{Code, Error, Result};
 pub(super) struct SpillFile {
     dir: PathBuf,
     budget_bytes: usize,
+    disk: DiskBudget,
     has_large_buffer: AtomicBool,
     state: Mutex<FileState>,
     /// The error, and whether it means that the file is damaged.
@@ -51,9 +53,9 @@ impl FileState {
 }
 
 impl SpillFile {
-    pub fn new(dir: PathBuf, budget_bytes: usize) -> Arc<SpillFile> {
+    pub fn new(dir: PathBuf, budget_bytes: usize, disk: DiskBudget) -> Arc<SpillFile> {
         let (has_large_buffer, state, failure) = Default::default();
-        Arc::new(SpillFile { dir, budget_bytes, has_large_buffer, state, failure })
+        Arc::new(SpillFile { dir, budget_bytes, disk, has_large_buffer, state, failure })
     }
 
     /// Larger flushes make fewer runs, so each key is merged less often.
@@ -82,6 +84,9 @@ impl SpillFile {
     }
 
     fn fail(&self, e: io::Error) -> Error {
+        if let Some(refusal) = e.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
+            return self.failure.get_or_init(|| (refusal.clone(), false)).0.clone();
+        }
         let dir = self.dir.display();
         let damaged = matches!(e.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof);
         let text = match e.kind() {
@@ -98,7 +103,10 @@ impl SpillFile {
     fn extents(&self, state: &mut FileState) -> io::Result<Arc<ExtentFile>> {
         Ok(match &mut state.extents {
             Some(extents) => extents.clone(),
-            none => none.insert(ExtentFile::create(&self.dir, self.budget_bytes / 16)?).clone(),
+            none => {
+                let (cache_bytes, disk) = (self.budget_bytes / 16, self.disk.clone());
+                none.insert(ExtentFile::with_budget(&self.dir, cache_bytes, disk)?).clone()
+            }
         })
     }
 

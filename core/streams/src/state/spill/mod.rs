@@ -4,6 +4,7 @@
 //! hold uncommitted state. Changelogs and snapshots remain the only durable state.
 //!
 //! - `budget`: the accounting that decides which store evicts its entries.
+//! - `disk`: the limits on the file's size.
 //! - `tier`: the part of one store that is on disk.
 //! - `file`: ordered tables and queues with a shared write buffer.
 //! - `filter`: a Bloom filter of their keys.
@@ -11,6 +12,7 @@
 
 mod budget;
 mod cached;
+mod disk;
 mod file;
 mod filter;
 mod size;
@@ -21,6 +23,8 @@ pub(crate) use super::lsm::OnEntry;
 pub use budget::MemoryBudget;
 pub(crate) use budget::QueueCharge;
 pub(crate) use cached::CachedTable;
+pub(crate) use disk::DiskBudget;
+pub use disk::{DiskGuard, DiskWrite};
 pub(crate) use file::{SpillQueue, SpillTable};
 pub(crate) use size::{chunk_bytes, next_rows, value_bytes};
 pub(crate) use tier::{ColdTier, TieredStore};

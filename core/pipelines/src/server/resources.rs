@@ -1,0 +1,85 @@
+//! What this node's queries use of its memory and disks, and the limits that their last runs met.
+
+use super::disk_account::DiskAccount;
+use crate::catalog::{Catalog, Object, ObjectId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use wellhead_base::lock::Mutex;
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::Host;
+use wellhead_streams::run::Supervision;
+
+#[derive(Default)]
+pub struct NodeResources(Mutex<BTreeMap<ObjectId, Arc<QueryResources>>>);
+
+impl NodeResources {
+    pub fn of(&self, host: &Host, object: &Object) -> Arc<QueryResources> {
+        let mut all = self.0.lock();
+        let known = all.remove(&object.id).filter(|query| query.revision == object.revision);
+        let query = known.unwrap_or_else(|| Arc::new(QueryResources::new(host, object)));
+        all.entry(object.id).or_insert(query).clone()
+    }
+
+    /// The part of their budgets that the node's queries do not need now. Each keeps a quarter for
+    /// its buffers, and room for its state to double.
+    pub fn spare_memory_bytes(&self, catalog: &Catalog, node: i32) -> u64 {
+        let all = self.0.lock();
+        let spare = |object: &Arc<Object>| {
+            let used = all.get(&object.id).map_or(0, |q| q.supervision.memory_bytes.load(Relaxed));
+            (object.reserved_bytes() / 4 * 3).saturating_sub((used as u64).saturating_mul(2))
+        };
+        let queries = catalog.assigned_to(node).filter(|object| !object.is_sink());
+        queries.map(spare).fold(0, u64::saturating_add)
+    }
+
+    pub fn forget_dropped(&self, catalog: &Catalog) {
+        self.0.lock().retain(|id, _| catalog.get(*id).is_some());
+    }
+}
+
+/// It lasts for one revision of a query, so RESUME and a replacement start over.
+pub struct QueryResources {
+    revision: u64,
+    name: String,
+    pub disk: Arc<DiskAccount>,
+    pub supervision: Arc<Supervision>,
+    /// A limit that even the smallest steps exceed.
+    exceeded: Mutex<Option<Error>>,
+}
+
+impl QueryResources {
+    fn new(host: &Host, object: &Object) -> QueryResources {
+        let disk = Arc::new(DiskAccount::new(host.clone(), object));
+        QueryResources {
+            revision: object.revision,
+            name: object.name.clone(),
+            supervision: Arc::new(Supervision::new(disk.clone())),
+            disk,
+            exceeded: Mutex::default(),
+        }
+    }
+
+    /// Fails if a new run would only repeat the last one.
+    pub fn begin_run(&self) -> Result<()> {
+        self.exceeded.lock().clone().map_or(Ok(()), Err)?;
+        self.disk.begin_run(self.disk.has_refused_spill() && self.shrink_steps())
+    }
+
+    /// Records the error that ended a run. Returns it in the terms of a stored query.
+    pub fn end_run(&self, e: &Error) -> Error {
+        let text = super::advice::for_stored_query(e.message());
+        let is_too_large = e.code == Code::INVALID_TRANSACTION_TIMEOUT
+            || e.code == Code::CRIT_SYS_RESOURCE && text.contains("budget");
+        if !is_too_large || self.shrink_steps() {
+            return Error::new(e.code, text);
+        }
+        let text = format!("{text}. It runs again after a replacement or RESUME {}", self.name);
+        self.exceeded.lock().insert(Error::new(e.code, text)).clone()
+    }
+
+    /// Returns false if they are the smallest already.
+    fn shrink_steps(&self) -> bool {
+        !self.supervision.has_minimal_steps.swap(true, Relaxed)
+    }
+}

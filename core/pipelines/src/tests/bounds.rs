@@ -1,0 +1,97 @@
+//! Queries with a large fan-out stay within their disk budget and leave the volume usable.
+
+use super::*;
+use crate::server::volume::Volume;
+use std::path::PathBuf;
+use wellhead_base::lock::Mutex;
+
+const VOLUME_BYTES: u64 = 80 << 20;
+/// Each unit of `n` is a row of 10 kB.
+const HOG: &str = "CREATE OR REPLACE STREAM hog WITH (memory = '8 MiB') AS
+    SELECT i, repeat(repeat(item, 100), 100) AS pad
+    FROM orders, UNNEST(generate_series(1, n)) AS u(i)";
+
+/// The free space of simulated volumes, by data directory. The last entry counts.
+static FREE_BYTES: Mutex<Vec<(PathBuf, u64)>> = Mutex::new(Vec::new());
+
+pub fn simulated_volume(directory: &Path) -> Option<Volume> {
+    let free_bytes = FREE_BYTES.lock().iter().rfind(|(root, _)| directory.starts_with(root))?.1;
+    Some(Volume { free_bytes, total_bytes: VOLUME_BYTES })
+}
+
+fn orders(count: usize, n: usize) -> String {
+    format!("INSERT INTO orders VALUES {}", vec![format!("('x', {n})"); count].join(","))
+}
+
+#[test]
+fn the_query_that_fills_a_volume_stops_before_the_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().canonicalize().unwrap();
+    let (_broker, user) = open(&path, &[]);
+    // Each query has a share of 1 MiB.
+    FREE_BYTES.lock().push((path.clone(), VOLUME_BYTES / 8));
+    user.run(&format!("{ORDERS} {TOTALS} {HOG}; {}", orders(15, 10)));
+    user.await_state("hog", "failed", "It continues when there is space");
+    user.run("INSERT INTO orders VALUES ('tea', 0)");
+    until("the other query's row", || user.column("SELECT n FROM totals", "n") == [0, 150]);
+    assert!(user.values("hog").len() < 105);
+    FREE_BYTES.lock().push((path, VOLUME_BYTES));
+    user.await_state("hog", "running", "");
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!((user.values("hog").len(), &user.query("totals")["restarts"]), (150, &0.into()));
+}
+
+#[test]
+fn only_a_row_that_exceeds_the_disk_budget_by_itself_stops_a_query() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let with_disk = |size| HOG.replace("WITH (", &format!("WITH (disk = '{size}', "));
+    // Slices have grown large when the fan-out begins.
+    user.run(&format!("{ORDERS} {}, {}", orders(100, 0), ["('x', 10)"; 30].join(",")));
+    user.refused(&with_disk("much"), "the option disk is 'much'");
+    user.run(&with_disk("1 MiB"));
+    until("all rows", || user.client.catch_up(TIMEOUT).is_ok());
+    assert_eq!(user.values("hog").len(), 300);
+
+    user.run(&orders(1, 300));
+    user.await_state("hog", "failed", "RESUME hog");
+    let error = user.query("hog")["error"].to_string();
+    assert!(error.contains("option disk") && !error.contains("state.disk"), "{error}");
+    user.run(&with_disk("1 GiB"));
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.values("hog").len(), 600);
+}
+
+#[test]
+fn a_node_lends_the_memory_that_its_queries_do_not_use() {
+    let directory = tempfile::tempdir().unwrap();
+    // Two such budgets are the default capacity.
+    let budget = (2u64 << 30).to_string();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.memory.bytes", &budget)]);
+    user.run(ORDERS);
+    for name in ["a", "b", "c", "d"] {
+        user.run(&COPIES.replace("copies", name));
+        user.await_state(name, "running", "");
+    }
+    user.run("CREATE STREAM e WITH (memory = '3 GiB') AS SELECT * FROM orders");
+    user.await_state("e", "pending", "wellhead.queries.node.memory.bytes");
+}
+
+#[test]
+fn a_query_checks_the_volumes_of_other_nodes() {
+    let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let paths = directories.each_ref().map(|directory| directory.path().canonicalize().unwrap());
+    let listener = ("listeners", "PLAINTEXT://127.0.0.1:0");
+    let first = open(&paths[0], &[listener]).0;
+    let (seed, token) = (first.bootstrap_servers(), Broker::cluster_token(&paths[0]).unwrap());
+    let join = [listener, ("wellhead.join", &seed), ("wellhead.cluster.token", &token)];
+    let _second = open(&paths[1], &[&join[..], &[("wellhead.queries.enable", "false")]].concat());
+    let user = User::new(&[("bootstrap.servers", &seed)]);
+    until("two nodes", || user.admin.metadata(None, TIMEOUT).unwrap().brokers.len() == 2);
+    FREE_BYTES.lock().push((paths[1].clone(), 0));
+    user.run(&[ORDERS, COPIES].concat());
+    until("the refusal", || {
+        user.run(&orders(1, 1));
+        user.query("copies")["error"].to_string().contains("has 0 MiB free")
+    });
+}

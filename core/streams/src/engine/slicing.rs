@@ -1,0 +1,268 @@
+//! Bounds a step by its output and its time.
+//!
+//! A row's fan-out is unknown before it is processed, so input is taken in slices that grow as in
+//! TCP's slow start. During a slice, the rest of each queue looks as if it were not fetched yet.
+//! The order of rows is therefore unchanged, and a commit may follow any slice.
+
+use super::inbox::{InputQueue, NEVER, QueueId, QueueItem};
+use super::outputs::StepCost;
+use super::queued_rows::QueuedRows;
+use super::{Engine, RepartitionMode, TaskId};
+use crate::chunk::{Chunk, Op};
+use crate::plan::{Checked, NodeKind, NodeOp};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use wellhead_base::Result;
+use wellhead_base::env::Clock;
+
+const STEP_MS_MAX: i64 = 500;
+/// The output of a step without a memory budget.
+const QUEUED_BYTES_MAX: usize = 32 << 20;
+const GROWTH_MAX: f64 = 4.0;
+/// Under a memory budget, the rows per queue in a slice of a plan whose fan-out varies.
+const FAN_OUT_ROWS_MAX: usize = 512;
+
+/// Where a step ends. Its last slice may exceed the limit.
+pub(crate) struct StepLimit {
+    pub clock: Arc<dyn Clock>,
+    /// See `StepCost::write_bytes`.
+    pub write_bytes: usize,
+    /// Each slice has one record per queue.
+    pub is_minimal: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Slicer {
+    /// With the time at which the step began.
+    limit: Option<(StepLimit, i64)>,
+    /// By node: how many rows each of its queues gives to the next slice.
+    rows: BTreeMap<usize, usize>,
+    has_backlog: bool,
+}
+
+/// The part of a queue that follows the current slice.
+struct HiddenTail {
+    items: VecDeque<QueueItem>,
+    frontier: i64,
+    released: i64,
+    has_unread: bool,
+}
+
+struct QueueSlice {
+    task: TaskId,
+    queue: QueueId,
+    rows: usize,
+    tail: Option<HiddenTail>,
+}
+
+impl Engine {
+    /// Bounds all processing until `end_step`.
+    pub(crate) fn begin_step(&mut self, limit: Option<StepLimit>) {
+        let now_ms = limit.as_ref().map(|limit| limit.clock.mono_ms());
+        (self.slicer.limit, self.slicer.has_backlog) = (limit.zip(now_ms), false);
+        self.outputs.cost = StepCost::default();
+    }
+
+    pub(crate) fn end_step(&mut self) -> StepCost {
+        self.slicer.limit = None;
+        self.outputs.cost
+    }
+
+    /// Whether the last step stopped at its limit, and left rows for the next.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.slicer.has_backlog && !self.is_idle()
+    }
+
+    /// How many records to feed before the next step. A pushed-down UNNEST expands them at once.
+    pub(crate) fn feed_records_max(&self, is_minimal: bool) -> usize {
+        let mut pushed_down = self.shared.timing.nodes.iter().flat_map(|node| &node.pushed_down);
+        if self.has_backlog() {
+            1
+        } else if pushed_down.any(|at| fans_out(&self.shared.plan.nodes[*at].kind)) {
+            self.slice_rows_max(is_minimal)
+        } else {
+            usize::MAX
+        }
+    }
+
+    pub(super) fn run_in_slices(&mut self, force: bool) -> Result<()> {
+        let Some((limit, _)) = self.slicer.limit.as_ref().filter(|_| !force) else {
+            return self.run_queued(force);
+        };
+        let rows_max = self.slice_rows_max(limit.is_minimal);
+        loop {
+            let (used, rows) = (self.used_share(), self.outputs.cost.input_rows);
+            // Rows that were repartitioned in memory are processed even beyond the limit.
+            let is_over = used >= 1.0 && rows > 0;
+            let slices = self.hide_tails(if is_over { 0 } else { rows_max })?;
+            let has_more = slices.iter().any(|slice| slice.tail.is_some());
+            self.run_queued(false)?;
+            // The next slice should take half of a step.
+            self.restore_tails(slices, (0.5 / (self.used_share() - used)).min(GROWTH_MAX));
+            if !has_more || self.outputs.cost.input_rows == rows {
+                self.slicer.has_backlog = has_more && is_over;
+                return Ok(());
+            }
+        }
+    }
+
+    fn slice_rows_max(&self, is_minimal: bool) -> usize {
+        let nodes = &self.shared.plan.nodes;
+        if is_minimal {
+            1
+        } else if self.shared.budget.is_some() && nodes.iter().any(|n| fans_out(&n.kind)) {
+            FAN_OUT_ROWS_MAX
+        } else {
+            usize::MAX
+        }
+    }
+
+    /// How much of its limit the step has used.
+    fn used_share(&self) -> f64 {
+        let Some((limit, started_ms)) = &self.slicer.limit else { return 0.0 };
+        let (cost, budget) = (self.outputs.cost, self.shared.budget.as_ref());
+        let queued_max = budget.map_or(QUEUED_BYTES_MAX, |budget| 2 * budget.step_bytes());
+        let time = (limit.clock.mono_ms() - started_ms) as f64 / STEP_MS_MAX as f64;
+        let written = cost.write_bytes as f64 / limit.write_bytes.max(1) as f64;
+        time.max(written).max(cost.queued_bytes as f64 / queued_max as f64)
+    }
+
+    /// Leaves one slice in each queue whose rows a committed offset would bring back.
+    fn hide_tails(&mut self, rows_max: usize) -> Result<Vec<QueueSlice>> {
+        let mut slices = Vec::new();
+        for id in self.queued.clone() {
+            let task = self.tasks.get_mut(&id).expect("a queued task is open");
+            for (&port, queue) in &mut task.inbox.queues {
+                let is_source = task.sources.contains_key(&port.node);
+                if queue.items.back().is_some_and(|item| !item.volatile)
+                    && (is_source || self.repartition_mode == RepartitionMode::Topics)
+                {
+                    let rows = self.slicer.rows.get(&port.node).copied().unwrap_or(1);
+                    let tail = queue.hide_tail(rows.min(rows_max), is_source)?;
+                    slices.push(QueueSlice { task: id, queue: port, rows: queue.rows(), tail });
+                }
+            }
+            self.update_run_queues(id);
+        }
+        Ok(slices)
+    }
+
+    /// Also sizes the next slice by the rows that were taken from this one.
+    fn restore_tails(&mut self, slices: Vec<QueueSlice>, growth: f64) {
+        let mut sizes = BTreeMap::new();
+        for QueueSlice { task, queue: port, rows, tail } in slices {
+            let queue = self.tasks.get_mut(&task).expect("the task is open").inbox.queue(port);
+            let taken = rows.saturating_sub(queue.rows());
+            if taken > 0 {
+                self.outputs.cost.input_rows += taken;
+                let size = sizes.entry(port.node).or_insert(1);
+                *size = ((taken as f64 * growth) as usize).max(*size);
+            }
+            if let Some(tail) = tail {
+                queue.restore_tail(tail);
+                self.update_run_queues(task);
+            }
+        }
+        self.slicer.rows.extend(sizes);
+    }
+}
+
+impl InputQueue {
+    fn rows(&self) -> usize {
+        self.items.iter().map(item_rows).sum()
+    }
+
+    /// Keeps about `rows` rows. A source's offset cannot point between the rows of one record.
+    fn hide_tail(&mut self, mut rows: usize, is_source: bool) -> Result<Option<HiddenTail>> {
+        if self.items.iter().try_fold(rows, |left, i| left.checked_sub(item_rows(i))).is_some() {
+            return Ok(None);
+        }
+        let (mut head, mut record) = (VecDeque::new(), None);
+        while let Some(next) = self.items.front() {
+            let offset = next.rows.as_ref().and_then(QueuedRows::first_offset);
+            if rows == 0 && (record.is_none() || offset != record) {
+                break;
+            }
+            let mut item = self.pop()?;
+            if let Some(chunk) = item.rows.as_ref().map(QueuedRows::loaded) {
+                let offsets = chunk.origin.as_ref().filter(|_| is_source);
+                let offsets = offsets.map_or(&[][..], |origin| &origin.offsets[..]);
+                let count = whole_records(chunk, offsets, rows);
+                record = offsets.get(count - 1).copied();
+                if let Some(rest) = split_off(&mut item, count) {
+                    self.items.push_front(rest);
+                }
+            }
+            rows = rows.saturating_sub(item_rows(&item));
+            head.push_back(item);
+        }
+        let items = std::mem::replace(&mut self.items, head);
+        let Some(first_key) = items.front().map(QueueItem::key) else { return Ok(None) };
+        Ok(Some(HiddenTail {
+            items,
+            frontier: std::mem::replace(&mut self.frontier, first_key),
+            released: std::mem::replace(&mut self.released, NEVER),
+            has_unread: std::mem::replace(&mut self.has_unread, true),
+        }))
+    }
+
+    fn restore_tail(&mut self, tail: HiddenTail) {
+        let HiddenTail { items, frontier, released, has_unread } = tail;
+        (self.frontier, self.released, self.has_unread) = (frontier, released, has_unread);
+        for item in std::mem::replace(&mut self.items, items).into_iter().rev() {
+            self.items.push_front(item);
+        }
+    }
+}
+
+/// A watermark counts as one row.
+fn item_rows(item: &QueueItem) -> usize {
+    item.rows.as_ref().map_or(1, QueuedRows::len)
+}
+
+/// Rounds a number of rows up to the end of a record and of an update.
+fn whole_records(chunk: &Chunk, offsets: &[i64], rows: usize) -> usize {
+    let is_inside = |at: usize| {
+        chunk.op(at - 1) == Op::Before || offsets.get(at).is_some_and(|o| *o == offsets[at - 1])
+    };
+    (rows.max(1)..chunk.len()).find(|at| !is_inside(*at)).unwrap_or(chunk.len())
+}
+
+/// Returns what follows the first rows of a loaded item. It keeps the charge for their memory.
+fn split_off(item: &mut QueueItem, count: usize) -> Option<QueueItem> {
+    let mut rest = item.rows.take_if(|rows| count < rows.len())?;
+    let first = item.rows.insert(QueuedRows::new(rest.loaded().slice(0, count), None));
+    rest.skip(count);
+    Some(QueueItem {
+        rows: Some(rest),
+        watermark: item.watermark.max(first.max_time()),
+        position: item.position.map(|position| position + count as i64),
+        complete: std::mem::replace(&mut item.complete, NEVER),
+        ..*item
+    })
+}
+
+/// Whether the data decides how many rows one row becomes.
+fn fans_out(kind: &NodeKind) -> bool {
+    matches!(
+        kind,
+        NodeKind::ForeignRight { .. }
+            | NodeKind::Plan(
+                NodeOp::Join(_)
+                    | NodeOp::UnboundedJoin(_)
+                    | NodeOp::Explode { .. }
+                    | NodeOp::Unnest(_)
+                    | NodeOp::Rank(_)
+            )
+    )
+}
+
+/// About how many entries of a node's store one row changes.
+pub(super) fn entries_per_row(plan: &Checked, at: usize) -> usize {
+    let node = &plan.nodes[at];
+    let grid = match &node.kind {
+        NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.and_then(|w| w.grid()),
+        _ => None,
+    };
+    grid.map_or(node.store.is_some().into(), |(size_ms, step_ms)| (size_ms / step_ms) as usize)
+}

@@ -1,0 +1,154 @@
+//! Sizes commits to the rate at which the cluster accepts records, like a congestion window.
+
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use wellhead_base::{Code, Error};
+
+/// The first window of frequent transactions.
+const WINDOW_BYTES_INITIAL: usize = 1 << 20;
+/// High latency alone must not shrink the window to nothing.
+const WINDOW_BYTES_MIN: usize = 64 << 10;
+const WINDOW_BYTES_AFTER_TIMEOUT: usize = 1 << 10;
+const GROWTH_MAX: usize = 4;
+/// How long the writes of one commit should take, with and without a transaction.
+const TRANSACTION_TARGET_MS: i64 = 1_000;
+const COMMIT_TARGET_MS: i64 = 30_000;
+/// After a step was too large, this many rows are processed in minimal slices.
+const MINIMAL_ROWS: usize = 50_000;
+
+/// What one commit covers.
+#[derive(Clone, Copy, Default)]
+pub struct Work {
+    pub started_ms: i64,
+    pub rows: usize,
+    /// See `StepCost::write_bytes`.
+    pub bytes: usize,
+    /// The time spent waiting for the producer.
+    pub write_ms: i64,
+}
+
+impl Work {
+    /// Whether its size can explain a timeout.
+    pub fn is_large(&self) -> bool {
+        self.bytes >= WINDOW_BYTES_MIN
+    }
+}
+
+pub struct Pacer {
+    target_ms: i64,
+    /// A commit is due at this size. None: no commit has been slow.
+    window_bytes: Option<usize>,
+    minimal_rows: usize,
+    /// The greatest window while steps are minimal.
+    ceiling_bytes: usize,
+    open: Option<Work>,
+    committing: Option<Work>,
+}
+
+impl Pacer {
+    pub fn new(is_transactional: bool, commit_interval_ms: i64) -> Pacer {
+        let starts_slowly = is_transactional && commit_interval_ms <= TRANSACTION_TARGET_MS;
+        let target_ms = if is_transactional { TRANSACTION_TARGET_MS } else { COMMIT_TARGET_MS };
+        Pacer {
+            target_ms: target_ms.max(commit_interval_ms / 4),
+            window_bytes: starts_slowly.then_some(WINDOW_BYTES_INITIAL),
+            minimal_rows: 0,
+            ceiling_bytes: usize::MAX,
+            open: None,
+            committing: None,
+        }
+    }
+
+    /// How much may be added before the next commit.
+    pub fn room_bytes(&self) -> Option<usize> {
+        let window = self.window_bytes?.min(self.ceiling_bytes);
+        Some(window.saturating_sub(self.open.map_or(0, |work| work.bytes)))
+    }
+
+    pub fn is_minimal(&self) -> bool {
+        self.minimal_rows > 0
+    }
+
+    pub fn on_step(&mut self, step: Work) {
+        if step.rows > 0 || step.bytes > 0 {
+            let open = self.open.get_or_insert(Work { rows: 0, bytes: 0, write_ms: 0, ..step });
+            open.rows += step.rows;
+            open.bytes = open.bytes.saturating_add(step.bytes);
+            open.write_ms += step.write_ms;
+        }
+    }
+
+    /// A commit has written the open work, which took another `flush_ms`.
+    pub fn on_flush(&mut self, flush_ms: i64) {
+        self.on_commit();
+        self.committing = self.open.take();
+        let Some(Work { bytes, write_ms, .. }) = self.committing else { return };
+        let (write_ms, window) = (write_ms + flush_ms, self.window_bytes.unwrap_or(usize::MAX));
+        let fitting = (bytes as f64 * self.target_ms as f64 / write_ms.max(1) as f64) as usize;
+        if write_ms > self.target_ms {
+            self.window_bytes = Some(fitting.max(WINDOW_BYTES_MIN).min(window));
+        } else if bytes >= window {
+            self.window_bytes = Some(fitting.min(window.saturating_mul(GROWTH_MAX)));
+        }
+    }
+
+    pub fn on_commit(&mut self) {
+        let rows = self.committing.take().map_or(0, |work| work.rows);
+        self.minimal_rows = self.minimal_rows.saturating_sub(rows);
+        if !self.is_minimal() {
+            self.ceiling_bytes = usize::MAX;
+        }
+    }
+
+    /// Forgets the uncommitted work, and returns that of the oldest transaction.
+    pub fn discard(&mut self) -> Option<Work> {
+        let open = self.open.take();
+        self.committing.take().or(open)
+    }
+
+    /// Continues with the smallest slices, and a window that starts small.
+    pub fn minimize(&mut self) {
+        (self.window_bytes, self.minimal_rows) = (Some(WINDOW_BYTES_AFTER_TIMEOUT), MINIMAL_ROWS);
+    }
+
+    /// Makes transactions smaller than one that has timed out. Returns false if most of it came
+    /// from one minimal slice, which cannot be divided.
+    pub fn on_timeout(&mut self, work: Work) -> bool {
+        let window = self.window_bytes.unwrap_or(usize::MAX).min(self.ceiling_bytes);
+        let is_divisible = !self.is_minimal() || work.bytes / 2 < window;
+        if self.is_minimal() && work.is_large() {
+            self.ceiling_bytes = work.bytes / GROWTH_MAX;
+        }
+        self.minimize();
+        is_divisible
+    }
+}
+
+/// The `transaction.timeout.ms` of new producers. It grows for what cannot be divided.
+pub struct TransactionTimeout {
+    ms: AtomicI64,
+    max_ms: i64,
+}
+
+impl TransactionTimeout {
+    pub fn new(ms: i64, max_ms: i64) -> TransactionTimeout {
+        TransactionTimeout { ms: ms.into(), max_ms: max_ms.max(ms) }
+    }
+
+    pub fn ms(&self) -> i64 {
+        self.ms.load(Relaxed)
+    }
+
+    /// Returns false at the maximum.
+    pub fn extend(&self) -> bool {
+        self.ms.swap(self.max_ms.min(self.ms() * GROWTH_MAX as i64), Relaxed) < self.max_ms
+    }
+
+    pub fn exceeded_by(&self, what: &str) -> Error {
+        let text = format!(
+            "{what} must be written in one transaction, which takes more than {} ms. Raise the \
+             producer_byte_rate quota, or transaction.timeout.ms and max.poll.interval.ms",
+            self.ms()
+        );
+        Error::new(Code::INVALID_TRANSACTION_TIMEOUT, text)
+    }
+}

@@ -1,0 +1,82 @@
+//! What a node shares with the successive runs of one stored query.
+
+use super::port::Producer;
+use crate::state::spill::{DiskGuard, DiskWrite};
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+use wellhead_base::{Error, Result};
+use wellhead_client::{DeliveryReport, ProducerRecord};
+
+/// What a record takes in a batch beside its key, value and headers.
+const RECORD_OVERHEAD_BYTES: usize = 12;
+
+#[non_exhaustive]
+pub struct Supervision {
+    pub disk: Arc<dyn DiskGuard>,
+    /// Set after a step was too large: the next run starts with the smallest steps. It clears the
+    /// flag when it returns to larger ones.
+    pub has_minimal_steps: AtomicBool,
+    /// The memory of the state and of waiting rows. After a spill it is the whole budget.
+    pub memory_bytes: AtomicUsize,
+    /// Set by each delivery report, which shows progress within a step.
+    pub has_written: AtomicBool,
+}
+
+impl Supervision {
+    pub fn new(disk: Arc<dyn DiskGuard>) -> Supervision {
+        Supervision {
+            disk,
+            has_minimal_steps: false.into(),
+            memory_bytes: 0.into(),
+            has_written: false.into(),
+        }
+    }
+
+    pub(super) fn guard(self: &Arc<Self>, producer: Box<dyn Producer>) -> Box<dyn Producer> {
+        Box::new(GuardedProducer { producer, node: self.clone(), admitted_bytes: 0.into() })
+    }
+}
+
+/// Asks for disk space before it sends.
+struct GuardedProducer {
+    producer: Box<dyn Producer>,
+    node: Arc<Supervision>,
+    /// The records that a full queue has left for the next call.
+    admitted_bytes: Cell<usize>,
+}
+
+impl Producer for GuardedProducer {
+    fn send_all(&self, records: &mut &[ProducerRecord<'_>]) -> Result<()> {
+        let bytes = log_bytes(records).saturating_sub(self.admitted_bytes.take());
+        self.node.disk.admit(DiskWrite::Log, bytes as u64)?;
+        self.producer.send_all(records).inspect_err(|_| self.admitted_bytes.set(log_bytes(records)))
+    }
+    fn poll_reports(&self, max: usize, wait: Duration) -> Vec<DeliveryReport> {
+        let reports = self.producer.poll_reports(max, wait);
+        self.node.has_written.fetch_or(!reports.is_empty(), Relaxed);
+        reports
+    }
+    fn reports_waiting(&self) -> usize {
+        self.producer.reports_waiting()
+    }
+    fn flush(&self, wait: Duration) -> usize {
+        self.producer.flush(wait)
+    }
+    fn fatal_error(&self) -> Option<Error> {
+        self.producer.fatal_error()
+    }
+    fn close(&self) {
+        self.producer.close();
+    }
+}
+
+fn log_bytes(records: &[ProducerRecord<'_>]) -> usize {
+    let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let one = |r: &ProducerRecord<'_>| {
+        let headers: usize = r.headers.iter().map(|(name, value)| name.len() + len(*value)).sum();
+        RECORD_OVERHEAD_BYTES + len(r.key) + len(r.value) + headers
+    };
+    records.iter().map(one).sum()
+}

@@ -1,0 +1,59 @@
+//! Runs the engine in bounded steps, and tells the pacer what they and their commits cost.
+
+use super::{Worker, WorkerState};
+use crate::engine::StepLimit;
+use crate::run::pacing::Work;
+use std::sync::atomic::Ordering::Relaxed;
+use wellhead_base::Result;
+
+impl Worker {
+    pub(super) fn begin_step(&self, r: &mut WorkerState) {
+        let room_bytes = self.pacer.room_bytes();
+        let is_bounded = room_bytes.is_some() || self.options.budget.is_some();
+        r.engine.begin_step(is_bounded.then(|| StepLimit {
+            clock: self.clock.clone(),
+            write_bytes: room_bytes.unwrap_or(usize::MAX),
+            is_minimal: self.pacer.is_minimal(),
+        }));
+    }
+
+    /// Produces the step's outputs.
+    pub(super) fn end_step(&mut self, r: &mut WorkerState) -> Result<()> {
+        let (cost, started_ms) = (r.engine.end_step(), self.clock.mono_ms());
+        self.produce(r)?;
+        self.write_dead_letters(r)?;
+        r.writer.poll()?;
+        let now_ms = self.clock.mono_ms();
+        let (rows, bytes) = (cost.input_rows, cost.write_bytes);
+        self.pacer.on_step(Work { started_ms, rows, bytes, write_ms: now_ms - started_ms });
+        if r.engine.has_backlog() {
+            (r.eager, r.fed_ms) = (true, now_ms);
+        }
+        if let Some((node, budget)) = self.cluster.supervision().zip(self.options.budget.as_ref()) {
+            node.memory_bytes.store(budget.demand_bytes(), Relaxed);
+            node.has_minimal_steps.store(self.pacer.is_minimal(), Relaxed);
+        }
+        Ok(())
+    }
+
+    /// After a transaction has timed out, the next has smaller steps or more time. Fails if neither
+    /// is possible, or if a node decides that.
+    pub(super) fn observe_transaction(&mut self, r: &WorkerState) -> Result<()> {
+        if r.writer.failure().is_none() {
+            if !r.transaction.is_committing() {
+                self.pacer.on_commit();
+            }
+            return Ok(());
+        }
+        let timeout = self.cluster.transaction_timeout();
+        let has_expired = |work: &Work| self.clock.mono_ms() - work.started_ms >= timeout.ms();
+        let Some(work) = self.pacer.discard().filter(has_expired) else { return Ok(()) };
+        let is_extended = self.pacer.is_minimal() && timeout.extend();
+        let can_shrink = self.pacer.on_timeout(work) && self.cluster.supervision().is_none();
+        if can_shrink || is_extended || !work.is_large() {
+            return Ok(());
+        }
+        let what = format!("the output of one step, about {} KiB,", work.bytes >> 10);
+        Err(timeout.exceeded_by(&what))
+    }
+}

@@ -1,0 +1,41 @@
+//! The disk budget of a spill file (`state.disk.max.bytes`).
+
+use std::sync::Arc;
+use wellhead_base::{Code, Error, Result};
+
+/// Decides whether an application may write to volumes that it shares with a broker.
+pub trait DiskGuard: Send + Sync {
+    /// Called before the write. A refusal has the code FS.
+    fn admit(&self, write: DiskWrite, bytes: u64) -> Result<()>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DiskWrite {
+    /// Records for the application's topics.
+    Log,
+    /// Growth of the spill file, which is freed when the run ends.
+    Spill,
+    /// The application continues if it is refused.
+    Snapshot,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct DiskBudget {
+    pub max_bytes: Option<u64>,
+    pub guard: Option<Arc<dyn DiskGuard>>,
+}
+
+impl DiskBudget {
+    /// Checks that a file of `len` bytes may grow by `bytes`.
+    pub fn check_growth(&self, len: u64, bytes: u64) -> Result<()> {
+        if let Some(max_bytes) = self.max_bytes.filter(|max_bytes| len + bytes > *max_bytes) {
+            let text = format!(
+                "spilled state and output exceed the disk budget of {max_bytes} bytes. Raise \
+                 state.disk.max.bytes, or use more selective keys or shorter windows"
+            );
+            return Err(Error::new(Code::CRIT_SYS_RESOURCE, text));
+        }
+        self.guard.as_ref().map_or(Ok(()), |guard| guard.admit(DiskWrite::Spill, bytes))
+    }
+}
