@@ -152,6 +152,7 @@ impl Engine {
                 DropReason::Unreadable,
             );
         }
+        let rows = self.without_superseded(node, input, read.rows)?;
         let materialized = self.shared.readers[node][0]
             .iter()
             .map(|(n, _)| *n)
@@ -162,14 +163,14 @@ impl Engine {
         let mut skipped = SkippedRows::default();
         Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
             table,
-            &read.rows,
+            &rows,
             usize::MAX,
             &mut skipped,
         )?;
         ops::record_dropped(
             &mut self.dropped_records,
             DropReason::Skipped,
-            (&read.rows, skipped),
+            (&rows, skipped),
             topic,
             || NO_KEY.to_owned(),
         );

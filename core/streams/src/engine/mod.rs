@@ -16,6 +16,7 @@ mod failed_values;
 mod feed;
 mod fork_join;
 mod future_timestamps;
+mod global_load;
 mod hold_plan;
 mod holds;
 mod inbox;
@@ -235,6 +236,8 @@ pub struct Engine {
     tasks: BTreeMap<TaskId, Task>,
     globals: HashMap<usize, TableStore>,
     global_readers: HashMap<usize, SourceReader>,
+    /// By global source with several partitions, while it loads: each key's `RowVersion`.
+    global_versions: HashMap<usize, Option<TableStore>>,
     /// Source and repartition topics.
     node_by_topic: HashMap<String, usize>,
     topic_by_node: HashMap<usize, String>,
@@ -299,7 +302,7 @@ impl Engine {
                 );
             }
         }
-        let mut global_readers = HashMap::new();
+        let (mut global_readers, mut global_versions) = (HashMap::new(), HashMap::new());
         for (at, n) in plan.nodes.iter().enumerate() {
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
@@ -308,6 +311,8 @@ impl Engine {
                         let mut reader = SourceReader::new(s, &n.schema)?;
                         reader.skipped = options.rejections.skipped.clone();
                         global_readers.insert(at, reader.with_dates(plan.date_columns(at)));
+                        global_versions
+                            .extend((counts.get(&s.topic) > Some(&1)).then_some((at, None)));
                     }
                 }
                 NodeKind::Move { topic, .. } => {
@@ -369,6 +374,7 @@ impl Engine {
             tasks: BTreeMap::new(),
             globals: HashMap::new(),
             global_readers,
+            global_versions,
             topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
             node_by_topic,
             outputs: Outputs::new(options.budget),
