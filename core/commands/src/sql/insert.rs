@@ -19,8 +19,12 @@ pub fn values(
     let (entry, ..) = catalog.find(into)?;
     let records = catalog.encode_rows(into, columns, rows)?;
     let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
-    let producer =
-        Producer::new(cluster.properties(&[("message.timeout.ms", "30000"), ("linger.ms", "1")]))?;
+    let mut properties = vec![("message.timeout.ms", "30000"), ("linger.ms", "1")];
+    // The default sends an empty key to any partition, which makes its readers repartition.
+    if records.iter().all(|record| record.key.is_some()) {
+        properties.push(("partitioner", "consistent"));
+    }
+    let producer = Producer::new(cluster.properties(&properties))?;
     let mut failed: Option<Error> = None;
     let until = Instant::now() + cluster.timeout.max(Duration::from_secs(30));
     // Reports make room for more, and must not pile up.

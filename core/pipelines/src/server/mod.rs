@@ -156,7 +156,10 @@ impl QueryServer {
     fn produce(&self, caller: &Identity, topic: &str, records: &[InsertedRecord]) -> Result<()> {
         self.node.host.authorize(caller, Operation::Write, Kind::Topic, topic)?;
         let access = self.node.host.client_access(caller, "")?;
-        let producer = Producer::new(access.properties())?;
+        // The default sends an empty key to any partition, which makes its readers repartition.
+        let is_keyed = records.iter().all(|record| record.key.is_some());
+        let partitioner = is_keyed.then(|| ("partitioner".to_owned(), "consistent".to_owned()));
+        let producer = Producer::new(access.properties().into_iter().chain(partitioner))?;
         let bytes = |text: &Option<String>| {
             let decoded = text.as_ref().map(|text| BASE64_STANDARD.decode(text)).transpose();
             decoded.map_err(|e| Error::new(Code::INVALID_REQUEST, format!("invalid record: {e}")))

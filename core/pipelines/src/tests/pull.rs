@@ -103,3 +103,15 @@ fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
     user.admin.delete_records(&[TopicPartition::new("t", 0).at(1)], TIMEOUT).unwrap();
     assert_eq!(rows(&fresh()), json!([]));
 }
+
+#[test]
+fn an_inserted_empty_key_stays_in_one_partition() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("CREATE TABLE t (k string KEY, v int) WITH (partitions = 4, timestamp = 'v')");
+    // Between partitions, the row with the latest timestamp would win.
+    for v in (1..=6).rev() {
+        user.run(&format!("INSERT INTO t VALUES ('', {v})"));
+    }
+    assert_eq!(user.column("SELECT v FROM t", "v"), [1]);
+}
