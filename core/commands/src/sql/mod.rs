@@ -9,6 +9,7 @@ mod insert;
 mod meta_commands;
 mod print;
 mod prompt;
+mod pull;
 mod queries;
 mod session;
 mod signals;

@@ -4,6 +4,7 @@
 use super::dry_run::DryRun;
 use super::error::{Outcome, StatementError};
 use super::identity::QueryRequest;
+use super::pull::retry_while_loading;
 use super::queries::ContinuousQueries;
 use super::signals::Signals;
 use super::terminal::Terminal;
@@ -231,7 +232,8 @@ impl Session {
         });
         let is_show = matches!(statement.standard(), Some(Statement::Show(_)));
         let forwards = self.uses_server && (is_show || is_one_off && is_stored);
-        let outcome = match forwards.then(|| self.sql.forward(statement, &mut terminal)) {
+        let mut forward = || self.sql.forward(statement, &mut terminal);
+        let outcome = match forwards.then(|| retry_while_loading(&mut forward, &keep_waiting)) {
             Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
             Some(Ok(())) => {
                 scope.warnings.iter().for_each(note);

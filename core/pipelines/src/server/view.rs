@@ -195,6 +195,7 @@ impl View {
                     return Err(e.clone());
                 } else if self.advanced.wait_until(&mut progress, deadline).timed_out() {
                     let (topic, lag) = (&self.source.topic, lag(&progress));
+                    // `wellhead sql` reads the number.
                     return Err(try_again(format!(
                         "the node is loading {topic}: {lag} offsets left"
                     )));
