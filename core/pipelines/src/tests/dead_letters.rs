@@ -49,6 +49,12 @@ fn odd_records_pass_a_chain_of_queries() {
     assert!(letter.contains("before 1970") && letter.contains(r#""truncated":true"#), "{letter}");
     until("the warning", || user.query("b")["warnings"].to_string().contains("amuont"));
     assert_eq!(user.column("SHOW QUERIES", "restarts"), [0, 0, 0]);
+    user.run(
+        "CREATE STREAM bad (topic string);
+         CREATE TABLE rates AS SELECT count(*) AS n FROM bad GROUP BY topic, TUMBLE('1 day')",
+    );
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.column("SELECT n FROM rates", "n"), [1]);
 }
 
 #[test]

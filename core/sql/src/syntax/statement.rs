@@ -91,6 +91,7 @@ pub struct CreateQuery {
 
 /// What a stored query or sink is to do about records that have failed.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum RecoveryAction {
     /// `SKIP 'record' IN name`.
     Skip(String),
