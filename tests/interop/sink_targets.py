@@ -67,7 +67,10 @@ def folder_rows(folder: Path) -> list[Row]:
 
 
 class Postgres:
-    """A server with optional TLS, and SCRAM authentication over TCP."""
+    """A server with optional TLS, and SCRAM authentication over TCP.
+
+    The user `test` logs in with the server's own certificate instead.
+    """
 
     def __init__(self) -> None:
         debian = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
@@ -83,6 +86,8 @@ class Postgres:
                 shutil.chown(path, self.user)
         options = "--no-sync --no-locale -E UTF8 --auth-local=trust --auth-host=scram-sha-256"
         assert self._spawn("initdb", "-U", USER, *options.split()).wait() == 0, self._log()
+        rules = self.home / "data/pg_hba.conf"
+        rules.write_text("hostssl all test 127.0.0.1/32 cert\n" + rules.read_text())
         self.start()
         self.execute(f"ALTER USER {USER} PASSWORD '{PASSWORD}'")
 
@@ -93,6 +98,7 @@ class Postgres:
     def start(self) -> None:
         options = f"-h 127.0.0.1 -p {self.port} -k {self.home} --fsync=off --timezone=UTC --ssl=on"
         options += " --ssl_cert_file=../server.crt --ssl_key_file=../server.key"
+        options += " --ssl_ca_file=../server.crt"
         self.process = self._spawn("postgres", *options.split())
         until(lambda: self.process.poll() is not None or self.client("pg_isready").returncode == 0)
         assert self.process.poll() is None, self._log()

@@ -30,7 +30,9 @@ def psql_urls(postgres: Postgres) -> dict[str, str]:
     """The certificate has the name 127.0.0.1, and not localhost."""
     url, root = postgres.keys()["url"], f"sslrootcert={postgres.certificate}"
     misnamed = url.replace("127.0.0.1", "localhost") + "?hostaddr=127.0.0.1"
+    identity = f"sslcert={postgres.certificate}&sslkey={postgres.home}/server.key"
     return {
+        "certified": f"{url}?{root}&user=test&{identity}",
         "verify_ca": f"{misnamed}&sslmode=verify-ca&{root}",
         "bound": f"{url}?{root}&channel_binding=require&target_session_attrs=primary",
         "socket": f"postgres:///postgres?host={postgres.home}&port={postgres.port}&user=wellhead",
@@ -287,7 +289,8 @@ def test_two_instances_with_one_target_write_each_record_once(s: Setup) -> None:
 def test_the_urls_of_psql_connect(s: Setup) -> None:
     s.create("STREAM urls (n int)")
     s.produce_numbers("urls", [1])
-    for name in ("verify_ca", "bound", "socket", "libpq"):
+    s.postgres.execute("CREATE USER test SUPERUSER")
+    for name in ("verify_ca", "certified", "bound", "socket", "libpq"):
         s.sinks("urls", name, options=f", table = '{name}'")
         s.expect_numbers(name, [1], "db")
 
@@ -390,6 +393,35 @@ def test_rows_wait_for_their_partition_or_parent(s: Setup) -> None:
     s.postgres.execute("DELETE FROM wellhead_sink_rejected")
 
 
+def test_dead_letters_are_skipped_and_replayed(s: Setup) -> None:
+    s.postgres.execute("""CREATE DOMAIN small AS float CONSTRAINT low CHECK (VALUE < 10);
+        CREATE TABLE letters (id int, n small); CREATE TABLE keyed (id int UNIQUE, n small)""")
+    s.create("STREAM letters (id int, n int)")
+    rows = [(1, 10), (1, 1), (2, 20), (3, 0.5)]
+    s.produce_rows("letters", *({"id": key, "n": n} for key, n in rows))
+    options = {"db": ", strict = true", "db_alias": ", table = 'keyed', key = 'id'", "folder": ""}
+    for target, option in options.items():
+        s.sinks("letters", target, options=option)
+    s.expect_status("letters_db", "waiting", "SKIP 'letters-0@")
+    s.sql("".join(f"SKIP 'letters-0@{offset}' IN letters_db;" for offset in (0, 2, 3)))
+    for target, count in zip(options, (3, 3, 1)):
+        s.expect_shown(f"letters_{target}", dropped=count, dead_letters=count)
+
+    s.drop_sinks()
+    s.sql("CREATE OR REPLACE STREAM letters (id int, n float)")
+    for target, option in (options | {"db": ""}).items():
+        s.sinks("letters", target, options=option)
+    s.expect_shown("letters_db_alias", written=2, dropped=2, dead_letters=2)
+    s.postgres.execute("ALTER DOMAIN small DROP CONSTRAINT low")
+    for target in options:
+        s.sql(f"REPLAY letters_{target}")
+    for target in options:
+        s.expect_shown(f"letters_{target}", written=4, dropped=0, dead_letters=0, error=None)
+    s.expect_rows("letters", *sorted(rows))
+    s.expect_rows("keyed", *rows[1:])
+    assert [(row["id"], row["n"]) for row in s.rows("folder", "letters")] == rows
+
+
 def test_a_key_in_two_partitions_has_its_latest_row(s: Setup) -> None:
     s.create("TABLE grown (id int KEY, n int)")
     s.sinks("grown", "db")
@@ -420,6 +452,17 @@ def test_an_edited_table_equals_a_fresh_one(s: Setup) -> None:
     s.expect_shown("edited_db", written=2, dropped=0)
 
 
+def test_a_sink_follows_an_edited_query(s: Setup) -> None:
+    s.create("STREAM sales (n int)")
+    s.produce_numbers("sales", [1, 2, 3])
+    s.sql("CREATE TABLE totals AS SELECT n % 3 AS k, sum(n) AS old FROM sales GROUP BY n % 3")
+    s.sinks("totals", "db")
+    s.expect_rows("totals", (0, 3), (1, 1), (2, 2))
+    s.sql("""CREATE OR REPLACE TABLE totals AS
+        SELECT n % 2 AS k, sum(n) AS renamed, max(n) AS added FROM sales GROUP BY n % 2""")
+    s.expect_rows("totals", (0, 2, 2), (1, 4, 3))
+
+
 def test_null_groups_and_hidden_ranks_are_keys(s: Setup) -> None:
     s.create("STREAM pairs (a int, b int, n int)")
     s.produce_rows("pairs", {"a": 1, "n": 1}, {"a": 1, "n": 2})
@@ -445,6 +488,7 @@ def test_the_toast_placeholder_keeps_the_stored_value(s: Setup) -> None:
     s.produce("toast", update(1, 3), update(1, 4), ('{"id": 2}', None), update(2, 2), update(3, 1))
     s.expect_rows("toast", (1, 4, "long"), (2, 2, None), (3, 1, None))
     s.expect_status("toast_db", "running", "REPLICA IDENTITY FULL")
+    eventually(lambda: '"body"' in str(queries(s.node)["toast_db"]["warnings"]), True)
 
 
 def test_a_folder_opens_by_its_name(s: Setup) -> None:

@@ -219,17 +219,23 @@ def test_pause_interrupts_a_request_and_a_wait(s: Setup) -> None:
     eventually(s.mock.received, [1, 2])
 
 
-def test_a_rejected_batch_is_split(s: Setup) -> None:
+def test_a_rejected_batch_is_split_and_replayed(s: Setup) -> None:
     s.create("STREAM split (n int)")
     s.produce_numbers("split", [0, 1, 2, -3, 4, 5, -6, 7])
     options = ", from = 'earliest', batch = 6"
     s.sinks("split", "hook", options=f"{options}, strict = true")
     s.expect_status("split_hook", "waiting", "SKIP 'split-0@3' IN split_hook")
     assert s.mock.received() == [0, 1, 2]
+    s.sql("SKIP 'split-0@3' IN split_hook")
+    s.expect_status("split_hook", "waiting", "split-0@6", dropped=1)
     s.sinks("split", "hook", options=options)
     s.expect_status("split_hook", "running", "status 422", dropped=2)
     eventually(s.mock.received, [0, 1, 2, 4, 5, 7])
     assert all(row["_id"].endswith(f"_0_{row['n']}") for _, b in s.mock.accepted for row in b)
+    s.mock.rejects_negative = False
+    s.sql("REPLAY split_hook")
+    s.expect_shown("split_hook", written=8, dropped=0, dead_letters=0)
+    assert s.mock.received()[6:] == [-3, -6]
 
 
 def test_offsets_advance_only_when_the_file_exists(s: Setup) -> None:
