@@ -187,7 +187,7 @@ impl Source for TopicSource {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.decoder.check.warnings()
+        self.decoder.check.all_warnings()
     }
 
     fn disconnect(&mut self) {
