@@ -454,6 +454,18 @@ fn the_broker_keeps_its_layers() {
 }
 
 #[test]
+fn only_the_builder_of_streams_uses_its_sql_module() {
+    let rule = |path: &str, text: &str| {
+        let may_use = ["/sql/", "/build.rs", "/sim/", "test"].iter().any(|p| path.contains(p));
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        let uses = paths_in(code).into_iter().filter(|p| !may_use && p.starts_with("crate::sql"));
+        uses.map(|used| format!("{path}: the engine must not use {used}")).collect::<Vec<_>>()
+    };
+    assert_eq!(rule("engine/task.rs", "use crate::{ops, sql::Catalog};").len(), 1);
+    check(rule, &["core/streams/src"]);
+}
+
+#[test]
 fn unsafe_stays_in_its_fences() {
     check(unsafe_offences, ALL);
 }
