@@ -153,6 +153,7 @@ const BROKER_LAYERS: &[&str] = &[
     "storage::identity",
     "storage::log_dirs",
     "storage::preflight",
+    "processes",
     "local",
     "inter_broker",
     "replication",

@@ -39,6 +39,7 @@ mod metadata;
 mod network;
 pub mod node;
 mod partition;
+mod processes;
 pub mod repair;
 mod replication;
 mod security;

@@ -92,7 +92,7 @@ impl LocalNode {
             parts;
         config.apply_dynamic(&metadata.image());
         LocalNode {
-            incarnation: crate::cluster::processes::with_process(new_id(&mut rng), process),
+            incarnation: crate::processes::with_process(new_id(&mut rng), process),
             directory_id: dirs.metadata().1,
             roles_assigned: AtomicBool::new(dirs.is_member()),
             config,

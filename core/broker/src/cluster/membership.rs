@@ -3,9 +3,9 @@
 //! exists.
 
 use super::Cluster;
-use super::processes::Processes;
 use crate::local::LocalNode;
 use crate::metadata::AppliedRecords;
+use crate::processes::Processes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};

@@ -21,7 +21,6 @@ mod kafka;
 mod liveness;
 pub(crate) mod manual_voters;
 mod membership;
-pub(crate) mod processes;
 mod publisher;
 mod replica_repair;
 mod roles;

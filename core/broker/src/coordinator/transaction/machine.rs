@@ -1,7 +1,7 @@
 //! Adapts `wellhead_state::txn` to the runtime.
 
-use crate::cluster::processes::Processes;
 use crate::coordinator::runtime::{CoordinatorResult, LogEntry, StateMachine};
+use crate::processes::Processes;
 use std::mem::take;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};

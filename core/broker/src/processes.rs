@@ -35,7 +35,7 @@ impl Processes {
     }
 
     /// Returns whether a process has ended.
-    pub(super) fn update(&self, image: &MetadataImage) -> bool {
+    pub fn update(&self, image: &MetadataImage) -> bool {
         let registered = image.nodes().map(|node| process_of(node.incarnation));
         let mut running = self.running.lock();
         let previous = std::mem::replace(&mut *running, registered.chain([self.own]).collect());
