@@ -7,7 +7,7 @@ pub const ROWS: &[Property] = &[
         "wellhead.ingest.listeners",
         Kind::List,
         "",
-        "HTTP addresses that accept JSON lines, as HOST:PORT, comma-separated; disabled by \
+        "HTTP addresses that accept JSON and OTLP, as HOST:PORT, comma-separated; disabled by \
          default. They use TLS and authentication if a Kafka listener does. The prefix http:// \
          disables TLS.",
     ),
@@ -16,7 +16,7 @@ pub const ROWS: &[Property] = &[
         Kind::Int(1, 64 << 20),
         "8388608",
         "The maximum size of an HTTP ingest request's body, both before and after decompression, \
-         in bytes.",
+         in bytes. A JSON array may have twice that size.",
     ),
     row(
         "wellhead.queries.enable",

@@ -45,8 +45,9 @@ impl IngestError {
     }
 
     pub fn body_too_large(bytes_max: usize) -> IngestError {
-        let reason =
-            format!("the body exceeds wellhead.ingest.max.bytes ({bytes_max}): send fewer records");
+        let reason = format!(
+            "the body exceeds {bytes_max} bytes (wellhead.ingest.max.bytes): send fewer records"
+        );
         IngestError::new(Code::MESSAGE_TOO_LARGE, reason)
     }
 

@@ -51,8 +51,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The bodies and batches in memory, as a multiple of `wellhead.ingest.max.bytes`.
 const BUFFERED_BODIES_MAX: usize = 16;
 const BUFFER_BYTES_MIN: usize = 16 << 20;
-/// The body limit unless `wellhead.ingest.max.bytes` is set. Vector's batches have up to 10 MB.
-const UNSET_BODY_BYTES_MAX: usize = 16 << 20;
+/// A JSON array may have this multiple of `wellhead.ingest.max.bytes`: Vector sends up to 10 MB.
+const ARRAY_SIZE_FACTOR: usize = 2;
 const WARNING_INTERVAL_MS: i64 = 10_000;
 /// Requests that are decompressed and parsed at once.
 const PARSERS_MAX: usize = 4;
@@ -62,16 +62,12 @@ const CLIENT_ID: &str = "http-ingest";
 
 /// Serves the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, Task<()>)> {
-    const PROPERTY: &str = "wellhead.ingest.max.bytes";
-    let configured_bytes = node.config.int(PROPERTY) as usize;
-    let buffer_bytes = BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * configured_bytes);
+    let body_bytes_max = node.config.int("wellhead.ingest.max.bytes") as usize;
+    let buffer_bytes = BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * body_bytes_max);
     let ingest = Arc::new(Ingest {
         node: node.clone(),
         requires_auth: listener.protocol.sasl,
-        body_bytes_max: node
-            .config
-            .given(PROPERTY)
-            .map_or(UNSET_BODY_BYTES_MAX, |_| configured_bytes),
+        body_bytes_max,
         flattened_bytes_max: buffer_bytes / 2,
         buffer_bytes: Semaphore::new(buffer_bytes),
         parsers: Arc::new(Semaphore::new(PARSERS_MAX)),
@@ -194,11 +190,14 @@ impl Ingest {
     ) -> IngestResult<Vec<u8>> {
         let existing = topics::writable(&self.node, &client.authorizer, name)?;
         let (body, body_memory) =
-            timeout(BODY_TIMEOUT, self.read_body(body)).await.map_err(|_| {
-                let reason = format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
-                IngestError::new(Code::REQUEST_TIMED_OUT, reason)
-                    .with_status(StatusCode::REQUEST_TIMEOUT)
-            })??;
+            timeout(BODY_TIMEOUT, self.read_body(body, self.read_limit(params))).await.map_err(
+                |_| {
+                    let reason =
+                        format!("the body did not arrive within {} s", BODY_TIMEOUT.as_secs());
+                    IngestError::new(Code::REQUEST_TIMED_OUT, reason)
+                        .with_status(StatusCode::REQUEST_TIMEOUT)
+                },
+            )??;
         let topic = if let Some(topic) = existing {
             topic
         } else {
@@ -245,12 +244,19 @@ impl Ingest {
         }
     }
 
+    fn read_limit(&self, params: &Params) -> usize {
+        let may_be_array = !params.is_json_lines && params.signal.is_none();
+        self.body_bytes_max * if may_be_array { ARRAY_SIZE_FACTOR } else { 1 }
+    }
+
     /// Reserves memory as bytes arrive, so that a stalled client holds only what it has sent.
-    async fn read_body(&self, body: &mut Incoming) -> IngestResult<(Bytes, SemaphorePermit<'_>)> {
+    async fn read_body(
+        &self,
+        body: &mut Incoming,
+        bytes_max: usize,
+    ) -> IngestResult<(Bytes, SemaphorePermit<'_>)> {
         let (mut bytes, mut memory) = (Vec::new(), self.reserve(0)?);
-        while body.size_hint().lower().saturating_add(bytes.len() as u64)
-            <= self.body_bytes_max as u64
-        {
+        while body.size_hint().lower().saturating_add(bytes.len() as u64) <= bytes_max as u64 {
             let Some(frame) = body.frame().await else { return Ok((bytes.into(), memory)) };
             let frame = frame.map_err(|e| IngestError::invalid(format!("incomplete body: {e}")))?;
             if let Some(data) = frame.data_ref() {
@@ -258,7 +264,7 @@ impl Ingest {
                 bytes.extend_from_slice(data);
             }
         }
-        Err(IngestError::body_too_large(self.body_bytes_max))
+        Err(IngestError::body_too_large(bytes_max))
     }
 
     /// Does not wait: requests that each hold a part of the buffer would deadlock.
@@ -289,12 +295,16 @@ impl Ingest {
         };
         let (params, quota, bytes_max) =
             (params.clone(), client.time_quota.clone(), self.body_bytes_max);
-        let flattened_bytes_max = self.flattened_bytes_max;
+        let (read_limit, flattened_bytes_max) =
+            (self.read_limit(&params), self.flattened_bytes_max);
         let (clock, rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
         let permit = self.parsers.clone().acquire_owned().await;
         let encoded = node.spawn_blocking(move || {
             let (_permit, start_us) = (permit, clock.mono_us());
-            let batches = params.encoding.decode(body, bytes_max).and_then(|body| {
+            let batches = params.encoding.decode(body, read_limit).and_then(|body| {
+                if body.len() > bytes_max && !body.trim_ascii_start().starts_with(b"[") {
+                    return Err(IngestError::body_too_large(bytes_max));
+                }
                 to_batches(&body, &params, layout, flattened_bytes_max, clock.wall_ms(), rng)
             });
             if let Some(quota) = quota {
