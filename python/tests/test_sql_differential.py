@@ -4,6 +4,8 @@ WELLHEAD_FRONT_END_SEEDS=1000:100 runs 100 seeds from 1000 on.
 """
 
 import json
+import re
+import time
 from collections import Counter
 from datetime import datetime, timedelta
 from decimal import Decimal
@@ -30,6 +32,7 @@ def parse_date(text):
     return datetime.fromisoformat(text)
 
 
+REFUSED_EDIT = "cannot change"
 PARSERS = {"int": int, "id": int, "text": str, "money": Decimal, "date": parse_date}
 
 
@@ -77,6 +80,24 @@ class Scenario:
         self.views[name] = query
         return Relation(name, query.columns)
 
+    def edit(self, name):
+        """Replaces a query over the inputs. A refused edit must leave the old result."""
+        self.draw.readable = self.inputs
+        for _ in range(10):
+            query = self.draw.edit(self.views[name])
+            head = f"CREATE OR REPLACE MATERIALIZED VIEW {name} WITH (backfill = true)"
+            try:
+                self.execute(f"{head} AS {query.sql[1:-1]}")
+            except ValueError as error:
+                print(error)
+                assert re.search(REFUSED_EDIT, str(error))
+                continue
+            self.views[name] = query
+            for view, definition in self.views.items():
+                self.oracle.execute(f"CREATE OR REPLACE VIEW {view} AS {definition.sql}")
+            return
+        pytest.fail(f"every edit of {name} was refused")
+
     def write(self, count):
         """Inserts rows. In tables, some of them update or delete earlier ones."""
         with wellhead.Producer({"bootstrap.servers": self.server.address}) as producer:
@@ -110,9 +131,7 @@ def test_every_front_end_equals_duckdb(server, seed):
 
     scenario.write(8)
     backlog = scenario.store_query(scenario.inputs, depth=1)
-    # A stream's join with a table is a lookup, whose result depends on the time of each row.
-    chained = [live, backlog] if scenario.kind == "TABLE" else [live]
-    scenario.store_query(chained, depth=0)
+    scenario.store_query([live, backlog], depth=0)
     scenario.check_stored_queries()
 
     scenario.write(6)
@@ -123,6 +142,67 @@ def test_every_front_end_equals_duckdb(server, seed):
     for query in scenario.views.values():
         for front_end in FRONT_ENDS:
             scenario.check(front_end, query.sql[1:-1], query)
+
+
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(6)))
+def test_an_edited_chain_equals_duckdb(server, seed):
+    scenario = Scenario(server, seed)
+    first = scenario.store_query(scenario.inputs, depth=0)
+    second = scenario.store_query([first, scenario.inputs[0]], depth=0)
+    scenario.store_query([first, second], depth=0)
+    scenario.write(8)
+    for _ in range(2):
+        if scenario.draw.chance(0.7):
+            scenario.check_stored_queries()
+        scenario.edit(first.sql)
+        scenario.write(4)
+        if scenario.draw.chance(0.3):
+            server.kill()
+            server.start()
+    scenario.check_stored_queries()
+
+
+#: Stages that keep the columns, and mix the partitions of their input.
+STAGES = [
+    "SELECT g, n FROM {} WHERE n % 7 <> 0",
+    "SELECT g, n + 1 AS n FROM {} PARTITION BY g",
+    "SELECT n % 5 AS g, n FROM {} PARTITION BY n",
+    "SELECT g, n FROM {0} WHERE n % 2 = 0 UNION ALL SELECT g, n FROM {0} WHERE n % 3 = 0",
+]
+
+
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(3)))
+def test_a_window_after_a_chain_of_streams_equals_duckdb(server, seed):
+    draw, oracle, start_ms = Generator(seed), duckdb.connect(), int(time.time() - 86_400) * 1000
+    server.execute("CREATE STREAM s0 (g bigint, n bigint) WITH (partitions = 3)")
+
+    def write(numbers):
+        with wellhead.Producer({"bootstrap.servers": server.address}) as producer:
+            for n in numbers:
+                value, at = json.dumps({"g": n % 4, "n": n}), start_ms + n * 1000
+                producer.produce("s0", value, partition=draw.pick(range(3)), timestamp=at)
+            assert producer.flush(TIMEOUT) == 0
+
+    write(range(3000))
+    rows = f"SELECT {start_ms} + n * 1000 AS ms, n % 4 AS g, n FROM range(6000) t(n)"
+    oracle.execute(f"CREATE VIEW s0 AS {rows}")
+    last = draw.pick([2, 3])
+    for number in range(1, last + 1):
+        stage, partitions = draw.pick(STAGES).format(f"s{number - 1}"), draw.pick([1, 2, 4])
+        server.execute(f"CREATE STREAM s{number} WITH (partitions = {partitions}) AS {stage}")
+        timed = stage.partition("PARTITION BY")[0].replace("SELECT", "SELECT ms,")
+        oracle.execute(f"CREATE VIEW s{number} AS {timed}")
+    totals = f"SELECT g, count(*) AS c, sum(n) AS total FROM s{last} GROUP BY g"
+    server.execute(f"CREATE TABLE minutes AS {totals}, TUMBLE('1 minute') GRACE '0s'")
+    server.execute("PAUSE s1")
+    write(range(3000, 6000))
+    server.execute("RESUME s1")
+    if draw.chance(0.4):
+        server.kill()
+        server.start()
+    server.queries.catch_up(TIMEOUT)
+    expected = oracle.execute(f"{totals}, ms // 60000").fetchall()
+    assert sorted(wheel(server, "SELECT g, c, total FROM minutes")) == sorted(map(list, expected))
 
 
 def test_every_front_end_refuses_alike(server):

@@ -154,6 +154,16 @@ class Generator:
         shapes = [self.filter, self.filter, self.join, self.group, self.window, self.set_operation]
         return self.pick(shapes)(*self.source(depth), depth)
 
+    def edit(self, query):
+        """Another query that has at least these columns, so that its dependents stay valid."""
+        base = query if self.chance(0.7) else self.query(0)
+        alias = next(self.aliases)
+        scope = {f"{alias}.{c}": d for c, d in base.columns.items()}
+        items = [(self.value(scope, domain), domain) for domain in query.columns.values()]
+        items += self.items(scope, 1) * self.chance(0.4)
+        where = f" WHERE {self.comparison(scope, {})}" * self.chance(0.5)
+        return select(items, f"FROM {base.sql} {alias}{where}")
+
     def filter(self, source, scope, _depth):
         items = self.items(scope) + [self.scalar_subquery(scope)] * self.chance(0.3)
         distinct = "DISTINCT " * self.chance(0.25)
