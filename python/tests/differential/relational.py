@@ -156,6 +156,11 @@ class Generator:
 
     def edit(self, query):
         """Another query that has at least these columns, so that its dependents stay valid."""
+        if self.chance(0.4):
+            source = self.pick(r for r in self.readable if f"FROM {r.sql} " in query.sql)
+            rows = f"(SELECT * FROM {source.sql} WHERE {self.comparison(source.columns, {})})"
+            filtered = query.sql.replace(f"FROM {source.sql} ", f"FROM {rows} ")
+            return Relation(filtered, query.columns)
         base = query if self.chance(0.7) else self.query(0)
         alias = next(self.aliases)
         scope = {f"{alias}.{c}": d for c, d in base.columns.items()}
