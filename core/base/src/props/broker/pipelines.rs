@@ -35,7 +35,7 @@ pub const ROWS: &[Property] = &[
         Kind::Int(1 << 20, MAX),
         "4294967296",
         "The maximum sum of the memory budgets of the stored queries and sinks on this node, in \
-         bytes.",
+         bytes. Unless it is set, a node overcommits the budgets that its queries do not use.",
     ),
     row(
         "wellhead.queries.schema.registry.url",
