@@ -9,7 +9,8 @@ const SHOP: &str = "CREATE STREAM orders (customer string, amount int, at timest
         ('cyd', null, 13000);
     CREATE TABLE people (id string KEY, name string) WITH (partitions = 2);
     INSERT INTO people VALUES ('ann', 'Annie'), ('bob', 'Bob'), ('ann', 'Ann'), \
-        ('dan', 'Dan'), ('dan', null);";
+        ('dan', 'Dan');
+    INSERT INTO people (id) VALUES ('dan');";
 
 #[test]
 fn standard_sql_is_supported() {

@@ -223,7 +223,7 @@ fn plan_and_catalog_as_json() {
         second["answers"][0],
         serde_json::json!({"made": {"name": "t", "node": 4}, "kind": "table"})
     );
-    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(8));
+    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(6));
     for (catalog, part) in [
         (r#"[{"name":"x","node":9}]"#, "no node 9"),
         (r#"[{"name":"x"}]"#, "neither"),

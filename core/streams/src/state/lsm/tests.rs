@@ -1,3 +1,5 @@
+//! The LSM tree against a `BTreeMap`.
+
 use super::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
