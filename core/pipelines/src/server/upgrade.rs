@@ -21,7 +21,7 @@ pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
              run `wellhead cluster finalize`",
         ));
     }
-    let has_changed = released.nodes.len() < plan.nodes.len();
+    let has_changed = plan.has_extensions();
     *plan = released;
     Ok(has_changed.then(|| {
         "Warning: the upgrade is not finalized, so the query has the rules of Wellhead 0.3 for \

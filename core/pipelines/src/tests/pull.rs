@@ -24,6 +24,7 @@ fn conditions_select_a_key_a_prefix_or_a_range() {
         ("WHERE k = 'a' AND w BETWEEN -1 AND 3 LIMIT 2", &[1, 2]),
         ("WHERE k > 'a' AND k <= 'ab'", &[4]),
         ("WHERE k = 'a' AND k = 'b'", &[]),
+        ("WHERE k = NULL", &[]),
     ] {
         assert_eq!(user.column(&format!("SELECT v FROM t {clauses}"), "v"), expected, "{clauses}");
     }
@@ -33,7 +34,6 @@ fn conditions_select_a_key_a_prefix_or_a_range() {
         "SELECT v FROM t WHERE k = 'a' AND v = 1",
         "SELECT v FROM t WHERE k = 'a' AND w < 2.5",
         "SELECT v FROM t WHERE k = 'a' OR k = 'b'",
-        "SELECT v FROM t WHERE k = NULL",
         "SELECT DISTINCT k FROM t",
         "SELECT v FROM t ORDER BY v DESC LIMIT 1",
         "SELECT v FROM t EMIT CHANGES",
