@@ -147,7 +147,8 @@ pub fn report(app: &App, dropped_before: u64, status: &mut Status) {
     status.dropped = status.dropped.max(dropped_before + counts.dropped + counts.dropped_at_start);
     status.dead_letters = counts.stored.or(status.dead_letters);
     let sources = app.plan().sources().map(|(_, source)| InputCheck::logged(source));
-    status.warnings = summary(&sources.flat_map(|check| check.all_warnings()).collect::<Vec<_>>());
+    let warnings = sources.flat_map(|check| check.all_warnings()).chain(app.timing_warnings());
+    status.warnings = summary(&warnings.collect::<Vec<_>>());
 }
 
 pub fn summary(warnings: &[String]) -> Option<String> {

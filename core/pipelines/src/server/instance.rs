@@ -63,7 +63,7 @@ impl Instance {
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
                 let supervision = Some(resources.supervision.clone());
-                let writers = Some(stored_writers(node.clone()));
+                let writers = Some(stored_writers(node.clone(), owner.clone()));
                 let app =
                     App::start_among(&plan, Functions::default(), config, writers, supervision)?;
                 Process::Query(Arc::new(app))
@@ -247,13 +247,19 @@ fn config(
 }
 
 /// Lists nothing while a query may run on release 0.3, which publishes no watermarks.
-fn stored_writers(node: Arc<Node>) -> StoredWriters {
+fn stored_writers(node: Arc<Node>, reader: Identity) -> StoredWriters {
     Arc::new(move || {
         let (catalog, is_enabled) = (node.cached_catalog(), node.host.standard_sql_enabled());
         let queries = catalog.jobs().filter(|(o, _)| !o.is_sink() && is_enabled != Ok(false));
         let writers = queries.map(|(object, job)| {
             let mut writer = StoredWriter::default();
-            (writer.application, writer.name) = (object.id.application(), object.name.clone());
+            // The name appears in the reader's status.
+            let may_describe =
+                |t: &String| node.host.permits(&reader, Operation::Describe, Kind::Topic, t);
+            let is_visible = object.owner.principal() == reader.principal()
+                || job.writes.iter().any(may_describe);
+            let name = if is_visible { &object.name } else { "of another user" };
+            (writer.application, writer.name) = (object.id.application(), name.to_owned());
             (writer.reads, writer.writes) = (job.reads.clone(), job.writes.clone());
             writer.is_paused = object.desired != DesiredState::Running;
             writer

@@ -13,6 +13,7 @@ use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_streams::edit::differs_in_unused_columns;
+use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
 
 /// Whether the stored object already does what the new one would.
@@ -52,7 +53,7 @@ pub fn plan(
             await_drops(session, &job.object)?;
             check_stream_columns(&cascade, job)?;
             if is_edited {
-                check_replay(session, job)?;
+                lines.extend(check_replay(session, job)?);
             }
         }
         if session.may_manage(&job.object) {
@@ -94,10 +95,11 @@ fn check_stream_columns(cascade: &Cascade<'_>, job: &Impact) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a replay of records that are gone, unless the query accepts that.
-fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<()> {
+/// Refuses a replay that cannot repeat the first run, unless the query accepts that. Returns a
+/// warning about its lookups.
+fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String>> {
     let Some(plan) = job.plan.as_ref().filter(|_| job.replay_reason().is_some()) else {
-        return Ok(());
+        return Ok(None);
     };
     let (object, application) = (&job.object, job.object.id.application());
     if let Some(topic) = object.topic().filter(|_| job.action == Action::Refill) {
@@ -117,5 +119,25 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<()> {
         }
         lost => job.object.edit.is_partial = lost.is_some(),
     }
-    Ok(())
+    check_lookups(&applications, &job.object, plan)
+}
+
+fn check_lookups(
+    applications: &Applications,
+    query: &Object,
+    plan: &Checked,
+) -> Result<Option<String>> {
+    let (name, version) = (&query.name, query.edit.state_version());
+    let reordered = applications.reordered_table(&query.id.application(), plan, &version)?;
+    if let Some(table) = reordered.as_ref().filter(|_| query.edit.backfill.is_none()) {
+        let why = format!(
+            "its rows may meet other versions of {table} than before, because they came out of \
+             timestamp order or before its first record. To accept that, define {name} WITH \
+             (backfill = true)"
+        );
+        return Err(cannot_backfill(name, &why));
+    }
+    let global = plan.sources().find(|(_, source)| source.kind == SourceKind::Global);
+    let table = reordered.or(global.map(|(_, source)| source.topic.clone()));
+    Ok(table.map(|t| format!("Warning: the earlier rows of {name} may meet other versions of {t}")))
 }

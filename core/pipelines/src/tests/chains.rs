@@ -53,6 +53,11 @@ fn a_window_waits_for_a_paused_writer_of_another_owner() {
          CREATE STREAM leak AS SELECT * FROM log"
     );
     ann.refused(&script, PREFIX);
+    root.run(&format!("CREATE STREAM log (version int) WITH (topic = '{log}')"));
+    allow(&root, "ann", Operation::Describe, &log);
+    allow(&root, "ann", Operation::Write, "leak");
+    let code = ann.refused("CREATE STREAM leak AS SELECT * FROM log", &log);
+    assert_eq!(code, Code::TOPIC_AUTHORIZATION_FAILED);
 }
 
 #[test]
@@ -88,4 +93,33 @@ fn an_aggregate_over_a_stream_and_a_table_follows_both() {
         let expected = serde_json::json!([{"shelf": shelf, "n": 3}]);
         assert_eq!(rows(&user.run("SELECT * FROM shelves")), expected);
     }
+}
+
+#[test]
+fn a_reader_reports_hidden_writers_without_their_names() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    root.run(
+        "CREATE STREAM raw (page string, at timestamp) WITH (partitions = 1, timestamp = 'at');
+         CREATE STREAM secret AS SELECT * FROM raw;
+         CREATE STREAM visits AS SELECT * FROM secret;
+         CREATE STREAM log (n int) WITH (topic = 'secret-streams-commits', partitions = 1);
+         INSERT INTO log VALUES (1)",
+    );
+    let ann = log_in(&broker, &root, "ann");
+    allow(&root, "ann", Operation::Create, CLUSTER);
+    allow(&root, "ann", Operation::Read, "visits");
+    allow(&root, "ann", Operation::Write, "counts");
+    ann.run(
+        "CREATE TABLE counts AS SELECT page, count(*) AS n FROM visits GROUP BY page, TUMBLE('1m')",
+    );
+    for time in [600_000, 1_000] {
+        assert_eq!(ann.query("counts")["warnings"], Value::Null);
+        root.run(&format!("INSERT INTO raw VALUES ('/', {time})"));
+        root.client.catch_up(TIMEOUT).unwrap();
+    }
+    until("the warning", || ann.query("counts")["warnings"].to_string().contains("allow Read"));
+    root.run("PAUSE secret");
+    ann.await_state("counts", "waiting", "upstream query of another user");
+    assert!(!ann.query("counts").to_string().contains("secret"));
 }

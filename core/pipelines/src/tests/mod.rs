@@ -6,6 +6,7 @@ mod dead_letters;
 mod edited_chains;
 mod edits;
 mod isolation;
+mod lookups;
 mod names;
 mod pull;
 mod recovery;

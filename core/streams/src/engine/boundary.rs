@@ -5,6 +5,7 @@ use super::Engine;
 use super::hold_plan::{TimeInputs, output_watermark};
 use super::holds::NO_HOLD;
 use super::inbox::NEVER;
+use super::join_audit::joined_tables;
 use super::progress::IDLE_AFTER_MS;
 use super::queued_rows::max_time;
 use super::timing::op;
@@ -75,6 +76,8 @@ pub(super) struct SourceState {
     pub writers: WriterProgress,
     /// The most writers that it has had. The claims of one that is dropped are deleted with it.
     pub writers_max: i64,
+    /// See `joined_tables`.
+    pub is_joined_table: bool,
     pub max_time: i64,
     /// When it last had a live record, and when it last ended a silence.
     pub live_ms: Option<i64>,
@@ -87,7 +90,10 @@ pub(super) struct SourceState {
 
 impl SourceState {
     pub fn all(plan: &Checked) -> BTreeMap<usize, SourceState> {
-        plan.sources().map(|(at, source)| (at, SourceState::new(source.time.is_some()))).collect()
+        let joined = joined_tables(plan);
+        plan.sources()
+            .map(|(at, s)| (at, SourceState::new(s.time.is_some(), joined.contains(&at))))
+            .collect()
     }
 
     /// Forgets what depends on the assigned partitions.
@@ -95,10 +101,11 @@ impl SourceState {
         (self.writers, self.max_time, self.live_ms) = (WriterProgress::default(), NEVER, None);
     }
 
-    fn new(has_time_column: bool) -> SourceState {
+    fn new(has_time_column: bool, is_joined_table: bool) -> SourceState {
         SourceState {
             writers: WriterProgress::default(),
             writers_max: 0,
+            is_joined_table,
             max_time: NEVER,
             live_ms: None,
             resumed_ms: None,

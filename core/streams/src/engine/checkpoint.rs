@@ -4,7 +4,8 @@ use super::exchange::LEGACY_SENDER;
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, ROWS_PER_RECORD};
 use super::task::Task;
-use super::{Engine, short_name};
+use super::{Engine, ReadRecords, short_name};
+use crate::ops::AuditSummary;
 use crate::plan::CheckedNode;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,6 +27,12 @@ const WRITERS: &str = "writers";
 const DEFERRED: &str = "deferred.";
 /// Of a table that is looked up: `Lookahead::first_time`.
 const FIRST_TIME: &str = "oldest";
+/// Of a joined table's partition: its `ReadRecords`.
+const READ: &str = "read";
+/// Of a table that is looked up: the `AuditSummary` of the process.
+const LOOKUPS: &str = "lookups";
+/// Of its partition: the entry of `LookupAudit::applied_times`.
+const APPLIED: &str = "applied";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint(BTreeMap<String, Vec<i64>>);
@@ -54,7 +61,25 @@ impl Checkpoint {
     pub(crate) fn rewound(mut self) -> Checkpoint {
         self.0.remove(PROCESSED);
         self.0.remove(SEEN);
+        self.0.remove(READ);
         self
+    }
+
+    /// `offset` is the committed one. Release 0.3 has counted nothing before it.
+    pub(crate) fn read_records(&self, offset: i64) -> ReadRecords {
+        match *self.list(READ) {
+            [start, end, count] => ReadRecords { start, end, count },
+            _ => ReadRecords { start: offset, end: offset, count: 0 },
+        }
+    }
+
+    pub(crate) fn with_read_records(mut self, read: ReadRecords) -> Checkpoint {
+        self.0.insert(READ.to_owned(), vec![read.start, read.end, read.count]);
+        self
+    }
+
+    pub(crate) fn lookup_audit(&self) -> AuditSummary {
+        AuditSummary::from_values(self.list(LOOKUPS).try_into().unwrap_or_default())
     }
 
     /// The lowest watermark of the task.
@@ -138,6 +163,15 @@ impl Engine {
             out.0
                 .insert(SEEN.to_owned(), vec![seen.max(-1), partition.idle_at_ms.is_some().into()]);
         }
+        if self.sources[&input].is_joined_table {
+            let audits = self.audited_lookups(input).map(|l| l.lookahead.lock().audit.summary);
+            let values = audits.reduce(AuditSummary::max).map(AuditSummary::values);
+            out.0.extend(values.map(|values| (LOOKUPS.to_owned(), values.into())));
+            let applied = self.audited_lookups(input).find_map(|lookup| {
+                lookup.lookahead.lock().audit.applied_times.get(&task.id.partition).copied()
+            });
+            out = out.with_read_records(partition.read).with(APPLIED, applied);
+        }
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
         out.with(HOLD, self.held_stream_time(input, task.id))
             .with(WRITERS, Some(self.sources[&input].writers_max).filter(|count| *count > 0))
@@ -157,6 +191,7 @@ impl Engine {
             let committed = from.get(&deferred_name(&self.shared.plan.nodes[*node]));
             hold.deferred = hold.deferred.max(committed);
         }
+        task.sources.entry(input).and_modify(|source| source.read = from.read_records(offset));
         if let (Some(partition), &[seen, is_live]) = (task.sources.get_mut(&input), from.list(SEEN))
         {
             partition.max_time = if seen < 0 { NEVER } else { seen };
@@ -169,6 +204,12 @@ impl Engine {
         if let Some(time) = from.get(FIRST_TIME).or((offset > 0).then_some(0)) {
             let lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
             lookups.for_each(|lookup| lookup.lookahead.lock().note_time(time));
+            self.audited_lookups(input).for_each(|l| l.lookahead.lock().audit.note_time(time));
+        }
+        for lookup in self.audited_lookups(input) {
+            let audit = &mut lookup.lookahead.lock().audit;
+            audit.restore(from.lookup_audit());
+            audit.applied_times.extend(from.get(APPLIED).map(|time| (partition, time)));
         }
     }
 

@@ -89,7 +89,8 @@ impl Engine {
         input: &InputBatch<'_>,
     ) -> Result<()> {
         self.observe_batch(id, node, &batch);
-        self.note_record_timestamps(node, &batch.rows, input);
+        self.note_stream_records(node, &batch.rows, input);
+        self.audit_table_records(id, node, &batch.rows, input.offsets);
         if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
             source.measure_skew(&batch.rows.times, input.times, self.now_ms);
         }

@@ -22,10 +22,12 @@ pub(super) struct Lookup {
     /// The sources and repartitions of the stream.
     streams: Vec<usize>,
     /// The table sources of the other side that feed no lookup's stream.
-    tables: Vec<usize>,
+    pub tables: Vec<usize>,
     /// If the table is a source as it is: the node whose rows are applied to its store.
     pub table_input: Option<usize>,
-    is_sql: bool,
+    pub is_sql: bool,
+    /// An aggregate of this plan computes the table.
+    pub reads_aggregate: bool,
     /// The stream has a time column and the table has none, so record timestamps order them.
     pub uses_record_timestamps: bool,
     pub lookahead: SharedLookahead,
@@ -73,6 +75,10 @@ impl Lookup {
             tables,
             table_input,
             is_sql,
+            reads_aggregate: plan
+                .ancestors([right])
+                .into_iter()
+                .any(|at| matches!(op(plan, at), Some(NodeOp::Aggregate(_)))),
         }
     }
 
@@ -136,25 +142,36 @@ impl Engine {
         let node = self.node_of(topic)?;
         let id = self.shared.task_of(node, partition);
         let batch = self.task(id)?.decode(node, topic, input, None)?;
+        self.audit_table_records(id, node, &batch.rows, input.offsets);
         self.preview_rows(node, &batch.rows)
     }
 
     pub(super) fn preview_rows(&self, source: usize, rows: &Chunk) -> Result<()> {
         self.previewing(source).try_for_each(|lookup| {
-            let inputs = LookupInputs {
-                is_derived: self.has_derived_input(lookup),
-                has_gaps: self.sources[&source].writers.coalesces,
-                has_two_clocks: lookup.uses_record_timestamps,
-            };
-            lookup.lookahead.lock().insert(rows, inputs)
+            let mut lookahead = lookup.lookahead.lock();
+            lookahead.inputs = self.lookup_inputs(lookup);
+            lookahead.insert(rows)
         })
     }
 
-    pub(super) fn note_record_timestamps(&self, source: usize, rows: &Chunk, of: &InputBatch<'_>) {
-        let Some(origin) = &rows.origin else { return };
-        for lookup in &self.shared.lookups {
-            if lookup.uses_record_timestamps && lookup.streams.contains(&source) {
-                lookup.lookahead.lock().note_stream_records(origin, of.offsets, of.times);
+    fn lookup_inputs(&self, lookup: &Lookup) -> LookupInputs {
+        LookupInputs {
+            is_derived: self.has_derived_input(lookup),
+            has_gaps: lookup.tables.iter().any(|table| self.sources[table].writers.coalesces),
+            has_two_clocks: lookup.uses_record_timestamps,
+        }
+    }
+
+    /// Call it before the rows are queued.
+    pub(super) fn note_stream_records(&self, source: usize, rows: &Chunk, of: &InputBatch<'_>) {
+        for lookup in self.shared.lookups.iter().filter(|l| l.streams.contains(&source)) {
+            let mut lookahead = lookup.lookahead.lock();
+            lookahead.inputs = self.lookup_inputs(lookup);
+            let audit = &mut lookahead.audit;
+            audit.stream_time = audit.stream_time.max(self.sources[&source].max_time);
+            if let Some(origin) = rows.origin.as_ref().filter(|_| lookup.uses_record_timestamps) {
+                let first_waiting = self.first_waiting(&origin.topic, origin.partition);
+                lookahead.note_stream_records(origin, (of.offsets, of.times), first_waiting);
             }
         }
     }

@@ -22,6 +22,7 @@ mod holds;
 mod inbox;
 mod interactive_query;
 mod io;
+mod join_audit;
 mod keying;
 #[cfg(test)]
 mod lateness_tests;
@@ -56,6 +57,7 @@ pub(crate) use fork_join::SPAWNED;
 pub(crate) use fork_join::STACK_BYTES;
 pub(crate) use holds::NO_HOLD;
 pub use io::InputBatch;
+pub(crate) use join_audit::{ReadRecords, Warnings, joined_tables};
 pub(crate) use keying::{KeyEncoding, KeyGroup, key_groups};
 pub(crate) use lookups::LookupTopics;
 pub use outputs::{OutputBatch, Outputs};

@@ -292,6 +292,8 @@ impl Engine {
             Err(e) if e.code != Code::BAD_MSG => return Err(e),
             _ => return Ok(false),
         };
+        // After a start, no step has set the holds yet.
+        self.update_holds()?;
         self.with_task(id, |task, env| task.forward(env, node, 0, rows))?;
         self.needs_flush.insert(id);
         Ok(true)

@@ -2,6 +2,7 @@
 
 use super::holds::NO_HOLD;
 use super::inbox::{NEVER, QueueItem};
+use super::join_audit::ReadRecords;
 use std::collections::VecDeque;
 
 /// The most probes that a partition remembers.
@@ -29,6 +30,8 @@ pub(super) struct SourceProgress {
     pub max_time: i64,
     /// A replay stops event time where the replayed commit has held it.
     pub replay_hold: i64,
+    /// Of a joined table.
+    pub read: ReadRecords,
     /// See `lookups`.
     pub deferred: VecDeque<QueueItem>,
 }
@@ -43,6 +46,7 @@ impl Default for SourceProgress {
             idle_at_ms: None,
             max_time: NEVER,
             replay_hold: NO_HOLD,
+            read: ReadRecords::default(),
             deferred: VecDeque::new(),
         }
     }

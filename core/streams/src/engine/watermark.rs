@@ -50,7 +50,12 @@ impl Task {
             };
             self.active_ms = env.now_ms;
             for lookup in env.shared.lookups.iter().filter(|l| l.table_input == Some(node)) {
-                lookup.lookahead.lock().remove(&rows)?;
+                let mut lookahead = lookup.lookahead.lock();
+                lookahead.remove(&rows)?;
+                // Derived inputs are joined by the timestamps of each key alone.
+                if lookup.is_sql && !lookahead.inputs.is_derived {
+                    lookahead.audit_applied(&rows, self.id.partition);
+                }
             }
             if rows.times.first().is_some_and(|time| *time >= current) {
                 self.idle_domains.remove(&domain);

@@ -37,7 +37,7 @@ mod window_tests;
 
 pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
-pub(crate) use join::{Lookahead, LookupInputs, SharedLookahead};
+pub(crate) use join::{AuditSummary, Lookahead, LookupInputs, SharedLookahead};
 pub use process::{Clock, ProcessFn, Processor, State};
 #[doc(hidden)]
 pub use table::{Materialize, TableCodec};

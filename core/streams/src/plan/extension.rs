@@ -15,6 +15,8 @@ const MARKER: &str = "requires_wellhead_0_4";
 const TAG_SEPARATOR: &str = "#sql:";
 /// The tag of [`Extension::Standard`].
 const STANDARD_TAG: &str = "standard";
+/// Like `STANDARD_TAG`, for a lookup FOR SYSTEM_TIME AS OF PROCTIME().
+const PROCTIME_TAG: &str = "proctime";
 /// Begins the tag of a source, and is followed by the indexes of its DATE columns.
 const DATES_TAG: &str = "dates=";
 const NEW_AGGREGATES: [&str; 5] = ["mode", "bit_and", "bit_or", "bit_xor", "single_value"];
@@ -89,7 +91,7 @@ impl Node {
     }
 
     fn is_standard(&self) -> bool {
-        self.tag() == Some(STANDARD_TAG)
+        matches!(self.tag(), Some(STANDARD_TAG | PROCTIME_TAG))
     }
 
     fn marker_text(&self) -> Option<&str> {
@@ -106,7 +108,7 @@ impl Node {
             Error::invalid_arg(format!("the plan needs a later version of Wellhead: {what}"))
         };
         if let Some(tag) =
-            self.tag().filter(|tag| *tag != STANDARD_TAG && !tag.starts_with(DATES_TAG))
+            self.tag().filter(|tag| !self.is_standard() && !tag.starts_with(DATES_TAG))
         {
             return Err(unknown(format!("unknown tag {tag}")));
         }
@@ -134,6 +136,11 @@ impl Plan {
     /// Like `push_standard`, for a node that `with_released_rules` must not change.
     pub(crate) fn push_required(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
         self.push_extended(op, inputs, &Extension::Required)
+    }
+
+    /// Like `push_standard`, for a lookup that asks for processing time.
+    pub(crate) fn push_proctime(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
+        self.push_tagged(op, inputs, PROCTIME_TAG)
     }
 
     pub(crate) fn push_join(
@@ -280,6 +287,11 @@ impl Plan {
 }
 
 impl Checked {
+    /// See [`Plan::push_proctime`].
+    pub(crate) fn is_proctime(&self, join: usize) -> bool {
+        self.plan.nodes[self.nodes[join].origin].tag() == Some(PROCTIME_TAG)
+    }
+
     /// See [`Plan::push_source`].
     pub(crate) fn date_columns(&self, source: usize) -> Vec<usize> {
         let node = &self.nodes[source];

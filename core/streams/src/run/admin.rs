@@ -2,7 +2,7 @@
 
 use super::client_config::ClientConfig;
 use super::commit_log::{self, CommitLog, latest_versions, version_of};
-use super::deploy::{consumed, missing_records};
+use super::deploy::{has_lost_records, is_joined_table, missing_records, reordered_table};
 use super::lookup::endpoints_topic;
 use super::manifest::{
     self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
@@ -12,6 +12,7 @@ use super::ranges::Connection;
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::source_table;
 use super::topics;
+use crate::engine::joined_tables;
 use crate::plan::{Checked, SourceKind};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -223,29 +224,54 @@ impl Applications {
         state_version: &str,
     ) -> Result<Option<String>> {
         let connection = self.connection();
-        let ApplicationResources { mut committed, history, .. } = find(connection, application)?;
-        let recorded = history?.active(application, &committed)?.map(|a| a.manifest.state_version);
-        let new = StateVersion::parse(state_version).since(&recorded.unwrap_or_default());
-        committed.retain(|tp, _| !new.names_source(&tp.topic));
+        let committed = self.replayed_offsets(application, state_version)?;
         for (_, source) in plan.sources() {
             let topic = &source.topic;
-            let is_stream = source.kind == SourceKind::Stream;
+            let needs_history = source.kind == SourceKind::Stream || is_joined_table(plan, topic);
             let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
             for (tp, extent) in connection.log_extents(partitions)? {
-                let (position, read) = (&committed[&tp], consumed(&committed[&tp]));
-                if is_stream && checkpoint(position).get(commit_log::HISTORY_LOST).is_some() {
+                let position = &committed[&tp];
+                if needs_history && checkpoint(position).get(commit_log::HISTORY_LOST).is_some() {
                     return Ok(Some(format!("{topic} was deleted and created again")));
                 } else if let Some(reason) = missing_records(source, position, &extent) {
                     return Ok(Some(reason));
-                } else if is_stream
+                } else if needs_history
                     && connection.cleanup_policy(topic)?.compacts
-                    && connection.count(&tp, read.clone())? < read.end - read.start
+                    && has_lost_records(connection, position)?
                 {
                     return Ok(Some(format!("{topic} has been compacted")));
                 }
             }
         }
         Ok(None)
+    }
+
+    /// A table in which such a rebuild may look up other versions than the first run has.
+    #[doc(hidden)]
+    pub fn reordered_table(
+        &self,
+        application: &str,
+        plan: &Checked,
+        state_version: &str,
+    ) -> Result<Option<String>> {
+        if joined_tables(plan).is_empty() {
+            return Ok(None);
+        }
+        reordered_table(
+            self.connection(),
+            plan,
+            &self.replayed_offsets(application, state_version)?,
+        )
+    }
+
+    /// The committed offsets, without those of the sources that this `state.version` replaces.
+    fn replayed_offsets(&self, application: &str, state_version: &str) -> Result<CommittedOffsets> {
+        let ApplicationResources { mut committed, history, .. } =
+            find(self.connection(), application)?;
+        let recorded = history?.active(application, &committed)?.map(|a| a.manifest.state_version);
+        let new = StateVersion::parse(state_version).since(&recorded.unwrap_or_default());
+        committed.retain(|tp, _| !new.names_source(&tp.topic));
+        Ok(committed)
     }
 
     fn description(&self, application: &str, found: ApplicationResources) -> Result<Description> {

@@ -334,6 +334,7 @@ pub(crate) struct SharedStatus {
     outage: Mutex<Option<Error>>,
     /// See [`App::awaited_writer`].
     awaited_writer: Mutex<Option<String>>,
+    timing_warnings: Mutex<upstream::WarningLog>,
 }
 impl SharedStatus {
     fn new(shutdown: ShutdownSignal) -> Arc<SharedStatus> {
@@ -348,6 +349,7 @@ impl SharedStatus {
             activity: AtomicU64::default(),
             outage: Mutex::new(None),
             awaited_writer: Mutex::new(None),
+            timing_warnings: Mutex::default(),
         })
     }
     /// The state, for the error of a call that timed out.
@@ -522,6 +524,11 @@ impl App {
     pub fn outage(&self) -> Option<Error> {
         let is_waiting = self.state() == State::Restoring;
         self.status.outage.lock().clone().filter(|_| is_waiting)
+    }
+    /// Why results may depend on timing: a SQL lookup that a replay may not repeat, or a writer
+    /// whose watermark cannot be followed. Each is also logged.
+    pub fn timing_warnings(&self) -> Vec<String> {
+        self.status.timing_warnings.lock().lines()
     }
     /// Which upstream query or application delays the results, if one is paused or stuck.
     pub fn awaited_writer(&self) -> Option<String> {

@@ -11,7 +11,7 @@ use super::ranges::{Connection, partitions_of};
 use super::record_filter::RecordFilters;
 use super::settings::Settings;
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
-use super::upstream::Upstream;
+use super::upstream::{Upstream, WarningLog};
 use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
 use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
@@ -55,6 +55,7 @@ pub struct Query {
     /// Reads the commit topics of `upstream`.
     writer_logs: Option<Box<dyn Consumer + Send + Sync>>,
     awaited_writer: Option<String>,
+    warnings: WarningLog,
     poll_records: usize,
     budget_bytes: Option<usize>,
     rows: Arc<Mutex<Results>>,
@@ -265,6 +266,7 @@ impl Query {
             upstream,
             writer_logs: None,
             awaited_writer: None,
+            warnings: WarningLog::default(),
             shutdown,
             poll_records,
             budget_bytes,
@@ -353,6 +355,9 @@ impl Query {
             self.upstream.finish(&mut self.engine);
             self.engine.release_live_holds();
             self.engine.step(true, now)?;
+        }
+        if self.until == Until::Dropped {
+            self.warnings.update(&"", self.upstream.warnings(&self.engine));
         }
         // Discard the output of sinks.
         self.engine.take_outputs();

@@ -436,6 +436,7 @@ impl Worker {
             .step(false, Some(now))
             .inspect_err(|e| self.outage.is_operator_error.set(e.code != Code::TRANSPORT))?;
         r.dirty |= r.engine.take_progress();
+        self.update_warnings(r);
         if r.draining.is_none() {
             pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.paused)?;
         }

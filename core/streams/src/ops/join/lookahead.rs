@@ -4,6 +4,7 @@
 //! met its rows. The join then takes its match from here. Nothing is stored: a restart reads these
 //! records again.
 
+use super::audit::{LATEST, LookupAudit};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::ops::TableCodec;
 use crate::state::Store;
@@ -18,6 +19,8 @@ use wellhead_client::TopicPartition;
 
 /// A row that is older than the whole table by no more than this was simply written before it.
 const BACKDATED_MS: i64 = 5_000;
+/// Versions are counted per period, because the counts are outside the memory budget.
+const PERIOD_MS: i64 = 10_000;
 
 /// All tasks of a process share one.
 pub type SharedLookahead = Arc<Mutex<Lookahead>>;
@@ -26,13 +29,19 @@ pub struct Lookahead {
     codec: TableCodec,
     /// By key and descending time: a presence byte, and the row.
     versions: SortedStore,
-    /// The number of versions with each timestamp.
-    times: BTreeMap<i64, usize>,
+    /// The number of versions in each period.
+    periods: BTreeMap<i64, usize>,
+    /// By partition: the greatest timestamp among them.
+    max_times: BTreeMap<i32, i64>,
+    /// One of them is queued behind a later one.
+    is_disordered: bool,
     /// The lowest timestamp that the table has ever had.
     pub(crate) first_time: Option<i64>,
-    inputs: LookupInputs,
-    /// By stream partition: from which offset on its records were written after which version.
-    written_after: BTreeMap<TopicPartition, VecDeque<(i64, i64)>>,
+    pub(crate) inputs: LookupInputs,
+    /// By stream partition: the offsets at which the timestamp of its queued records changes.
+    record_timestamps: BTreeMap<TopicPartition, VecDeque<(i64, i64)>>,
+    /// Only SQL updates it.
+    pub(crate) audit: LookupAudit,
 }
 
 /// Why the merge by event time may not suffice.
@@ -62,38 +71,65 @@ impl Lookahead {
         Lookahead {
             codec: TableCodec::new(schema),
             versions,
-            times: BTreeMap::new(),
+            periods: BTreeMap::new(),
+            max_times: BTreeMap::new(),
+            is_disordered: false,
             first_time: None,
             inputs: LookupInputs::default(),
-            written_after: BTreeMap::new(),
+            record_timestamps: BTreeMap::new(),
+            audit: LookupAudit::default(),
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.times.is_empty()
+        self.periods.is_empty()
     }
 
     pub(crate) fn clear(&mut self) {
+        self.clear_versions();
+        self.record_timestamps.clear();
+        self.audit = LookupAudit::default();
+    }
+
+    fn clear_versions(&mut self) {
         self.versions.clear();
-        self.times.clear();
-        self.written_after.clear();
+        self.periods.clear();
+        self.max_times.clear();
+        self.is_disordered = false;
     }
 
     pub(crate) fn note_time(&mut self, time: i64) {
         self.first_time = Some(time.min(self.first_time.unwrap_or(time)));
     }
 
-    pub(crate) fn insert(&mut self, rows: &Chunk, inputs: LookupInputs) -> Result<()> {
+    pub(crate) fn insert(&mut self, rows: &Chunk) -> Result<()> {
         let keys = self.codec.keys(rows.key_columns(), rows.len());
         let values = self.codec.values(rows.value_columns(), rows.len());
-        self.inputs = inputs;
+        let partition = rows.origin.as_ref().map_or(0, |origin| origin.partition);
         for (i, &time) in rows.times.iter().enumerate() {
-            let value = [&[u8::from(rows.op(i) != Op::Delete)], values.get(i)].concat();
+            let max_time = self.max_times.entry(partition).or_insert(time);
+            *max_time = time.max(*max_time);
+            if time < *max_time {
+                self.is_disordered = true;
+                self.remove_later_versions(keys.get(i), time)?;
+            }
+            let value = version_value(rows.op(i), values.get(i));
             self.versions.apply(&version_key(keys.get(i), time), Some(&value))?;
-            *self.times.entry(time).or_default() += 1;
+            *self.periods.entry(time / PERIOD_MS).or_default() += 1;
             self.note_time(time);
         }
         Ok(())
+    }
+
+    /// As in the table, a record replaces the earlier ones of its key, whatever their timestamps.
+    fn remove_later_versions(&mut self, key: &[u8], time: i64) -> Result<()> {
+        let (own, mut later) = (version_key(key, time), Vec::new());
+        self.versions.scan_from(key, key, &mut |found, _| {
+            let is_later = *found < *own;
+            later.extend(is_later.then(|| found.to_vec()));
+            Ok(is_later)
+        })?;
+        later.iter().try_for_each(|found| self.versions.apply(found, None))
     }
 
     /// Forgets rows that are applied to the table.
@@ -102,67 +138,108 @@ impl Lookahead {
             return Ok(());
         }
         let keys = self.codec.keys(rows.key_columns(), rows.len());
-        for (key, time) in keys.iter().zip(rows.times.iter()) {
-            self.versions.apply(&version_key(key, *time), None)?;
-            match self.times.get_mut(time) {
-                Some(count @ 2..) => *count -= 1,
-                _ => drop(self.times.remove(time)),
+        let values =
+            self.is_disordered.then(|| self.codec.values(rows.value_columns(), rows.len()));
+        for (i, &time) in rows.times.iter().enumerate() {
+            // A record further back in the queue may have the same key and timestamp.
+            let (key, mut is_own) = (version_key(keys.get(i), time), true);
+            if let Some(values) = &values {
+                self.versions.scan_from(&key, &key, &mut |_, value| {
+                    is_own = *value == *version_value(rows.op(i), values.get(i));
+                    Ok(false)
+                })?;
             }
+            if is_own {
+                self.versions.apply(&key, None)?;
+            }
+            match self.periods.get_mut(&(time / PERIOD_MS)) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(self.periods.remove(&(time / PERIOD_MS))),
+            }
+        }
+        if self.is_empty() {
+            self.clear_versions();
         }
         Ok(())
     }
 
-    pub(crate) fn note_stream_records(&mut self, of: &Origin, offsets: &[i64], timestamps: &[i64]) {
-        let Some((&oldest, _)) = self.times.first_key_value() else {
-            return self.written_after.clear();
-        };
-        let steps = self
-            .written_after
-            .entry(TopicPartition::new(of.topic.clone(), of.partition))
-            .or_default();
-        steps.drain(..steps.partition_point(|(_, time)| *time < oldest));
-        for (&offset, timestamp) in offsets.iter().zip(timestamps) {
-            if let Some((&time, _)) = self.times.range(..=timestamp).next_back()
-                && steps.back().is_none_or(|(_, last)| *last < time)
-            {
-                steps.push_back((offset, time));
+    /// Audits new rows of a table source. `is_keyed`: they have the key that is looked up.
+    pub(crate) fn audit_versions(&mut self, rows: &Chunk, is_keyed: bool) {
+        let keys = is_keyed.then(|| self.codec.keys(rows.key_columns(), rows.len()));
+        for (i, &time) in rows.times.iter().enumerate() {
+            self.audit.add_version(keys.as_ref().map(|keys| keys.get(i)), time);
+        }
+    }
+
+    /// Audits the rows that a task applies to the table. The merge takes one that is out of order
+    /// at the greatest timestamp before it, which the table does not store.
+    pub(crate) fn audit_applied(&mut self, rows: &Chunk, partition: i32) {
+        let (mut keys, audit) = (None, &mut self.audit);
+        let mut max_time = audit.applied_times.get(&partition).copied().unwrap_or(0);
+        for (i, &time) in rows.times.iter().enumerate() {
+            max_time = max_time.max(time);
+            if time < max_time {
+                let keys =
+                    keys.get_or_insert_with(|| self.codec.keys(rows.key_columns(), rows.len()));
+                audit.add_change(keys.get(i), max_time);
+            }
+        }
+        audit.applied_times.insert(partition, max_time);
+    }
+
+    /// Also forgets the partition's records before `first_waiting`, or all without it.
+    pub(crate) fn note_stream_records(
+        &mut self,
+        of: &Origin,
+        (offsets, timestamps): (&[i64], &[i64]),
+        first_waiting: Option<i64>,
+    ) {
+        let partition = TopicPartition::new(of.topic.clone(), of.partition);
+        let steps = self.record_timestamps.entry(partition).or_default();
+        steps
+            .drain(..first_waiting.map_or(steps.len(), |first| step_of(steps, first).unwrap_or(0)));
+        for (&offset, &timestamp) in offsets.iter().zip(timestamps) {
+            if steps.back().is_none_or(|(_, last)| *last != timestamp) {
+                steps.push_back((offset, timestamp));
             }
         }
     }
 
-    /// The version that a stream's row meets. `is_stored`: the table's store has the key.
-    pub(super) fn find(
-        &self,
-        key: &[u8],
-        (stream, row): (&Chunk, usize),
-        is_stored: bool,
-    ) -> Result<Version> {
-        let time = stream.times[row].max(self.write_time(stream, row).unwrap_or(0));
+    /// The time as of which each row of a stream meets the table.
+    pub(super) fn lookup_times(&self, stream: &Chunk) -> Vec<i64> {
+        let mut times = stream.times.to_vec();
+        if let Some(origin) = stream.origin.as_ref().filter(|_| self.inputs.has_two_clocks)
+            && let Some(steps) = self
+                .record_timestamps
+                .get(&TopicPartition::new(origin.topic.clone(), origin.partition))
+        {
+            for (time, offset) in times.iter_mut().zip(origin.offsets.iter()) {
+                *time = step_of(steps, *offset).map_or(*time, |step| steps[step].1.max(*time));
+            }
+        }
         // A row that predates the whole table was backdated, as by a load of history.
         let margin_ms = if self.inputs.has_two_clocks { 0 } else { BACKDATED_MS };
-        let time =
-            if Some(time.saturating_add(margin_ms)) < self.first_time { i64::MAX } else { time };
-        if time == stream.times[row] && !self.inputs.is_derived {
-            return Ok(Version::Applied);
-        }
-        match self.as_of(key, time)? {
-            Version::Applied if self.inputs.has_gaps && !is_stored => self.as_of(key, i64::MAX),
-            version => Ok(version),
-        }
+        let limit = self.first_time.map_or(i64::MIN, |first| first.saturating_sub(margin_ms));
+        times.iter_mut().filter(|time| **time < limit).for_each(|time| *time = LATEST);
+        times
     }
 
-    /// The timestamp of the last version that was written before the row's record.
-    fn write_time(&self, stream: &Chunk, row: usize) -> Option<i64> {
-        let origin = stream.origin.as_ref().filter(|_| !self.written_after.is_empty())?;
-        let steps =
-            self.written_after.get(&TopicPartition::new(origin.topic.clone(), origin.partition))?;
-        let offset = origin.offsets.get(row)?;
-        Some(steps[steps.partition_point(|(from, _)| from <= offset).checked_sub(1)?].1)
+    /// The version that a row with this lookup time meets.
+    pub(super) fn find(&self, key: &[u8], time: i64, event_time: i64) -> Result<Version> {
+        if time == event_time && !self.inputs.is_derived {
+            return Ok(Version::Applied);
+        }
+        self.as_of(key, time)
+    }
+
+    /// Whether compaction may have removed the version that a row without a match should meet.
+    pub(super) fn may_lack_version(&self, key: &[u8]) -> Result<bool> {
+        Ok(self.audit.has_offset_gaps && !matches!(self.as_of(key, LATEST)?, Version::Applied))
     }
 
     fn as_of(&self, key: &[u8], time: i64) -> Result<Version> {
         let mut found = Version::Applied;
-        if self.times.first_key_value().is_some_and(|(oldest, _)| *oldest <= time) {
+        if self.periods.first_key_value().is_some_and(|(oldest, _)| *oldest <= time / PERIOD_MS) {
             self.versions.scan_from(key, &version_key(key, time), &mut |_, value| {
                 found = match value {
                     [1, row @ ..] => Version::Row(row.to_vec()),
@@ -173,6 +250,14 @@ impl Lookahead {
         }
         Ok(found)
     }
+}
+
+fn version_value(op: Op, row: &[u8]) -> Vec<u8> {
+    if op == Op::Delete { vec![0] } else { [&[1], row].concat() }
+}
+
+fn step_of(steps: &VecDeque<(i64, i64)>, offset: i64) -> Option<usize> {
+    steps.partition_point(|(from, _)| *from <= offset).checked_sub(1)
 }
 
 /// Event times are not negative, and no encoded key is a prefix of another.

@@ -4,7 +4,8 @@
 //! results, which keep their timestamps. As in Kafka Streams, a row without a value is skipped, and
 //! one without a key is emitted only by a left join.
 
-use super::lookahead::{SharedLookahead, Version};
+use super::audit::{LATEST, Outcome, Probe, bucket_of};
+use super::lookahead::{Lookahead, SharedLookahead, Version};
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
@@ -50,6 +51,20 @@ impl LookupJoin {
             lookahead: None,
         })
     }
+
+    /// The lookahead, if it has an audit.
+    fn audited(&self) -> Option<&SharedLookahead> {
+        self.lookahead.as_ref().filter(|_| self.rules == Rules::Standard && !self.global)
+    }
+
+    fn audit_tombstones(&self, changes: &Chunk) {
+        let mut deleted = (0..changes.len()).filter(|i| changes.op(*i) == Op::Delete).peekable();
+        if let Some(lookahead) = self.audited().filter(|_| deleted.peek().is_some()) {
+            let keys = self.right.keys(changes.key_columns(), changes.len());
+            let audit = &mut lookahead.lock().audit;
+            deleted.for_each(|i| audit.add_change(keys.get(i), changes.times[i]));
+        }
+    }
 }
 
 impl Operator for LookupJoin {
@@ -66,6 +81,7 @@ impl Operator for LookupJoin {
     ) -> Result<usize> {
         let mut used = chunk.len();
         if port == 1 {
+            self.audit_tombstones(&chunk);
             return Ok(used);
         }
         let key: Vec<ArrayRef> = match &self.on {
@@ -79,7 +95,13 @@ impl Operator for LookupJoin {
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
-        let lookahead = self.lookahead.as_ref().map(|l| l.lock()).filter(|l| !l.is_empty());
+        let lookahead = self.lookahead.as_ref().map(|l| l.lock());
+        let lookahead = lookahead.filter(|l| self.audited().is_some() || !l.is_empty());
+        let times = lookahead.as_ref().map(|l| l.lookup_times(&chunk)).unwrap_or_default();
+        let has_gaps = lookahead.as_ref().is_some_and(|l| l.inputs.has_gaps);
+        // Without queued versions, tasks run in parallel.
+        let lookahead = lookahead.filter(|l| !l.is_empty());
+        let mut probes = Vec::with_capacity(times.len());
         for i in 0..chunk.len() {
             if found.bytes() > bytes_max {
                 used = i;
@@ -91,14 +113,20 @@ impl Operator for LookupJoin {
             }
             let null = nullable && self.rules.never_matches(&key, i);
             let mut buffer = None;
-            let row =
-                sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?.map(|e| e.row);
-            let version = match lookahead.as_ref().filter(|_| !null) {
-                Some(lookahead) => lookahead.find(keys.get(i), (&chunk, i), row.is_some())?,
-                None => Version::Applied,
-            };
+            let stored = sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?;
+            let mut version = Version::Applied;
+            if let Some(&time) = times.get(i).filter(|_| !null) {
+                let outcome = stored.as_ref().map_or(Outcome::Missing, |e| Outcome::Stored(e.time));
+                let mut probe = Probe { bucket: bucket_of(keys.get(i)), time, outcome };
+                if let Some(lookahead) = &lookahead {
+                    version = find_queued(lookahead, keys.get(i), chunk.times[i], &mut probe)?;
+                } else if has_gaps && stored.is_none() {
+                    probe.time = LATEST;
+                }
+                probes.push(probe);
+            }
             let row = match &version {
-                Version::Applied => row,
+                Version::Applied => stored.map(|entry| entry.row),
                 Version::Deleted => None,
                 Version::Row(row) => Some(&row[..]),
             };
@@ -108,6 +136,10 @@ impl Operator for LookupJoin {
             } else if null {
                 skipped.add(i);
             }
+        }
+        drop(lookahead);
+        if let Some(lookahead) = self.audited() {
+            lookahead.lock().audit.add_probes(&probes);
         }
         let right = self.right.decode_values(found.iter())?;
         cx.skip(&chunk, no_value, NO_VALUE);
@@ -119,4 +151,25 @@ impl Operator for LookupJoin {
         cx.emit(rows.replace(self.schema.clone(), columns));
         Ok(used)
     }
+}
+
+/// Corrects a probe of the table's store by the queued versions.
+fn find_queued(
+    lookahead: &Lookahead,
+    key: &[u8],
+    event_time: i64,
+    probe: &mut Probe,
+) -> Result<Version> {
+    let mut version = lookahead.find(key, probe.time, event_time)?;
+    if matches!((&version, probe.outcome), (Version::Applied, Outcome::Missing)) {
+        if lookahead.inputs.has_gaps {
+            (version, probe.time) = (lookahead.find(key, LATEST, event_time)?, LATEST);
+        } else if lookahead.may_lack_version(key)? {
+            probe.outcome = Outcome::MissingAtGap;
+        }
+    }
+    if !matches!(version, Version::Applied) {
+        probe.outcome = Outcome::Queued;
+    }
+    Ok(version)
 }

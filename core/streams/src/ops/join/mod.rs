@@ -1,6 +1,7 @@
 //! Join operators: `lookup` (stream-table and global), `temporal` (stream-table with a grace
 //! period), `tables`, `streams` (windowed) and `foreign_key`. `sides` has the shared code.
 
+mod audit;
 mod foreign_key;
 mod lookahead;
 mod lookup;
@@ -9,6 +10,7 @@ mod streams;
 mod tables;
 mod temporal;
 
+pub(crate) use audit::AuditSummary;
 pub use foreign_key::{ResponseResolver, SubscriptionReceiver, SubscriptionSender};
 pub(crate) use lookahead::{Lookahead, LookupInputs, SharedLookahead};
 

@@ -1,6 +1,7 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
 use super::compacted::CONVERTED;
+use super::joined_tables::{has_lost_records, is_joined_table, reordered_table};
 use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
@@ -444,7 +445,16 @@ impl Deployer<'_> {
             checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
-        self.check_gaps(target, &unread)?;
+        self.check_gaps(observed, target, &unread)?;
+        if !nodes.is_empty()
+            && let Some(table) = reordered_table(self.connection, plan, &observed.committed)?
+        {
+            tracing::warn!(
+                "{}: the rebuild may have joined rows with other versions of {table} than the \
+                 first run, because they came out of timestamp order",
+                self.config.application
+            );
+        }
         for entry in engine.dropped_records().lost() {
             tracing::warn!("{}: during the rebuild, {entry}", self.config.application);
         }
@@ -479,7 +489,12 @@ impl Deployer<'_> {
     }
 
     /// Offsets without records are transaction markers, unless the topic is compacted.
-    fn check_gaps(&self, target: &TargetState, gaps: &OffsetRanges) -> Result<()> {
+    fn check_gaps(
+        &self,
+        observed: &ObservedState,
+        target: &TargetState,
+        gaps: &OffsetRanges,
+    ) -> Result<()> {
         let needed = target
             .rebuilds
             .iter()
@@ -488,6 +503,7 @@ impl Deployer<'_> {
             if self.config.rebuild != Rebuild::Partial
                 && gaps.keys().any(|tp| *tp.topic == source.topic)
                 && self.connection.cleanup_policy(&source.topic)?.compacts
+                && self.may_lack_records(observed, target, &source.topic)?
             {
                 return Err(
                     self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic))
@@ -495,6 +511,20 @@ impl Deployer<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Only the records of a joined table are counted.
+    fn may_lack_records(
+        &self,
+        observed: &ObservedState,
+        target: &TargetState,
+        topic: &str,
+    ) -> Result<bool> {
+        let mut may_lack = !is_joined_table(&target.plan, topic);
+        for commit in observed.inputs().filter(|o| *o.topic == *topic) {
+            may_lack = may_lack || has_lost_records(self.connection, commit)?;
+        }
+        Ok(may_lack)
     }
 }
 

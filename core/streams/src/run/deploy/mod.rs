@@ -10,6 +10,7 @@ mod compacted;
 mod convert;
 mod discover;
 mod expired;
+mod joined_tables;
 mod partial;
 mod reconcile;
 mod sink_diff;
@@ -18,6 +19,7 @@ mod version;
 
 pub use compacted::CONVERTED;
 pub use discover::sample;
+pub use joined_tables::{has_lost_records, is_joined_table, reordered_table};
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
 use super::dead_letters::DeadLetterQueue;

@@ -4,8 +4,8 @@
 //! treats all input before them as processed.
 
 use super::target::ObservedState;
-use super::{Deployer, emits_events};
-use crate::engine::Checkpoint;
+use super::{Deployer, emits_events, is_joined_table};
+use crate::engine::{Checkpoint, ReadRecords};
 use crate::plan::SourceKind;
 use crate::run::Rebuild;
 use crate::run::manifest::{FIRST_OFFSET, GENERATION};
@@ -33,9 +33,12 @@ impl Deployer<'_> {
             for (tp, extent) in self.connection.extents(partitions)? {
                 let is_unread = !source.from_latest && !observed.committed.contains_key(&tp);
                 if is_unread || new.names_source(&source.topic) {
-                    let first = Checkpoint::default()
+                    let mut first = Checkpoint::default()
                         .with(GENERATION, generation)
                         .with(FIRST_OFFSET, Some(extent.start));
+                    if is_joined_table(plan, &source.topic) {
+                        first = first.with_read_records(ReadRecords::default());
+                    }
                     let start = offset_with_metadata(&tp, extent.start, &first, sinks.as_deref());
                     observed.committed.insert(tp.clone(), start);
                 }

@@ -111,6 +111,16 @@ impl Chain {
         self.links[0].append(input);
     }
 
+    /// Enough for the first application to start and to process a record.
+    fn take_turns(&self) {
+        (0..25).for_each(|_| self.run(&[0], 1));
+    }
+
+    fn warnings(&self, nth: usize) -> String {
+        let processes = self.links[nth].processes.borrow();
+        processes.values().flatten().flat_map(|p| p.worker.timing_warnings()).collect()
+    }
+
     fn edit(&self, nth: usize, sql: &str) {
         self.links[nth].stop_all();
         self.links[nth].plan.replace(checked(&format!("{RELATIONS} {sql}")));
@@ -268,6 +278,7 @@ fn a_stopped_writer_holds_the_watermark_until_its_timeout() {
     assert_eq!(chain.settle(&[0, 2]), expected);
     chain.world.clock.advance(60_000);
     assert!(chain.settle(&[0, 2]).len() > expected.len());
+    assert!(chain.warnings(2).contains("chain-1, which has not committed"));
 }
 
 #[test]
@@ -276,6 +287,7 @@ fn idle_writers_cycles_and_recreated_topics_hold_nothing_back() {
     let chain = Chain::calm(&[COPY, "INSERT INTO m SELECT k, g, v FROM n", &feedback]);
     chain.append(&rows(3, 0));
     chain.settle(&[0, 1, 2]);
+    assert!(chain.warnings(2).contains("chain-1, which is in a cycle"));
     // A plain producer writes the topic too.
     let plain = |phase| -> Input {
         let own = rows(3, phase).into_iter().filter(|(tp, _)| *tp.topic == *"in");
@@ -358,4 +370,98 @@ fn a_lookup_waits_for_an_aggregate_that_backfills() {
         let output = through_kills(&[table, join], &rows(seed, 0), seed, Guarantee::ExactlyOnce);
         assert_eq!(output.len(), 60);
     });
+}
+
+const LOOKUP: &str = "CREATE STREAM out AS SELECT a.v, t.v AS w FROM a LEFT JOIN t ON a.k = t.k";
+
+/// Runs a query while the records are written, with a restart before one of them.
+fn run_live(sql: &str, input: &Input, restart_at: usize) -> Chain {
+    let live = Chain::calm(&[sql]);
+    for (nth, record) in input.iter().enumerate() {
+        if nth == restart_at {
+            live.links[0].stop_all();
+        }
+        live.append(&vec![record.clone()]);
+        live.take_turns();
+    }
+    live
+}
+
+#[test]
+fn a_live_lookup_equals_its_backlog_or_warns() {
+    let timed = format!(
+        "CREATE STREAM e (k string KEY, v timestamp) WITH (topic = 'in', timestamp = 'v'); {}",
+        LOOKUP.replace("FROM a", "FROM e a")
+    );
+    each_seed(24, |seed| {
+        let (world, is_ordered) = (World::new(seed, NONE), seed % 3 == 0);
+        let draw = |nth: i64| {
+            let is_table = nth < 5 && (world.below(2) == 0 || is_ordered && nth == 0);
+            let is_backdated = !is_ordered && world.below(3) == 0;
+            let time = 10_000 * if is_backdated { world.below(9) as i64 } else { nth + 4 };
+            let key = ["x", "y"][world.below(2) as usize];
+            let (tp, mut record) = row(if is_table { "other" } else { "in" }, key, nth, time);
+            record.value.take_if(|_| is_table && world.below(4) == 0);
+            (tp, record)
+        };
+        let (input, sql) = ((0..6).map(draw).collect(), [LOOKUP, &timed][seed as usize % 2]);
+        let live = run_live(sql, &input, world.below(12) as usize);
+        let (output, warnings) = (live.settle(&[0]), live.warnings(0));
+        assert!(!is_ordered || warnings.is_empty(), "{warnings}");
+        if !warnings.contains("out of timestamp order") {
+            assert_eq!(output, over_backlog(sql, &input), "{input:?}");
+        }
+    });
+}
+
+#[test]
+fn a_table_that_is_out_of_order_gives_its_last_written_version_or_a_warning() {
+    let input = |stream_time| -> Input {
+        let versions = (1..).zip([10_000, 60_000, 20_000]).map(|(v, t)| row("other", "x", v, t));
+        versions.chain([row("in", "x", 0, stream_time)]).collect()
+    };
+    assert_eq!(over_backlog(LOOKUP, &input(0)), [r#"{"k":"x","v":0,"w":3}"#]);
+    assert!(run_live(LOOKUP, &input(40_000), 2).warnings(0).contains("out of timestamp order"));
+}
+
+#[test]
+fn only_a_change_of_a_backdated_rows_key_is_counted_and_proctime_accepts_it() {
+    let table = |key, time| row("other", key, time, time);
+    let input =
+        vec![table("x", 20_000), row("in", "x", 1, 1), table("y", 30_000), table("x", 40_000)];
+    let live = run_live(LOOKUP, &input, usize::MAX);
+    live.links[0].stop_all();
+    live.take_turns();
+    assert!(live.warnings(0).ends_with("(records: 1)"), "{}", live.warnings(0));
+    let explicit = LOOKUP.replace(" ON", " FOR SYSTEM_TIME AS OF PROCTIME() ON");
+    assert_eq!(run_live(&explicit, &input, usize::MAX).warnings(0), "");
+}
+
+#[test]
+fn a_backlog_warns_where_timestamps_do_not_give_the_version() {
+    let chain = Chain::calm(&[LOOKUP]);
+    let versions = [("y", 10_000), ("x", 10_000), ("x", 30_000)];
+    chain.append(&versions.map(|(key, time)| row("other", key, time, time)).into());
+    chain.append(&vec![row("in", "y", 1, 1), row("in", "x", 2, 20_000)]);
+    chain.world.set_config("other", "cleanup.policy", "compact");
+    chain.world.roll_segments("other");
+    chain.world.topics.borrow_mut().get_mut(&row("other", "x", 0, 0).0).unwrap().clean(40_000);
+    chain.run(&[0], 500);
+    for cause in ["older than the table's first record", "compaction may have removed"] {
+        assert!(chain.warnings(0).contains(cause), "{}", chain.warnings(0));
+    }
+}
+
+#[test]
+fn a_lookup_stops_waiting_for_a_source_that_its_writer_no_longer_reads() {
+    let table = |from| format!("CREATE TABLE d AS SELECT k, count(*) AS v FROM {from} GROUP BY k");
+    let join = "CREATE TABLE d (k string KEY, v int);
+        CREATE STREAM out AS SELECT m.v FROM m LEFT JOIN d ON m.k = d.k";
+    let chain = Chain::calm(&[&table(UNION), COPY_B, join]);
+    chain.run(&[0, 1, 2], 500);
+    chain.edit(0, &table("a"));
+    chain.append(&vec![row("other", "x", 1, 1)]);
+    assert!(chain.settle(&[1, 2]).is_empty());
+    assert_eq!(chain.settle(&[0, 1, 2]).len(), 1);
+    assert!(chain.warnings(2).contains("intermediate values of an aggregate"));
 }

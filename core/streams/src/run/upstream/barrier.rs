@@ -37,6 +37,10 @@ impl Barrier {
                     graph.is_stale |= ends.is_err();
                     self.ends = ends.ok().map(|ends| (ends, graph.version));
                 }
+                if let Some((ends, _)) = &mut self.ends {
+                    // An edit may remove a source, and the catalog also lists global tables.
+                    ends.retain(|topic, _| writer.sources().any(|source| source == topic));
+                }
                 let has_read = self.ends.iter().any(|(ends, _)| writer.has_committed(ends));
                 if !has_read || !self.flush.poll(writer) {
                     writer.behind_ms.get_or_insert(connection.clock.wall_ms());

@@ -25,6 +25,8 @@ struct Outline {
     log: (String, i64),
     sources: BTreeSet<String>,
     sinks: TopicIds,
+    /// The reader may not read its commit topic.
+    is_forbidden: bool,
 }
 
 #[derive(Default)]
@@ -42,6 +44,8 @@ pub struct WriterGraph {
     /// The partition counts and ids of the writers' visible sources.
     pub partitions: BTreeMap<String, i32>,
     source_ids: TopicIds,
+    /// The writers that are not followed, because the reader's output reaches them.
+    pub cyclic: Vec<String>,
     /// Rises when the writers or their sources change.
     pub version: u64,
     /// Another scan should follow soon.
@@ -72,6 +76,10 @@ impl WriterGraph {
         }
         self.select_writers(&topics);
         self.read_writers(connection)?;
+        for writer in self.writers.values_mut() {
+            let is_visible = writer.sources().all(|source| topics.contains_key(source));
+            writer.has_hidden_source = !is_visible;
+        }
         let ids = self.writers.values().flat_map(Writer::sources).filter_map(id_of).collect();
         self.version += u64::from(std::mem::replace(&mut self.source_ids, ids) != self.source_ids);
         self.partitions =
@@ -100,13 +108,14 @@ impl WriterGraph {
             let mut unresolved = BTreeMap::new();
             for (program, mut buffer) in log_reader::read(connection, ranges)? {
                 let (records, end) = (buffer.take(), ends[&program]);
-                if records.is_empty() && length < end {
+                if records.is_empty() && length < end && buffer.is_allowed != Some(false) {
                     unresolved.insert(program, end);
                     continue;
                 }
                 let log = (log_id(&program).cloned().unwrap_or_default(), end);
                 let outline = self.outlines.entry(program).or_default();
                 outline.log = log;
+                outline.is_forbidden = buffer.is_allowed.map_or(outline.is_forbidden, |is| !is);
                 for (mut record, _) in records {
                     let Some(progress) = record.progress else { continue };
                     record.topic_ids.retain(|topic, _| progress.sinks.contains_key(topic));
@@ -124,12 +133,14 @@ impl WriterGraph {
     }
 
     fn select_writers(&mut self, topics: &Topics) {
-        let mut selected = self.upstream_of(&mut self.topics.iter());
+        let all = self.upstream_of(&mut self.topics.iter());
         // In a cycle, each application would wait for the other.
-        selected.retain(|application| {
+        let (mut selected, cyclic): (Vec<_>, _) = all.into_iter().partition(|application| {
             let above = self.with_upstream(application);
             above.iter().all(|other| self.outlines[other].sources.is_disjoint(&self.sinks))
         });
+        self.cyclic = cyclic;
+        selected.retain(|application| !self.outlines[application].is_forbidden);
         // The claims of a former writer still cover its unprocessed records.
         for (_, writer) in self.writers.iter_mut().filter(|(a, _)| !selected.contains(a)) {
             self.version += u64::from(writer.log_id.take().is_some());
@@ -181,6 +192,11 @@ impl WriterGraph {
         let all = self.with_upstream(application);
         let mut writers = all.iter().filter_map(|other| self.writers.get(other));
         writers.any(|writer| writer.progress.as_ref().is_none_or(|progress| progress.coalesces))
+    }
+
+    /// The applications whose commit topics are visible but not readable. Any may be a writer.
+    pub fn forbidden(&self) -> impl Iterator<Item = &String> {
+        self.outlines.iter().filter(|(_, outline)| outline.is_forbidden).map(|(name, _)| name)
     }
 
     /// The writers that have a commit topic.

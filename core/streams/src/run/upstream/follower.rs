@@ -6,7 +6,7 @@ use super::discovery::WriterGraph;
 use super::gate::LookupGate;
 use super::log_reader::{RecordBuffer, application_of, log_of};
 use super::writer::{Writer, event_time};
-use crate::engine::{Engine, NO_HOLD, SourceDemand, WriterProgress};
+use crate::engine::{Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
 use crate::run::port::Consumer;
 use crate::run::ranges::Connection;
 use crate::run::settings::Settings;
@@ -229,6 +229,10 @@ impl Upstream {
         })
     }
 
+    pub fn warnings(&self, engine: &Engine) -> Warnings {
+        super::warnings::collect(&self.graph, engine, self.catalog.is_some())
+    }
+
     /// The reader's name, if it is a stored query.
     pub fn own_name(&self) -> Option<String> {
         let own = self.graph.stored.iter().find(|s| s.application == self.graph.application);
@@ -295,12 +299,6 @@ impl Upstream {
             }
             writer.is_gone = writer.behind_ms.is_some_and(is_overdue)
                 || connection.cluster.members(application).unwrap_or_default().is_empty();
-            if writer.is_gone {
-                tracing::warn!(
-                    "no longer waiting for the upstream application {application}, which has not \
-                     committed within writer.timeout.ms. If it resumes, its rows may be late"
-                );
-            }
         }
     }
 

@@ -42,6 +42,8 @@ pub fn ends(connection: Connection<'_>, applications: &[String]) -> BTreeMap<Str
 /// Collects the values of one commit topic. Parsing waits, because most are deleted again.
 #[derive(Default)]
 pub struct RecordBuffer {
+    /// Whether the reader may read the topic, if a fetch has shown that.
+    pub is_allowed: Option<bool>,
     assembler: FragmentAssembler,
     /// By key: the offset, the timestamp and the value.
     values: BTreeMap<Vec<u8>, (i64, i64, Vec<u8>)>,
@@ -49,6 +51,7 @@ pub struct RecordBuffer {
 
 impl RecordBuffer {
     pub fn push(&mut self, set: &RecordSet, offsets: &Range<i64>) -> Result<()> {
+        self.is_allowed = Some(true);
         for (record, &time_ms) in set.iter().zip(set.timestamps()) {
             let Some(key) = record.key.filter(|_| offsets.contains(&record.offset)) else {
                 continue;
@@ -97,8 +100,12 @@ pub fn read(
                 Event::Records(set) => (application_of(&set.topic), set.last_offset() + 1),
                 Event::PartitionEof { topic, offset, .. } => (application_of(topic), *offset),
                 Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
-                    tracing::info!("cannot follow the watermarks of an application: {e}");
-                    e.location().and_then(|at| ranges.remove(application_of(&at.topic)));
+                    if let Some(application) = e.location().map(|at| application_of(&at.topic))
+                        && let Some(buffer) = buffers.get_mut(application)
+                    {
+                        buffer.is_allowed = Some(false);
+                        ranges.remove(application);
+                    }
                     continue;
                 }
                 _ => continue,

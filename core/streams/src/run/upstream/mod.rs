@@ -6,9 +6,11 @@ mod discovery;
 mod follower;
 mod gate;
 mod log_reader;
+mod warnings;
 mod writer;
 
 pub(super) use follower::Upstream;
+pub(super) use warnings::WarningLog;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

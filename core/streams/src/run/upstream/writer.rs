@@ -35,6 +35,8 @@ pub struct Writer {
     pub behind_ms: Option<i64>,
     /// It was dropped or has timed out, so nothing waits for it.
     pub is_gone: bool,
+    /// The last scan did not find one of its sources.
+    pub has_hidden_source: bool,
 }
 
 /// Watermarks that take effect when the rows before them have passed the writer's repartitions.

@@ -105,6 +105,16 @@ impl Worker {
         Ok(())
     }
 
+    pub(super) fn update_warnings(&self, r: &WorkerState) {
+        let (warnings, name) = (r.progress.upstream.warnings(&r.engine), &self.config.application);
+        self.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
+    }
+
+    #[cfg(test)]
+    pub fn timing_warnings(&self) -> Vec<String> {
+        self.status.timing_warnings.lock().lines()
+    }
+
     /// Emits the results that wait only for inputs to become idle.
     pub(super) fn release_holds(&mut self, r: &mut WorkerState) -> Result<()> {
         r.progress.upstream.catch_up(self.connection(), &mut r.engine)?;

@@ -57,6 +57,9 @@ pub(super) fn join(
     let inputs = [left.rows.node, right.rows.node];
     let node = match op {
         NodeOp::UnboundedJoin(op) => plan.push_join(op, rules, inputs),
+        op if join.as_of.is_some() && strategy == (Strategy::Lookup { grace_ms: None }) => {
+            plan.push_proctime(op, inputs.into())
+        }
         op => plan.push_standard(op, inputs.into()),
     };
     let mut at = result(plan, node, strategy, [&left, &right], scope)?;

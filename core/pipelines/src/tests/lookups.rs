@@ -1,0 +1,113 @@
+//! Edits of queries that join a stream with a table.
+
+use super::*;
+use wellhead_client::admin::NewTopic;
+
+const SALES: &str = "CREATE STREAM sales (item string KEY, at timestamp) WITH (partitions = 1);";
+const PRICES: &str = "CREATE TABLE prices (item string KEY, p int) WITH (partitions = 1);";
+
+fn revenue(table: &str, options: &str, columns: &str) -> String {
+    format!(
+        "CREATE OR REPLACE TABLE revenue {options} AS SELECT s.item, sum(p) AS total {columns}
+         FROM sales s JOIN {table} t ON s.item = t.item GROUP BY s.item, TUMBLE('1d')"
+    )
+}
+
+impl User {
+    /// Writes a record of the key `tea`, and waits for the queries.
+    fn write_tea(&self, topic: &str, json: &str, timestamp_ms: i64) {
+        let (key, value) = (Some(&b"tea"[..]), Some(json.as_bytes()));
+        self.produce(&ProducerRecord { key, value, timestamp_ms, ..ProducerRecord::to(topic) });
+        self.client.catch_up(TIMEOUT).unwrap();
+    }
+}
+
+#[test]
+fn a_rebuild_that_would_look_up_other_versions_must_be_accepted() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!("{SALES} {PRICES} {}", revenue("prices", "", "")));
+    user.write_tea("prices", r#"{"p":1}"#, 20_000);
+    user.write_tea("sales", "{}", 1_000);
+    user.run("PAUSE revenue");
+    user.await_state("revenue", "paused", "");
+    user.write_tea("prices", r#"{"p":2}"#, 30_000);
+    let edit = |options| revenue("prices", options, ", max(p) AS top");
+    user.refused(&edit(""), "other versions of prices");
+
+    user.run("RESUME revenue");
+    user.client.catch_up(TIMEOUT).unwrap();
+    until("the warning", || user.query("revenue")["warnings"].to_string().contains("records: 1"));
+    user.refused(&edit(""), "WITH (backfill = true)");
+    assert_eq!(user.column("SELECT * FROM revenue", "total"), [1]);
+    assert!(user.run(&edit("WITH (backfill = true)")).message.contains("may meet other versions"));
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.column("SELECT * FROM revenue", "total"), [2]);
+}
+
+#[test]
+fn transaction_markers_in_a_table_do_not_prevent_a_rebuild() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let taxed =
+        |n| format!("CREATE OR REPLACE TABLE taxed AS SELECT item, p * {n} AS p FROM prices;");
+    user.run(&format!("{SALES} {PRICES} {} {}", taxed(2), revenue("taxed", "", "")));
+    for price in [1, 10] {
+        user.write_tea("prices", &format!(r#"{{"p":{price}}}"#), price * 1_000);
+        user.write_tea("sales", "{}", price * 1_000 + 1);
+    }
+    for (edit, total) in [(revenue("taxed", "", ", max(p) AS top"), 22), (taxed(3), 33)] {
+        user.run(&edit);
+        user.client.catch_up(TIMEOUT).unwrap();
+        assert_eq!(user.column("SELECT * FROM revenue", "total"), [total]);
+    }
+}
+
+#[test]
+fn a_refill_or_rebuild_over_a_compacted_table_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("log.cleaner.backoff.ms", "20")]);
+    let configs =
+        [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let topic = NewTopic {
+        name: "prices".into(),
+        partitions: 1,
+        replication: 1,
+        configs,
+        assignment: vec![],
+    };
+    user.admin.create_topics(&[topic], TIMEOUT, false).unwrap();
+    let sold = |n| {
+        format!(
+            "CREATE OR REPLACE STREAM sold WITH (backfill = true) AS
+             SELECT s.item, p * {n} AS p FROM sales s JOIN prices t ON s.item = t.item;"
+        )
+    };
+    user.run(&format!("{SALES} {PRICES} {} {}", sold(1), revenue("prices", "", "")));
+    user.write_tea("prices", r#"{"p":1}"#, 1_000);
+    user.write_tea("sales", "{}", 2_000);
+    for timestamp_ms in [3_000, 4_000] {
+        user.write_tea("prices", r#"{"p":2}"#, timestamp_ms);
+    }
+    until("the compaction", || user.values("prices").len() < 3);
+    user.refused(&sold(2), "prices has been compacted");
+    user.refused(&revenue("prices", "", ", max(p) AS top"), "prices has been compacted");
+}
+
+#[test]
+fn a_refill_does_not_give_a_match_to_a_row_that_preceded_the_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let sold = |n| {
+        format!(
+            "CREATE OR REPLACE STREAM sold AS
+             SELECT s.item, p * {n} AS p FROM sales s LEFT JOIN prices t ON s.item = t.item;"
+        )
+    };
+    user.run(&format!("{SALES} {PRICES} {}", sold(1)));
+    user.run("CREATE TABLE totals AS SELECT item, sum(p) AS n FROM sold GROUP BY item");
+    user.write_tea("sales", "{}", 1_000);
+    user.write_tea("prices", r#"{"p":1}"#, 9_000);
+    user.refused(&sold(2), "before its first record");
+}

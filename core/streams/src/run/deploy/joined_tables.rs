@@ -1,0 +1,47 @@
+//! Checks that a replay would join a stream with the same versions of a table as the first run.
+
+use super::consumed;
+use crate::engine::joined_tables;
+use crate::plan::Checked;
+use crate::run::manifest::{CommittedOffsets, checkpoint};
+use crate::run::ranges::Connection;
+use wellhead_base::Result;
+use wellhead_client::TopicPartitionOffset;
+
+pub fn is_joined_table(plan: &Checked, topic: &str) -> bool {
+    let joined = joined_tables(plan);
+    plan.sources().any(|(at, source)| source.topic == topic && joined.contains(&at))
+}
+
+/// Whether a source partition has fewer records than were read. Where those were not counted, each
+/// offset stands for one.
+pub fn has_lost_records(connection: Connection<'_>, commit: &TopicPartitionOffset) -> Result<bool> {
+    let (first, read) = (consumed(commit).start, checkpoint(commit).read_records(commit.offset));
+    let expected = read.count + (read.start - first).max(0);
+    Ok(expected > 0 && connection.count(&commit.tp(), first..read.end)? < expected)
+}
+
+/// A table whose records were not written in the order of their timestamps and the stream's.
+pub fn reordered_table(
+    connection: Connection<'_>,
+    plan: &Checked,
+    committed: &CommittedOffsets,
+) -> Result<Option<String>> {
+    let tables = committed.keys().filter(|tp| is_joined_table(plan, &tp.topic));
+    for (tp, extent) in connection.extents(tables.cloned())? {
+        let commit = checkpoint(&committed[&tp]);
+        let (audit, read) = (commit.lookup_audit(), commit.read_records(committed[&tp].offset));
+        let (mut is_reordered, unread) =
+            (audit.reordered > 0, read.end.max(extent.start)..extent.end);
+        if !is_reordered && audit.has_passed(0) && !unread.is_empty() {
+            connection.read([(tp.clone(), unread)].into(), |set| {
+                is_reordered |= set.timestamps().iter().any(|time| audit.has_passed(*time));
+                Ok(())
+            })?;
+        }
+        if is_reordered {
+            return Ok(Some(tp.topic.to_string()));
+        }
+    }
+    Ok(None)
+}

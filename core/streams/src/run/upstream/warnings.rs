@@ -1,0 +1,64 @@
+//! Warns where results depend on timing: writers that cannot be followed, and lookups.
+
+use super::discovery::WriterGraph;
+use crate::engine::{Engine, Warnings};
+use crate::run::commit_log::TOPIC_SUFFIX;
+
+/// The current warnings. Each is logged when it appears.
+#[derive(Default)]
+pub struct WarningLog(Warnings);
+
+impl WarningLog {
+    pub fn update(&mut self, prefix: &dyn std::fmt::Display, current: Warnings) {
+        for text in current.keys().filter(|text| !self.0.contains_key(*text)) {
+            tracing::warn!("{prefix}{text}");
+        }
+        self.0 = current;
+    }
+
+    pub fn lines(&self) -> Vec<String> {
+        let lines = self.0.iter().map(|(text, count)| match count {
+            Some(count) => format!("{text} (records: {count})"),
+            None => text.clone(),
+        });
+        lines.collect()
+    }
+}
+
+/// `is_stored`: the reader sees all commit topics, whose names its owner must not learn.
+pub(super) fn collect(graph: &WriterGraph, engine: &Engine, is_stored: bool) -> Warnings {
+    let mut warnings = engine.lookup_warnings();
+    let mut causes = unfollowed_writers(graph);
+    if let Some(application) = graph.forbidden().next().filter(|_| engine.waits_for_writers()) {
+        if !is_stored {
+            causes.push(format!(
+                "{application}, in case it writes a source: allow Read on \
+                 {application}{TOPIC_SUFFIX}"
+            ));
+        } else if !warnings.is_empty() || engine.counters().late > 0 {
+            causes.push(format!(
+                "a program, in case it writes a source: allow Read on its topic APP{TOPIC_SUFFIX}"
+            ));
+        }
+    }
+    let texts = causes.iter().map(|c| format!("rows may be late without the watermark of {c}"));
+    warnings.extend(texts.map(|text| (text, None)));
+    warnings
+}
+
+fn unfollowed_writers(graph: &WriterGraph) -> Vec<String> {
+    let mut causes = Vec::new();
+    for application in &graph.cyclic {
+        let stored = graph.stored.iter().find(|query| query.application == *application);
+        let name = stored.map_or(application.clone(), |query| format!("the query {}", query.name));
+        causes.push(format!("{name}, which is in a cycle with this reader"));
+    }
+    for (application, writer) in graph.followed().filter(|(_, writer)| writer.stored.is_none()) {
+        if writer.is_gone {
+            causes.push(format!("{application}, which has not committed within writer.timeout.ms"));
+        } else if writer.has_hidden_source {
+            causes.push(format!("{application} while it is idle: allow Describe on its sources"));
+        }
+    }
+    causes
+}
