@@ -102,6 +102,14 @@ impl Position {
         } else if rest.len() == LINE_BYTES_MAX {
             (self.in_long_line, chunk.long_line_at, rest) = (true, Some(self.read.len), &[]);
         }
+        // A complete archive cannot grow, so its end also ends a line.
+        if !chunk.has_more
+            && !rest.is_empty()
+            && content.is_compressed()
+            && content.decompression_error().is_none()
+        {
+            chunk.lines.extend(std::mem::take(&mut rest).iter().chain(b"\n"));
+        }
         chunk.unterminated_bytes = if chunk.has_more { 0 } else { rest.len() };
         self.read = self.read.extend(&bytes[..bytes.len() - rest.len()]);
         Ok(chunk)

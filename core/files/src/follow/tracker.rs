@@ -277,7 +277,7 @@ fn read_chunk(position: &mut Position, file: &mut LogFile, batch: &mut Batch) ->
     }
     position.is_drained = !chunk.has_more && file.entry.role != Role::Live;
     if position.is_drained && chunk.unterminated_bytes > 0 {
-        warn("its last line is not loaded, because it has no line feed");
+        warn("its last line has no line feed, and is not loaded unless the file is compressed");
     }
     if !chunk.has_more
         && file.content.is_compressed()

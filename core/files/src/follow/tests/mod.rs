@@ -124,6 +124,21 @@ fn only_whole_lines_are_read_and_long_ones_are_reported() {
 }
 
 #[test]
+fn the_end_of_a_compressed_archive_ends_its_last_line() {
+    let mut logs = Logs::new("app.log");
+    logs.append("app.log", "a\nb");
+    assert_eq!(logs.poll(), "a ");
+    logs.rename("app.log", "app.log.1");
+    logs.append("app.log", "c\n");
+    assert_eq!(logs.poll(), "c ");
+    logs.compress("app.log.1", "app.log.2.gz");
+    // The deleted file stays open for a while, in case its writer finishes the line.
+    assert_eq!((0..2 * IDLE_POLLS_MAX).map(|_| logs.poll()).collect::<String>(), "b ");
+    logs.rename("app.log.2.gz", "app.log.3.gz");
+    assert_eq!(logs.restart(), "");
+}
+
+#[test]
 fn old_archives_and_other_logs_are_left_alone() {
     let mut logs = Logs::new("web.log");
     logs.append("web.log.1", "old\n");
