@@ -206,6 +206,27 @@ def test_a_webhook_gets_new_rows_in_order_through_failures(s: Setup) -> None:
     eventually(lambda: [row for _, row in s.mock.accepted[6:]], [{"n": None, "_deleted": True}])
 
 
+def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
+    script = """CREATE OR REPLACE TABLE sums AS SELECT k, sum(n) AS n {} FROM parts GROUP BY k;
+        CREATE OR REPLACE TABLE high AS SELECT k, n, n AS {} FROM sums WHERE n > 0"""
+    s.create("STREAM parts (k string, n int)")
+    s.sql(script.format("", "old"))
+    s.sinks("high", "hook")
+    s.sql("INSERT INTO parts VALUES ('a', 1)")
+    s.expect_shown("high_hook", written=1, lag=0)
+    s.sql("PAUSE high_hook; RESUME high_hook; INSERT INTO parts VALUES ('b', 2)")
+    eventually(s.mock.received, [1, 2])
+    s.sql(script.format(", max(n) AS unused", "old"))
+    s.sql("INSERT INTO parts VALUES ('a', 2)")
+    s.expect_shown("high_hook", written=3, lag=0)
+    eventually(s.mock.received, [1, 2, 3])
+
+    s.sql("PAUSE high_hook; INSERT INTO parts VALUES ('unsent', 4)")
+    eventually(lambda: "unsent" in s.node.run("sql", "-e", "SELECT * FROM high"), True)
+    s.sql(script.format(", max(n) AS unused", "renamed") + "; RESUME high_hook")
+    eventually(lambda: sorted(row["renamed"] or 0 for _, row in s.mock.accepted[3:]), [2, 3, 4])
+
+
 def test_pause_interrupts_a_request_and_a_wait(s: Setup) -> None:
     s.create("STREAM slow (n int)")
     s.sinks("slow", "hook")

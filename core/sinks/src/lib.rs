@@ -9,6 +9,7 @@
 //! - `task`: the commit protocol, between a `source` of `rows` and a `target`.
 //! - `history`: detects a truncated log, and `placement` a key that changes its partition.
 //! - `dead_letters`: the offsets to replay.
+//! - `change_filter`: the rows of a table that a webhook already has.
 //! - `parquet`, `postgres`, `webhook`: the targets.
 //! - `runner`: the sink's thread and clock. `io` makes its requests interruptible.
 
@@ -16,6 +17,7 @@
 #![cfg_attr(not(all(feature = "s3", feature = "postgres", feature = "webhook")), allow(unused))]
 
 mod bugs;
+mod change_filter;
 mod connections;
 mod dead_letters;
 mod history;

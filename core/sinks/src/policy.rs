@@ -16,6 +16,8 @@ pub struct Policy {
     pub start: Option<TopicOffsets>,
     pub commit_interval_ms: i64,
     pub commit_bytes: usize,
+    /// A record with a timestamp further from the epoch is a dead letter.
+    pub timestamp_max_ms: Option<u64>,
     /// Wait at a record that cannot be written, instead of dropping it.
     pub strict: bool,
     /// The records that may be dropped despite `strict`, as `TOPIC-PARTITION@OFFSET`.

@@ -4,7 +4,7 @@ use crate::placement::Placement;
 use crate::relation::Relation;
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
-use arrow_array::{ArrayRef, BooleanArray};
+use arrow_array::{Array, ArrayRef, BooleanArray};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,8 +34,23 @@ impl Rows {
     pub fn last_record(&self) -> (i64, u32) {
         (self.span.end - 1, self.last_checksum)
     }
+
+    /// The same span with only some of its readable records.
+    pub fn filter(&self, keep: &[bool]) -> Rows {
+        let mask = BooleanArray::from(keep.to_vec());
+        let filter = |c: &ArrayRef| arrow_select::filter::filter(c, &mask).expect("equal lengths");
+        let kept = self.metadata.iter().zip(keep).filter(|(_, keep)| **keep);
+        Rows {
+            span: self.span.clone(),
+            columns: self.columns.iter().map(filter).collect(),
+            metadata: kept.map(|(record, _)| *record).collect(),
+            unreadable: self.unreadable.clone(),
+            ..*self
+        }
+    }
 }
 
+#[derive(Clone, Copy)]
 pub struct RowMetadata {
     pub offset: i64,
     /// Negative if the record has none.
@@ -57,6 +72,8 @@ pub struct RowDecoder {
     pub check: InputCheck,
     /// The number of the topic's partitions.
     pub partitions: u32,
+    /// See [`crate::policy::Policy::timestamp_max_ms`].
+    pub timestamp_max_ms: Option<u64>,
 }
 
 impl RowDecoder {
@@ -84,6 +101,7 @@ impl RowDecoder {
             schema,
             check,
             partitions: 1,
+            timestamp_max_ms: None,
         })
     }
 
@@ -131,6 +149,20 @@ impl RowDecoder {
                 unreadable.insert(offsets[row], format!("its {part} is unreadable: {reason}"));
             }
         }
+        if let Some(max_ms) = self.timestamp_max_ms {
+            let mut reject = |row: usize, what: &str| {
+                let reason = || format!("{what} is out of range: a number counts milliseconds");
+                unreadable.entry(offsets[row]).or_insert_with(reason);
+            };
+            for (field, column) in self.schema.fields().iter().zip(&columns) {
+                for row in rows_beyond(column, max_ms) {
+                    reject(row, &format!("a timestamp in its column {}", field.name));
+                }
+            }
+            for row in (0..offsets.len()).filter(|row| timestamps[*row] > max_ms as i64) {
+                reject(row, "its timestamp");
+            }
+        }
         let is_readable = |row: &usize| !unreadable.contains_key(&offsets[*row]);
         if !unreadable.is_empty() {
             let keep: BooleanArray = (0..offsets.len()).map(|i| Some(is_readable(&i))).collect();
@@ -168,4 +200,25 @@ impl RowDecoder {
         self.compute(&mut rows)?;
         Ok(rows)
     }
+}
+
+/// The rows that have a timestamp further than this from the epoch, at any depth.
+fn rows_beyond(array: &dyn Array, max_ms: u64) -> Vec<usize> {
+    let parents = |elements: &dyn Array, offsets: &[i32]| {
+        let parent = |at| offsets.partition_point(|start| *start as usize <= at).checked_sub(1);
+        rows_beyond(elements, max_ms).into_iter().filter_map(parent).collect()
+    };
+    let mut rows: Vec<usize> =
+        if let Some(times) = array.as_primitive_opt::<TimestampMillisecondType>() {
+            (0..times.len()).filter(|row| times.value(*row).unsigned_abs() > max_ms).collect()
+        } else if let Some(list) = array.as_list_opt::<i32>() {
+            parents(list.values(), list.value_offsets())
+        } else if let Some(map) = array.as_map_opt() {
+            parents(map.entries(), map.value_offsets())
+        } else {
+            let members = array.as_struct_opt().into_iter().flat_map(|all| all.columns());
+            members.flat_map(|member| rows_beyond(member, max_ms)).collect()
+        };
+    rows.retain(|row| *row < array.len() && array.is_valid(*row));
+    rows
 }

@@ -1,5 +1,6 @@
 //! The definition of a sink: the options of `CREATE SINK`, validated against its connection.
 
+use crate::change_filter::ChangeFilter;
 use crate::connections::{Connections, User};
 use crate::options::Options;
 use crate::policy::{Policy, WriteMode};
@@ -96,18 +97,27 @@ impl Sink {
         format!("connection {}, {}", self.connection, self.destination)
     }
 
+    /// The connection and table that the sink keeps equal to its source, if that is a table.
+    pub fn mirror(&self) -> Option<(&str, &str)> {
+        Some((&*self.connection, self.destination.table().filter(|_| self.policy.is_table)?))
+    }
+
     /// Starts the sink's thread.
     pub fn start(&self, name: &str, environment: Environment) -> Result<RunningSink> {
         // A commit holds up to three copies of its rows, and the consumer two fetches.
         let Environment { client, memory_bytes, .. } = &environment;
         let commit_bytes = self.policy.commit_bytes.min(memory_bytes / 4);
         let policy = Policy { name: name.to_owned(), commit_bytes, ..self.policy.clone() };
-        let source = TopicSource::new(&self.source, client, memory_bytes / 8)?;
+        let mut source = TopicSource::new(&self.source, client, memory_bytes / 8)?;
+        source.decoder.timestamp_max_ms = policy.timestamp_max_ms;
+        let sends_table = policy.is_table && matches!(policy.mode, WriteMode::Send { .. });
+        let filter =
+            sends_table.then(|| ChangeFilter::new(&self.source, memory_bytes / 2)).transpose()?;
         let destination = self.destination.clone();
         RunningSink::spawn(name, move |io, mut rng| {
             let writer = rng.next_u64();
             let target = destination.target(io, rng, &policy, &environment);
-            Task::new(Box::new(source), target, policy, writer)
+            Task::new(Box::new(source), target, policy, writer).with_filter(filter)
         })
     }
 }

@@ -62,7 +62,7 @@ impl Input {
 pub struct TopicSource {
     topic: String,
     properties: Vec<(String, String)>,
-    decoder: RowDecoder,
+    pub decoder: RowDecoder,
     consumer: Option<Consumer>,
     /// The partitions that have returned records since the last seek.
     started: BTreeSet<i32>,

@@ -29,6 +29,10 @@ pub trait Connection: Send + Sync {
 /// A path or table within a connection. Two that display alike share a checkpoint.
 pub trait Destination: Display + Send + Sync {
     fn default_policy(&self) -> Policy;
+    /// The name of a database table.
+    fn table(&self) -> Option<&str> {
+        None
+    }
     /// Does no I/O: the target connects in [`Target::load`].
     fn target(
         &self,
@@ -99,6 +103,9 @@ pub struct Checkpoint {
     /// The type of each column that the sink writes.
     #[serde(default)]
     pub columns: BTreeMap<String, String>,
+    /// The end offsets when a webhook first started after a column of its table was renamed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed_at: BTreeMap<i32, i64>,
     #[serde(default)]
     pub placement: Placement,
     /// Whether the topic must be read again from its start.

@@ -4,8 +4,11 @@
 //! only decide which instance continues: the last one that claimed the target.
 
 mod replay;
+mod restore;
 
+use self::restore::Restore;
 use crate::bugs::{self, Bug};
+use crate::change_filter::ChangeFilter;
 use crate::dead_letters::DeadLetters;
 use crate::placement::Placement;
 use crate::policy::{Policy, WriteMode};
@@ -75,6 +78,9 @@ pub struct Task {
     replay_position: Option<(i32, i64)>,
     end_offsets: Vec<i64>,
     lag_due_ms: i64,
+    filter: Option<ChangeFilter>,
+    /// None once the filter is ready.
+    restore: Option<Restore>,
 }
 
 /// The uncommitted progress, which any error discards.
@@ -109,7 +115,13 @@ impl Task {
             replay_position: None,
             end_offsets: Vec::new(),
             lag_due_ms: 0,
+            filter: None,
+            restore: None,
         }
+    }
+
+    pub fn with_filter(self, filter: Option<ChangeFilter>) -> Task {
+        Task { restore: filter.is_some().then(Restore::default), filter, ..self }
     }
 
     pub fn status(&self) -> Status {
@@ -192,6 +204,7 @@ impl Task {
             Some(stored) => self.resume(stored)?,
             None => self.first_checkpoint()?,
         };
+        self.mark_rename(&mut next)?;
         self.apply_statements(&mut next);
         if next.needs_refill {
             self.rewind(&mut next)?;
@@ -279,10 +292,11 @@ impl Task {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
             next.offsets.clear();
             next.histories.clear();
+            next.renamed_at.clear();
             (next.dead_letters, next.placement) = (DeadLetters::default(), Placement::default());
             next.warning = Some(format!(
                 "topic {} was recreated: the sink reads it from the beginning, and the earlier \
-                 rows stay in the target",
+                 rows stay in the target. To start without them, use a new table or path",
                 self.policy.topic
             ));
         }
@@ -343,17 +357,32 @@ impl Task {
         offsets.extend(next.histories.iter().filter_map(|(p, h)| Some((*p, h.last?.0))));
         self.unvalidated = offsets.keys().copied().collect();
         self.replay_position = None;
+        self.restore = self.restore.take().map(|_| Restore::default());
         self.source.seek(&offsets)
     }
 
     fn poll(&mut self, next: &mut Checkpoint, timeout_ms: i64) -> Result<()> {
-        if let Some(record) = next.dead_letters.next_to_replay() {
+        if let Some((restore, filter)) = self.restore.as_mut().zip(self.filter.as_mut()) {
+            if restore.step(&mut *self.source, filter, next) {
+                self.restore = None;
+                self.seek(next)?;
+            }
+            return Ok(());
+        } else if let Some(record) = next.dead_letters.next_to_replay() {
             return self.replay(next, record, timeout_ms);
         }
         let mut halted = BTreeSet::new();
         for input in self.source.poll(self.poll_records, timeout_ms)? {
             if halted.contains(&input.partition()) {
                 continue;
+            }
+            if let (Input::Rows(rows), Some(filter)) = (&input, &self.filter)
+                && filter.needs_commit(rows)
+            {
+                if self.source.describe()?.id != next.topic_id {
+                    return Err(self.topic_changed());
+                }
+                self.commit(next)?;
             }
             // `commit_sent` must not see a part of an input that failed.
             let sends = matches!(self.policy.mode, WriteMode::Send { .. });
@@ -439,6 +468,8 @@ impl Task {
         if position > rows.span.start {
             return Err(self.topic_changed());
         }
+        let changed = self.filter.as_mut().map(|filter| filter.select(rows, next));
+        let (read, rows) = (rows.metadata.len(), changed.as_ref().unwrap_or(rows));
         let check_may_drop = |offset: i64, reason: &str| {
             self.policy.check_may_drop(partition, offset, &next.cause(partition, offset, reason))
         };
@@ -448,7 +479,10 @@ impl Task {
             _ => self.target.append(rows, &next.topic_id)?,
         };
         match (appended, &rows.metadata[..]) {
-            (Appended::Accepted, accepted) => next.written += accepted.len() as u64,
+            (Appended::Accepted, accepted) => {
+                next.written += accepted.len() as u64;
+                self.filter.iter_mut().for_each(|filter| filter.record_sent(rows));
+            }
             (Appended::Rejected(reason), [record]) => {
                 check_may_drop(record.offset, &reason)?;
                 next.add_dead_letter(partition, record.offset, &reason);
@@ -459,7 +493,7 @@ impl Task {
                 return Ok(false);
             }
         }
-        let grown = self.poll_records + rows.metadata.len().div_ceil(2);
+        let grown = self.poll_records + read.div_ceil(2);
         self.poll_records = grown.min(poll_records_max(&self.policy));
         for (offset, reason) in &rows.unreadable {
             next.add_dead_letter(partition, *offset, reason);
@@ -523,6 +557,7 @@ impl Task {
         debug_assert_eq!(next.writer, self.writer);
         next.version += 1;
         self.target.commit(next)?;
+        self.filter.iter_mut().for_each(ChangeFilter::record_commit);
         self.committed = Some(next.clone());
         Ok(())
     }

@@ -82,7 +82,14 @@ struct StorePath {
 
 impl Destination for StorePath {
     fn default_policy(&self) -> Policy {
-        Policy { commit_interval_ms: 60_000, commit_bytes: 128 << 20, ..Policy::default() }
+        // Readers convert timestamps to microseconds, and one overflow fails their whole query.
+        let timestamp_max_ms = Some(9_000_000_000_000_000);
+        Policy {
+            timestamp_max_ms,
+            commit_interval_ms: 60_000,
+            commit_bytes: 128 << 20,
+            ..Policy::default()
+        }
     }
 
     fn target(&self, io: Io, rng: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {

@@ -35,6 +35,7 @@ pub struct PostgresTarget {
     attributes: Attributes,
     /// The columns of the loaded checkpoint, until the next commit.
     loaded_columns: Option<BTreeMap<String, String>>,
+    loaded_topic_id: Option<String>,
     replay: Option<Replay>,
     retry_rows: usize,
 }
@@ -52,6 +53,7 @@ impl PostgresTarget {
             offsets,
             attributes,
             loaded_columns,
+            loaded_topic_id: None,
             replay,
             retry_rows: RETRY_ROWS_MIN,
         }
@@ -79,10 +81,19 @@ impl PostgresTarget {
         let (Some(old_columns), table) = (self.loaded_columns.take(), &self.table) else {
             return Ok(());
         };
-        let is_altered = old_columns != next.columns && {
-            let is_shared = offsets::is_shared(session, table)?;
-            schema::migrate(session, table, &old_columns, is_shared)?
-        };
+        let is_altered = old_columns != next.columns
+            && {
+                let is_shared = offsets::is_shared(session, table)?;
+                let is_recreated =
+                    self.loaded_topic_id.as_ref().is_some_and(|id| *id != next.topic_id);
+                if is_recreated
+                    && !is_shared
+                    && schema::clear_if_retyped(session, table, &old_columns)?
+                {
+                    next.warn("the source was created again with other types, so its rows replace all earlier ones");
+                }
+                schema::migrate(session, table, &old_columns, is_shared)?
+            };
         match self.replay.take() {
             Some(Replay::DeadLetters) => failures::replay(session, table, next)?,
             Some(Replay::Topic) => {
@@ -242,6 +253,7 @@ impl Target for PostgresTarget {
             target.offsets.load(session, &target.table, target.policy.start.is_some())
         })?;
         self.loaded_columns = Some(loaded.iter().flat_map(|c| c.columns.clone()).collect());
+        self.loaded_topic_id = loaded.as_ref().map(|c| c.topic_id.clone());
         self.replay = loaded.is_none().then_some(Replay::Topic);
         Ok(loaded)
     }

@@ -48,6 +48,10 @@ impl Destination for DatabaseTable {
         Policy { mode, commit_interval_ms: 1_000, commit_bytes: 4 << 20, ..Policy::default() }
     }
 
+    fn table(&self) -> Option<&str> {
+        Some(&self.table.name)
+    }
+
     fn target(
         &self,
         io: Io,

@@ -3,6 +3,7 @@
 use super::session::Session;
 use super::table::{HIDDEN_RANK, RANK, Table, column_type, quote};
 use super::values::Syntax;
+use crate::relation::Column;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
@@ -154,9 +155,7 @@ pub fn migrate(
         let (name, ty) = (quote(&column.name), column_type(&column.ty));
         if existing.remove(&column.name).is_none() {
             actions.push(format!("ADD {name} {ty}"));
-        } else if is_mirror
-            && old.get(&column.name).is_some_and(|t| *t != column.ty.physical().to_string())
-        {
+        } else if is_mirror && is_retyped(column, old) {
             // The refill replaces the values, which may have no cast to the new type.
             let value = if table.key.contains(&index) { &name } else { "NULL" };
             actions.push(format!("ALTER {name} TYPE {ty} USING {value}::{ty}"));
@@ -168,6 +167,26 @@ pub fn migrate(
         session.script(&format!("ALTER TABLE {} {}", table.qualified, actions.join(", ")))?;
     }
     Ok(!actions.is_empty())
+}
+
+/// A change of type discards a column's values, which a recreated topic cannot restore. Returns
+/// whether it has deleted those rows.
+pub fn clear_if_retyped(
+    session: &mut Session,
+    table: &Table,
+    old: &BTreeMap<String, String>,
+) -> Result<bool> {
+    let clears = !table.is_stream
+        && table.value_columns().iter().any(|i| is_retyped(&table.columns[*i], old))
+        && is_created_by_sink(session, table)?;
+    if clears {
+        session.script(&format!("DELETE FROM {}", table.qualified))?;
+    }
+    Ok(clears)
+}
+
+fn is_retyped(column: &Column, old: &BTreeMap<String, String>) -> bool {
+    old.get(&column.name).is_some_and(|ty| *ty != column.ty.physical().to_string())
 }
 
 /// A primary key cannot hold the null group. In a table of the user's, it rejects that row.

@@ -8,6 +8,18 @@ use crate::target::{Checkpoint, Replay};
 use wellhead_base::Result;
 
 impl Task {
+    /// The sink starts once its table is rewritten, so only earlier records have the old name.
+    pub(super) fn mark_rename(&mut self, next: &mut Checkpoint) -> Result<()> {
+        let (old, new) = (&next.columns, &self.policy.columns);
+        let kept = old.keys().filter(|name| new.contains_key(*name)).count();
+        if self.filter.is_some() && kept < old.len().min(new.len()) {
+            for &partition in next.offsets.keys() {
+                next.renamed_at.insert(partition, self.source.bounds(partition)?.end);
+            }
+        }
+        Ok(())
+    }
+
     /// Acts on the statements since the checkpoint: CREATE OR REPLACE and REPLAY.
     pub(super) fn apply_statements(&mut self, next: &mut Checkpoint) {
         let policy = &self.policy;

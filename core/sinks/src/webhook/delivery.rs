@@ -44,7 +44,7 @@ impl BodyFormat {
         Ok(BodyFormat { fields, is_batch })
     }
 
-    /// Returns the request's id and body. Requests with equal ids have the same records.
+    /// Returns the request's id and body. Requests with equal ids span the same offsets.
     fn encode(&self, rows: &Rows, topic_id: &str) -> (String, Vec<u8>) {
         assert!(self.is_batch || rows.metadata.len() == 1, "the task polls one request's rows");
         let id = |offset| format!("{topic_id}_{}_{offset}", rows.partition);
