@@ -532,3 +532,40 @@ def test_a_sink_follows_the_edits_of_its_table(s: Setup) -> None:
     s.sql(table.format("sum(n) AS total, count(*) AS orders", "WHERE n > 1"))
     columns = ("item", "total", "orders")
     eventually(lambda: [[r.get(c) for c in columns] for r in s.rows("db", "sold")], [["tea", 5, 2]])
+
+
+def test_another_source_does_not_inherit_the_rows_of_a_table(s: Setup) -> None:
+    s.create("TABLE former (id int KEY, n int)")
+    s.create("TABLE latter (id int KEY, n int)")
+    s.produce("former", ("1", '{"n":1}'))
+    s.sinks("former", "db")
+    s.expect_rows("former", (1, 1))
+    with pytest.raises(AssertionError, match="would keep the rows"):
+        s.sql("""CREATE OR REPLACE SINK former_db FROM latter
+            WITH (connection = 'db', table = 'former')""")
+    s.sql("DROP SINK former_db; DROP TABLE former DELETE TOPIC")
+    s.create("TABLE former (id int KEY, n string)")
+    s.produce("former", ("2", '{"n":"two"}'))
+    s.sinks("former", "db")
+    s.expect_rows("former", (2, "two"))
+
+
+def test_a_timestamp_that_readers_cannot_convert_is_a_dead_letter(s: Setup) -> None:
+    s.create("STREAM nanos (t timestamp, o struct<l list<timestamp>>)")
+    far = 1798736870 * 10**9
+    s.produce_rows("nanos", {"t": far}, {"t": 1, "o": {"l": [1]}}, {"o": {"l": [-far, 1]}})
+    s.sinks("nanos", "folder")
+    s.expect_shown("nanos_folder", written=1, dead_letters=2)
+    read = duckdb.sql(f"SELECT epoch_ms(t), epoch_ms(o.l[1]) FROM read_parquet('{s.lake}/nanos')")
+    assert read.fetchall() == [(1, 1)]
+
+
+def test_a_sink_of_a_refilled_stream_is_told_to_use_a_new_target(s: Setup) -> None:
+    s.create("STREAM fed (n int)")
+    stream = "CREATE OR REPLACE STREAM refilled WITH (backfill = true) AS SELECT * FROM fed"
+    sink = "CREATE SINK refilled_db FROM refilled WITH (connection = 'db')"
+    script = f"EXPLAIN SCRIPT {stream}; {sink}; {{}} {stream} WHERE n > 1; {sink}"
+    with pytest.raises(AssertionError, match="with a new table or path"):
+        s.sql(script.format(""))
+    report = s.node.run("sql", "--server", "-e", script.format("DROP SINK refilled_db;"))
+    assert "they stay beside the new ones" in report

@@ -183,7 +183,7 @@ impl Session {
         if !self.quiet
             || result.message.starts_with("Replaced ")
             || result.message.contains(" (state ")
-            || result.message.contains("\nWarning: ")
+            || result.message.contains('\n')
         {
             print_status(&result.message);
         }

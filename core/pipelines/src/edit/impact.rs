@@ -3,7 +3,7 @@
 //! A table can correct its rows in place, and a reader of its current rows just follows. The
 //! records of a stream, or the earlier rows of a table, can only be deleted and written again.
 
-use crate::catalog::{Catalog, Job, Object, Work, from_stored};
+use crate::catalog::{Catalog, Job, Object, ObjectId, Work, from_stored};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 use wellhead_streams::edit::{InputChanges, OutputChange, StateChange, reads_history};
@@ -32,11 +32,17 @@ pub struct Impact {
 }
 
 /// Returns the affected jobs, each after its inputs. `after` is `before` with the new definitions.
-/// Without a `version`, which identifies the edit, they all continue.
-pub fn assess(before: &Catalog, after: &Catalog, version: Option<u64>) -> Result<Vec<Impact>> {
+/// Without a `version`, which identifies the edit, they all continue. The streams in `feeding`
+/// are about to get a table as a reader.
+pub fn assess(
+    before: &Catalog,
+    after: &Catalog,
+    version: Option<u64>,
+    feeding: &[ObjectId],
+) -> Result<Vec<Impact>> {
     let mut all = downstream(before, after);
     if version.is_some() {
-        choose_backfills(&mut all);
+        choose_backfills(&mut all, feeding);
     }
     compare_plans(before, &mut all);
     let Some(version) = version else { return Ok(all) };
@@ -50,6 +56,21 @@ pub fn assess(before: &Catalog, after: &Catalog, version: Option<u64>) -> Result
         }
     }
     Ok(all)
+}
+
+/// Whether a query that backfills reads the topic of `writer`.
+pub fn feeds_backfill(catalog: &Catalog, writer: &Object) -> bool {
+    let mut open: Vec<&str> = writer.topic().into_iter().collect();
+    let mut unvisited: Vec<_> = catalog.jobs().collect();
+    while let Some(topic) = open.pop() {
+        for (reader, _) in unvisited.extract_if(.., |(_, job)| job.reads.contains(topic)) {
+            if reader.edit.backfill.unwrap_or(reader.kind() == "table") {
+                return true;
+            }
+            open.extend(reader.topic().filter(|_| reader.edit.backfill.is_none()));
+        }
+    }
+    false
 }
 
 pub fn checked_plan(object: &Object) -> Option<Checked> {
@@ -109,7 +130,12 @@ impl Impact {
         if let Some(topic) = inputs.first() {
             if self.object.relation.is_none() || self.object.edit.backfill == Some(false) {
                 let (kind, name) = (self.object.kind(), &self.object.name);
-                let why = format!("the {kind} {name} would get its rows twice: remove that first");
+                let remedy = if self.object.is_sink() {
+                    "drop the sink first, and create it again with a new table or path"
+                } else {
+                    "remove that first, and the rows that it has written"
+                };
+                let why = format!("the {kind} {name} would get its rows twice: {remedy}");
                 return Err(cannot_backfill(topic, &why));
             } else if !self.is_table() {
                 self.action = Action::Refill;
@@ -156,10 +182,12 @@ fn downstream(before: &Catalog, after: &Catalog) -> Vec<Impact> {
 }
 
 /// By default a table backfills, and a stream does so for the tables that are computed from it.
-fn choose_backfills(all: &mut [Impact]) {
+fn choose_backfills(all: &mut [Impact], feeding: &[ObjectId]) {
     for at in (0..all.len()).rev() {
         let writer = &all[at];
-        let default = writer.is_table() || all.iter().any(|r| r.backfills && r.reads(writer));
+        let default = writer.is_table()
+            || feeding.contains(&writer.object.id)
+            || all.iter().any(|r| r.backfills && r.reads(writer));
         all[at].backfills = writer.object.edit.backfill.unwrap_or(default);
     }
 }
@@ -171,6 +199,11 @@ fn compare_plans(before: &Catalog, all: &mut [Impact]) {
         if let Some((old, new)) = checked_plan(old).zip(impact.plan.as_ref()) {
             impact.state = StateChange::between(&old, new);
             impact.output = OutputChange::between(&old, new, &changes);
+            // Other records are readable now, also if the result does not use that column.
+            if let Some(column) = retyped_column(&old, new) {
+                impact.output.rows = true;
+                impact.state.replay_reason = Some(format!("{column} has another type"));
+            }
         }
         let is_edited = **old != impact.object;
         let leaves_rows = !impact.is_table() || impact.state.replay_reason.is_some();
@@ -187,6 +220,15 @@ fn compare_plans(before: &Catalog, all: &mut [Impact]) {
             changes.insert(topic.to_owned(), impact.output.clone());
         }
     }
+}
+
+fn retyped_column(old: &Checked, new: &Checked) -> Option<String> {
+    new.sources().find_map(|(_, is)| {
+        let (_, was) = old.sources().find(|(_, was)| was.topic == is.topic)?;
+        let mut fields = is.fields.iter();
+        let field = fields.find(|f| was.fields.iter().any(|w| w.name == f.name && w.ty != f.ty))?;
+        Some(format!("{}.{}", is.topic, field.name))
+    })
 }
 
 fn choose_refills(all: &mut [Impact]) {

@@ -26,7 +26,9 @@ impl Cascade<'_> {
     /// Stages `root` and its dependents. Returns warnings about those that keep their definitions.
     pub fn run(&mut self, root: &Object) -> Result<Vec<String>> {
         self.after.stage(root);
-        if !self.is_edited && self.breaking_change(&root.name).is_none() {
+        if !self.is_edited
+            && self.breaking_change(&root.name).or_else(|| self.type_change(&root.name)).is_none()
+        {
             return Ok(Vec::new());
         }
         let (before, scripted) = (&self.before.catalog, self.scripted());
@@ -137,13 +139,23 @@ impl Cascade<'_> {
         if cause.retriable() || cause.code == Code::TIMED_OUT {
             return Err(cause.clone());
         }
-        match dependent.uses.iter().find_map(|input| self.breaking_change(input)) {
+        let change =
+            |input: &String| self.breaking_change(input).or_else(|| self.type_change(input));
+        match dependent.uses.iter().find_map(change) {
             Some(change) => Err(Error::invalid_arg(format!(
                 "CREATE OR REPLACE cannot {change} while {name} uses it. Replace {name} next in \
                  the same script, or drop it first. In {name}: {why}"
             ))),
             None => Ok(format!("Warning: {name} keeps its definition until it is replaced: {why}")),
         }
+    }
+
+    fn type_change(&self, name: &str) -> Option<String> {
+        let [was, is] = [self.before, &self.after]
+            .map(|session| Some(session.sql_catalog().find(name).ok()?.0.source.clone()?.fields));
+        let (was, is) = (was?, is?);
+        let retyped = was.iter().find(|w| is.iter().any(|f| f.name == w.name && f.ty != w.ty))?;
+        Some(format!("change the type of the column {} of {name}", retyped.name))
     }
 
     /// How a relation has changed, if plans that were compiled before cannot read it any more.

@@ -96,6 +96,29 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
     Ok(())
 }
 
+/// Lines about the earlier edits of what an object begins to read.
+pub fn input_warnings(session: &Session<'_>, new: &Object) -> String {
+    let (name, old, mut lines) = (&new.name, session.catalog.get(new.id), Vec::new());
+    for other in session.catalog.live().filter(|other| session.is_visible(other)) {
+        let is_new_input =
+            new.uses.contains(&other.name) && old.is_none_or(|old| !old.uses.contains(&other.name));
+        if is_new_input && other.edit.has_stale_rows && other.kind() == "stream" {
+            lines.push(format!(
+                "\nWarning: {0} has rows of an earlier definition, in which new and renamed \
+                 columns are null. Define {0} WITH (backfill = true) to compute them again",
+                other.name
+            ));
+        } else if is_new_input && other.edit.is_refill && new.is_sink() {
+            lines.push(format!(
+                "\nWarning: an edit has refilled {}. If the target of {name} has rows from before \
+                 that, they stay beside the new ones: drop that table, or choose another path",
+                other.name
+            ));
+        }
+    }
+    lines.concat()
+}
+
 pub fn uses_topic(object: &Object, topic: &str) -> bool {
     object.topic() == Some(topic)
         || object.job.as_ref().is_some_and(|j| j.reads.contains(topic) || j.writes.contains(topic))

@@ -14,7 +14,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::stored::{Command, CreateSink, ScriptStatement};
 use wellhead_streams::sql::{self, Kind, Options, Statement};
-use wellhead_streams::{Format, Scalar};
+use wellhead_streams::{Format, Scalar, Type};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
 const MEMORY_BYTES_MIN: u64 = 8 << 20;
@@ -306,15 +306,29 @@ impl Compiler<'_> {
         };
         let format = |s: &Source| [&s.format, &s.key_format].map(std::mem::discriminant);
         let is_positional = matches!(was.format, Format::Csv { .. } | Format::Avro { .. });
-        if was.topic != is.topic || was.key != is.key {
-            return refused("change the topic or the key");
+        if was.topic != is.topic {
+            return refused(&format!("change the topic from {} to {}", was.topic, is.topic));
+        } else if was.key != is.key {
+            return refused(&format!(
+                "change the key from ({}) to ({})",
+                key_text(was),
+                key_text(is)
+            ));
         } else if format(was) != format(is)
             || is_positional && (was.format != is.format || was.fields != is.fields)
         {
             return refused("change the format, or the columns of a format without field names");
         }
-        for column in &was.fields {
-            if is.fields.iter().any(|new| new.name == column.name && new.ty != column.ty) {
+        // A declaration only says how to read, so its types can be corrected.
+        for column in was.fields.iter().filter(|_| old.job.is_some()) {
+            let is_readable_as = |ty: &Type| {
+                *ty == column.ty
+                    || matches!(
+                        (&is.format, &column.ty, ty),
+                        (Format::Json, Type::Int, Type::Float)
+                    )
+            };
+            if is.fields.iter().any(|new| new.name == column.name && !is_readable_as(&new.ty)) {
                 return refused(&format!("change the type of the column {}", column.name));
             }
         }
@@ -328,6 +342,14 @@ impl Compiler<'_> {
     fn stored(&self, value: &impl JsonText) -> String {
         to_stored(value, self.catalog.registry.as_deref())
     }
+}
+
+fn key_text(source: &Source) -> String {
+    let columns = source.key.iter().map(|field| match field.name.as_str() {
+        "_window0" => "the rank, which a limit above 1 adds".to_owned(),
+        name => format!("{name} {}", field.ty),
+    });
+    columns.collect::<Vec<_>>().join(", ")
 }
 
 fn not_explainable() -> Error {

@@ -89,6 +89,7 @@ pub fn apply(
     action: RecoveryAction,
     request_id: u64,
 ) -> Result<String> {
+    let application = object.id.application();
     let Object { name, job, recovery, desired, .. } = object;
     if job.is_none() {
         return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
@@ -104,6 +105,14 @@ pub fn apply(
     if !is_record_name(&record) {
         return Err(Error::invalid_arg(format!(
             "SKIP takes a record such as 'orders-0@17': copy it from the error of {name}"
+        )));
+    }
+    if let Some((topic, _)) = record.split_once('@').and_then(|(at, _)| at.rsplit_once('-'))
+        && !topic.starts_with(&application)
+        && job.iter().all(|job| !job.reads.contains(topic))
+    {
+        return Err(Error::invalid_arg(format!(
+            "{name} does not read the topic {topic}: copy the record from its error"
         )));
     }
     let message = format!("{name} skips {record}{when}");

@@ -6,7 +6,7 @@
 //! | `node` | settings, the catalog's copy and clients |
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `checks`, `show` | statements |
-//! | `replace`, `cascade`, `refill` | edits |
+//! | `replace`, `cascade`, `refill`, `readers` | edits |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
 //! | `sink` | compiling and starting sinks |
 //! | `resources`, `disk_account`, `volume` | the memory and disk space of queries |
@@ -26,6 +26,7 @@ mod job;
 mod leader;
 mod node;
 mod pull;
+mod readers;
 mod refill;
 mod replace;
 mod replication;

@@ -3,10 +3,10 @@
 use super::cascade::Cascade;
 use super::checks::await_drops;
 use super::node::REQUEST_TIMEOUT;
-use super::refill;
 use super::session::Session;
 use super::upgrade::is_same_definition;
-use crate::catalog::Object;
+use super::{readers, refill};
+use crate::catalog::{Object, ObjectId};
 use crate::edit::impact::{self, Action, Impact, cannot_backfill, checked_plan};
 use crate::edit::{report, sequence};
 use crate::protocol::{Execute, random_id};
@@ -30,27 +30,37 @@ pub fn is_unchanged(old: &Object, new: &Object) -> bool {
     same == *old && is_same_definition(&old.statement, &new.statement)
 }
 
+pub fn is_edited(old: Option<&Object>, new: &Object) -> bool {
+    old.is_none_or(|old| !is_same_definition(&old.statement, &new.statement))
+}
+
 /// Returns the objects to commit, beginning with the statement's own, and its message.
+/// The rest of the script computes tables from the streams in `feeding`.
 pub fn plan(
     session: &Session<'_>,
     request: &Execute,
-    old: &Object,
+    old: Option<&Object>,
     new: &Object,
+    feeding: &[ObjectId],
 ) -> Result<(Vec<Object>, String)> {
-    let is_edited = !is_same_definition(&old.statement, &new.statement);
+    let is_edited = is_edited(old, new);
     let mut cascade = Cascade { before: session, after: session.clone(), request, is_edited };
     let warnings = cascade.run(new)?;
     let (before, after) = (&session.catalog, &cascade.after.catalog);
     // A script that is only repeated after an upgrade must neither fail nor delete records.
     let backfills = is_edited && session.node.host.standard_sql_enabled()?;
-    let mut jobs = impact::assess(before, after, backfills.then_some(request.request_id))?;
+    let mut jobs = impact::assess(before, after, backfills.then_some(request.request_id), feeding)?;
     let is_replaced = |object: &Object| before.get(object.id).is_none_or(|old| **old != *object);
 
-    let mut lines = vec![format!("Replaced {} {}", new.kind(), new.name)];
+    let verb = if old.is_some() { "Replaced" } else { "Created" };
+    let mut lines = vec![format!("{verb} {} {}", new.kind(), new.name)];
     for job in &mut jobs {
         if is_replaced(&job.object) {
             session.check_may_manage(&job.object)?;
             await_drops(session, &job.object)?;
+            if job.action == Action::Refill {
+                lines.extend(readers::check_refill(session, &job.object)?);
+            }
             check_stream_columns(&cascade, job)?;
             if is_edited {
                 lines.extend(check_replay(session, job)?);

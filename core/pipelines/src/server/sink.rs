@@ -38,6 +38,7 @@ pub fn compile(
     let mut details = details(catalog, from, source)?;
     let plain = to_stored(source, node.registry_for(caller).ok().as_deref());
     let sink = load(node, caller, &with_details(&plain, &details), &options)?;
+    check_mirror(session, object, &sink, &source.topic)?;
     let destination = sink.destination();
     if sink.starts_at_end() {
         details.end = match stored_end(session, object, &source.topic, &destination) {
@@ -128,6 +129,25 @@ fn is_computed(name: &str) -> Error {
     Error::invalid_arg(format!(
         "{name} is a view or has computed columns: store its rows by CREATE ... AS SELECT"
     ))
+}
+
+/// A table does not record which sink wrote a row, so those of a former source cannot be deleted.
+fn check_mirror(session: &Session<'_>, new: &Object, sink: &Sink, topic: &str) -> Result<()> {
+    if let Some(old) = session.catalog.get(new.id)
+        && let Some(job) = old.job.as_ref().filter(|job| !job.reads.contains(topic))
+        && let Work::Sink { source, options, .. } = &job.work
+        && let Some((_, table)) = sink.mirror()
+        && load(session.node, &old.owner, source, options)
+            .is_ok_and(|s| s.mirror() == sink.mirror())
+    {
+        return Err(Error::invalid_arg(format!(
+            "the table {table} would keep the rows of the sink's former source. Choose another \
+             table, or run DROP SINK {}, drop {table} in PostgreSQL unless you want those rows, \
+             and create the sink again",
+            new.name
+        )));
+    }
+    Ok(())
 }
 
 /// A replacement keeps the start of the sink that it replaces.

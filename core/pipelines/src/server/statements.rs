@@ -1,11 +1,14 @@
 //! Executes one statement. Everything is checked before anything changes.
 
-use super::checks::{await_drops, check_is_user_topic, check_job, missing_topic, uses_topic};
+use super::checks::{
+    await_drops, check_is_user_topic, check_job, input_warnings, missing_topic, uses_topic,
+};
 use super::compile::{self, Compiled};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::session::Session;
 use super::{dead_letters, replace, show};
 use crate::catalog::{DesiredState, Object};
+use crate::edit::impact::feeds_backfill;
 use crate::protocol::{
     Execute, Executed, Files, NodeRequest, QueryState, Version, needs_local_engine, try_again,
 };
@@ -79,11 +82,13 @@ struct Execution<'a> {
     statement: &'a ScriptStatement,
     /// What a dry run would have committed.
     staged: RefCell<Vec<Object>>,
+    /// It is tried for an earlier edit of its script.
+    is_lookahead: bool,
 }
 
 impl<'a> Execution<'a> {
     fn new(session: &'a Session<'a>, request: &'a Execute, statement: &'a ScriptStatement) -> Self {
-        Execution { session, request, statement, staged: RefCell::default() }
+        Execution { session, request, statement, staged: RefCell::default(), is_lookahead: false }
     }
 
     fn run(&self) -> Result<Executed> {
@@ -185,8 +190,13 @@ impl<'a> Execution<'a> {
         let declared = object.topic().filter(|_| object.job.is_none() && partitions.is_some());
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
+        let warning = warning + &input_warnings(session, &object);
+        let replaces_inferred_schema = object.job.is_none()
+            && object.topic() == Some(&name)
+            && session.dependent_of(&object).is_some();
         let (objects, message) = match old {
-            Some(old) => replace::plan(session, self.request, old, &object)?,
+            Some(old) => self.plan_edit(Some(old), &object)?,
+            None if replaces_inferred_schema => self.plan_edit(None, &object)?,
             None => (vec![object], format!("Created {kind} {name}")),
         };
         if let Some(topic) = missing.filter(|_| !session.is_dry_run) {
@@ -194,6 +204,45 @@ impl<'a> Execution<'a> {
             check_outcomes(created, Code::TOPIC_ALREADY_EXISTS)?;
         }
         self.commit_all(objects, message + &warning)
+    }
+
+    /// An edit takes effect only if the definitions that follow it are accepted too.
+    fn plan_edit(&self, old: Option<&Object>, new: &Object) -> Result<(Vec<Object>, String)> {
+        let planned = replace::plan(self.session, self.request, old, new, &[])?;
+        if self.is_lookahead || !replace::is_edited(old, new) {
+            return Ok(planned);
+        }
+        let last = self.try_following(&planned.0)?;
+        let stale = planned.0.iter().filter(|o| o.edit.has_stale_rows && o.edit.backfill.is_none());
+        let feeding: Vec<_> =
+            stale.filter(|o| feeds_backfill(&last.catalog, o)).map(|o| o.id).collect();
+        if feeding.is_empty() {
+            return Ok(planned);
+        }
+        replace::plan(self.session, self.request, old, new, &feeding)
+    }
+
+    /// A dry run of the following definitions, after these objects are committed.
+    fn try_following(&self, objects: &[Object]) -> Result<Session<'a>> {
+        let (mut session, mut request) = (self.session.clone(), self.request.clone());
+        session.is_dry_run = true;
+        objects.iter().for_each(|object| session.stage(object));
+        while let Some(next) = script::next_request(request)? {
+            request = next;
+            let Some(statement) = parse_script(&request.text)?.pop() else { break };
+            let execution =
+                Execution { is_lookahead: true, ..Execution::new(&session, &request, &statement) };
+            execution.create().map_err(|e| {
+                let why = format!(
+                    "{} is not changed, because a later statement is refused: {}",
+                    objects[0].name,
+                    statement.position.annotate(&e).message()
+                );
+                Error::new(e.code, why)
+            })?;
+            execution.staged.take().iter().for_each(|object| session.stage(object));
+        }
+        Ok(session)
     }
 
     /// Resuming a failed query retries it at once.

@@ -97,6 +97,7 @@ fn the_statement_in_a_strict_error_skips_the_record_for_good() {
     user.produce(&ProducerRecord::to("a").value(b"oops"));
     user.run("INSERT INTO a VALUES (600000), (1)");
     user.await_state("b", "failed", "run SKIP 'a-0@0' IN b");
+    user.refused("SKIP 'c-0@0' IN b", "does not read the topic c");
     user.refused("SKIP 'a' IN b", "copy it from the error");
     user.refused("REPLAY a", "has no query");
     user.run("SKIP 'a-0@0' IN b");

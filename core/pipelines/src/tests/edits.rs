@@ -140,3 +140,71 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
     user.refused(&edit(""), "may be from another producer");
     user.says(&format!("EXPLAIN {}", edit("WITH (backfill = true)")), &["sold: rebuilt"]);
 }
+
+#[test]
+fn a_refill_that_would_repeat_rows_for_a_group_must_be_requested() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, COPIES, &TOTALS.replace("orders", "copies")].concat());
+    for (group, topic) in [("billing", "copies"), ("unrelated", "orders")] {
+        let offsets = [TopicPartition::new(topic, 0).at(0)];
+        user.admin.alter_group_offsets(group, &offsets, TIMEOUT).unwrap();
+    }
+    let edit = |with| {
+        format!("CREATE OR REPLACE STREAM copies {with} AS SELECT item, -n AS n FROM orders")
+    };
+    user.refused(&edit(""), "(billing) would get its rows twice");
+    let explain = |with| format!("EXPLAIN {}", edit(with));
+    user.says(&explain("WITH (backfill = true)"), &["(billing) get its rows twice"]);
+    user.says(&explain("WITH (backfill = false)"), &["new rows only"]);
+}
+
+#[test]
+fn an_edit_takes_the_rest_of_its_script_into_account() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&[ORDERS, COPIES, "INSERT INTO orders VALUES ('tea', 1)"].concat());
+    user.client.catch_up(TIMEOUT).unwrap();
+    let rename = "CREATE OR REPLACE STREAM copies AS SELECT item, n AS m FROM orders;";
+    let before = user.values("__wellhead_catalog");
+    for refused in ["CREATE STREAM s AS SELECT n FROM copies", "CREATE STREAM s (n int)"] {
+        user.refused(&format!("{rename}\n\n{refused}"), "(line 3, ");
+    }
+    assert_eq!(user.values("__wellhead_catalog"), before);
+
+    let totals = "CREATE TABLE totals AS SELECT item, sum(m) AS n FROM copies GROUP BY item;";
+    let apart = format!("EXPLAIN SCRIPT {rename} PAUSE copies; {totals}");
+    user.says(&apart, &["copies has rows of an earlier definition"]);
+    let declared =
+        "CREATE STREAM s (n int) WITH (partitions = 1); CREATE VIEW v AS SELECT * FROM s";
+    user.says(&[rename, totals, declared].concat(), &["copies: rebuilt"]);
+    assert_eq!(user.order("tea", 2)["n"], 3);
+}
+
+#[test]
+fn a_corrected_type_rebuilds_the_readers_of_a_declaration() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let count = "CREATE TABLE counted AS SELECT count(*) AS c FROM orders;";
+    let best = "CREATE TABLE best AS SELECT max(n) AS n FROM totals";
+    user.run(&[ORDERS, TOTALS, count, best].concat());
+    user.produce(&ProducerRecord::to("orders").key(b"tea").value(br#"{"n":2.5}"#));
+    assert_eq!(user.order("tea", 1)["n"], 1);
+    user.run("CREATE OR REPLACE STREAM orders (item string KEY, n float)");
+    assert_eq!(user.order("tea", 1)["n"], 4.5);
+    assert_eq!(user.select("SELECT c FROM counted"), json!([{"c": 3}]));
+    assert_eq!(user.select("SELECT n FROM best"), json!([{"n": 4.5}]));
+}
+
+#[test]
+fn a_declaration_replaces_the_inferred_schema_of_a_failed_query() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.produce(&ProducerRecord::to("orders").value(br#"{"item":"tea","n":1}"#));
+    user.run(TOTALS);
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.produce(&ProducerRecord::to("orders").value(br#"{"item":"tea","n":1.5}"#));
+    user.await_state("totals", "failed", "Declare the schema");
+    user.says("CREATE STREAM orders (item string, n float)", &["totals: rebuilt"]);
+    assert_eq!(user.order("tea", 1)["n"], 3.5);
+}

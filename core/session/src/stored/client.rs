@@ -222,7 +222,9 @@ impl Client {
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
         if let Some(Status { state, error, .. }) = pending {
             let why = error.as_deref().unwrap_or("see SHOW QUERIES");
-            executed.message = format!("{} (state {}: {why})", executed.message, state.name());
+            // The other lines are about dependents.
+            let line_end = executed.message.find('\n').unwrap_or(executed.message.len());
+            executed.message.insert_str(line_end, &format!(" (state {}: {why})", state.name()));
         }
         StatementResult::from_statement(executed)
     }

@@ -111,6 +111,9 @@ pub struct Execute {
     /// The definitions that directly follow a replacement in its script.
     #[serde(default)]
     pub following: Vec<(String, Files)>,
+    /// Their lines and columns.
+    #[serde(default)]
+    pub following_positions: Vec<(u64, u64)>,
     /// The script's INSERT ... SELECT of which it also creates the target or a source.
     #[serde(default)]
     pub inserts: Vec<String>,

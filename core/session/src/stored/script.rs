@@ -20,22 +20,35 @@ pub fn request(
     let is_insert = matches!(script[at].standard(), Some(Statement::Insert { .. }));
     let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
     // A missing file is reported when its own statement runs.
-    let following = definitions
-        .filter(|i| script[*i].standard().is_none_or(|s| !s.inputs().is_empty()))
-        .filter_map(|i| Some((script[i].text.clone(), files(i).ok()?)));
+    let following = definitions.map_while(|i| Some((script[i].text.clone(), files(i).ok()?)));
     let mut bytes = 0;
     let following = following.take_while(|(text, files)| {
         bytes += text.len() + files.values().map(String::len).sum::<usize>();
         bytes <= CONTEXT_BYTES_MAX
     });
+    let following: Vec<_> = following.collect();
+    let positions = script[at + 1..].iter().map(|s| (s.position.line, s.position.column));
     Ok(Execute {
         text: script[at].positioned_text(),
         files: files(at)?,
         request_id: random_id()?,
         is_retry: false,
-        following: following.collect(),
+        following_positions: positions.take(following.len()).collect(),
+        following,
         inserts: if replaces || is_insert { declared_inserts(script) } else { Vec::new() },
     })
+}
+
+/// The request that the client sends after this one, if that is for a definition.
+pub fn next_request(mut request: Execute) -> Result<Option<Execute>> {
+    if request.following.is_empty() || request.following_positions.is_empty() {
+        return Ok(None);
+    }
+    let ((text, files), (line, column)) =
+        (request.following.remove(0), request.following_positions.remove(0));
+    let pad = |with: &str, to: u64| with.repeat((to as usize).clamp(1, CONTEXT_BYTES_MAX) - 1);
+    let text = [pad("\n", line), pad(" ", column), text].concat();
+    Ok(Some(Execute { text, files, request_id: random_id()?, ..request }))
 }
 
 /// CREATE, or INSERT ... SELECT.
