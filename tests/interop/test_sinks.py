@@ -523,9 +523,9 @@ def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:
 
 
 def test_a_sink_follows_the_edits_of_its_table(s: Setup) -> None:
-    table = "CREATE OR REPLACE TABLE sold AS SELECT item, {} FROM sales {} GROUP BY item"
-    s.create("STREAM sales (item string, n int)")
-    s.sql("INSERT INTO sales VALUES ('tea', 2), ('tea', 3), ('cake', 1)")
+    table = "CREATE OR REPLACE TABLE sold AS SELECT item, {} FROM bills {} GROUP BY item"
+    s.create("STREAM bills (item string, n int)")
+    s.sql("INSERT INTO bills VALUES ('tea', 2), ('tea', 3), ('cake', 1)")
     s.sql(table.format("sum(n) AS n", "WHERE item = 'cake'"))
     s.sinks("sold", "db")
     s.expect_rows("sold", ("cake", 1))

@@ -81,19 +81,15 @@ impl PostgresTarget {
         let (Some(old_columns), table) = (self.loaded_columns.take(), &self.table) else {
             return Ok(());
         };
-        let is_altered = old_columns != next.columns
-            && {
-                let is_shared = offsets::is_shared(session, table)?;
-                let is_recreated =
-                    self.loaded_topic_id.as_ref().is_some_and(|id| *id != next.topic_id);
-                if is_recreated
-                    && !is_shared
-                    && schema::clear_if_retyped(session, table, &old_columns)?
-                {
-                    next.warn("the source was created again with other types, so its rows replace all earlier ones");
-                }
-                schema::migrate(session, table, &old_columns, is_shared)?
-            };
+        let is_altered = old_columns != next.columns && {
+            let is_shared = offsets::is_shared(session, table)?;
+            let is_recreated = self.loaded_topic_id.as_ref().is_some_and(|id| *id != next.topic_id);
+            if is_recreated && !is_shared && schema::clear_if_retyped(session, table, &old_columns)?
+            {
+                next.warn("the topic was recreated with other types: its old rows are deleted");
+            }
+            schema::migrate(session, table, &old_columns, is_shared)?
+        };
         match self.replay.take() {
             Some(Replay::DeadLetters) => failures::replay(session, table, next)?,
             Some(Replay::Topic) => {
