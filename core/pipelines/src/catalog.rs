@@ -72,6 +72,9 @@ pub struct Job {
     /// The option `disk`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
+    /// The option `max_ahead`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_ahead_ms: Option<i64>,
     /// The version of the SQL rules that made the plan, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_version: Option<u32>,

@@ -131,6 +131,7 @@ impl World {
                 writes,
                 memory_bytes: 1,
                 disk_bytes: None,
+                max_ahead_ms: None,
                 rule_version: None,
             }),
             desired,

@@ -24,12 +24,16 @@ const ADVICE: &[(&str, &str)] = &[
     ("transaction.timeout.ms", "Check the owner's quotas and the load of the nodes"),
 ];
 
-/// Alternatives within a sentence.
-const OMITTED: &[&str] = &[" (create.sources=true creates it)", " or max.timestamp.ahead.ms"];
+/// Replacements within a sentence.
+const PHRASES: &[(&str, &str)] = &[
+    (" (create.sources=true creates it)", ""),
+    ("max.timestamp.ahead.ms", "the query's option max_ahead"),
+];
 
 /// Rewrites a message whose first sentence is the cause.
 pub fn for_stored_query(message: &str) -> String {
-    let message = OMITTED.iter().fold(message.to_owned(), |text, part| text.replace(part, ""));
+    let message =
+        PHRASES.iter().fold(message.to_owned(), |text, (old, new)| text.replace(old, new));
     let mut sentences: Vec<&str> = message.split(". ").collect();
     for sentence in &mut sentences[1..] {
         if let Some((_, advice)) = ADVICE.iter().find(|(name, _)| sentence.contains(name)) {

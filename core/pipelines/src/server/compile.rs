@@ -84,6 +84,7 @@ impl Compiler<'_> {
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
         object.edit.backfill = parse_backfill(job_option("backfill"))?;
         let disk_bytes = parse_disk(job_option("disk"))?;
+        let max_ahead_ms = parse_max_ahead(job_option("max_ahead"))?;
 
         self.catalog = self.session.resolve(&statement)?.catalog;
         let old_source = self.source_of(&object.name);
@@ -92,7 +93,7 @@ impl Compiler<'_> {
         if has_query {
             dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
             self.fit_to_release(&mut plan, &object)?;
-            object.job = Some(Job { disk_bytes, ..self.query(&plan, memory)? });
+            object.job = Some(Job { disk_bytes, max_ahead_ms, ..self.query(&plan, memory)? });
         }
         let (entry, kind, _) = self.catalog.find(&object.name)?;
         let definition = self.stored(&self.catalog.export(&object.name)?);
@@ -138,6 +139,7 @@ impl Compiler<'_> {
             writes: BTreeSet::new(),
             memory_bytes,
             disk_bytes: None,
+            max_ahead_ms: None,
             rule_version: None,
         });
         self.check_replacement(&object, None)?;
@@ -277,6 +279,7 @@ impl Compiler<'_> {
             writes,
             memory_bytes,
             disk_bytes: None,
+            max_ahead_ms: None,
             rule_version,
         })
     }
@@ -358,6 +361,16 @@ fn not_explainable() -> Error {
 
 fn parse_disk(option: Option<String>) -> Result<Option<u64>> {
     option.map(|text| size("disk", &text, 1 << 20)).transpose()
+}
+
+fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
+    let Some(text) = option else { return Ok(None) };
+    let duration_ms = wellhead_streams::expr::parse_duration(&text).ok().filter(|ms| *ms >= 0);
+    duration_ms.map(Some).ok_or_else(|| {
+        Error::invalid_arg(format!(
+            "the option max_ahead is '{text}', but must be a duration such as '5 minutes'"
+        ))
+    })
 }
 
 fn size(option: &str, text: &str, min_bytes: u64) -> Result<u64> {

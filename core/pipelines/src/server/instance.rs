@@ -243,7 +243,9 @@ fn config(
     ];
     let own = own.map(|(name, value)| (name.to_owned(), value));
     let config = Config::from_pairs(client.into_iter().chain(own))?;
-    Ok(Config { state_dir: Some(node.directory_of(object.id)), ..config })
+    let max_ahead_ms = object.job.as_ref().and_then(|job| job.max_ahead_ms);
+    let timestamp_ahead_ms = max_ahead_ms.unwrap_or(config.timestamp_ahead_ms);
+    Ok(Config { timestamp_ahead_ms, state_dir: Some(node.directory_of(object.id)), ..config })
 }
 
 /// Lists nothing while a query may run on release 0.3, which publishes no watermarks.

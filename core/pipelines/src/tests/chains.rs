@@ -61,6 +61,28 @@ fn a_window_waits_for_a_paused_writer_of_another_owner() {
 }
 
 #[test]
+fn equivalent_edits_keep_the_window_that_a_discarded_row_has_closed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE STREAM a (k string, at timestamp, v int) WITH (timestamp = 'at', partitions = 1);
+         INSERT INTO a VALUES ('a', 1000, 1), ('a', 11000, 1), ('a', 35000, -1)",
+    );
+    for (filter, counted) in [("v >= 0", "*"), ("v >= 0", "v"), ("v > -1", "v")] {
+        user.run(&format!(
+            "CREATE OR REPLACE STREAM b AS SELECT * FROM a WHERE {filter};
+             CREATE OR REPLACE TABLE t AS SELECT k, count({counted}) AS n FROM b
+             GROUP BY k, TUMBLE('10s') EMIT FINAL"
+        ));
+        until("both windows", || {
+            user.client.catch_up(TIMEOUT).unwrap();
+            user.column("SELECT * FROM t", "n") == [1, 1]
+        });
+        assert_eq!(user.values("t").len(), 2, "{filter}, {counted}");
+    }
+}
+
+#[test]
 fn a_lookup_waits_for_the_query_of_its_table() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);

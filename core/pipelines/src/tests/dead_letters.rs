@@ -58,6 +58,35 @@ fn odd_records_pass_a_chain_of_queries() {
 }
 
 #[test]
+fn a_row_beyond_max_ahead_is_a_dead_letter_whose_replay_makes_no_row_late() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let create = |bound| {
+        format!(
+            "CREATE OR REPLACE TABLE t WITH (max_ahead = '{bound}') AS
+             SELECT count(*) AS n FROM a GROUP BY k, TUMBLE('1s')"
+        )
+    };
+    let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let write = |ahead_ms| {
+        let value = format!(r#"{{"k":"a","at":{}}}"#, now_ms + ahead_ms);
+        user.produce(&ProducerRecord::to("a").value(value.as_bytes()));
+    };
+    user.run("CREATE STREAM a (k string, at timestamp) WITH (timestamp = 'at', partitions = 1)");
+    user.refused(&create("far"), "the option max_ahead is 'far'");
+    user.run(&create("1 minute"));
+    write(0);
+    write(7_200_000);
+    user.await_counts("t", 1, 1);
+    until("the advice", || user.query("t")["error"].to_string().contains("option max_ahead"));
+    user.run(&create("2 days"));
+    user.run("REPLAY t");
+    user.await_counts("t", 2, 0);
+    write(1_000);
+    user.await_counts("t", 3, 0);
+}
+
+#[test]
 fn a_replay_follows_a_raised_limit_and_needs_no_further_acl() {
     let directory = tempfile::tempdir().unwrap();
     let (broker, root) = open(directory.path(), &SECURED);

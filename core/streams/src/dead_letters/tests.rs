@@ -57,6 +57,13 @@ fn the_name_in_a_strict_error_skips_that_failure() {
         ("STREAM out AS SELECT * FROM a", "oops", "a-0@2", 3),
         ("STREAM out AS SELECT 6 / v AS x FROM a", "0", "a-0@2", 3),
         ("STREAM out AS SELECT * FROM a WHERE 6 / v > 0", "0", "a-0@2", 3),
+        ("TABLE out AS SELECT k, sum(6 / v) AS x FROM a GROUP BY k", "0", "a-0@2", 1),
+        (
+            "TABLE out AS SELECT max(6 / v) AS x FROM a GROUP BY v < 9, TUMBLE('1h')",
+            "0",
+            "a-0@2",
+            1,
+        ),
         (
             "TABLE out AS SELECT k, sum(v) AS x FROM a GROUP BY k",
             "9223372036854775807",

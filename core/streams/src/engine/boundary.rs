@@ -79,6 +79,11 @@ pub(super) struct SourceState {
     /// See `joined_tables`.
     pub is_joined_table: bool,
     pub max_time: i64,
+    /// The event time that `idle_after` has reached.
+    pub idle_time: i64,
+    /// See `clock_skew`: the greatest time of the skewed rows, until the hold has reached it.
+    pub skewed_time: Option<i64>,
+    pub skew_hold: i64,
     /// When it last had a live record, and when it last ended a silence.
     pub live_ms: Option<i64>,
     pub resumed_ms: Option<i64>,
@@ -99,6 +104,7 @@ impl SourceState {
     /// Forgets what depends on the assigned partitions.
     pub fn reset(&mut self) {
         (self.writers, self.max_time, self.live_ms) = (WriterProgress::default(), NEVER, None);
+        self.idle_time = NEVER;
     }
 
     fn new(has_time_column: bool, is_joined_table: bool) -> SourceState {
@@ -107,6 +113,9 @@ impl SourceState {
             writers_max: 0,
             is_joined_table,
             max_time: NEVER,
+            idle_time: NEVER,
+            skewed_time: None,
+            skew_hold: NO_HOLD,
             live_ms: None,
             resumed_ms: None,
             next_offsets: BTreeMap::new(),
@@ -117,6 +126,16 @@ impl SourceState {
 
     pub fn is_derived(&self) -> bool {
         self.writers.complete != NO_HOLD
+    }
+
+    /// See `SourceDemand::skew_ms`.
+    pub fn skew_ms(&self) -> Option<i64> {
+        self.skews_ms.into_iter().flatten().min()
+    }
+
+    /// The committed skew counts until the next row.
+    pub fn restore_skew(&mut self, skew_ms: Option<i64>) {
+        self.skews_ms[1] = self.skews_ms[1].into_iter().chain(skew_ms).min();
     }
 
     /// Writers promise record timestamps, but the source may take its time from another column.
@@ -159,7 +178,7 @@ impl Engine {
         SourceDemand {
             processed,
             watermark: self.awaited_time(node),
-            skew_ms: source.skews_ms.into_iter().flatten().min(),
+            skew_ms: source.skew_ms(),
             complete: self.last_deferred_stamp(node),
             is_resuming: source.resumed_ms.is_some_and(|at| (now_ms - at).abs() < IDLE_AFTER_MS),
         }
@@ -195,9 +214,11 @@ impl Engine {
         let of_source = |source: &usize| {
             let timing = &self.shared.timing.nodes[*source];
             let of_clock = if timing.timed { self.clocks[timing.clock].latest } else { NEVER };
-            self.sources[source].max_time.max(of_clock).max(self.max_watermarks[timing.domain])
+            let SourceState { max_time, idle_time, .. } = self.sources[source];
+            max_time.max(idle_time).max(of_clock).max(self.max_watermarks[timing.domain])
         };
-        inputs.sources.iter().map(of_source).chain(deferred).fold(NEVER, i64::max)
+        let time = inputs.sources.iter().map(of_source).chain(deferred).fold(NEVER, i64::max);
+        inputs.sources.iter().filter_map(|source| self.unskewed_time(*source)).fold(time, i64::min)
     }
 
     /// Takes effect in the next step.
@@ -205,7 +226,9 @@ impl Engine {
         let node = self.node_by_topic[topic];
         let source = self.sources.get_mut(&node).expect("the topic is a source");
         source.writers_max = source.writers_max.max(progress.count);
-        (source.writers, source.max_time) = (progress, source.max_time.max(progress.announced));
+        let announced = progress.announced.max(source.writers.announced);
+        source.writers = WriterProgress { announced, ..progress };
+        source.max_time = source.max_time.max(announced);
         let clock = &mut self.clocks[self.shared.timing.nodes[node].clock];
         if progress.announced > clock.latest {
             (clock.latest, clock.active_ms) = (progress.announced, self.now_ms);
@@ -244,16 +267,9 @@ impl Engine {
         }
         let (shared, hold) = (&self.shared, self.hold_of(node, inputs, None));
         let latest = self.unheld_time(node, inputs);
-        let (mut input, mut live) = (hold.time().min(latest), hold.live != NO_HOLD);
-        for &source in &inputs.sources {
-            for (_, task) in self.tasks.range(shared.tasks_of(source)) {
-                if task.sources.get(&source).is_some_and(|partition| partition.has_unread())
-                    || task.first_waiting_rows(shared, source).is_some()
-                {
-                    (input, live) = (input.min(task.processed_time(shared, source)), true);
-                }
-            }
-        }
+        let backlog = self.backlog_time(&inputs.sources);
+        let input = hold.time().min(latest).min(backlog.unwrap_or(NO_HOLD));
+        let live = hold.live != NO_HOLD || backlog.is_some();
         let (mut time, mut buffered) = (input, hold.upstream < latest);
         for &buffer in &inputs.buffers {
             let domain = shared.timing.nodes[shared.plan.nodes[buffer].inputs[0].node].domain;

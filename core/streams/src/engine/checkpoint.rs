@@ -23,6 +23,10 @@ const SEEN: &str = "seen";
 const HOLD: &str = "hold";
 /// Of a source: `SourceState::writers_max`.
 const WRITERS: &str = "writers";
+/// Of a derived source: `SourceState::skew_ms`.
+const SKEW: &str = "skew";
+/// Of a source partition: `SourceState::skewed_time`, and 1 if its last row is skewed.
+const AHEAD: &str = "ahead";
 /// Per store that is held: `OperatorHold::deferred`.
 const DEFERRED: &str = "deferred.";
 /// Of a table that is looked up: `Lookahead::first_time`.
@@ -89,7 +93,9 @@ impl Checkpoint {
     }
 
     pub fn replace_watermarks(&mut self, from: Checkpoint) {
-        self.0.retain(|name, _| ![WATERMARK, HOLD, DEFERRED].iter().any(|p| name.starts_with(p)));
+        self.0.retain(|name, _| {
+            ![WATERMARK, HOLD, DEFERRED, AHEAD].iter().any(|p| name.starts_with(p))
+        });
         self.0.extend(from.0);
     }
 
@@ -172,9 +178,13 @@ impl Engine {
             });
             out = out.with_read_records(partition.read).with(APPLIED, applied);
         }
+        let source = &self.sources[&input];
+        let ahead = source.skewed_time.map(|time| vec![time, partition.ends_skewed.into()]);
+        out.0.extend(ahead.map(|values| (AHEAD.to_owned(), values)));
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
         out.with(HOLD, self.held_stream_time(input, task.id))
             .with(WRITERS, Some(self.sources[&input].writers_max).filter(|count| *count > 0))
+            .with(SKEW, source.skew_ms().filter(|_| source.writers_max > 0))
             .with(FIRST_TIME, lookups.find_map(|lookup| lookup.lookahead.lock().first_time))
     }
 
@@ -200,6 +210,13 @@ impl Engine {
                 .entry(input)
                 .and_modify(|s| s.max_time = s.max_time.max(partition.max_time));
         }
+        if let Some((source, partition)) =
+            self.sources.get_mut(&input).zip(task.sources.get_mut(&input))
+        {
+            source.restore_skew(from.get(SKEW));
+            source.skewed_time = source.skewed_time.max(from.get(AHEAD));
+            partition.ends_skewed = matches!(from.list(AHEAD), [_, 1]);
+        }
         // Without the entry, the table may be of any age.
         if let Some(time) = from.get(FIRST_TIME).or((offset > 0).then_some(0)) {
             let lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
@@ -218,10 +235,36 @@ impl Engine {
     pub(crate) fn hold_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
         let node = self.node_by_topic[topic];
         self.resume_writers(node, commit);
-        if let Some((task, time)) =
-            self.tasks.get_mut(&self.shared.task_of(node, partition)).zip(commit.get(HOLD))
+        let task = self.tasks.get_mut(&self.shared.task_of(node, partition));
+        let Some(source) = task.and_then(|task| task.sources.get_mut(&node)) else { return };
+        source.replay_hold = commit.get(HOLD).unwrap_or(source.replay_hold);
+        if commit.get(AHEAD).is_some() {
+            source.skewed_after = commit.get(SEEN).unwrap_or(NEVER);
+        }
+    }
+
+    /// At the end of a replay, lets the next step close the windows that were closed without a row:
+    /// by a writer's watermark, a sibling partition or `idle_after`. A refilled source has no
+    /// committed watermark, so its writer's counts.
+    pub(crate) fn advance_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
+        let (shared, node) = (self.shared.clone(), self.node_by_topic[topic]);
+        let (id, timing) = (shared.task_of(node, partition), &shared.timing.nodes[node]);
+        let Some(clock) = shared.timing.clocks.get(&timing.clock).filter(|c| c.waits) else {
+            return;
+        };
+        let committed = commit.get(&format!("{WATERMARK}{}", clock.name));
+        let time = committed.map_or(self.sources[&node].writers.announced, |committed| {
+            // The committed watermark may stem from a row that is skewed, or is rejected now.
+            let passes_rows = clock.idle_after_ms.is_some() || self.sources[&node].writers_max > 0;
+            let wall_ms = if passes_rows { self.now_ms } else { NEVER };
+            committed.min(self.clocks[timing.clock].latest.max(wall_ms))
+        });
+        if let Some(task) = self.tasks.get_mut(&id)
+            && time > task.watermark(timing.domain).max(0)
         {
-            task.sources.entry(node).and_modify(|source| source.replay_hold = time);
+            let queue = task.inbox.queue(QueueId::new(&shared.timing, node, partition));
+            queue.push(QueueItem::new(None, time, NEVER));
+            self.update_run_queues(id);
         }
     }
 

@@ -1,9 +1,12 @@
 //! Reports the values that SQL's expressions and aggregates could not compute.
 
 use super::ExecutionPlan;
+use super::rejections::RowRejector;
+use crate::agg::Argument;
+use crate::chunk::Chunk;
 use crate::dead_letters::digest;
 use crate::dropped::DroppedRecords;
-use crate::plan::Checked;
+use crate::plan::{Checked, NodeKind, NodeOp};
 use wellhead_base::Result;
 use wellhead_expr::failures::FailureScope;
 
@@ -50,5 +53,58 @@ impl FailurePolicy {
             report.add_failure(failure);
         }
         Ok(())
+    }
+}
+
+/// Evaluates the arguments of a strict aggregate before its state changes, so that a failure
+/// belongs to one record.
+pub(super) struct ArgumentGuard {
+    arguments: Vec<Argument>,
+    rejector: RowRejector,
+}
+
+impl ArgumentGuard {
+    pub fn new(shared: &ExecutionPlan, at: usize) -> Result<Option<ArgumentGuard>> {
+        let node = &shared.plan.nodes[at];
+        let (NodeKind::Plan(NodeOp::Aggregate(aggregate)), FailurePolicy::Fail) =
+            (&node.kind, shared.failure_policies[at])
+        else {
+            return Ok(None);
+        };
+        let (input, mut arguments) = (node.inputs[0].node, Vec::new());
+        for (_, column) in &aggregate.columns {
+            arguments.extend(Argument::new(column, &shared.plan.nodes[input].schema)?);
+        }
+        Ok(RowRejector::new(shared, input, at)
+            .map(|rejector| ArgumentGuard { arguments, rejector }))
+    }
+
+    /// Rejects the rows that fail, which it finds by bisection, and returns the others.
+    pub fn filter(&self, rows: &Chunk, report: &mut DroppedRecords) -> Result<Chunk> {
+        if self.check(rows) == Ok(None) {
+            return Ok(rows.clone());
+        }
+        let all: Vec<u32> = (0..rows.len() as u32).collect();
+        let (mut open, mut kept) = (vec![&all[..]], Vec::new());
+        while let Some(indices) = open.pop() {
+            let part = rows.take(indices)?;
+            match self.check(&part) {
+                Ok(Some(_)) | Err(_) if indices.len() > 1 => {
+                    let (first, second) = indices.split_at(indices.len() / 2);
+                    open.extend([second, first]);
+                }
+                Ok(Some(reason)) => self.rejector.reject(&part, &reason, report)?,
+                // The aggregate reports the error.
+                Ok(None) | Err(_) => kept.extend_from_slice(indices),
+            }
+        }
+        rows.take(&kept)
+    }
+
+    /// The first failure.
+    fn check(&self, rows: &Chunk) -> Result<Option<String>> {
+        let scope = FailureScope::enter();
+        self.arguments.iter().try_for_each(|argument| argument.eval(rows).map(drop))?;
+        Ok(scope.take().iter().next().map(|failure| format!("{failure} (a source is strict)")))
     }
 }

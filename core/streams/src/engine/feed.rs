@@ -2,6 +2,7 @@
 
 use super::future_timestamps::FutureBound;
 use super::inbox::{NEVER, QueueId, QueueItem};
+use super::queued_rows::max_time;
 use super::{DecodedBatch, Engine, InputBatch, TaskId, task};
 use crate::dropped::DropReason;
 use crate::ops::{self, Materialize, NO_KEY, SkippedRows};
@@ -60,17 +61,18 @@ impl Engine {
 
     /// The earliest event time of a source that would make a row of the present late. None if no
     /// operator drops its late rows.
-    fn present_deadline(&self, source: usize) -> Option<i64> {
+    pub(super) fn present_deadline(&self, source: usize) -> Option<i64> {
         let clocks = self.shared.timing.clocks.values().filter(|c| c.sources.contains(&source));
         clocks.flat_map(|c| &c.drops_late_rows).map(|l| l.deadline(self.now_ms)).min()
     }
 
     fn future_bound(&self, source: usize) -> Option<FutureBound> {
+        let skewed_time = self.sources[&source].skewed_time.unwrap_or(NEVER);
         Some(FutureBound {
             now_ms: self.now_ms,
             ahead_ms: self.shared.timestamp_ahead_ms?,
             deadline: self.present_deadline(source).unwrap_or(NEVER),
-            latest: self.clocks[self.shared.timing.nodes[source].clock].latest,
+            latest: self.clocks[self.shared.timing.nodes[source].clock].latest.max(skewed_time),
         })
     }
 
@@ -88,7 +90,13 @@ impl Engine {
         mut batch: DecodedBatch,
         input: &InputBatch<'_>,
     ) -> Result<()> {
-        self.observe_batch(id, node, &batch);
+        let batch_max = batch.max_row_time();
+        let unskewed = self.skew_tolerance_ms().and_then(|tolerance_ms| {
+            self.note_skewed_rows((id, node), (&batch.rows, batch_max), input, tolerance_ms)
+        });
+        let batch_max = unskewed.as_deref().map_or(batch_max, max_time);
+        let times = unskewed.as_deref().unwrap_or(&batch.rows.times);
+        self.observe_batch((id, node), &batch, times, batch_max);
         self.note_stream_records(node, &batch.rows, input);
         self.audit_table_records(id, node, &batch.rows, input.offsets);
         if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
@@ -101,7 +109,7 @@ impl Engine {
         let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
         let clocks = timing.clocks.iter().filter(|(_, clock)| clock.sources.contains(&node));
-        let latest = self.clocks[timed.clock].latest.max(batch.max_row_time());
+        let latest = self.clocks[timed.clock].latest.max(batch_max);
         let (future, stamp) = (self.future_bound(node), self.stamps.next(now_ms));
         if !batch.dead_letters.is_empty() && !shared.readers[node][1].is_empty() {
             self.side_outputs.push((id, node, batch.dead_letters.clone()));

@@ -3,6 +3,10 @@
 use super::inbox::NEVER;
 use crate::dropped::format_duration;
 
+/// Ends the reason of each rejected row.
+pub(super) const FUTURE_ADVICE: &str = "check the producer's clock and the time unit, or raise \
+                                        the grace period or max.timestamp.ahead.ms";
+
 #[derive(Clone, Copy)]
 pub(crate) struct FutureBound {
     pub now_ms: i64,
@@ -37,8 +41,7 @@ impl FutureBound {
             if time > latest.saturating_add(self.ahead_ms) && time >= self.deadline {
                 let reason = format!(
                     "its timestamp {time} is {} in the future and would make later rows late; \
-                     check the producer's clock and the time unit, or raise the grace period or \
-                     max.timestamp.ahead.ms",
+                     {FUTURE_ADVICE}",
                     format_duration(time.saturating_sub(self.now_ms))
                 );
                 out.push((row, reason));

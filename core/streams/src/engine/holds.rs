@@ -165,6 +165,7 @@ impl Engine {
     pub(super) fn update_holds(&mut self) -> Result<bool> {
         let (shared, mut has_advanced) = (self.shared.clone(), false);
         self.advance_sender_holds();
+        self.update_skew_holds();
         // Holds fall first, because what one operator emits must not advance the next too far.
         for rises in [false, true] {
             for (&node, inputs) in &shared.holds.operators {
@@ -262,6 +263,9 @@ impl Engine {
                 }
             }
         }
+        for source in &inputs.sources {
+            hold.upstream = hold.upstream.min(self.sources[source].skew_hold);
+        }
         for buffer in &inputs.buffers {
             let holds = tasks(*buffer).filter_map(|task| task.holds.get(buffer));
             hold.upstream = holds.fold(hold.upstream, |time, other| time.min(other.time));
@@ -271,6 +275,19 @@ impl Engine {
             hold = queues.filter(|(_, q)| q.remote).fold(hold, |all, (_, q)| all.and(q.hold.get()));
         }
         hold
+    }
+
+    /// The lowest processed event time of the partitions that have unprocessed records.
+    pub(super) fn backlog_time(&self, sources: &[usize]) -> Option<i64> {
+        let shared = &*self.shared;
+        let times = sources.iter().flat_map(|&at| {
+            let tasks = self.tasks.range(shared.tasks_of(at)).filter(move |(_, task)| {
+                task.inbox.queues_of(at).any(|(_, queue)| queue.has_unread)
+                    || task.first_waiting_rows(shared, at).is_some()
+            });
+            tasks.map(move |(_, task)| task.processed_time(shared, at))
+        });
+        times.min()
     }
 
     /// The lowest stream time of the operators that a source partition feeds and that are held.

@@ -4,19 +4,26 @@
 //! caught up and silent. When a topic ends a silence, all partitions of its group become live,
 //! because their producers may be about to resume too.
 
+use super::hold_plan::SourceGroup;
 use super::inbox::NEVER;
 use super::progress::IDLE_AFTER_MS;
 use super::timing::{op, waits};
 use super::{DecodedBatch, Engine, TaskId};
 use crate::plan::NodeOp;
 
-/// A row that is further ahead of the wall clock says nothing about its partition's progress.
-const PLAUSIBLE_AHEAD_MS: i64 = 86_400_000;
+/// How often the watermark of a sink follows the wall clock under `idle_after`.
+const IDLE_TICK_MS: i64 = 1_000;
 
 impl Engine {
-    /// Notes the event times of a batch before it is queued.
-    pub(super) fn observe_batch(&mut self, id: TaskId, node: usize, batch: &DecodedBatch) {
-        let (shared, now_ms, times) = (self.shared.clone(), self.now_ms, &batch.rows.times);
+    /// Notes the event times of a batch before it is queued. `latest` is the greatest of them.
+    pub(super) fn observe_batch(
+        &mut self,
+        (id, node): (TaskId, usize),
+        batch: &DecodedBatch,
+        times: &[i64],
+        latest: i64,
+    ) {
+        let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         let delay_ms = self.idle_delay_ms(node);
         let partition = self.tasks.get_mut(&id).and_then(|task| task.sources.get_mut(&node));
         let Some((group, partition)) = shared.holds.group(node).zip(partition) else { return };
@@ -24,11 +31,6 @@ impl Engine {
         if !source.is_derived() {
             let released = &mut self.released_times[shared.holds.group_of[node]];
             *released = group.late_watermark(partition.max_time, times).max(*released);
-        }
-        let (mut latest, limit) = (batch.max_row_time(), now_ms.saturating_add(PLAUSIBLE_AHEAD_MS));
-        if latest > limit && partition.max_time <= limit && group.lateness.is_empty() {
-            let plausible = times.iter().copied().filter(|time| *time <= limit).max();
-            latest = plausible.unwrap_or(if partition.max_time == NEVER { latest } else { NEVER });
         }
         partition.max_time = partition.max_time.max(latest);
         source.max_time = source.max_time.max(latest);
@@ -49,17 +51,62 @@ impl Engine {
         }
     }
 
-    pub(super) fn idle_delay_ms(&self, source: usize) -> i64 {
-        match op(&self.shared.plan, source) {
-            Some(NodeOp::Source(source)) => source.idle_after_ms.unwrap_or(IDLE_AFTER_MS),
-            _ => IDLE_AFTER_MS,
+    fn idle_after_ms(&self, source: usize) -> Option<i64> {
+        if let NodeOp::Source(source) = op(&self.shared.plan, source)? {
+            source.idle_after_ms
+        } else {
+            None
         }
     }
 
-    /// When a probe may find the next partition idle.
+    pub(super) fn idle_delay_ms(&self, source: usize) -> i64 {
+        self.idle_after_ms(source).unwrap_or(IDLE_AFTER_MS)
+    }
+
+    /// When a probe may find the next partition idle, or let event time follow the wall clock.
     pub fn next_idle_ms(&self) -> Option<i64> {
         let partitions = self.tasks.values().flat_map(|task| task.sources.values());
-        partitions.filter(|p| !p.has_unread()).filter_map(|p| p.idle_at_ms).min()
+        let ticks =
+            self.shared.holds.groups.values().filter_map(|group| self.next_idle_tick(group));
+        let idle = partitions.filter(|p| !p.has_unread()).filter_map(|p| p.idle_at_ms);
+        idle.chain(ticks.map(|(at_ms, _)| at_ms)).min()
+    }
+
+    /// The greatest event time of a group's rows, or that their writers have announced.
+    pub(super) fn latest_time(&self, group: &SourceGroup) -> i64 {
+        let of_clock = |at: usize| self.clocks[self.shared.timing.nodes[at].clock].latest;
+        let times = group.sources.iter().map(|at| self.sources[at].max_time.max(of_clock(*at)));
+        times.fold(NEVER, i64::max)
+    }
+
+    /// For a caught-up group with `idle_after`: when its idle time next rises, and to what.
+    fn next_idle_tick(&self, group: &SourceGroup) -> Option<(i64, i64)> {
+        let after_ms = group.sources.iter().filter_map(|at| self.idle_after_ms(*at)).max()?;
+        let latest = self.latest_time(group);
+        if latest == NEVER || self.backlog_time(&group.sources).is_some() {
+            return None;
+        }
+        let active = group.sources.iter().flat_map(|at| {
+            let clock_ms = self.clocks[self.shared.timing.nodes[*at].clock].active_ms;
+            let tasks = self.tasks.range(self.shared.tasks_of(*at));
+            tasks.filter_map(move |(_, task)| Some(task.sources.get(at)?.fed_ms?.max(clock_ms)))
+        });
+        let next = self.sources[&group.sources[0]].idle_time.checked_add(IDLE_TICK_MS)?;
+        let silence_ms = after_ms.max(next.saturating_sub(latest));
+        Some((active.max()?.saturating_add(silence_ms), latest.saturating_add(silence_ms)))
+    }
+
+    /// Applies `idle_after` to the watermarks of sinks. Call it after a probe.
+    pub(super) fn advance_idle_times(&mut self, now_ms: i64) {
+        for group in self.shared.holds.groups.values() {
+            let due = self.next_idle_tick(group).filter(|(at_ms, _)| *at_ms <= now_ms);
+            let Some(time) = due.map(|(at_ms, time)| time.saturating_add(now_ms - at_ms)) else {
+                continue;
+            };
+            for at in &group.sources {
+                self.sources.entry(*at).and_modify(|source| source.idle_time = time);
+            }
+        }
     }
 
     /// Call it after a probe.

@@ -9,6 +9,7 @@
 
 mod boundary;
 mod checkpoint;
+mod clock_skew;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
@@ -52,6 +53,7 @@ mod watermark;
 
 pub(crate) use boundary::{SinkWatermark, SourceDemand, WriterProgress};
 pub use checkpoint::Checkpoint;
+pub(crate) use clock_skew::CLOCK_SKEW_MAX_MS;
 #[cfg(test)]
 pub(crate) use fork_join::SPAWNED;
 pub(crate) use fork_join::STACK_BYTES;

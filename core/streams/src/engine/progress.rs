@@ -182,6 +182,7 @@ impl Engine {
     /// Raises the watermark of idle partitions to that of the others. With `idle_after` it then
     /// follows the wall clock while all of them are silent.
     pub fn advance_idle(&mut self, now_ms: i64) -> wellhead_base::Result<()> {
+        self.advance_idle_times(now_ms);
         self.update_holds()?;
         let stamp = self.stamps.probed;
         for (id, idle, time) in self.idle_advances(now_ms) {

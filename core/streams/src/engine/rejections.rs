@@ -4,6 +4,7 @@
 //! processed. It is held until then: a restart would fetch and reject it again.
 
 use super::failed_values::FailurePolicy;
+use super::future_timestamps::FUTURE_ADVICE;
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::io::SinkWriter;
 use super::{Engine, ExecutionPlan, InputBatch, OutputBatch};
@@ -30,6 +31,8 @@ pub struct RejectionPolicy {
     pub has_queue: bool,
     /// Every undecodable record becomes a dead letter, and not only a skipped one.
     pub keeps_unreadable: bool,
+    /// So does a record from the future. A program may lack the ACLs to store it.
+    pub keeps_future: bool,
 }
 
 #[derive(Default)]
@@ -60,8 +63,10 @@ impl Rejections {
             dead.columns[5].as_primitive::<Int64Type>().values().iter().enumerate()
         {
             let at = RecordPosition { topic: topic.clone(), partition, offset };
-            let keeps =
-                self.policy.keeps_unreadable || self.policy.skipped.contains(&at.to_string());
+            let is_future = dead.columns[1].as_string::<i32>().value(row).ends_with(FUTURE_ADVICE);
+            let keeps = self.policy.keeps_unreadable
+                || self.policy.keeps_future && is_future
+                || self.policy.skipped.contains(&at.to_string());
             let letter = keeps.then(|| Box::new(unreadable(dead, row).at(Some(at.clone()))));
             held.lock().records.insert(at, letter);
         }
@@ -292,6 +297,7 @@ impl Engine {
             Err(e) if e.code != Code::BAD_MSG => return Err(e),
             _ => return Ok(false),
         };
+        self.note_replayed_row((id, node), &rows, input);
         // After a start, no step has set the holds yet.
         self.update_holds()?;
         self.with_task(id, |task, env| task.forward(env, node, 0, rows))?;

@@ -26,8 +26,12 @@ pub(super) struct SourceProgress {
     pub backlog_end: Option<i64>,
     /// Set while the partition is live: when a probe may find it idle.
     pub idle_at_ms: Option<i64>,
-    /// The greatest event time of its own rows.
+    /// The greatest event time of its own rows, without the skewed ones of `clock_skew`.
     pub max_time: i64,
+    /// Its last row is skewed.
+    pub ends_skewed: bool,
+    /// In a replay: the commit has taken the rows beyond this time for skewed.
+    pub skewed_after: i64,
     /// A replay stops event time where the replayed commit has held it.
     pub replay_hold: i64,
     /// Of a joined table.
@@ -45,6 +49,8 @@ impl Default for SourceProgress {
             backlog_end: None,
             idle_at_ms: None,
             max_time: NEVER,
+            ends_skewed: false,
+            skewed_after: i64::MAX,
             replay_hold: NO_HOLD,
             read: ReadRecords::default(),
             deferred: VecDeque::new(),

@@ -2,6 +2,7 @@
 
 use super::ExecutionPlan;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
+use super::failed_values::ArgumentGuard;
 use super::future_timestamps::FutureBound;
 use super::holds::{NO_HOLD, OperatorHold};
 use super::inbox::{Inbox, NEVER, QueueId};
@@ -69,6 +70,7 @@ pub(super) struct Task {
     pub(super) operators: HashMap<usize, Box<dyn Operator>>,
     pub(super) readers: HashMap<usize, SourceReader>,
     sinks: HashMap<usize, SinkWriter>,
+    guards: BTreeMap<usize, ArgumentGuard>,
     pub(super) tables: HashMap<usize, TableStore>,
     pub inbox: Inbox,
     /// By node.
@@ -101,6 +103,7 @@ impl Task {
             operators: HashMap::new(),
             readers: HashMap::new(),
             sinks: HashMap::new(),
+            guards: BTreeMap::new(),
             tables: HashMap::new(),
             inbox: Inbox::default(),
             sources: BTreeMap::new(),
@@ -194,6 +197,7 @@ impl Task {
         if let Some(lookup) = shared.lookups.iter().find(|lookup| lookup.join == at) {
             operator.set_lookahead(&lookup.lookahead);
         }
+        self.guards.extend(ArgumentGuard::new(shared, at)?.map(|guard| (at, guard)));
         self.operators.insert(at, GuardedOperator::wrap(operator, shared, at));
         Ok(())
     }
@@ -284,9 +288,13 @@ impl Task {
     ) -> Result<()> {
         let shared = env.shared;
         for &reader in &shared.readers[node][port] {
+            let chunk = match self.guards.get(&reader.0) {
+                Some(guard) => guard.filter(&chunk, &mut self.dropped_records)?,
+                None => chunk.clone(),
+            };
             self.hold_rows(shared, reader, &chunk.times);
             if shared.budget.is_none() {
-                self.offer(env, node, reader, chunk.clone())?;
+                self.offer(env, node, reader, chunk)?;
                 continue;
             }
             let (mut from, mut rows_max) = (0, chunk.len());

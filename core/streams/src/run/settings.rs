@@ -152,9 +152,14 @@ impl DeadLetterSettings {
         }
     }
 
-    pub fn policy(&self) -> RejectionPolicy {
+    pub fn policy(&self, is_stored_query: bool) -> RejectionPolicy {
         let (skipped, keeps_unreadable) = (self.skipped.clone(), self.topic.is_some());
-        RejectionPolicy { skipped, has_queue: true, keeps_unreadable }
+        RejectionPolicy {
+            skipped,
+            has_queue: true,
+            keeps_unreadable,
+            keeps_future: is_stored_query,
+        }
     }
 }
 

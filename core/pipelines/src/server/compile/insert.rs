@@ -1,6 +1,6 @@
 //! Compiles INSERT ... SELECT, as a new query or as the replacement of a stored one.
 
-use super::{Compiled, Compiler, parse_backfill, parse_disk, take};
+use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
 use crate::catalog::{Job, Object, Work};
 use crate::edit::identity::Insert;
 use crate::server::dead_letters::attach_topic;
@@ -73,6 +73,7 @@ impl Compiler<'_> {
         let mut with = named.map(|query| query.with).unwrap_or_default();
         let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
         let disk_bytes = parse_disk(take(&mut with, "disk"))?;
+        let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
             return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
@@ -84,7 +85,7 @@ impl Compiler<'_> {
         let mut plan = self.plan(statement, object)?;
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;
         self.fit_to_release(&mut plan, object)?;
-        object.job = Some(Job { disk_bytes, ..self.query(&plan, memory)? });
+        object.job = Some(Job { disk_bytes, max_ahead_ms, ..self.query(&plan, memory)? });
         Ok(())
     }
 

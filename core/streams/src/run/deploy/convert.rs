@@ -424,6 +424,11 @@ impl Deployer<'_> {
                 paused.iter().try_for_each(|tp| reader.finish(tp.clone()))?;
             }
         }
+        for (tp, range) in unread.iter().filter(|(tp, _)| !paused.contains(*tp)) {
+            // A writer's claim may end behind a transaction marker.
+            engine.set_replayed(&tp.topic, tp.partition, range.end);
+        }
+        upstream.announce(self.connection, engine);
         // The replayed commit has closed all windows up to its own hold.
         let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
         if unread.keys().all(is_commit) {
@@ -431,6 +436,14 @@ impl Deployer<'_> {
         }
         if engine.end_replay() || upstream.may_lack_writers() {
             step(engine)?;
+        }
+        if engine.is_idle() {
+            for tp in unread.keys() {
+                engine.advance_replay(&tp.topic, tp.partition, &offsets[tp].1);
+            }
+            if !engine.is_idle() {
+                step(engine)?;
+            }
         }
         for (tp, (offset, checkpoint)) in
             offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))

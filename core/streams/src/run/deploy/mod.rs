@@ -149,7 +149,10 @@ impl Deployer<'_> {
         EngineOptions {
             timestamp_ahead_ms,
             budget,
-            rejections: self.dead_letters.settings.policy(),
+            rejections: self
+                .dead_letters
+                .settings
+                .policy(self.connection.cluster.supervision().is_some()),
             ..manifest.options(&self.config.application)
         }
     }

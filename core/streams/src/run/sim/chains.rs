@@ -11,6 +11,8 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 
+mod wall_clock;
+
 const RELATIONS: &str = "
     CREATE STREAM a (k string KEY, g string, v int) WITH (topic = 'in');
     CREATE STREAM b (k string KEY, g string, v int) WITH (topic = 'other');

@@ -6,7 +6,7 @@ use super::discovery::WriterGraph;
 use super::gate::LookupGate;
 use super::log_reader::{RecordBuffer, application_of, log_of};
 use super::writer::{Writer, event_time};
-use crate::engine::{Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
+use crate::engine::{CLOCK_SKEW_MAX_MS, Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
 use crate::run::port::Consumer;
 use crate::run::ranges::Connection;
 use crate::run::settings::Settings;
@@ -172,6 +172,12 @@ impl Upstream {
         Ok(())
     }
 
+    /// Tells the engine how far the writers' event time has got, at the end of a bounded read.
+    pub fn announce(&mut self, connection: Connection<'_>, engine: &mut Engine) {
+        self.is_bounded = false;
+        self.update(connection, engine, true);
+    }
+
     /// Removes all holds of writers, at the end of a bounded read.
     pub fn finish(&self, engine: &mut Engine) {
         for topic in &self.graph.topics {
@@ -319,7 +325,8 @@ impl Upstream {
             // A writer may have discarded its latest rows, which still close windows.
             let times =
                 applications.iter().filter_map(|a| self.graph.writers[a].exact_time(&topic));
-            let announced = times.filter(|t| demand.skew_ms == Some(0) && (0..=now_ms).contains(t));
+            let plausible = 0..=now_ms + CLOCK_SKEW_MAX_MS;
+            let announced = times.filter(|t| demand.skew_ms == Some(0) && plausible.contains(t));
             let announced = announced.filter(|_| !self.is_bounded).fold(i64::MIN, i64::max);
             demand.watermark = demand.watermark.max(announced);
             demand.is_resuming &= applications.len() > 1 && !is_catching_up;
