@@ -84,6 +84,7 @@ fn a_row_beyond_max_ahead_is_a_dead_letter_whose_replay_makes_no_row_late() {
     user.await_counts("t", 2, 0);
     write(1_000);
     user.await_counts("t", 3, 0);
+    until("the warning", || user.query("t")["warnings"].to_string().contains("in the future"));
 }
 
 #[test]

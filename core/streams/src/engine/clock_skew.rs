@@ -87,6 +87,16 @@ impl Engine {
         self.note_skewed_rows(at, (row, max_time(&row.times)), input, CLOCK_SKEW_MAX_MS);
     }
 
+    /// One for each source whose skewed rows are still ahead of the others.
+    pub(crate) fn skew_warnings(&self) -> impl Iterator<Item = String> {
+        self.sources.iter().filter(|(_, source)| source.skewed_time.is_some()).map(|(node, _)| {
+            format!(
+                "{} has rows from over an hour in the future, which do not advance the watermark",
+                self.topic_by_node[node]
+            )
+        })
+    }
+
     /// The event time that a source would have without its skewed rows, if it has any.
     pub(super) fn unskewed_time(&self, source: usize) -> Option<i64> {
         self.sources[&source].skewed_time?;

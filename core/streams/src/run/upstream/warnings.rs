@@ -43,6 +43,9 @@ pub(super) fn collect(graph: &WriterGraph, engine: &Engine, is_stored: bool) -> 
     }
     let texts = causes.iter().map(|c| format!("rows may be late without the watermark of {c}"));
     warnings.extend(texts.map(|text| (text, None)));
+    if is_stored && engine.waits_for_writers() {
+        warnings.extend(engine.skew_warnings().map(|text| (text, None)));
+    }
     warnings
 }
 
