@@ -38,11 +38,13 @@ fn assert_all_metrics_are_documented(node: &Node) {
 }
 
 /// A node with the series of HTTP ingest and of a stored query.
-fn node_with_a_pipeline() -> Cluster {
+fn node_with_a_pipeline(lake: &std::path::Path) -> Cluster {
     let ingest = free_address();
-    let cluster = Cluster::start(1, &format!("--ingest {ingest}"));
-    let script =
-        "CREATE STREAM a (n int) WITH (partitions = 1); CREATE STREAM b AS SELECT n FROM a;";
+    let connection = format!("wellhead.connection.lake.url=file://{}", lake.display());
+    let cluster = Cluster::start(1, &format!("--ingest {ingest} -c {connection}"));
+    let script = "CREATE STREAM a (n int) WITH (partitions = 1);
+        CREATE STREAM b AS SELECT n FROM a;
+        CREATE SINK c FROM b WITH (connection = 'lake');";
     let created = command(&cluster.servers(), "sql --server", script);
     assert!(created.ok, "{created:?}");
     let request = "POST /topics/a HTTP/1.0\r\nContent-Type: application/x-ndjson\r\n\
@@ -118,7 +120,8 @@ fn lag_is_complete_and_every_documented_series_exists() {
     });
 
     serde_json::from_str::<serde_json::Value>(DASHBOARD).unwrap();
-    let pipeline = node_with_a_pipeline();
+    let lake = tempfile::tempdir().unwrap();
+    let pipeline = node_with_a_pipeline(lake.path());
     let worker = queues::worker(&pipeline, "a");
     wait_for("a job", || !queues::work(&worker).is_empty());
     for text in [ALERTS, DASHBOARD, MANUAL] {
@@ -127,9 +130,10 @@ fn lag_is_complete_and_every_documented_series_exists() {
         let metrics: Vec<&str> = words.filter(is_metric).collect();
         assert!(metrics.len() > 10);
         for metric in metrics {
-            let is_pipeline = ["wellhead_ingest_", "wellhead_query_", "wellhead_share_"]
-                .iter()
-                .any(|p| metric.starts_with(p));
+            let is_pipeline =
+                ["wellhead_ingest_", "wellhead_query_", "wellhead_share_", "wellhead_sink_"]
+                    .iter()
+                    .any(|p| metric.starts_with(p));
             let nodes = if is_pipeline { &pipeline.nodes } else { &cluster.nodes };
             wait_for(metric, || !values(nodes, metric).is_empty());
         }

@@ -257,6 +257,21 @@ fn json_is_any_sequence_of_objects_and_arrays() {
 }
 
 #[test]
+fn only_an_array_may_have_twice_the_body_limit() {
+    let server = Server::start();
+    for (json, padding, status) in
+        [("[{}]", 150_000, 200), ("[{}]", 200_000, 413), ("{}", 150_000, 413)]
+    {
+        let body = json.to_owned() + &" ".repeat(padding);
+        assert_eq!(
+            server.post("t?partition=0", JSON, body.as_bytes()).0,
+            status,
+            "{json} {padding}"
+        );
+    }
+}
+
+#[test]
 fn one_bad_record_need_not_cost_its_batch() {
     let (server, mut expected) = (Server::start(), Vec::new());
     let invalid = format!("{{\"k\":2}}\n7\n{{}}\n{}\n{{\"k\":3}}", json!({ "k": "x".repeat(500) }));
