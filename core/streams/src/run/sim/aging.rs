@@ -228,7 +228,12 @@ fn live_for_months(seed: u64) {
         program.check_output();
     }
     let records = program.committed(COMMITS).into_iter().map(|r| (r.key, r.value));
-    let kept = records.collect::<BTreeMap<_, _>>().into_values().flatten().count();
+    let mut live = records.collect::<BTreeMap<_, _>>();
+    live.retain(|_, value| value.is_some());
+    // The watermark history is kept on purpose, in rotating slots.
+    let history = live.keys().flatten().filter(|key| key.starts_with(b"history-")).count();
+    assert!(history < 96, "{history} records of watermark history");
+    let kept = live.len() - history;
     assert!(kept < 30, "{kept} commit records have no tombstone");
 }
 
