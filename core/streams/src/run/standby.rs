@@ -13,7 +13,7 @@ use super::ranges::partition_of;
 use super::restore::{StateRestorer, StoreToRestore, replay};
 use super::transactions::is_permanent;
 use crate::engine::{Engine, TaskId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
@@ -56,6 +56,7 @@ struct Changelog {
     unapplied: VecDeque<RecordSet>,
     assembler: FragmentAssembler,
     paused: bool,
+    applied_records: u64,
 }
 
 impl StandbyTasks {
@@ -106,6 +107,7 @@ impl StandbyTasks {
                 unapplied: VecDeque::new(),
                 assembler: FragmentAssembler::default(),
                 paused: false,
+                applied_records: 0,
             };
             self.changelogs.insert(changelog.store.changelog(), changelog);
         }
@@ -184,7 +186,9 @@ impl StandbyTasks {
             let end = changelog.store.committed.unwrap_or(0);
             #[cfg(test)]
             let end = if self.reads_past_commit { i64::MAX } else { end };
-            applied += changelog.apply(&mut self.engine, end)?;
+            let records = changelog.apply(&mut self.engine, end)?;
+            changelog.applied_records += records;
+            applied += records;
             let bytes = changelog.unapplied.iter().map(|set| set.key_bytes() + set.value_bytes());
             let full = bytes.sum::<usize>() >= PREFETCH_BYTES_MAX;
             match (std::mem::replace(&mut changelog.paused, full), full) {
@@ -229,6 +233,12 @@ impl StandbyTasks {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The changelog records that these tasks have applied since they were opened.
+    pub fn applied_records(&self, ids: &BTreeSet<TaskId>) -> u64 {
+        let changelogs = self.changelogs.values().filter(|c| ids.contains(&c.store.task));
+        changelogs.map(|changelog| changelog.applied_records).sum()
     }
 
     /// Whether any task is between two commits.

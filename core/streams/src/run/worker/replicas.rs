@@ -245,10 +245,10 @@ impl Worker {
         for id in promoted {
             tasks.set_target(*id, committed, progress_ms, self.clock.wall_ms())?;
         }
-        let mut replayed = tasks.poll(Duration::ZERO)?;
+        let applied_before = tasks.applied_records(promoted);
+        tasks.poll(Duration::ZERO)?;
         while !promoted.iter().all(|id| tasks.is_at_commit(*id)) {
             let applied = tasks.poll(POLL_TIMEOUT)?;
-            replayed += applied;
             if self.status.shutdown.is_requested() {
                 return Err(stopped());
             } else if applied > 0 {
@@ -257,6 +257,6 @@ impl Worker {
                 return Err(Error::new(Code::TIMED_OUT, "their changelogs deliver no records"));
             }
         }
-        Ok(replayed)
+        Ok(tasks.applied_records(promoted) - applied_before)
     }
 }
