@@ -75,6 +75,9 @@ fn a_query_follows_the_updates_and_the_deletion_of_a_single_row() {
                 application.idle(31);
             }
         }
+        // The next result has no key, which a broker rejects on a compacted topic.
+        application.world.set_config("out", "cleanup.policy", "delete");
+        application.world.set_config("out", "retention.ms", "-1");
         application.plan.replace(reader(kind, "sum(v + 10) AS n FROM total"));
         assert_eq!(result(&application), [11], "after {select}");
     });
