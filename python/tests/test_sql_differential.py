@@ -144,7 +144,7 @@ def test_every_front_end_equals_duckdb(server, seed):
             scenario.check(front_end, query.sql[1:-1], query)
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(6)))
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", [0, 1, 2, 3, 4, 5, 7, 12]))
 def test_an_edited_chain_equals_duckdb(server, seed):
     scenario = Scenario(server, seed)
     first = scenario.store_query(scenario.inputs, depth=0)

@@ -305,6 +305,7 @@ impl Deployer<'_> {
         offsets: &mut Offsets,
     ) -> Result<()> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
+        let is_stored_query = self.connection.cluster.supervision().is_some();
         let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
         // What was last read of the tables, and the cleaner may have changed during the read.
         let (mut unverified, mut tail_reads) = (OffsetRanges::new(), 0..TAIL_READS_MAX);
@@ -325,7 +326,7 @@ impl Deployer<'_> {
                 // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
                 let may_advance = source.kind == SourceKind::Table
                     && !source.from_latest
-                    && target.replaces_all_below(at, &tables);
+                    && target.replaces_all_below(at, &tables, is_stored_query);
                 let reads_to_end = may_advance
                     && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
                 if reads_to_end || target.is_added_table(observed, at) {
@@ -343,6 +344,9 @@ impl Deployer<'_> {
                 ranges.insert(tp, range);
             }
         }
+        // Of these tables, the current rows suffice.
+        let snapshots: BTreeSet<TopicPartition> =
+            unverified.keys().filter(|_| is_stored_query).cloned().collect_btree();
         // Several processes commit at different event times. Where no old state fixes the offsets,
         // the replay stops at the earliest of them, so that the slower partitions are not late.
         let aligns = target.manifest.stores.len() == target.rebuilds.len();
@@ -457,7 +461,9 @@ impl Deployer<'_> {
             }
             checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
         }
-        unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
+        unread.retain(|tp, range| {
+            !range.is_empty() && !paused.contains(tp) && !snapshots.contains(tp)
+        });
         self.check_gaps(observed, target, &unread)?;
         if !nodes.is_empty()
             && let Some(table) = reordered_table(self.connection, plan, &observed.committed)?
