@@ -21,7 +21,7 @@ const TAIL_OFFSETS: i64 = 64;
 pub struct OffsetsTopic {
     environment: Environment,
     topic: String,
-    /// The sink's topic. A sink that is replaced to read another one starts anew.
+    /// The sink's topic. A sink that is replaced to read another topic discards these offsets.
     key: String,
     exists: bool,
     /// Dropped at any error.

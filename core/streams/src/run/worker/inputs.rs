@@ -258,7 +258,7 @@ impl Worker {
             }
         } else if let Some((topic, partition, offset)) = suspect.filter(|s| s.1 >= 0 && s.2 >= 0) {
             tracing::warn!(
-                "{} restarts to place the keys of {topic} anew: the record at offset {offset} of \
+                "{} restarts to repartition {topic} by key: the record at offset {offset} of \
                  partition {partition} is not where its key is expected. The topic has grown, or \
                  its producers use another partitioner",
                 self.config.application
