@@ -136,3 +136,42 @@ fn only_tls_failures_have_the_code_ssl() {
     assert_eq!(code(format!("https://{address}")), Some(Code::SSL));
     assert_eq!(code(format!("http://{}", serve("not HTTP\r\n\r\n").0)), Some(Code::TRANSPORT));
 }
+
+#[cfg(feature = "tls")]
+#[test]
+fn an_https_connection_is_reused_until_the_server_closes_it() {
+    use tokio_rustls::rustls::{ServerConnection, StreamOwned};
+    let pem = tls::generate_certificate(&["127.0.0.1".into()]).unwrap().identity;
+    let settings = tls::ServerSettings {
+        identity: tls::identity(pem.as_bytes(), None, None).unwrap(),
+        client_auth: tls::ClientAuth::None,
+        ca_certificates: Vec::new(),
+        protocols: Default::default(),
+    };
+    let server = tls::Server::new(&settings).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://{}/", listener.local_addr().unwrap());
+    // Each response is its connection's number. TLS ends with the second, but TCP stays open.
+    std::thread::spawn(move || {
+        let mut open = Vec::new();
+        for (number, socket) in listener.incoming().flatten().enumerate() {
+            let mut tls =
+                StreamOwned::new(ServerConnection::new(server.0.clone()).unwrap(), socket);
+            for is_last in [false, true] {
+                BufReader::new(&mut tls).lines().map_while(Result::ok).find(String::is_empty);
+                let response = format!("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n{number}");
+                tls.conn.writer().write_all(response.as_bytes()).unwrap();
+                if is_last {
+                    tls.conn.send_close_notify();
+                }
+                let _ = tls.flush();
+            }
+            open.push(tls);
+        }
+    });
+    let settings = tls::ClientSettings { skip_verification: true, ..Default::default() };
+    let endpoint = HttpEndpoint::parse(&url).unwrap();
+    let client = HttpClient::new(endpoint, tls::Client::new(&settings).ok(), TOTAL_TIMEOUT);
+    let get = |_| client.execute(Request::get(&url).body(&[][..]).unwrap()).unwrap().into_body();
+    assert_eq!((0..4).flat_map(get).collect::<Vec<u8>>(), b"0011");
+}

@@ -60,9 +60,11 @@ impl Transport for Encrypted {
         self.buffers.input_appended(bytes);
         Ok(bytes > 0)
     }
-    /// Connections are not reused.
+    /// The server's close_notify may have been read together with its response.
     fn is_open(&mut self) -> bool {
-        false
+        let state = self.session.conn.process_new_packets();
+        state.is_ok_and(|s| !s.peer_has_closed() && s.plaintext_bytes_to_read() == 0)
+            && self.session.sock.get_mut().is_open()
     }
     fn is_tls(&self) -> bool {
         true
