@@ -448,6 +448,24 @@ enum wh_code {
   WH_ERR_STREAMS_TOPOLOGY_FENCED = 132,
   /* Broker: The limit of share sessions has been reached */
   WH_ERR_SHARE_SESSION_LIMIT_REACHED = 133,
+  /* Wellhead: The key has changed since the expected version */
+  WH_ERR_VERSION_CONFLICT = 10000,
+  /* Wellhead: The version belongs to another topic or key */
+  WH_ERR_FOREIGN_VERSION = 10001,
+  /* Wellhead: The version is no longer part of the log */
+  WH_ERR_STALE_VERSION = 10002,
+  /* Wellhead: The key belongs to another partition */
+  WH_ERR_KEY_IN_WRONG_PARTITION = 10003,
+  /* Wellhead: The topic has no key index */
+  WH_ERR_KEY_INDEX_DISABLED = 10004,
+  /* Wellhead: The topic has no key partitioner */
+  WH_ERR_KEY_PARTITIONER_REQUIRED = 10005,
+  /* Wellhead: The key index is still being built */
+  WH_ERR_KEY_INDEX_NOT_READY = 10006,
+  /* Wellhead: The key index is damaged and is being rebuilt */
+  WH_ERR_KEY_INDEX_DAMAGED = 10007,
+  /* Wellhead: The events may or may not have been appended */
+  WH_ERR_APPEND_OUTCOME_UNKNOWN = 10008,
 };
 
 // Logical offset: the log start offset.

@@ -402,6 +402,24 @@ const (
 	ErrStreamsTopologyFenced ErrorCode = 132
 	// ErrShareSessionLimitReached: Broker: The limit of share sessions has been reached
 	ErrShareSessionLimitReached ErrorCode = 133
+	// ErrVersionConflict: Wellhead: The key has changed since the expected version
+	ErrVersionConflict ErrorCode = 10000
+	// ErrForeignVersion: Wellhead: The version belongs to another topic or key
+	ErrForeignVersion ErrorCode = 10001
+	// ErrStaleVersion: Wellhead: The version is no longer part of the log
+	ErrStaleVersion ErrorCode = 10002
+	// ErrKeyInWrongPartition: Wellhead: The key belongs to another partition
+	ErrKeyInWrongPartition ErrorCode = 10003
+	// ErrKeyIndexDisabled: Wellhead: The topic has no key index
+	ErrKeyIndexDisabled ErrorCode = 10004
+	// ErrKeyPartitionerRequired: Wellhead: The topic has no key partitioner
+	ErrKeyPartitionerRequired ErrorCode = 10005
+	// ErrKeyIndexNotReady: Wellhead: The key index is still being built
+	ErrKeyIndexNotReady ErrorCode = 10006
+	// ErrKeyIndexDamaged: Wellhead: The key index is damaged and is being rebuilt
+	ErrKeyIndexDamaged ErrorCode = 10007
+	// ErrAppendOutcomeUnknown: Wellhead: The events may or may not have been appended
+	ErrAppendOutcomeUnknown ErrorCode = 10008
 )
 
 var errorTexts = map[ErrorCode]string{
@@ -603,6 +621,15 @@ var errorTexts = map[ErrorCode]string{
 	ErrStreamsInvalidTopologyEpoch:        "Broker: The supplied topology epoch is invalid",
 	ErrStreamsTopologyFenced:              "Broker: The supplied topology epoch is outdated",
 	ErrShareSessionLimitReached:           "Broker: The limit of share sessions has been reached",
+	ErrVersionConflict:                    "Wellhead: The key has changed since the expected version",
+	ErrForeignVersion:                     "Wellhead: The version belongs to another topic or key",
+	ErrStaleVersion:                       "Wellhead: The version is no longer part of the log",
+	ErrKeyInWrongPartition:                "Wellhead: The key belongs to another partition",
+	ErrKeyIndexDisabled:                   "Wellhead: The topic has no key index",
+	ErrKeyPartitionerRequired:             "Wellhead: The topic has no key partitioner",
+	ErrKeyIndexNotReady:                   "Wellhead: The key index is still being built",
+	ErrKeyIndexDamaged:                    "Wellhead: The key index is damaged and is being rebuilt",
+	ErrAppendOutcomeUnknown:               "Wellhead: The events may or may not have been appended",
 }
 
 var errorRetriable = map[ErrorCode]bool{
@@ -644,4 +671,6 @@ var errorRetriable = map[ErrorCode]bool{
 	ErrFetchSessionTopicIDError:     true,
 	ErrNewLeaderElected:             true,
 	ErrOffsetMovedToTieredStorage:   true,
+	ErrKeyIndexNotReady:             true,
+	ErrKeyIndexDamaged:              true,
 }

@@ -158,6 +158,28 @@ pub enum Bug {
     FormerOwnerCommits,
     /// A load drops assignments that precede their member's record, as they can after compaction.
     ReplayTrustsOrder,
+    /// A conditional append ignores the records above the high watermark.
+    ConditionStopsAtWatermark,
+    /// A key lookup ignores the batches that are not indexed yet, as on a new leader.
+    UnindexedTailIgnored,
+    /// A missing or damaged run of the key index is taken to have no entry for the key.
+    DamagedRunMeansAbsent,
+    /// The condition is checked before the sequence number, so a retry conflicts with itself.
+    ConditionBeforeDuplicate,
+    /// A client reuses a producer id and sequence after an append whose outcome is unknown.
+    InDoubtProducerReused,
+    /// A conflict is reported before the conflicting record is committed.
+    ConflictBeforeCommit,
+    /// A key lookup treats an aborted record as committed.
+    AbortedEventCounts,
+    /// A version is accepted although the log no longer has the batch that it ends with.
+    StaleVersionAccepted,
+    /// A version with offset 0 is treated as no condition.
+    OffsetZeroUnconditional,
+    /// A segment keeps its key index when it is truncated or replaced.
+    KeyIndexOutlivesSegment,
+    /// ReadKey is answered without confirming the partition's leadership.
+    DeposedLeaderReadsKey,
 }
 
 /// Single-node bugs, by name.
@@ -270,6 +292,21 @@ pub const SHARE: &[(&str, Bug)] = &[
     ("start-passes-waiting-record", Bug::StartPassesWaitingRecord),
     ("archived-before-dead-letter", Bug::ArchivedBeforeDeadLetter),
     ("delay-forgotten-at-failover", Bug::DelayForgottenAtFailover),
+];
+
+/// Bugs of the key index, ReadKey and AppendIf.
+pub const EVENT_STORE: &[(&str, Bug)] = &[
+    ("condition-stops-at-watermark", Bug::ConditionStopsAtWatermark),
+    ("unindexed-tail-ignored", Bug::UnindexedTailIgnored),
+    ("damaged-run-means-absent", Bug::DamagedRunMeansAbsent),
+    ("condition-before-duplicate", Bug::ConditionBeforeDuplicate),
+    ("in-doubt-producer-reused", Bug::InDoubtProducerReused),
+    ("conflict-before-commit", Bug::ConflictBeforeCommit),
+    ("aborted-event-counts", Bug::AbortedEventCounts),
+    ("stale-version-accepted", Bug::StaleVersionAccepted),
+    ("offset-zero-unconditional", Bug::OffsetZeroUnconditional),
+    ("key-index-outlives-segment", Bug::KeyIndexOutlivesSegment),
+    ("deposed-leader-reads-key", Bug::DeposedLeaderReadsKey),
 ];
 
 #[cfg(feature = "bugs")]

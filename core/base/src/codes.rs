@@ -1,4 +1,5 @@
-//! Error codes: Kafka's (-1 and up) and librdkafka's client-side codes (below -100).
+//! Error codes: Kafka's (-1 and up), librdkafka's client-side codes (below -100), and those of
+//! Wellhead's own APIs (10000 and up), which Kafka's APIs never return.
 //!
 //! One table serves the protocol, Rust, C, Go and Python. It has librdkafka's names, without the
 //! leading underscore; `kafka_codes` adds Kafka's names where they differ.
@@ -308,6 +309,15 @@ codes! {
     131 STREAMS_INVALID_TOPOLOGY_EPOCH false "Broker: The supplied topology epoch is invalid";
     132 STREAMS_TOPOLOGY_FENCED false "Broker: The supplied topology epoch is outdated";
     133 SHARE_SESSION_LIMIT_REACHED false "Broker: The limit of share sessions has been reached";
+    10000 VERSION_CONFLICT false "Wellhead: The key has changed since the expected version";
+    10001 FOREIGN_VERSION false "Wellhead: The version belongs to another topic or key";
+    10002 STALE_VERSION false "Wellhead: The version is no longer part of the log";
+    10003 KEY_IN_WRONG_PARTITION false "Wellhead: The key belongs to another partition";
+    10004 KEY_INDEX_DISABLED false "Wellhead: The topic has no key index";
+    10005 KEY_PARTITIONER_REQUIRED false "Wellhead: The topic has no key partitioner";
+    10006 KEY_INDEX_NOT_READY true "Wellhead: The key index is still being built";
+    10007 KEY_INDEX_DAMAGED true "Wellhead: The key index is damaged and is being rebuilt";
+    10008 APPEND_OUTCOME_UNKNOWN false "Wellhead: The events may or may not have been appended";
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@
 mod api;
 #[rustfmt::skip]
 mod api_key;
+pub mod event_store;
 mod generated;
 pub mod headers;
 #[rustfmt::skip]

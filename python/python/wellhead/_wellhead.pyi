@@ -275,6 +275,15 @@ class KafkaError(Exception):
     STREAMS_INVALID_TOPOLOGY_EPOCH: int
     STREAMS_TOPOLOGY_FENCED: int
     SHARE_SESSION_LIMIT_REACHED: int
+    VERSION_CONFLICT: int
+    FOREIGN_VERSION: int
+    STALE_VERSION: int
+    KEY_IN_WRONG_PARTITION: int
+    KEY_INDEX_DISABLED: int
+    KEY_PARTITIONER_REQUIRED: int
+    KEY_INDEX_NOT_READY: int
+    KEY_INDEX_DAMAGED: int
+    APPEND_OUTCOME_UNKNOWN: int
     @property
     def args(self) -> Tuple[Any, ...]: ...  # type: ignore[override]
     def __init__(

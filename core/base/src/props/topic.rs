@@ -1,6 +1,5 @@
-//! Topic properties (Kafka's `LogConfig`): Kafka 4.4's names and defaults, plus
-//! `wellhead.durability`. An unset property falls back to the broker's (`broker_synonyms`), then to
-//! the default here.
+//! Topic properties (Kafka's `LogConfig`): Kafka 4.4's names and defaults, plus `wellhead.*`. An
+//! unset property falls back to the broker's (`broker_synonyms`), then to the default here.
 
 use super::{Kind, Property, Side};
 
@@ -240,6 +239,21 @@ pub const TABLE: &[Property] = &[
         "fsync",
         "When a record counts as durable, becomes visible and is acknowledged: after fdatasync, or \
          once it is in the operating system's page cache (Kafka's behaviour).",
+    ),
+    row(
+        "wellhead.key.index",
+        Kind::Bool,
+        "false",
+        "Whether the brokers index the records by key, so that reading one key needs no scan.",
+    ),
+    row(
+        "wellhead.key.partitioner",
+        Kind::OneOf(&["none", "consistent", "murmur2", "fnv1a"]),
+        "none",
+        "The hash that fixes each key's partition, which conditional appends need: consistent is \
+         the default of Wellhead and librdkafka, and murmur2 is Java's. It can be set only when \
+         the topic is created. The brokers then reject misplaced keys, more partitions and \
+         wellhead.durability=page-cache.",
     ),
 ];
 

@@ -46,6 +46,12 @@ pub const ROWS: &[Property] = &[
         "The combined size of the commit journal's two files when full, in bytes. 0 disables \
          the journal, so that each group commit syncs the partitions' own files.",
     ),
+    row(
+        "wellhead.key.index.memory.bytes",
+        Kind::Int(4096, 1 << 40),
+        "268435456",
+        "The memory that the key indexes of all the node's partitions share, in bytes.",
+    ),
     // The log: defaults of topics.
     row(
         "compression.gzip.level",
