@@ -146,7 +146,7 @@ fn an_https_connection_is_reused_until_the_server_closes_it() {
         identity: tls::identity(pem.as_bytes(), None, None).unwrap(),
         client_auth: tls::ClientAuth::None,
         ca_certificates: Vec::new(),
-        protocols: Default::default(),
+        protocols: tls::ProtocolOptions::default(),
     };
     let server = tls::Server::new(&settings).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
