@@ -6,7 +6,7 @@
 //! `TIMED_OUT` and the last cause. A request whose response was lost is also retried, so creating a
 //! topic may report `TOPIC_ALREADY_EXISTS` because of its own first attempt.
 
-mod call;
+pub(crate) mod call;
 mod configs;
 mod describe_groups;
 mod extension;
@@ -24,7 +24,7 @@ mod scaling;
 mod security;
 mod share_offsets;
 mod topic_schemas;
-mod topics;
+pub(crate) mod topics;
 mod transactions;
 
 use crate::cluster::Cluster;
@@ -511,6 +511,13 @@ impl Admin {
         if !self.inner.closed.send_replace(true) && self.inner.owned {
             self.inner.cluster.close();
         }
+    }
+
+    pub(crate) fn cluster(&self) -> &Arc<Cluster> {
+        &self.inner.cluster
+    }
+    pub(crate) fn config(&self) -> Result<Config> {
+        Config::read(self.inner.properties.iter().cloned())
     }
 
     /// Runs a call on the runtime and blocks until it completes.

@@ -5,10 +5,12 @@
 //! return is returned by the next call.
 
 mod admin;
+mod event_store;
 mod share;
 mod transaction;
 
 pub use admin::AsyncAdmin;
+pub use event_store::AsyncEventStore;
 pub use share::AsyncShareConsumer;
 
 use crate::consumer::{BorrowedBatch, Consumer, Event, RecordRef, RecordSet};

@@ -11,6 +11,7 @@ pub mod bounded_read;
 mod cluster;
 mod config;
 pub mod consumer;
+pub mod event_store;
 #[cfg(test)]
 mod failover_tests;
 mod heartbeat;
@@ -29,6 +30,7 @@ pub use config::{check_properties, reset_property_warnings, resolve_paths};
 pub use consumer::{
     BorrowedBatch, Consumer, Done, Event, GroupMetadata, Ready, RecordRef, RecordSet,
 };
+pub use event_store::EventStore;
 pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use security::Token;

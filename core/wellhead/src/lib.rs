@@ -34,7 +34,8 @@ pub type Broker = wellhead_broker::ExtendedBroker<pipelines::QueryServer>;
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{
-    AsyncAdmin, AsyncConsumer, AsyncProducer, AsyncShareConsumer, Delivery, Received, Written,
+    AsyncAdmin, AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer, Delivery,
+    Received, Written,
 };
 pub use wellhead_client::producer::flush_dropped_producers;
 #[doc(hidden)]
@@ -51,7 +52,7 @@ pub use wellhead_client::{
     RecordRef, RecordSet, TimestampType, TopicMetadata, TopicPartition, TopicPartitionOffset,
     offset_tail,
 };
-pub use wellhead_client::{admin, stats};
+pub use wellhead_client::{EventStore, admin, event_store, stats};
 /// Reads CSV, JSON, Parquet and other files as columns.
 #[cfg(feature = "files")]
 pub use wellhead_files as files;

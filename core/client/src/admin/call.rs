@@ -19,7 +19,7 @@ const TIMER_SLACK: Duration = Duration::from_millis(20);
 type Rows<T> = Vec<(usize, Result<T>)>;
 
 #[derive(Clone)]
-pub(super) struct AdminCall {
+pub(crate) struct AdminCall {
     pub cluster: Arc<Cluster>,
     /// For messages: "creating topics".
     operation: &'static str,
@@ -30,7 +30,7 @@ pub(super) struct AdminCall {
 }
 
 /// Whether a retry may succeed. An unknown topic is final, because the metadata was just refreshed.
-pub(super) fn is_transient(code: Code) -> bool {
+pub(crate) fn is_transient(code: Code) -> bool {
     matches!(
         code,
         Code::TRANSPORT

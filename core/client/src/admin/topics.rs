@@ -69,7 +69,7 @@ fn total(t: &NewTopic) -> Option<usize> {
     }
 }
 
-pub(super) async fn create(
+pub(crate) async fn create(
     mut call: AdminCall,
     topics: Arc<[NewTopic]>,
     validate_only: bool,

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use wellhead_base::limits::THROTTLE_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, Connection, NetError};
+use wellhead_wire::event_store::{APPEND_IF_API_KEY, READ_KEY_API_KEY};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use wellhead_wire::{Api, ApiKey, Request};
@@ -43,7 +44,17 @@ impl BrokerApiVersions {
     }
     /// The newest version that both sides serve, at most `max`.
     pub fn newest<R: Request>(&self, max: i16) -> Result<i16> {
-        self.newest_of(R::API_KEY, max)
+        match R::API_KEY {
+            READ_KEY_API_KEY | APPEND_IF_API_KEY => self.only_version(R::API_KEY, R::NAME),
+            key => self.newest_of(key, max),
+        }
+    }
+    /// Wellhead's own APIs have version 0 only, and are not in Kafka's table.
+    fn only_version(&self, key: i16, name: &str) -> Result<i16> {
+        if self.supports(key) {
+            return Ok(0);
+        }
+        Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker does not support {name}")))
     }
     pub fn newest_of(&self, key: i16, max: i16) -> Result<i16> {
         let api = Api::find(key).expect("requests have a key of the table");

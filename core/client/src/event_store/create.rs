@@ -1,0 +1,105 @@
+//! Creates a missing topic with the settings of a system of record.
+
+use super::routing::Call;
+use crate::admin::{NewTopic, topics};
+use crate::cluster::{RequestClass, Target};
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_wire::event_store::APPEND_IF_API_KEY;
+
+const REPLICAS: i32 = 3;
+
+/// How to open an event store. The topic's settings apply only if it is created.
+#[derive(Clone, Debug)]
+pub struct StoreOptions {
+    create: bool,
+    partitions: i32,
+    replication_factor: i32,
+    configs: Vec<(String, String)>,
+    pub(super) timeout: Duration,
+}
+
+impl Default for StoreOptions {
+    fn default() -> Self {
+        let timeout = Duration::from_secs(30);
+        Self { create: true, partitions: -1, replication_factor: -1, configs: Vec::new(), timeout }
+    }
+}
+
+impl StoreOptions {
+    /// Whether to create a missing topic. The default is true.
+    pub fn create(self, create: bool) -> Self {
+        Self { create, ..self }
+    }
+    /// The partition count, which cannot change later. The default, -1, is the broker's.
+    pub fn partitions(self, partitions: i32) -> Self {
+        Self { partitions, ..self }
+    }
+    /// The default, -1, is 3, or the size of a smaller cluster.
+    pub fn replication_factor(self, replication_factor: i32) -> Self {
+        Self { replication_factor, ..self }
+    }
+    /// Adds a topic property, or overrides one of the store's defaults.
+    pub fn config(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.configs.push((name.into(), value.into()));
+        self
+    }
+    /// Limits opening and each later call, with their retries. The default is 30 seconds.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    fn new_topic(&self, name: &str, replication: i32, indexed: bool) -> NewTopic {
+        let mut defaults = vec![
+            ("cleanup.policy", "delete"),
+            ("retention.ms", "-1"),
+            ("retention.bytes", "-1"),
+            ("unclean.leader.election.enable", "false"),
+        ];
+        if replication >= REPLICAS {
+            defaults.push(("min.insync.replicas", "2"));
+        }
+        if indexed {
+            defaults.push(("wellhead.key.index", "true"));
+            defaults.push(("wellhead.key.partitioner", "consistent"));
+        }
+        defaults.retain(|(name, _)| self.configs.iter().all(|(given, _)| given != name));
+        let mut configs = self.configs.clone();
+        configs.extend(defaults.into_iter().map(|(name, value)| (name.into(), value.into())));
+        let (name, partitions) = (name.to_owned(), self.partitions);
+        NewTopic { name, partitions, replication, configs, assignment: Vec::new() }
+    }
+}
+
+pub(super) async fn ensure_topic(mut call: Call, mut options: StoreOptions) -> Result<()> {
+    while let Err(mut error) = call.layout().await {
+        if error.code == Code::UNKNOWN_TOPIC_OR_PART && options.create {
+            let Err(failure) = create(&call, &options).await else {
+                (options.create, call.missing_topic_retries) = (false, u32::MAX);
+                continue;
+            };
+            let reason = format!("cannot create topic {}: {failure}", call.router.topic);
+            error = Error::new(failure.code, reason);
+        }
+        call.retry_after(error).await?;
+    }
+    Ok(())
+}
+
+async fn create(call: &Call, options: &StoreOptions) -> Result<()> {
+    let connecting = call.router.cluster.connection(Target::Controller, RequestClass::Control);
+    let indexed = call.deadline.bounded(connecting).await?.versions.supports(APPEND_IF_API_KEY);
+    // Metadata omits the brokers that are down, so the controller decides how many replicas fit.
+    let is_default = options.replication_factor == -1;
+    let mut replicas = if is_default { REPLICAS } else { options.replication_factor };
+    loop {
+        let topic = options.new_topic(&call.router.topic, replicas, indexed);
+        match topics::create(call.deadline.clone(), [topic].into(), false).await?.remove(0).1 {
+            Err(e) if e.code == Code::INVALID_REPLICATION_FACTOR && is_default && replicas > 1 => {
+                replicas -= 1;
+            }
+            Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => return Ok(()),
+            result => return result,
+        }
+    }
+}

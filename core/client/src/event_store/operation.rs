@@ -1,0 +1,70 @@
+//! A call in progress, which async code awaits and a thread blocks on.
+
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_net::task::Task;
+
+/// For the bindings; not a stable interface. Dropping it cancels the call.
+pub struct Operation<T: Send + 'static> {
+    task: Task<Result<T>>,
+    /// The error if the task ends without a result.
+    lost: Code,
+}
+
+impl<T: Send + 'static> Operation<T> {
+    pub(super) fn new(task: Task<Result<T>>, lost: Code) -> Self {
+        Self { task, lost }
+    }
+
+    pub(super) fn wait(mut self) -> Result<T> {
+        loop {
+            if let Poll::Ready(result) = self.poll_from_thread() {
+                return result;
+            }
+            thread::park();
+        }
+    }
+
+    /// Blocks for at most `timeout`. It may return earlier without a result.
+    pub fn wait_timeout(&mut self, timeout: Duration) -> Poll<Result<T>> {
+        let first = self.poll_from_thread();
+        if first.is_ready() {
+            return first;
+        }
+        thread::park_timeout(timeout);
+        self.poll_from_thread()
+    }
+
+    fn poll_from_thread(&mut self) -> Poll<Result<T>> {
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        // The caller may be a Tokio task, whose budget is not renewed while it blocks.
+        pin!(tokio::task::unconstrained(self)).poll(&mut Context::from_waker(&waker))
+    }
+}
+
+impl<T: Send + 'static> Future for Operation<T> {
+    type Output = Result<T>;
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T>> {
+        Pin::new(&mut self.task).poll(cx).map(|joined| {
+            joined.map_err(|e| Error::new(self.lost, format!("the call did not complete: {e}")))?
+        })
+    }
+}
+
+impl<T: Send + 'static> Drop for Operation<T> {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
