@@ -5,14 +5,14 @@
 //! batch is rewritten if the topic uses another codec or some clients could not decode it.
 
 use crate::batch::{BatchHeader, parse_marker};
-use crate::config::{Compression, LogConfig};
+use crate::config::{Compression, KeyPlacement, LogConfig};
 use crate::error::{AppendError, RecordError};
 use crate::producers::VerificationGuard;
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
 use wellhead_record::{
-    BatchError, BatchRef, BuilderOptions, Codec, EndTxnMarker, LEVEL_DEFAULT, RecordViolation,
-    TimestampType, ValidatedBatch, ValidationRules,
+    BatchError, BatchRef, Batches, BuilderOptions, Codec, EndTxnMarker, LEVEL_DEFAULT,
+    RecordViolation, TimestampType, ValidatedBatch, ValidationRules,
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
@@ -152,6 +152,57 @@ pub(crate) fn prepare(
         batches.push(PreparedBatch { at, header, marker });
     }
     Ok(PreparedAppend { replaced, batches, log_append_time })
+}
+
+/// Rejects prepared batches with a key that belongs to another partition. Null keys pass.
+#[inline(never)] // keeps the append of other topics small
+pub(crate) fn check_placement(
+    bytes: &[u8],
+    placement: KeyPlacement,
+    partition: i32,
+) -> Result<(), AppendError> {
+    check_keys(bytes, &|key| {
+        let (expected, name) = (placement.partition_of(key?), placement.partitioner.name());
+        (expected != partition).then(|| {
+            format!(
+                "the key belongs to partition {expected}, not {partition}: the topic has \
+                 wellhead.key.partitioner={name}, so produce with partitioner={name}"
+            )
+        })
+    })
+}
+
+/// Returns the prepared batch of a conditional append, which must have no other key.
+pub(crate) fn check_single_key<'a>(
+    bytes: &'a [u8],
+    expected: &[u8],
+) -> Result<BatchRef<'a>, AppendError> {
+    let batch = BatchRef::parse(bytes).map_err(batch_error)?;
+    if batch.len() != bytes.len() {
+        let message = "a conditional append must have exactly one record batch";
+        return Err(AppendError::new(Code::INVALID_RECORD, message));
+    }
+    let message = "each record of a conditional append must have the key of its condition";
+    check_keys(bytes, &|key| (key != Some(expected)).then(|| message.into())).map(|()| batch)
+}
+
+/// Returns the error message for a key that is not allowed.
+type KeyRule<'a> = &'a dyn Fn(Option<&[u8]>) -> Option<String>;
+
+fn check_keys(bytes: &[u8], rule: KeyRule<'_>) -> Result<(), AppendError> {
+    let (mut scratch, mut record_errors) = (Vec::new(), Vec::new());
+    for batch in Batches::new(bytes) {
+        let records = batch.and_then(|b| b.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX));
+        for (record, batch_index) in records.map_err(batch_error)?.zip(0..) {
+            if record_errors.len() < RECORD_ERRORS_MAX
+                && let Some(message) = rule(record.map_err(batch_error)?.key)
+            {
+                record_errors.push(RecordError { batch_index, message });
+            }
+        }
+    }
+    let Some(message) = record_errors.first().map(|e| e.message.clone()) else { return Ok(()) };
+    Err(AppendError { code: Code::INVALID_RECORD, message, record_errors })
 }
 
 /// Gives the batches their offsets and leader epoch and returns the offset after them.

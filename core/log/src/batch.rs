@@ -8,7 +8,7 @@ use std::io;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::DiskFile;
 use wellhead_record::layout::*;
-use wellhead_record::{BatchError, BatchRef, EndTxnMarker, crc32c};
+use wellhead_record::{BatchError, BatchMeta, BatchRef, EndTxnMarker, TimestampType, crc32c};
 
 /// One batch's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,6 +88,21 @@ impl BatchHeader {
     /// Whether this is a transaction marker. Kafka's cleaner may have removed its record.
     pub(crate) fn is_marker(&self) -> bool {
         self.is_control() && self.is_transactional()
+    }
+    /// The fields needed to decode the batch's records.
+    pub(crate) fn meta(&self) -> BatchMeta {
+        BatchMeta {
+            base_offset: self.base_offset,
+            last_offset_delta: self.last_offset_delta,
+            record_count: self.record_count,
+            base_timestamp: self.base_timestamp,
+            max_timestamp: self.max_timestamp,
+            timestamp_type: if self.attributes & ATTR_LOG_APPEND_TIME == 0 {
+                TimestampType::CreateTime
+            } else {
+                TimestampType::LogAppendTime
+            },
+        }
     }
     /// The first record's timestamp. Under LogAppendTime all records share one.
     pub(crate) fn first_timestamp(&self) -> i64 {
@@ -298,7 +313,7 @@ impl<'a> CrcScan<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS, TimestampType};
+    use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 
     #[test]
     fn a_header_matches_the_fully_parsed_batch() {

@@ -1,6 +1,10 @@
 //! Data directory options and partition configuration (Kafka's `LogConfig`). The broker fills them
 //! from its properties.
 
+use crate::key_index::KeyIndexMemory;
+use wellhead_base::env::Rng;
+use wellhead_record::partitioner::Partitioner;
+
 /// When an appended batch counts as durable, so becomes visible and is acknowledged (topic config
 /// `wellhead.durability`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -30,6 +34,19 @@ pub enum Compression {
     Snappy,
     Lz4(Option<i32>),
     Zstd(Option<i32>),
+}
+
+/// `wellhead.key.partitioner`: the one partition that each key of a topic belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyPlacement {
+    /// One that hashes every key.
+    pub partitioner: Partitioner,
+    pub partitions: u32,
+}
+impl KeyPlacement {
+    pub fn partition_of(self, key: &[u8]) -> i32 {
+        self.partitioner.choose(Some(key), self.partitions.max(1), &mut Rng::seeded(0)).unwrap_or(0)
+    }
 }
 
 /// One partition's configuration. Sizes are bytes, times milliseconds; defaults are Kafka's.
@@ -83,6 +100,10 @@ pub struct LogConfig {
     /// `flush.ms`: under class `page-cache`, an append this long after the last sync asks for one
     /// and does not wait for it.
     pub flush_ms: i64,
+    /// `wellhead.key.index`.
+    pub key_index: bool,
+    /// Rejects a client's records whose keys belong to another partition.
+    pub key_placement: Option<KeyPlacement>,
 }
 impl Default for LogConfig {
     fn default() -> Self {
@@ -108,6 +129,8 @@ impl Default for LogConfig {
             durability: Durability::Fsync,
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
+            key_index: false,
+            key_placement: None,
         }
     }
 }
@@ -151,6 +174,8 @@ pub struct LogDirOptions {
     pub recover_at_close_ms: i64,
     /// `wellhead.disk.reserve.bytes`; see `LogDir::fill_reserve`.
     pub reserve_bytes: u64,
+    /// Shared by a node's directories.
+    pub key_index_memory: KeyIndexMemory,
 }
 impl Default for LogDirOptions {
     fn default() -> Self {
@@ -166,6 +191,7 @@ impl Default for LogDirOptions {
             dedupe_buffer_bytes: 128 << 20,
             recover_at_close_ms: 500,
             reserve_bytes: 0,
+            key_index_memory: KeyIndexMemory::default(),
         }
     }
 }

@@ -14,10 +14,11 @@ use crate::checkpoint::{PARTITION_METADATA, partition_metadata};
 use crate::dir::LogDir;
 use crate::error::LogError;
 use crate::files::{read_derived, remove_if_exists, replace};
+use crate::key_index;
 use crate::naming::{MOVE_MARKER, has_suffix, is_partition_file};
 use crate::partition::PartitionLog;
 use crate::partition_dir::PartitionDir;
-use crate::segment::{Segment, file_name};
+use crate::segment::{INDEX_SUFFIXES, Segment, file_name};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -149,19 +150,27 @@ impl FutureLog {
         let name = file_name(segment.base, "log");
         let known = self.copied.get(&name).map(|file| file.1);
         let start = known.unwrap_or(0);
-        let end = segment.size().min(start.saturating_add(max_bytes));
+        let size = segment.size();
+        let end = size.min(start.saturating_add(max_bytes));
         if known != Some(end) {
             self.copied.insert(name.clone(), (Arc::downgrade(segment), start));
             self.copy_file(&name, start, Some(end))?;
             self.copied.insert(name, (Arc::downgrade(segment), end));
         }
-        if is_sealed && end == segment.size() {
-            for name in ["index", "timeindex", "txnindex"].map(|s| file_name(segment.base, s)) {
-                if !self.copied.contains_key(&name)
+        if end >= size {
+            for suffix in INDEX_SUFFIXES {
+                // A key index is too large to copy while appends wait. Any copy of it is usable,
+                // even an early or incomplete one, and the destination indexes the rest.
+                let is_key_index = suffix == key_index::SUFFIX;
+                let name = file_name(segment.base, suffix);
+                if (is_sealed || is_key_index)
+                    && !self.copied.contains_key(&name)
                     && self.disk().exists(&self.source.path().join(&name))
                 {
                     self.copied.insert(name.clone(), (Arc::downgrade(segment), 0));
-                    let len = self.copy_file(&name, 0, None)?;
+                    let len = self
+                        .copy_file(&name, 0, None)
+                        .or_else(|e| if is_key_index { Ok(0) } else { Err(e) })?;
                     self.copied.insert(name, (Arc::downgrade(segment), len));
                 }
             }
@@ -200,6 +209,7 @@ impl FutureLog {
                 [".log", ".swap", ".cleaned", ".deleted", ".tmp"].iter().any(|s| name.ends_with(s));
             if is_partition_file(&name)
                 && !is_leftover
+                && !name.ends_with(key_index::SUFFIX)
                 && self.copied.get(&name).is_none_or(|file| Some(file.1) != len())
             {
                 self.copy_file(&name, 0, None)?;

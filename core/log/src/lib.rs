@@ -14,6 +14,7 @@
 //! | `dir`, `commit`, `remove`, `shared` | the open directory and its commit thread |
 //! | `partition` | the partition API, retention and the log cleaner |
 //! | `state`, `recover`, `gap` | changes under a partition's state lock |
+//! | `key_index` | the search for a key; each segment holds its index state |
 //! | `replay`, `journal` | the commit journal |
 //! | `sync`, `job`, `queue`, `read`, `view` | durability, the high watermark and reads |
 //! | `partition_dir` | a partition's identity and health |
@@ -21,7 +22,7 @@
 //! | the rest | file formats |
 //!
 //! Lock order: a partition's `cleaning`, its `state`, `checkpointing` in `offset_checkpoints`, the
-//! journal, the syncer's `sync`, its `view`.
+//! journal, the syncer's `sync`, its `view`, the locks of a segment's key index.
 
 // Kafka's file names are case-sensitive.
 #![allow(clippy::case_sensitive_file_extension_comparisons)]
@@ -46,6 +47,7 @@ mod index;
 mod inspect;
 mod job;
 mod journal;
+mod key_index;
 mod map;
 mod marker;
 mod naming;
@@ -77,7 +79,9 @@ mod verified;
 mod view;
 
 pub use append::{AppendInfo, AppendOrigin, AppendResult};
-pub use config::{CleanupPolicy, CommitMode, Compression, Durability, LogConfig, LogDirOptions};
+pub use config::{
+    CleanupPolicy, CommitMode, Compression, Durability, KeyPlacement, LogConfig, LogDirOptions,
+};
 pub use dir::LogDir;
 pub use disk::{open_files_limit, raise_open_files_limit, real_disk};
 pub use epochs::EpochEnd;
@@ -85,9 +89,13 @@ pub use error::{AppendError, LogError, ReadError, RecordError};
 pub use findings::{Finding, Severity};
 pub use future::{FutureLog, recover_moves};
 pub use inspect::inspect;
+pub use key_index::KeyIndexMemory;
 pub use overlay::OverlayDisk;
 pub use partition::PartitionLog;
+pub use partition::append_if::{AppendCondition, AppendIfOutcome, Expected};
 pub use partition::compact::CompactionStats;
+pub use partition::key_version::{KeyVersion, StaleVersion};
+pub use partition::read_key::{KeyPage, KeyRead};
 pub use partition::repair::RepairPlan;
 pub use partition::retain::{RetentionScope, RetentionStats};
 pub use partition::scrub::ScrubCursor;

@@ -38,6 +38,10 @@ pub(crate) struct PartitionDir {
     on_disk: bool,
     /// A move has just written the files, so they need no recovery.
     pub is_synced_copy: bool,
+    /// Some segment may have a key index, in a file or in memory.
+    pub has_key_index: AtomicBool,
+    /// Damage was found in the key index since it was last complete.
+    pub key_index_damaged: AtomicBool,
     /// Whether a link or mount puts the directory on another file system. Computed once.
     on_other_file_system: OnceLock<bool>,
     failed: OnceLock<LogError>,
@@ -59,6 +63,8 @@ impl PartitionDir {
             path: store.path.join(&dir_name),
             on_disk: store.has(&dir_name),
             is_synced_copy: false,
+            key_index_damaged: AtomicBool::new(false),
+            has_key_index: AtomicBool::new(false),
             dir_name,
             store,
             topic: topic.into(),

@@ -315,6 +315,16 @@ impl ProducerStateManager {
         self.open.first().map(|open| open.0)
     }
 
+    /// The producer id and first offset of each open transaction.
+    pub(crate) fn open_transactions(&self) -> impl Iterator<Item = (i64, i64)> {
+        self.open.iter().map(|&(first_offset, id)| (id, first_offset))
+    }
+
+    /// The same for one producer.
+    pub(crate) fn open_transaction(&self, id: i64) -> Option<(i64, i64)> {
+        self.map.get(&id).map(|entry| (id, entry.txn_first_offset)).filter(|txn| txn.1 >= 0)
+    }
+
     /// Whether any remembered producer has used transactions.
     pub(crate) fn has_transactions(&self) -> bool {
         !self.open.is_empty() || self.map.values().any(|e| e.coordinator_epoch >= 0)

@@ -11,7 +11,7 @@ use crate::findings::METADATA;
 use crate::gap::{copy_path, empty_batch, keep_copy};
 use crate::marker;
 use crate::overlay::OverlayDisk;
-use crate::segment::{Segment, file_name, parse_name};
+use crate::segment::{INDEX_SUFFIXES, Segment, file_name, parse_name};
 use crate::txn_index::AbortedTxn;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -252,7 +252,8 @@ impl PartitionSalvage<'_> {
         drop((input, output));
         s.retire();
         disk.rename(&path, s.log.path()).map_err(|e| LogError::io("renaming", &path, e))?;
-        for suffix in ["index", "timeindex"] {
+        // The transaction index holds no positions, so it stays valid.
+        for suffix in INDEX_SUFFIXES.into_iter().filter(|suffix| *suffix != "txnindex") {
             remove_if_exists(disk, &self.path.join(file_name(s.base, suffix)))?;
         }
         disk.sync_dir(&self.path).map_err(|e| LogError::io("syncing", &self.path, e))?;

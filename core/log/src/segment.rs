@@ -7,6 +7,7 @@ use crate::batch::{BatchHeader, HeaderScan, ScanError};
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, remove_if_exists};
 use crate::index::{Index, IndexEntry, IndexKind};
+use crate::key_index::{self, KeyIndex};
 use crate::txn_index::TxnIndex;
 use crate::verified::VerifiedRanges;
 use parking_lot::Mutex;
@@ -16,6 +17,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Disk, DiskFile};
+use wellhead_record::BatchError;
+
+/// The suffixes of the files that are derived from a segment's `.log`.
+pub(crate) const INDEX_SUFFIXES: [&str; 4] = ["index", "timeindex", "txnindex", key_index::SUFFIX];
 
 /// A name such as `00000000000000000042.log`.
 pub(crate) fn file_name(base: i64, suffix: &str) -> String {
@@ -111,6 +116,7 @@ pub(crate) struct Segment {
     pub time: Index,
     /// Empty in an existing segment until the producer state is loaded.
     pub aborted: TxnIndex,
+    pub keys: KeyIndex,
     size: AtomicU64,
     /// Bytes since the last index entry; of the active segment.
     pub since_index: AtomicU64,
@@ -140,6 +146,7 @@ impl Segment {
             index: Index::fresh(IndexKind::Offset, base, pool, dir.join(file_name(base, "index"))),
             time: Index::fresh(IndexKind::Time, base, pool, dir.join(file_name(base, "timeindex"))),
             aborted: TxnIndex::new(dir.join(file_name(base, "txnindex"))),
+            keys: KeyIndex::default(),
             size: 0.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
@@ -181,6 +188,7 @@ impl Segment {
                 dir.join(file_name(base, "timeindex")),
             ),
             aborted: TxnIndex::new(dir.join(file_name(base, "txnindex"))),
+            keys: KeyIndex::default(),
             size: size.into(),
             since_index: 0.into(),
             ends_at: (-1).into(),
@@ -207,9 +215,9 @@ impl Segment {
             self.verified.truncate(size);
         }
     }
-    pub(crate) fn paths(&self) -> [PathBuf; 4] {
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
         let log = self.log.path();
-        ["log", "index", "timeindex", "txnindex"].map(|s| log.with_extension(s))
+        ["log"].iter().chain(&INDEX_SUFFIXES).map(|s| log.with_extension(s)).collect()
     }
     /// Removes the log file first, since the others are derived from it.
     pub(crate) fn remove_files(&self, disk: &dyn Disk) -> Result<(), LogError> {
@@ -223,6 +231,7 @@ impl Segment {
         self.log.retire();
         self.index.file().retire();
         self.time.file().retire();
+        self.keys.wait_for_write();
     }
 
     /// Indexes a batch that was appended at `pos`.
@@ -310,6 +319,11 @@ impl Segment {
                 LogError::corrupt(self.log.path(), format!("expected a batch at position {pos}"))
             }
         }
+    }
+
+    pub(crate) fn bad_batch(&self, pos: u64, e: BatchError) -> LogError {
+        let what = format!("the batch at position {pos} cannot be read: {e}");
+        LogError::corrupt(self.log.path(), what)
     }
 
     /// A position from which a scan finds the batch of `offset`, by an index entry that was

@@ -113,6 +113,13 @@ impl Syncer {
     pub(crate) fn view(&self) -> RwLockReadGuard<'_, LogView> {
         self.view.read()
     }
+    /// The view, and the producer id and first offset of each transaction whose marker is not
+    /// below its high watermark.
+    pub(crate) fn view_with_ending_transactions(&self) -> (LogView, Vec<(i64, i64)>) {
+        let sync = self.sync.lock();
+        let ending = sync.uncommitted_markers.iter().filter_map(|marker| marker.ended).collect();
+        (self.view.read().clone(), ending)
+    }
     pub(crate) fn ends(&self) -> LogEnds {
         let sync = self.sync.lock();
         let appended = self.view.read().end.offset;
@@ -181,8 +188,14 @@ impl Syncer {
         self.request_sync(false);
     }
     /// A marker was written at `offset`, while the oldest open transaction started at `first_open`.
-    pub(crate) fn on_marker(&self, offset: i64, first_open: Option<i64>) {
-        self.sync.lock().uncommitted_markers.extend(first_open.map(|first| (offset, first)));
+    pub(crate) fn on_marker(
+        &self,
+        offset: i64,
+        first_open: Option<i64>,
+        ended: Option<(i64, i64)>,
+    ) {
+        let marker = first_open.map(|first_open| UncommittedMarker { offset, first_open, ended });
+        self.sync.lock().uncommitted_markers.extend(marker);
     }
     /// Moves the log's end behind a write, and the high watermark with it where no sync is waited
     /// for.
@@ -630,8 +643,16 @@ struct SyncState {
     transactional: Range<i64>,
     /// Where the oldest open transaction starts.
     first_open: Option<i64>,
-    /// The offset of each marker from the high watermark on, with `first_open` just before it.
-    uncommitted_markers: VecDeque<(i64, i64)>,
+    uncommitted_markers: VecDeque<UncommittedMarker>,
+}
+
+/// A transaction marker at or above the high watermark.
+struct UncommittedMarker {
+    offset: i64,
+    /// Where the oldest open transaction started just before it.
+    first_open: i64,
+    /// The producer id and first offset of the transaction that it ends.
+    ended: Option<(i64, i64)>,
 }
 
 impl SyncState {
@@ -642,10 +663,12 @@ impl SyncState {
     /// Follows each change of the high watermark under the same lock, so that readers get both from
     /// one view (KAFKA-9807).
     fn update_last_stable(&mut self, view: &mut LogView) {
-        while self.uncommitted_markers.front().is_some_and(|marker| marker.0 < view.hw.offset) {
+        while self.uncommitted_markers.front().is_some_and(|marker| marker.offset < view.hw.offset)
+        {
             self.uncommitted_markers.pop_front();
         }
-        view.first_unstable = self.uncommitted_markers.front().map(|m| m.1).or(self.first_open);
+        view.first_unstable =
+            self.uncommitted_markers.front().map(|m| m.first_open).or(self.first_open);
     }
 
     /// The order of a log's offsets, which holds whenever the locks are free.
@@ -686,7 +709,7 @@ impl SyncState {
         self.recent = RecentWrites::default();
         self.durable = end;
         self.transactional = 0..0;
-        self.uncommitted_markers.retain(|marker| marker.0 < end);
+        self.uncommitted_markers.retain(|marker| marker.offset < end);
         if let Some(batch_ends) = &mut self.batch_ends {
             batch_ends.truncate(end);
         }

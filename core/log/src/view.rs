@@ -50,6 +50,11 @@ impl LogView {
         }
     }
 
+    /// Whether retention, compaction or truncation has replaced or removed one of the segments.
+    pub(crate) fn has_retired_segment(&self) -> bool {
+        self.segments.iter().any(|s| s.log.is_retired())
+    }
+
     /// The last stable offset (LSO), the exclusive limit of `read_committed` (KIP-98).
     pub(crate) fn last_stable(&self) -> i64 {
         let Some(first) = self.first_unstable else { return self.hw.offset };

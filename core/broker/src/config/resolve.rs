@@ -193,6 +193,8 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
         },
         flush_messages: int("flush.messages").max(1),
         flush_ms: int("flush.ms").max(0),
+        key_index: false,
+        key_placement: None,
     }
 }
 

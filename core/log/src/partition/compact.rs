@@ -137,6 +137,11 @@ impl PartitionLog {
         Ok(done)
     }
 
+    /// The offset up to which this replica has compacted its log.
+    pub fn cleaner_offset(&self) -> i64 {
+        self.folder.store.checkpoints.cleaner_offset(self.topic(), self.partition())
+    }
+
     /// Seals the active segment when its oldest record has waited for compaction for long enough.
     fn roll_for_lag(&self, config: &LogConfig, now_ms: i64) -> Result<(), LogError> {
         if config.max_compaction_lag_ms == i64::MAX {
@@ -159,8 +164,7 @@ impl PartitionLog {
     fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<CompactionPlan>, LogError> {
         let view = self.snapshot_view()?;
         let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
-        let mut first_dirty =
-            self.folder.store.checkpoints.cleaner_offset(self.topic(), self.partition());
+        let mut first_dirty = self.cleaner_offset();
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
@@ -252,7 +256,7 @@ impl PartitionLog {
                 );
                 match read {
                     Ok(()) => map.last.extend(keys.drain(..)),
-                    Err(e) => drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e))),
+                    Err(e) => drop(self.folder.damaged_at(h.base_offset, s.bad_batch(pos, e))),
                 }
                 map.end = h.next_offset();
             }
@@ -306,7 +310,7 @@ impl PartitionLog {
                 );
                 let cleaned = cleaned.unwrap_or_else(|e| {
                     // Keep the unreadable batch for manual recovery.
-                    drop(self.folder.damaged_at(h.base_offset, bad_batch(s, pos, e)));
+                    drop(self.folder.damaged_at(h.base_offset, s.bad_batch(pos, e)));
                     keyless = 0;
                     CleanedBatch::Same
                 });
@@ -571,8 +575,4 @@ fn clean_batch(
         set_max_timestamp(&mut bytes, batch.timestamp_type(), batch.max_timestamp());
     }
     Ok(CleanedBatch::Rewritten(bytes, kept))
-}
-
-fn bad_batch(s: &Segment, pos: u64, e: BatchError) -> LogError {
-    LogError::corrupt(s.log.path(), format!("the batch at position {pos} cannot be read: {e}"))
 }

@@ -8,10 +8,14 @@
 //! - [`Syncer`]: the durable offset and the high watermark
 //! - [`LogReader`]: lookups by offset and timestamp
 
+pub(crate) mod append_if;
 pub(crate) mod compact;
 mod compact_producers;
 mod freeze;
+mod index_keys;
+pub(crate) mod key_version;
 mod read;
+pub(crate) mod read_key;
 pub(crate) mod repair;
 mod replica;
 pub(crate) mod retain;
@@ -198,6 +202,11 @@ impl PartitionLog {
         let mut prepared = append::prepare(batches, &info, &config)?;
         let mut replaced = prepared.replaced.take();
         let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(batches);
+        if let Some(placement) = config.key_placement
+            && info.origin.is_client()
+        {
+            append::check_placement(bytes, placement, self.partition())?;
+        }
 
         let mut log = self.log()?;
         self.folder.writable()?;
@@ -405,6 +414,7 @@ impl PartitionLog {
         };
         // The first segments may never have been written to; then there is nothing to flush.
         self.flush_to(end)?;
+        self.flush_key_index();
         self.folder.damage().map_or(Ok(()), Err)
     }
 

@@ -10,7 +10,7 @@ use crate::view::LogView;
 use wellhead_record::HEADER_LEN;
 
 /// The retry limit for reads that race with a segment replacement.
-const ATTEMPTS: usize = 8;
+pub(super) const ATTEMPTS: usize = 8;
 /// How many batches [`PartitionLog::time_at`] skips before it takes the next one.
 const SKIPPED_BATCHES_MAX: usize = 256;
 
@@ -38,7 +38,7 @@ impl PartitionLog {
             }
             match self.reader.read(&view, offset, max_bytes as u64, up_to, min_one) {
                 Ok(slice) => return Ok(slice),
-                Err(e) if view.segments.iter().any(|s| s.log.is_retired()) => last = e,
+                Err(e) if view.has_retired_segment() => last = e,
                 Err(e) => return Err(self.folder.damaged_at(offset, e).into()),
             }
         }
@@ -121,7 +121,7 @@ impl PartitionLog {
                         leader_epoch,
                     }));
                 }
-                Err(e) if view.segments.iter().any(|s| s.log.is_retired()) => last = e,
+                Err(e) if view.has_retired_segment() => last = e,
                 Err(e) => return Err(e),
             }
         }

@@ -13,7 +13,7 @@ use crate::error::LogError;
 use crate::files::{quarantine_file, read_derived, remove_if_exists};
 use crate::offset_checkpoints::CheckpointEntry;
 use crate::partition_dir::ReplicaDefect;
-use crate::segment::{Segment, file_name, parse_name};
+use crate::segment::{INDEX_SUFFIXES, Segment, file_name, parse_name};
 use crate::{ReadUpTo, marker};
 use parking_lot::MutexGuard;
 use std::path::PathBuf;
@@ -202,7 +202,7 @@ impl RepairPlan<'_> {
         }
         for (i, s) in self.segments.iter().enumerate().skip(prefix.segment).rev() {
             s.retire();
-            for suffix in ["index", "timeindex", "txnindex"] {
+            for suffix in INDEX_SUFFIXES {
                 remove_if_exists(disk, &folder.join(file_name(s.base, suffix)))?;
             }
             if i > prefix.segment || prefix.bytes < s.size() {

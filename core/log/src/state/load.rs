@@ -12,11 +12,12 @@ use crate::epochs::{EPOCHS_BYTES_MAX, LeaderEpochCache};
 use crate::error::LogError;
 use crate::files::{LogFile, read_derived, remove_if_exists, replace};
 use crate::gap::{self, advice};
+use crate::key_index::{SegmentIndex, maintenance};
 use crate::marker;
 use crate::naming::{MOVE_MARKER, is_partition_file};
 use crate::partition_dir::PartitionDir;
 use crate::recover;
-use crate::segment::{Segment, file_name, parse_name};
+use crate::segment::{INDEX_SUFFIXES, Segment, file_name, parse_name};
 use crate::view::{LogPos, LogView};
 use std::io;
 use std::sync::Arc;
@@ -54,6 +55,7 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
         return Err(LogError::corrupt(p.path(), what));
     }
     let bases = segment_bases(p, &listing)?;
+    maintenance::remove_orphans(p, &listing, &bases)?;
 
     let recovery_point = p.store.checkpoints.recovery_point(p.topic(), p.partition());
     let checkpointed_start = p.store.checkpoints.log_start(p.topic(), p.partition());
@@ -135,6 +137,7 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     let first = segments[0].base;
     let log_start = checkpointed_start.max(first).min(end);
     let active = segments.last().expect("at least one");
+    maintenance::trim(SegmentIndex { folder: p, segment: active })?;
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
     let (segments, first_unstable) = (Arc::new(segments), log.producers.first_open_offset());
     Ok((log, LogView { segments, log_start, first_unstable, hw: at, end: at }, end))
@@ -299,11 +302,11 @@ pub(crate) fn install_swap(p: &PartitionDir, base: i64, replaced: &[i64]) -> Res
     let disk = &*p.store.disk;
     let dir = p.path();
     for &b in replaced {
-        for suffix in ["log", "index", "timeindex", "txnindex"] {
+        for suffix in ["log"].into_iter().chain(INDEX_SUFFIXES) {
             remove_if_exists(disk, &dir.join(file_name(b, suffix)))?;
         }
     }
-    for suffix in ["index", "timeindex", "txnindex"] {
+    for suffix in INDEX_SUFFIXES {
         remove_if_exists(disk, &dir.join(file_name(base, suffix)))?;
     }
     let sync = || disk.sync_dir(dir).map_err(|e| LogError::io("syncing", dir, e));

@@ -7,6 +7,7 @@ use super::load_producers::load_producers;
 use crate::epochs::LeaderEpochCache;
 use crate::error::LogError;
 use crate::files::{LogFile, remove_if_exists};
+use crate::key_index::{SegmentIndex, maintenance};
 use crate::partition_dir::PartitionDir;
 use crate::producers::ProducerStateManager;
 use crate::segment::{Segment, file_name};
@@ -76,6 +77,7 @@ impl LogState {
         }
         self.snapshots.retain(|&s| s <= end);
         let active = keep.last().expect("just put there").clone();
+        maintenance::trim(SegmentIndex { folder: p, segment: &active })?;
         active
             .log
             .open()?

@@ -70,7 +70,8 @@ impl LogState {
             pos += b.header.len;
             self.producers.update(&b.header);
             if let Some(marker) = b.marker {
-                syncer.on_marker(b.header.base_offset, self.producers.first_open_offset());
+                let ended = self.producers.open_transaction(b.header.producer_id);
+                syncer.on_marker(b.header.base_offset, self.producers.first_open_offset(), ended);
                 if let Some(aborted) = self.producers.end_transaction(&b.header, marker) {
                     segment.aborted.append(&*p.store.disk, aborted);
                 }

@@ -10,6 +10,8 @@ mod disk_full;
 mod faults;
 mod format;
 mod journal;
+mod key_index;
+mod key_model;
 mod moves;
 mod regressions;
 mod repair;

@@ -1,0 +1,190 @@
+//! Index entries, and how a segment's batches yield them.
+
+use crate::batch::{BatchHeader, CrcScan, ScanError};
+use crate::error::LogError;
+use crate::segment::Segment;
+use twox_hash::XxHash64;
+use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
+use wellhead_record::layout::ATTR_DELETE_HORIZON;
+use wellhead_record::{BatchError, BatchRef, Codec, HEADER_LEN, crc32c};
+
+pub(super) const HASH_BITS: u32 = 40;
+const RECORD_POSITION_BITS: u32 = u64::BITS - HASH_BITS;
+/// A random read costs about as much as examining this many bytes.
+pub(super) const READ_COST_BYTES: u64 = 4096;
+/// One pass over the log ends after the batch that reaches either limit.
+pub(super) const PASS_BYTES: u64 = 16 << 20;
+pub(super) const PASS_ENTRIES: usize = 128 << 10;
+
+pub(super) fn hash_key(seed: u64, key: &[u8]) -> u64 {
+    let hash = XxHash64::oneshot(seed, key);
+    #[cfg(test)]
+    let hash = hash & super::faults::HASH_MASK.get();
+    hash >> RECORD_POSITION_BITS
+}
+
+/// Points to one record, or to a batch with any number of records that have the hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    pub hash: u64,
+    /// The offset of the last such record, relative to the segment.
+    pub offset: u32,
+    pub batch_position: u32,
+    /// Within the batch; 0 for the whole batch.
+    pub record_position: u32,
+    /// The CRC-32C of the batch header, XOR that of the record if the entry points to one.
+    pub checksum: u32,
+}
+
+impl Entry {
+    pub(super) const BYTES: usize = 20;
+
+    pub(super) fn is_whole_batch(&self) -> bool {
+        self.record_position == 0
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        let packed = self.hash << RECORD_POSITION_BITS | u64::from(self.record_position);
+        out.extend_from_slice(&packed.to_be_bytes());
+        let rest = [self.offset, self.batch_position, self.checksum];
+        out.extend_from_slice(rest.map(u32::to_be_bytes).as_flattened());
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Self {
+        let packed = u64::from(word(bytes, 0)) << 32 | u64::from(word(bytes, 1));
+        Self {
+            hash: packed >> RECORD_POSITION_BITS,
+            record_position: (packed % (1 << RECORD_POSITION_BITS)) as u32,
+            offset: word(bytes, 2),
+            batch_position: word(bytes, 3),
+            checksum: word(bytes, 4),
+        }
+    }
+}
+
+/// The big-endian 32-bit word with this index.
+pub(super) fn word(bytes: &[u8], index: usize) -> u32 {
+    u32::from_be_bytes(bytes[index * 4..][..4].try_into().expect("four bytes"))
+}
+
+/// The size of the record that `bytes` begin with, including its zigzag varint length.
+pub(super) fn record_size(bytes: &[u8]) -> Option<usize> {
+    let width = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
+    let zigzag = bytes[..width].iter().rev().fold(0, |n, byte| n << 7 | u64::from(byte & 0x7f));
+    usize::try_from(zigzag / 2 + width as u64).ok()
+}
+
+/// The end of a batch. The default is the start of the segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Boundary {
+    pub position: u32,
+    /// The next offset, relative to the segment.
+    pub offset: u32,
+    /// The position of the batch and the CRC-32C of its header, which reveal a changed segment.
+    pub batch_position: u32,
+    pub header_checksum: u32,
+}
+
+/// Distinguishes a batch from another one that had its offsets before a truncation or restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct BatchStamp {
+    pub leader_epoch: i32,
+    /// 0 if compaction has rewritten the batch.
+    pub crc: u32,
+}
+
+impl BatchStamp {
+    pub(crate) fn new(header: &BatchHeader, crc: u32) -> Self {
+        let is_original = header.record_count - 1 == header.last_offset_delta
+            && header.attributes & ATTR_DELETE_HORIZON == 0;
+        Self { leader_epoch: header.leader_epoch, crc: if is_original { crc } else { 0 } }
+    }
+}
+
+/// The entries of consecutive batches. Those of one hash are in offset order.
+#[derive(Debug, Clone, Default)]
+pub(super) struct IndexedBatches {
+    pub start: Boundary,
+    pub end: Boundary,
+    pub entries: Vec<Entry>,
+    /// By each batch's [`Boundary::offset`].
+    pub stamps: Vec<(u32, BatchStamp)>,
+}
+
+impl IndexedBatches {
+    pub(super) fn at(start: Boundary) -> Self {
+        Self { start, end: start, ..Self::default() }
+    }
+
+    /// Adds the following batches in one pass. After an error, the batches before it remain.
+    pub(super) fn read_more(&mut self, segment: &Segment, seed: u64) -> Result<(), LogError> {
+        let (file, from) = (segment.log.open()?, u64::from(self.end.position));
+        let mut scan = CrcScan::new(&*file, from, segment.size());
+        let (mut scratch, mut records) = (Vec::new(), Vec::new());
+        while scan.pos() - from < PASS_BYTES && self.entries.len() < PASS_ENTRIES {
+            let next = scan.next(segment.base + i64::from(self.end.offset));
+            let Some((position, header)) = next.map_err(|e| segment.scan_error(e))? else { break };
+            let corrupt = || segment.scan_error(ScanError::Corrupt(position));
+            let batch = BatchRef::parse(scan.batch(position, &header)).map_err(|_| corrupt())?;
+            let end = Boundary {
+                position: scan.pos() as u32,
+                offset: (header.next_offset() - segment.base).try_into().map_err(|_| corrupt())?,
+                batch_position: position as u32,
+                header_checksum: crc32c(&batch.bytes()[..HEADER_LEN]),
+            };
+            if !header.is_control() {
+                record_entries(&batch, end, seed, &mut scratch, &mut records)
+                    .map_err(|_| corrupt())?;
+                self.add_entries(&mut records, header.len, end.header_checksum);
+            }
+            self.stamps.push((end.offset, BatchStamp::new(&header, batch.crc())));
+            self.end = end;
+        }
+        Ok(())
+    }
+
+    /// Adds a batch's entries. A hash gets a single one where reading the whole batch is cheaper.
+    fn add_entries(&mut self, records: &mut [Entry], batch_bytes: u64, checksum: u32) {
+        records.sort_unstable();
+        for same in records.chunk_by(|a, b| a.hash == b.hash) {
+            let last = same[same.len() - 1];
+            if last.is_whole_batch() || same.len() as u64 * READ_COST_BYTES >= batch_bytes {
+                self.entries.push(Entry { record_position: 0, checksum, ..last });
+            } else {
+                self.entries.extend_from_slice(same);
+            }
+        }
+    }
+}
+
+/// Replaces `entries` with one for each record that has a key.
+fn record_entries(
+    batch: &BatchRef<'_>,
+    end: Boundary,
+    seed: u64,
+    scratch: &mut Vec<u8>,
+    entries: &mut Vec<Entry>,
+) -> Result<(), BatchError> {
+    entries.clear();
+    let is_addressable = batch.codec() == Codec::None
+        && (READ_COST_BYTES..1 << RECORD_POSITION_BITS).contains(&(batch.len() as u64));
+    let mut rest = batch.body();
+    for record in batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
+        let record = record?;
+        let (mut record_position, mut checksum) = (0, end.header_checksum);
+        if is_addressable {
+            let size = record_size(rest).expect("the record has been decoded");
+            record_position = (batch.len() - rest.len()) as u32;
+            checksum ^= crc32c(&rest[..size]);
+            rest = &rest[size..];
+        }
+        entries.extend(record.key.map(|key| Entry {
+            hash: hash_key(seed, key),
+            offset: end.offset - 1 - (batch.last_offset() - record.offset) as u32,
+            batch_position: end.batch_position,
+            record_position,
+            checksum,
+        }));
+    }
+    Ok(())
+}
