@@ -1,5 +1,6 @@
 //! Controller tests: rejected requests, and brokers that join, fail and leave.
 
+mod key_index;
 mod recovery;
 
 mod convergence;

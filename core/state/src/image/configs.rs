@@ -316,10 +316,13 @@ impl MetadataImage {
             let decided = if count[resource] > 1 {
                 Err(api_error(Code::INVALID_REQUEST, "Each resource must appear at most once."))
             } else {
-                decide(self, resource, configs).and_then(|next| {
+                decide(self, resource, configs).and_then(|mut next| {
                     if let Resource::Topic(name) = resource {
                         check_together(&next)?;
-                        self.topic(name).map_or(Ok(()), |t| check_config_change(t, &next))?;
+                        if let Some(topic) = self.topic(name) {
+                            check_config_change(topic, &next)?;
+                            self.alter_key_configs(topic, &mut next)?;
+                        }
                     } else if let Resource::Group(id) = resource {
                         self.check_group_configs(id, &next)?;
                     }

@@ -21,6 +21,8 @@ pub(super) const CATALOG_LEVEL: i16 = 3;
 pub(super) const GROUPS_LEVEL: i16 = 3;
 /// The level of `wellhead.version` whose nodes run stored queries with the rules of standard SQL.
 pub(super) const STANDARD_SQL_LEVEL: i16 = 4;
+/// The level of `wellhead.version` whose nodes serve ReadKey and AppendIf.
+pub(super) const KEY_INDEX_LEVEL: i16 = 4;
 /// Tells clients that they may use protocol v2 (KIP-890).
 const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 /// Declared by Apache Kafka's brokers, and by ours under its controllers.
@@ -128,6 +130,12 @@ impl MetadataImage {
         }
         if self.group_protocols_in_use() && !supports_groups(levels) {
             return Some((WELLHEAD_VERSION.0, GROUPS_LEVEL));
+        }
+        if !known(WELLHEAD_VERSION.0, KEY_INDEX_LEVEL)
+            && !known(APACHE_KAFKA_MARKER, 1)
+            && self.topics().any(|topic| topic.key_partitioner().is_some())
+        {
+            return Some((WELLHEAD_VERSION.0, KEY_INDEX_LEVEL));
         }
         self.features
             .iter()

@@ -22,6 +22,7 @@ mod features;
 mod group_configs;
 mod group_protocols;
 mod group_settings;
+mod key_index;
 mod names;
 mod quotas;
 mod replay;
@@ -318,11 +319,13 @@ pub struct Topic {
 
 impl Topic {
     /// A config that no setting overrides. A lost decision would break a transaction's atomicity,
-    /// and a lost acknowledgement would deliver its record again.
+    /// a lost acknowledgement would deliver its record again, and a lost event would let a second
+    /// append with the same version succeed.
     pub fn fixed_config(&self, name: &str) -> Option<&'static str> {
-        (matches!(&*self.name, TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC)
-            && name == "wellhead.durability")
-            .then_some("fsync")
+        let is_state = matches!(&*self.name, TRANSACTIONS_TOPIC | SHARE_STATE_TOPIC);
+        (name == "wellhead.durability"
+            && (is_state || key_index::partitioner(&self.configs).is_some()))
+        .then_some("fsync")
     }
 }
 

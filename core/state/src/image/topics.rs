@@ -2,6 +2,7 @@
 
 use super::catalog::{CATALOG_TOPIC, CATALOG_TOPIC_ID, check_not_catalog};
 use super::configs::check_topic_configs;
+use super::key_index::check_can_add_partitions;
 use super::names::{has_collision_chars, name_error, unify};
 use super::{Decision, METADATA_TOPIC, MetadataImage, Partition, Record, Resource, api_error};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -176,7 +177,8 @@ impl MetadataImage {
                 ));
             }
         }
-        let configs = check_topic_configs(&new.configs)?;
+        let mut configs = check_topic_configs(&new.configs)?;
+        self.create_key_configs(&mut configs, self.requested_partitions(new))?;
         let before = *size;
         *size =
             before.saturating_add(1 + configs.len()).saturating_add(self.requested_partitions(new));
@@ -467,6 +469,7 @@ impl MetadataImage {
                 ),
             ));
         }
+        check_can_add_partitions(topic)?;
         let more = grow.count - have;
         if more > *left {
             let why = format!(

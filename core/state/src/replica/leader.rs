@@ -160,6 +160,14 @@ impl Leader {
             && electable.all(|b| self.followers.get(b).is_none_or(|f| f.log_start >= offset))
     }
 
+    /// The followers that a clean election could choose. Below `min.insync.replicas`, the leader
+    /// does not know them all.
+    pub fn electable_followers(&self) -> Result<Vec<i32>, Code> {
+        self.writable()?;
+        let electable = |id: &i32| self.role.isr.contains(id) || self.proposed.contains(id);
+        Ok(self.followers.keys().copied().filter(electable).collect())
+    }
+
     /// Fails if the ISR is too small for an acks=all append.
     pub fn writable(&self) -> Result<(), Code> {
         if self.role.isr.len() >= self.role.min_isr {

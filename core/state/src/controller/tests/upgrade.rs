@@ -3,7 +3,7 @@
 use super::recovery::{release_2_levels, start, start_with};
 use super::*;
 use crate::image::{
-    FeatureUpdate, GroupProtocol, TRANSACTIONS_TOPIC, UpgradeType, levels_under_kafka,
+    FeatureRange, FeatureUpdate, GroupProtocol, TRANSACTIONS_TOPIC, UpgradeType, levels_under_kafka,
 };
 
 pub(super) fn finalize(c: &mut Cluster) -> Result<(), Code> {
@@ -12,6 +12,12 @@ pub(super) fn finalize(c: &mut Cluster) -> Result<(), Code> {
     let result = c.run(|_, _, image| image.update_features(&[update], false));
     c.run(Controller::on_time);
     result.map_err(|e| e.code)
+}
+
+pub(super) fn release_3_levels() -> Vec<FeatureRange> {
+    let mut release_3 = levels();
+    release_3.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 3);
+    release_3
 }
 
 /// The level, and whether transactions, share groups and stored queries are enabled.
@@ -43,8 +49,7 @@ fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
 
 #[test]
 fn standard_sql_waits_until_release_3_cannot_return() {
-    let mut release_3 = levels();
-    release_3.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 3);
+    let release_3 = release_3_levels();
     let mut c = Cluster::of(0);
     for id in 1..=3 {
         start_with(&mut c, id, -1, release_3.clone()).unwrap();

@@ -1,0 +1,112 @@
+//! The rules of `wellhead.key.index` and `wellhead.key.partitioner`. A condition on a key holds
+//! only if the key has one partition for the topic's whole life, and no committed record is lost.
+
+use super::features::{KEY_INDEX_LEVEL, WELLHEAD_VERSION};
+use super::{MetadataImage, Topic, api_error};
+use std::collections::BTreeMap;
+use wellhead_base::{Code, Error};
+
+const INDEX: &str = "wellhead.key.index";
+const PARTITIONER: &str = "wellhead.key.partitioner";
+/// The partition count at creation, which clients can neither see nor set. Apache Kafka and release
+/// 0.3 ignore the partitioner, and may add partitions.
+const PARTITION_COUNT: &str = "wellhead.key.partitions";
+
+type Configs = BTreeMap<String, String>;
+
+impl Topic {
+    pub fn has_key_index(&self) -> bool {
+        has_index(&self.configs)
+    }
+
+    /// The name of the hash that fixes each key's partition. Added partitions invalidate it.
+    pub fn key_partitioner(&self) -> Option<&str> {
+        let name = partitioner(&self.configs)?;
+        (self.configs.get(PARTITION_COUNT)?.parse() == Ok(self.partitions.len())).then_some(name)
+    }
+}
+
+impl MetadataImage {
+    /// Fails unless every node that can become a replica serves ReadKey and AppendIf.
+    pub fn check_key_index_supported(&self) -> Result<(), Error> {
+        let Some(node) = self.nodes().find(|b| !b.supports(WELLHEAD_VERSION.0, KEY_INDEX_LEVEL))
+        else {
+            return self.check_finalized("Key indexes", KEY_INDEX_LEVEL);
+        };
+        let message = format!(
+            "Key indexes need Wellhead 0.4 or later on all nodes: upgrade or remove node {}",
+            node.id
+        );
+        Err(api_error(Code::UNSUPPORTED_VERSION, message))
+    }
+
+    /// Validates and completes the configs of a new topic.
+    pub(super) fn create_key_configs(
+        &self,
+        configs: &mut Configs,
+        partitions: usize,
+    ) -> Result<(), Error> {
+        if partitioner(configs).is_some() {
+            configs.insert(PARTITION_COUNT.into(), partitions.to_string());
+        } else if !has_index(configs) {
+            return Ok(());
+        }
+        self.check_key_index_supported().map_err(|e| invalid_config(e.message()))?;
+        check_durability(configs)
+    }
+
+    /// Validates and completes the configs that are to replace those of `topic`.
+    pub(super) fn alter_key_configs(&self, topic: &Topic, next: &mut Configs) -> Result<(), Error> {
+        let current = partitioner(&topic.configs);
+        if partitioner(next) != current {
+            return Err(invalid_config(&format!(
+                "{PARTITIONER} of the topic {} is {} and cannot change, because its records are \
+                 already placed: create another topic and copy them",
+                topic.name,
+                current.unwrap_or("none")
+            )));
+        }
+        if let Some(count) = topic.configs.get(PARTITION_COUNT) {
+            next.insert(PARTITION_COUNT.into(), count.clone());
+        }
+        if has_index(next) && !topic.has_key_index() {
+            self.check_key_index_supported().map_err(|e| invalid_config(e.message()))?;
+        }
+        check_durability(next)
+    }
+}
+
+pub(super) fn check_can_add_partitions(topic: &Topic) -> Result<(), Error> {
+    if topic.key_partitioner().is_none() {
+        return Ok(());
+    }
+    let message = format!(
+        "The topic {} has {PARTITIONER}, and more partitions would separate its keys from their \
+         records: create a larger topic and copy them",
+        topic.name
+    );
+    Err(api_error(Code::INVALID_PARTITIONS, message))
+}
+
+fn check_durability(configs: &Configs) -> Result<(), Error> {
+    let page_cache = configs.get("wellhead.durability").is_some_and(|d| d == "page-cache");
+    if page_cache && partitioner(configs).is_some() {
+        return Err(invalid_config(&format!(
+            "{PARTITIONER} needs wellhead.durability=fsync: with page-cache, a power failure \
+             could undo an append that others have already read"
+        )));
+    }
+    Ok(())
+}
+
+fn has_index(configs: &Configs) -> bool {
+    configs.get(INDEX).is_some_and(|value| value == "true")
+}
+
+pub(super) fn partitioner(configs: &Configs) -> Option<&str> {
+    configs.get(PARTITIONER).map(String::as_str).filter(|name| *name != "none")
+}
+
+fn invalid_config(message: &str) -> Error {
+    api_error(Code::INVALID_CONFIG, message)
+}
