@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_base::meter::Counter;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::LogConfig;
+use wellhead_log::{KeyIndexMemory, LogConfig};
 use wellhead_net::task::Task;
 use wellhead_state::image::{MetadataImage, Record, Resource, Topic};
 
@@ -34,6 +34,7 @@ pub struct LocalNode {
     pub dirs: LogDirs,
     pub metadata: MetadataStore,
     pub partitions: Partitions,
+    pub(crate) key_index_memory: KeyIndexMemory,
     pub repairs: RepairMetrics,
     /// Replicas outside the ISR that make no progress.
     pub stalled_replicas: AtomicU64,
@@ -84,12 +85,23 @@ pub struct NodeParts {
     pub rng: Rng,
     pub dial: Arc<dyn Dialer>,
     pub process: Option<u64>,
+    pub key_index_memory: KeyIndexMemory,
 }
 
 impl LocalNode {
     pub(crate) fn new(parts: NodeParts) -> LocalNode {
-        let NodeParts { config, clock, dirs, metadata, runtime, blocking, mut rng, dial, process } =
-            parts;
+        let NodeParts {
+            config,
+            clock,
+            dirs,
+            metadata,
+            runtime,
+            blocking,
+            mut rng,
+            dial,
+            process,
+            key_index_memory,
+        } = parts;
         config.apply_dynamic(&metadata.image());
         LocalNode {
             incarnation: crate::processes::with_process(new_id(&mut rng), process),
@@ -101,6 +113,7 @@ impl LocalNode {
             dirs,
             metadata,
             partitions: Partitions::default(),
+            key_index_memory,
             repairs: RepairMetrics::default(),
             stalled_replicas: AtomicU64::new(0),
             assigning: Mutex::default(),

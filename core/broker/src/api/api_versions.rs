@@ -43,7 +43,8 @@ pub(super) fn handle(
         // Other clients may index an array by API key.
         if software(&request) == Some(ClientSoftware::Wellhead) {
             let extension = node.extension.get().map(|_| EXTENSION_API_KEY);
-            for api_key in extension.into_iter().chain([wellhead_wire::RANGE_DIGESTS_API_KEY]) {
+            let own = extension.into_iter().chain([wellhead_wire::RANGE_DIGESTS_API_KEY]);
+            for api_key in own.chain(super::event_store::API_KEYS) {
                 response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version: 0 });
             }
         }

@@ -3,6 +3,7 @@
 
 use super::extension;
 use super::request::RequestContext;
+use crate::cluster::leadership;
 use crate::extension::impersonation;
 use crate::inter_broker::links::RpcKind;
 use crate::node::Node;
@@ -63,6 +64,12 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         let response =
             node.cluster().and_then(|c| c.handle_ping(node.clock.mono_ms(), *from, &message));
         return context.respond_raw(response.unwrap_or_default());
+    }
+    if context.version() == RpcKind::FollowedEpoch as i16 {
+        if peer.node.get().is_none() {
+            return unauthenticated();
+        }
+        return context.respond_raw(leadership::handle_request(node, &message).unwrap_or_default());
     }
     if context.version() == RpcKind::ConsumerLag as i16 {
         if peer.node.get().is_none() {

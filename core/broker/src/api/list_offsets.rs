@@ -24,6 +24,9 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
+/// Wellhead only: the offset up to which the leader has compacted. See
+/// docs/internals/one-off-queries.md.
+const CLEANER_OFFSET: i64 = -1000;
 
 pub(super) fn handle(
     node: &Arc<Node>,
@@ -142,7 +145,7 @@ fn respond(
 /// Whether the version supports this special timestamp.
 fn timestamp_known(timestamp: i64, version: i16) -> bool {
     match timestamp {
-        0.. | LATEST | EARLIEST => true,
+        0.. | LATEST | EARLIEST | CLEANER_OFFSET => true,
         MAX_TIMESTAMP => version >= 7,
         EARLIEST_LOCAL => version >= 8,
         LATEST_TIERED => version >= 9,
@@ -182,6 +185,7 @@ fn find(
             TimestampOffset { timestamp: -1, offset: offsets.log_start, leader_epoch: epoch }
         }
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => nothing,
+        CLEANER_OFFSET => TimestampOffset { offset: log.cleaner_offset(), ..nothing },
         MAX_TIMESTAMP => log.max_timestamp_offset()?.filter(readable).unwrap_or(nothing),
         _ if up_to == ReadUpTo::LastStable => {
             log.unaborted_offset_for_timestamp(timestamp)?.filter(readable).unwrap_or(nothing)

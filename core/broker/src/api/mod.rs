@@ -39,6 +39,7 @@ mod describe_topic_partitions;
 mod elect_leaders;
 mod end_txn;
 mod envelope;
+mod event_store;
 mod extension;
 mod fetch;
 mod fetch_snapshot;
@@ -98,6 +99,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_net::{Peer, ServiceReply};
+use wellhead_wire::event_store::AppendIfRequest;
+use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::{Api, ApiKey, EXTENSION_API_KEY, Reader, RequestHeader};
 
 /// Which peers may call an API.
@@ -347,6 +350,7 @@ impl RequestContext {
     pub fn authorizer(&self, node: &Node) -> RequestAuthorizer {
         let needs = ApiKey::from_i16(self.header.api_key)
             .and_then(find_handler)
+            .or_else(|| Some(&event_store::find(self.header.api_key)?.1))
             .map_or(NO_PERMISSIONS, |r| r.permissions);
         node.config.authorizer.for_peer(&node.metadata, &self.peer, needs)
     }
@@ -369,6 +373,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     };
     let (key, version) = (context.header.api_key, context.version());
     if peer.impersonation.get().is_some()
+        && event_store::find(key).is_none()
         && matches!(
             ApiKey::from_i16(key),
             None | Some(
@@ -378,7 +383,11 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     {
         return ServiceReply::Close(format!("a stored query may not use API {key}").into());
     }
-    let Some(api) = Api::find(key) else {
+    let (api, row) = if let Some(api) = Api::find(key) {
+        (api, find_handler(api.key))
+    } else if let Some((api, row)) = event_store::find(key) {
+        (api, Some(row))
+    } else {
         return match key {
             EXTENSION_API_KEY | wellhead_wire::RANGE_DIGESTS_API_KEY => {
                 extension::handle(node.clone(), context, frame.freeze().slice(start..))
@@ -389,7 +398,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
             _ => ServiceReply::Close(format!("request for unknown API {key}").into()),
         };
     };
-    let Some(row) = find_handler(api.key) else {
+    let Some(row) = row else {
         return ServiceReply::Close(format!("request for unsupported API {}", api.name).into());
     };
     if Node::has_unknown_directory(peer) {
@@ -549,11 +558,11 @@ fn handle(
     context: RequestContext,
     body: RequestBody,
 ) -> ServiceReply {
-    let version = context.version();
+    let (key, version) = (context.header.api_key, context.version());
     let quota = context.quota(node, QuotaType::Request);
     let run = || {
         (row.handler)(node, context, body).unwrap_or_else(|e| {
-            let api = row.key.name();
+            let api = event_store::find(key).map_or(row.key.name(), |(api, _)| api.name);
             ServiceReply::Close(format!("malformed {api} v{version} request: {e}").into())
         })
     };
@@ -569,13 +578,14 @@ pub fn reject_oversized(peer: &Arc<Peer>, head: &[u8], bytes: usize, max: usize)
     let reason = format!(
         "the request has {bytes} bytes, and the broker's socket.request.max.bytes is {max}"
     );
-    let response = RequestHeader::decode(&mut reader)
-        .ok()
-        .filter(|h| h.api_key == ApiKey::Produce as i16)
-        .and_then(|header| {
-            let context = RequestContext { header, peer: peer.clone() };
-            produce::reject_oversized(&context, &mut reader, &reason)
-        });
+    let response = RequestHeader::decode(&mut reader).ok().and_then(|header| {
+        let context = RequestContext { header, peer: peer.clone() };
+        match context.header.api_key {
+            ProduceRequest::API_KEY => produce::reject_oversized(&context, &mut reader, &reason),
+            AppendIfRequest::API_KEY => Some(event_store::reject_oversized(&context, &reason)),
+            _ => None,
+        }
+    });
     response.unwrap_or_else(|| ServiceReply::Close(reason.into()))
 }
 

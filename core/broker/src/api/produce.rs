@@ -304,7 +304,8 @@ fn append_all(
     ServiceReply::Later(Box::pin(async move {
         for target in topics.iter_mut().flat_map(|t| &mut t.partitions) {
             if let (Ok(a), Some(p)) = (&target.outcome, &target.partition)
-                && let Err(code) = wait_for_acks(&node, p, a, deadline).await
+                && let Err(code) =
+                    wait_for_acks(&node, p, a.last_offset, a.leader_epoch, deadline).await
             {
                 target.outcome = rejected(code, code.description());
             }
@@ -316,16 +317,16 @@ fn append_all(
 
 /// Waits until the append is committed. A self-fenced leader times out early: the records may still
 /// commit, and the retry is sent to find the new leader.
-async fn wait_for_acks(
+pub(super) async fn wait_for_acks(
     node: &Node,
     partition: &Partition,
-    appended: &AppendResult,
+    offset: i64,
+    leader_epoch: i32,
     deadline: Instant,
 ) -> Result<(), Code> {
     loop {
         let until = deadline.min(Instant::now() + FENCING_CHECK_INTERVAL);
-        match partition.wait_committed_in(appended.last_offset, appended.leader_epoch, until).await
-        {
+        match partition.wait_committed_in(offset, leader_epoch, until).await {
             Err(Code::REQUEST_TIMED_OUT) if until < deadline && !node.is_self_fenced(partition) => {
             }
             done => return done,
@@ -422,7 +423,14 @@ fn writable_partition(
             format!("Cannot append to internal topic {}", found.log.topic()),
         );
     }
-    if node.is_self_fenced(&found) {
+    check_writable(node, &found, acks)?;
+    Ok(found)
+}
+
+/// Fails if this leader is isolated, or has too few replicas for `acks`.
+#[inline]
+pub(super) fn check_writable(node: &Node, found: &Partition, acks: i16) -> Result<(), AppendError> {
+    if node.is_self_fenced(found) {
         return rejected(
             Code::NOT_LEADER_OR_FOLLOWER,
             "this broker is isolated from the cluster and may no longer be the leader",
@@ -442,7 +450,7 @@ fn writable_partition(
             "the partition has fewer in-sync replicas than min.insync.replicas",
         );
     }
-    Ok(found)
+    Ok(())
 }
 
 fn append(
@@ -623,7 +631,7 @@ fn encode_detailed(
 }
 
 /// Bounds a message that may contain client input.
-fn truncate_message(message: &str) -> &str {
+pub(super) fn truncate_message(message: &str) -> &str {
     let mut end = message.len().min(1000);
     while !message.is_char_boundary(end) {
         end -= 1;

@@ -18,6 +18,7 @@ mod internal_topics;
 mod isolation;
 pub(crate) mod join;
 mod kafka;
+pub(crate) mod leadership;
 mod liveness;
 pub(crate) mod manual_voters;
 mod membership;

@@ -2,7 +2,8 @@
 //! property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
 use wellhead_base::props::{self, Property, broker, group, topic};
-use wellhead_log::{CleanupPolicy, Compression, Durability, LogConfig};
+use wellhead_log::{CleanupPolicy, Compression, Durability, KeyPlacement, LogConfig};
+use wellhead_record::partitioner::Partitioner;
 use wellhead_state::image::{
     FeatureRange, MetadataImage, REPLICATION_SETTINGS, ReplicationRules, TRANSACTIONS_TOPIC, Topic,
     declared_defaults, levels,
@@ -193,9 +194,15 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
         },
         flush_messages: int("flush.messages").max(1),
         flush_ms: int("flush.ms").max(0),
-        key_index: false,
-        key_placement: None,
+        key_index: topic.is_some_and(Topic::has_key_index),
+        key_placement: topic.and_then(key_placement),
     }
+}
+
+/// How a topic with `wellhead.key.partitioner` maps keys to partitions.
+pub(crate) fn key_placement(topic: &Topic) -> Option<KeyPlacement> {
+    let partitioner = Partitioner::parse(topic.key_partitioner()?)?;
+    Some(KeyPlacement { partitioner, partitions: topic.partitions.len() as u32 })
 }
 
 /// A topic's replication settings.

@@ -66,6 +66,8 @@ pub(crate) enum RpcKind {
     Impersonate = 10,
     /// The failure detector's ping to a voter. Without a body, it requests the wall-clock time.
     Ping = 16,
+    /// A leader's request for the leader epoch that a replica follows.
+    FollowedEpoch = 17,
 }
 
 /// A node's id and its addresses in order of preference.
@@ -122,6 +124,8 @@ pub enum Lane {
     Schemas { changes: bool, large: bool },
     /// The failure detector's pings, which wait for nothing.
     Pings,
+    /// Confirmations of leadership for linearizable reads.
+    Reads,
     /// Short Raft messages.
     Votes,
     /// Entries of the quorum's log and snapshots, which may take long.

@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::Semaphore;
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_net::{Endpoint, Peer};
@@ -39,6 +40,9 @@ use wellhead_state::image::{
     PartitionChange, Record, Topic,
 };
 use wellhead_wire::ApiKey;
+
+/// The blocking threads that ReadKey and AppendIf may use at once.
+const KEY_LOOKUPS_MAX: usize = 8;
 
 /// One broker's state. Dereferences to [`LocalNode`].
 pub struct Node {
@@ -57,6 +61,7 @@ pub struct Node {
     pub sasl_exchanges: SaslExchanges,
     pub quotas: Quotas,
     pub(crate) append_order: AppendOrder,
+    pub(crate) key_lookups: Arc<Semaphore>,
     /// The newest connection on which each node has sent markers.
     pub(crate) marker_connections: Mutex<BTreeMap<i32, u64>>,
     pub(crate) open_transactions: OpenTransactions,
@@ -107,6 +112,7 @@ impl Node {
             sasl_exchanges,
             quotas: Quotas::default(),
             append_order: AppendOrder::default(),
+            key_lookups: Arc::new(Semaphore::new(KEY_LOOKUPS_MAX)),
             marker_connections: Mutex::default(),
             open_transactions: OpenTransactions::default(),
             meters: RequestMetrics::default(),

@@ -17,14 +17,17 @@ use crate::task::blocking::Blocking;
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::env::Clock;
 use wellhead_base::limits::DURABILITY_WAIT_MS_MAX;
 use wellhead_base::meter::Counter;
-use wellhead_base::{Code, TopicId};
-use wellhead_log::{AppendError, AppendInfo, AppendOrigin, AppendResult, LogError, PartitionLog};
+use wellhead_base::{Code, Error, TopicId};
+use wellhead_log::{
+    AppendCondition, AppendError, AppendIfOutcome, AppendInfo, AppendOrigin, AppendResult,
+    LogError, PartitionLog,
+};
 use wellhead_record::EndTxnMarker;
 use wellhead_state::replica::Replica;
 
@@ -42,8 +45,20 @@ pub struct Partition {
     pub records_in: Counter,
     pub bytes_in: Counter,
     pub bytes_out: Counter,
+    pub(crate) confirmations: LeadershipRounds,
     loaded: AtomicBool,
 }
+
+/// The rounds in which `cluster::leadership` has asked the followers, numbered from 0.
+#[derive(Default)]
+pub(crate) struct LeadershipRounds {
+    pub started: AtomicU64,
+    /// Locked while a round is in flight.
+    pub last: tokio::sync::Mutex<Option<LeadershipRound>>,
+}
+
+/// A finished round's number, leader epoch and result.
+type LeadershipRound = (u64, i32, Result<(), Error>);
 
 impl Partition {
     pub fn new(log: Arc<PartitionLog>, leader_epoch: i32) -> Partition {
@@ -64,6 +79,7 @@ impl Partition {
             records_in: Counter::default(),
             bytes_in: Counter::default(),
             bytes_out: Counter::default(),
+            confirmations: LeadershipRounds::default(),
             loaded: AtomicBool::new(false),
         }
     }
@@ -148,29 +164,48 @@ impl Partition {
         clock: &dyn Clock,
     ) -> Result<AppendResult, AppendError> {
         if !leader_state.is_leader() {
-            let message = "this node does not lead the partition".to_owned();
-            return Err(AppendError {
-                code: Code::NOT_LEADER_OR_FOLLOWER,
-                message,
-                record_errors: Vec::new(),
-            });
+            return Err(not_leader());
         }
         let info = AppendInfo {
             leader_epoch: leader_state.leader_epoch(),
             origin,
             now_ms: clock.wall_ms(),
         };
-        let appended = self.log.append(batches, info).map_err(|e| {
-            // Another replica will take over (`cluster::disk_full`), so the error is retriable.
-            let retriable = e.is_full() && self.others_in_sync();
-            if retriable { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
-        })?;
+        let appended = self.log.append(batches, info).map_err(|e| self.append_error(e))?;
+        self.count_append(&appended, batches.len());
+        Ok(appended)
+    }
+    /// Appends a client's batch if this node still leads in `leader_epoch` and the condition holds.
+    pub(crate) fn append_if(
+        &self,
+        leader_epoch: i32,
+        batch: &mut [u8],
+        condition: AppendCondition<'_>,
+        clock: &dyn Clock,
+    ) -> Result<AppendIfOutcome, AppendError> {
+        if !self.is_leader_in(leader_epoch) {
+            return Err(not_leader());
+        }
+        let info =
+            AppendInfo { leader_epoch, origin: AppendOrigin::Client, now_ms: clock.wall_ms() };
+        let outcome =
+            self.log.append_if(batch, info, condition).map_err(|e| self.append_error(e))?;
+        if let AppendIfOutcome::Appended(appended, _) = &outcome {
+            self.count_append(appended, batch.len());
+        }
+        Ok(outcome)
+    }
+    fn append_error(&self, e: AppendError) -> AppendError {
+        // Another replica will take over (`cluster::disk_full`), so the error is retriable.
+        let retriable = e.is_full() && self.others_in_sync();
+        if retriable { AppendError { code: Code::KAFKA_STORAGE_ERROR, ..e } } else { e }
+    }
+    fn count_append(&self, appended: &AppendResult, bytes: usize) {
         if !appended.duplicate {
             self.records_in
                 .add((appended.last_offset + 1).saturating_sub(appended.base_offset).max(0) as u64);
-            self.bytes_in.add(batches.len() as u64);
+            self.bytes_in.add(bytes as u64);
         }
-        Ok(appended)
     }
 
     /// Whether the record at `offset`, appended in `leader_epoch`, is committed. None while that is
@@ -220,6 +255,11 @@ impl Partition {
             }
         }
     }
+}
+
+fn not_leader() -> AppendError {
+    let message = "this node does not lead the partition".to_owned();
+    AppendError { code: Code::NOT_LEADER_OR_FOLLOWER, message, record_errors: Vec::new() }
 }
 
 /// The end of a producer's transaction in one partition.

@@ -33,6 +33,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
         Task::spawn_on(&node.runtime, run_retention(node.clone())),
         Task::spawn_on(&node.runtime, reload_keys(Arc::downgrade(node))),
         Task::spawn_on(&node.runtime, super::hanging_transactions::run(node.clone())),
+        Task::spawn_on(&node.runtime, super::key_indexer::run(node.clone())),
     ];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(Task::spawn_on(&node.runtime, run_log_cleaner(node.clone())));

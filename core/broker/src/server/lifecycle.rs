@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use wellhead_base::Result;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{Clock, Disk, Rng};
-use wellhead_log::{CommitMode, LogDirOptions, LogError};
+use wellhead_log::{CommitMode, KeyIndexMemory, LogDirOptions, LogError};
 use wellhead_quorum::Quorum;
 use wellhead_state::image::MetadataImage;
 
@@ -74,6 +74,9 @@ impl Node {
             journal_key: rng.next_u64(),
             dedupe_buffer_bytes: config.int("log.cleaner.dedupe.buffer.size") as usize,
             reserve_bytes: config.int("wellhead.disk.reserve.bytes") as u64,
+            key_index_memory: KeyIndexMemory::new(
+                config.int("wellhead.key.index.memory.bytes") as usize
+            ),
             ..options(&config)
         };
         let report = check(&paths, &config, &disk, &clock, &options, &mut rng.clone())?;
@@ -142,6 +145,7 @@ impl Node {
                 }
                 dirs.fill_reserves();
                 Ok(Node::new(NodeParts {
+                    key_index_memory: options.key_index_memory.clone(),
                     config,
                     clock: quorum_clock,
                     dirs,

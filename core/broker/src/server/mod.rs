@@ -7,6 +7,7 @@ pub mod broker;
 mod hanging_transactions;
 #[cfg(feature = "ingest")]
 pub mod ingest;
+mod key_indexer;
 pub mod lifecycle;
 mod registry;
 mod replica_mover;

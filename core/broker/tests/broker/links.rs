@@ -56,7 +56,13 @@ async fn topics(
 }
 
 fn asked(broker: &Broker, api: ApiKey) -> u64 {
-    broker.node().meters.read().into_iter().find(|(key, _)| *key == api).map_or(0, |(_, d)| d.count)
+    broker
+        .node()
+        .meters
+        .read()
+        .into_iter()
+        .find(|(name, _)| *name == api.name())
+        .map_or(0, |(_, d)| d.count)
 }
 
 #[test]

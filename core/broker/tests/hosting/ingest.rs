@@ -175,6 +175,24 @@ fn lines_keep_their_bytes_and_order_and_are_partitioned_by_key() {
 }
 
 #[test]
+fn keys_follow_the_partitioner_of_their_topic() {
+    let server = Server::start();
+    let configs = pairs(&[("wellhead.key.partitioner", "murmur2")]);
+    let events = NewTopic { partitions: 7, configs, ..topic("events") };
+    create(&Admin::new(server.client.clone()).unwrap(), events).unwrap();
+    let post = |query| {
+        server.post(&format!("events?key=k{query}"), NDJSON, b"{\"k\":\"a\"}\n{\"k\":\"kafka\"}")
+    };
+    for (query, line) in [("&partitioner=consistent", 1), ("&partition=5", 2)] {
+        let (status, response) = post(query);
+        assert_eq!((status, &response["error"]), (400, &json!("INVALID_RECORD")));
+        assert_eq!(response["line"], line);
+    }
+    let first = |partition| json!({ "partition": partition, "offset": 0, "records": 1 });
+    assert_eq!(post("").1["offsets"], json!([first(3), first(5)]));
+}
+
+#[test]
 fn a_rejected_request_writes_nothing() {
     let server = Server::start();
     let (long, deep) =

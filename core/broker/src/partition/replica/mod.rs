@@ -204,6 +204,15 @@ impl Partition {
         self.log.offsets().map(|o| o.high_watermark).map_err(|e| e.code())
     }
 
+    /// The replicas that could succeed this leader of `epoch`.
+    pub(crate) fn electable_followers(&self, epoch: i32) -> Result<Vec<i32>, Code> {
+        match &self.replica_state.state.lock().replica {
+            _ if !self.is_leader_in(epoch) => Err(Code::NOT_LEADER_OR_FOLLOWER),
+            Replica::Leader(leader) => leader.electable_followers(),
+            _ => Ok(Vec::new()),
+        }
+    }
+
     /// Followers delete what lies below the leader's start, so one that has lost records keeps its
     /// start to itself.
     pub(crate) fn start_for_followers(&self, start: i64) -> i64 {
@@ -225,6 +234,14 @@ impl Partition {
     }
 
     // Follower
+
+    /// The epoch of the leader that this replica follows.
+    pub(crate) fn followed_epoch(&self) -> Option<i32> {
+        match &self.replica_state.state.lock().replica {
+            Replica::Follower(follower) => Some(follower.leader_epoch()),
+            _ => None,
+        }
+    }
 
     /// None if this is not a follower, or its log is not synced yet. `waiters` are woken after the
     /// sync.

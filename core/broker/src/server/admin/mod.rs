@@ -2,6 +2,7 @@
 //! `/restartz`. It is read-only and exposes no secrets, but it shows topic and group names.
 
 mod cluster;
+mod key_index;
 pub(crate) mod lag;
 mod openmetrics;
 mod share;

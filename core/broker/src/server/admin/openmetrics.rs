@@ -178,7 +178,7 @@ impl MetricsSnapshot {
                 rows: self
                     .requests
                     .iter()
-                    .map(|(api, d)| (vec![("api", api.name())], Value::Histogram(d.clone())))
+                    .map(|(api, d)| (vec![("api", *api)], Value::Histogram(d.clone())))
                     .collect(),
             },
             MetricFamily {
@@ -233,7 +233,7 @@ impl MetricsSnapshot {
     }
 
     fn listed(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        for metric in self.share.iter().chain(&self.extension) {
+        for metric in self.share.iter().chain(&self.key_index).chain(&self.extension) {
             let kind = if metric.counter { Value::CounterF } else { Value::GaugeF };
             let rows = metric.samples.iter().map(|(labels, value)| {
                 (labels.iter().map(|(name, text)| (*name, &**text)).collect(), kind(*value))

@@ -12,7 +12,6 @@ use wellhead_base::meter::HistogramSnapshot;
 use wellhead_log::Durability;
 use wellhead_state::group::{Group, GroupMetadataManager};
 use wellhead_state::image::Topic;
-use wellhead_wire::ApiKey;
 
 /// All metrics of one scrape.
 #[derive(Debug, Default)]
@@ -22,7 +21,7 @@ pub struct MetricsSnapshot {
     pub failed_authentications: u64,
     pub ingest_responses: Vec<(String, u64)>,
     pub ingest_records: Vec<(&'static str, u64)>,
-    pub requests: Vec<(ApiKey, HistogramSnapshot)>,
+    pub requests: Vec<(&'static str, HistogramSnapshot)>,
     pub commits: HistogramSnapshot,
     pub online: bool,
     pub recovering: bool,
@@ -31,6 +30,7 @@ pub struct MetricsSnapshot {
     pub cluster: Vec<Gauge>,
     pub extension: Vec<Metric>,
     pub share: Vec<Metric>,
+    pub key_index: Vec<Metric>,
     pub replicas_repaired: u64,
     pub scrubbed_bytes: u64,
     /// Of this node's transaction coordinator.
@@ -118,6 +118,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
         ingest_records: node.meters.ingest_records.lock().clone().into_iter().collect(),
         extension: node.extension.get().map(|e| e.hooks.metrics()).unwrap_or_default(),
         share: super::share::metrics(node),
+        key_index: super::key_index::metrics(node),
         commits: node.dirs.commits(),
         online: node.dirs.offline().is_none(),
         recovering: node.recovering(),

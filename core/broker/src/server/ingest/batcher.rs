@@ -5,6 +5,7 @@ use super::params::Params;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
+use wellhead_log::KeyPlacement;
 use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{
     BatchBuilder, BatchError, BuilderOptions, HEADER_LEN, NO_HEADERS, record_size_max,
@@ -16,6 +17,7 @@ pub(super) struct TopicLayout {
     pub partitions: u32,
     pub batch_bytes_max: usize,
     pub compacted: bool,
+    pub key_placement: Option<KeyPlacement>,
 }
 
 /// A batch without a producer id.
@@ -65,7 +67,7 @@ impl<'a> Batcher<'a> {
     }
 
     pub fn append(&mut self, key: Option<&[u8]>, value: &[u8]) -> IngestResult<()> {
-        let TopicLayout { partitions, batch_bytes_max, .. } = self.topic;
+        let TopicLayout { batch_bytes_max, .. } = self.topic;
         let too_large = |what: &str| {
             let reason =
                 format!("{what} exceeds the topic's max.message.bytes ({batch_bytes_max})");
@@ -75,9 +77,7 @@ impl<'a> Batcher<'a> {
         if HEADER_LEN + size > batch_bytes_max {
             return too_large("the record");
         }
-        let partitioner = self.params.partitioner.unwrap_or(Partitioner::Consistent);
-        let by_key = || partitioner.choose(Some(key?), partitions, &mut self.rng);
-        let partition = self.params.partition.or_else(by_key).unwrap_or(self.sticky_partition);
+        let partition = self.partition_of(key)?;
         let new_builder = || BatchBuilder::new(BuilderOptions::default());
         let builder = self.open.entry(partition).or_insert_with(new_builder);
         if builder.size_estimate() + size > batch_bytes_max {
@@ -88,6 +88,25 @@ impl<'a> Batcher<'a> {
         }
         builder.append(self.now_ms, key, Some(value), NO_HEADERS)?;
         Ok(())
+    }
+
+    /// Rejects a misplaced key before any other partition has written its part of the request.
+    fn partition_of(&mut self, key: Option<&[u8]>) -> IngestResult<i32> {
+        let TopicLayout { partitions, key_placement, .. } = self.topic;
+        let default = key_placement.map_or(Partitioner::Consistent, |p| p.partitioner);
+        let partitioner = self.params.partitioner.unwrap_or(default);
+        let by_key = || partitioner.choose(Some(key?), partitions, &mut self.rng);
+        let partition = self.params.partition.or_else(by_key).unwrap_or(self.sticky_partition);
+        match key_placement.zip(key).map(|(placement, key)| placement.partition_of(key)) {
+            Some(required) if required != partition => {
+                let reason = format!(
+                    "the topic's wellhead.key.partitioner puts this key in partition {required}, \
+                     not {partition}: omit the parameters partition and partitioner"
+                );
+                Err(IngestError::new(Code::INVALID_RECORD, reason))
+            }
+            _ => Ok(partition),
+        }
     }
 
     pub fn finish(mut self) -> IngestResult<Batches> {

@@ -292,6 +292,7 @@ impl Ingest {
             ),
             batch_bytes_max: config.max_message_bytes.min(config.segment_bytes) as usize,
             compacted: config.cleanup.compact,
+            key_placement: config.key_placement,
         };
         let (params, quota, bytes_max) =
             (params.clone(), client.time_quota.clone(), self.body_bytes_max);

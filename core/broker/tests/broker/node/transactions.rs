@@ -2,6 +2,8 @@
 
 #[path = "txn_coordinator.rs"]
 mod coordinator;
+#[path = "event_store.rs"]
+mod event_store;
 #[path = "share.rs"]
 mod share;
 

@@ -1,0 +1,269 @@
+//! AppendIf: a compare-and-append on one key. Like Produce, it appends on arrival and then waits
+//! for the commit. Only a long lookup, or an uncommitted record of the key, moves it to a task.
+
+use super::target::{KeyTarget, check_indexed, rejects_version};
+use super::{error_status, run_concurrently, run_lookup, timeout};
+use crate::api::produce::{check_writable, wait_for_acks};
+use crate::api::request::{RequestBody, RequestContext};
+use crate::node::Node;
+use crate::security::quotas::QuotaType;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use wellhead_auth::acl::Operation;
+use wellhead_base::{Code, Error, Result};
+use wellhead_log::{AppendCondition, AppendError, AppendIfOutcome, Expected};
+use wellhead_net::ServiceReply;
+use wellhead_record::BatchRef;
+use wellhead_state::image::is_internal;
+use wellhead_wire::DecodeError;
+use wellhead_wire::event_store::{
+    AppendIfRequest, AppendIfResponse, Condition, KeyVersion, Status,
+};
+
+/// How much of the log and its index a check may read on the connection's task.
+const INLINE_EXAMINED_BYTES_MAX: u64 = 64 << 10;
+/// The same on the blocking pool. Only a scan of unindexed segments exceeds it.
+const EXAMINED_BYTES_MAX: u64 = 64 << 20;
+
+pub(super) fn handle(
+    node: &Arc<Node>,
+    context: RequestContext,
+    body: RequestBody,
+) -> Result<ServiceReply, DecodeError> {
+    let frame_bytes = body.frame.len();
+    let request: AppendIfRequest = body.decode(&context)?;
+    let timeout = timeout(request.timeout_ms);
+    let quota = context.quota(node, QuotaType::Produce);
+    let mut call = Call {
+        node: node.clone(),
+        context,
+        request,
+        deadline: Instant::now() + timeout,
+        throttle_ms: 0,
+    };
+    let Some(quota) = quota else { return Ok(call.start()) };
+    let wait = quota.reserve(frame_bytes as f64, timeout / 2);
+    let run = move || {
+        call.throttle_ms = quota.throttle(&call.context.peer);
+        if wait.is_some() {
+            return call.start();
+        }
+        let reason = "the producer_byte_rate quota is exhausted; nothing was appended";
+        call.respond(Err(Error::new(Code::REQUEST_TIMED_OUT, reason).into()))
+    };
+    let Some(wait) = wait.filter(|wait| *wait > Duration::ZERO) else { return Ok(run()) };
+    let admitted_at = Instant::now() + wait;
+    Ok(ServiceReply::Exclusive(Box::pin(async move {
+        tokio::time::sleep_until(admitted_at).await;
+        run()
+    })))
+}
+
+/// A response tells the client that nothing was appended, which a disconnect would not.
+pub(in crate::api) fn reject_oversized(context: &RequestContext, reason: &str) -> ServiceReply {
+    let (error_code, error_message) = (Code::MESSAGE_TOO_LARGE, Some(reason.to_owned()));
+    let status = Status { error_code, error_message, ..Status::default() };
+    context.respond(&AppendIfResponse { status, ..AppendIfResponse::default() })
+}
+
+/// A request in progress.
+struct Call {
+    node: Arc<Node>,
+    context: RequestContext,
+    request: AppendIfRequest,
+    deadline: Instant,
+    throttle_ms: i32,
+}
+
+/// A validated batch and its condition.
+struct Append {
+    target: KeyTarget,
+    key: Bytes,
+    condition: Condition,
+    batch: Vec<u8>,
+}
+
+struct Failure {
+    error: Error,
+    /// The batch may be in the log.
+    in_doubt: bool,
+}
+
+type Attempt = Result<AppendIfOutcome, Failure>;
+
+impl Call {
+    fn start(self) -> ServiceReply {
+        let mut append = match self.validate() {
+            Ok(append) => append,
+            Err(error) => return self.respond(Err(error.into())),
+        };
+        let attempt = append.attempt(&self.node, INLINE_EXAMINED_BYTES_MAX);
+        let is_decided =
+            matches!(attempt, Ok(AppendIfOutcome::Appended(..) | AppendIfOutcome::Conflict { .. }));
+        let node = self.node.clone();
+        let reply = async move { self.respond(self.complete(append, attempt).await) };
+        if is_decided {
+            ServiceReply::Later(Box::pin(reply))
+        } else {
+            run_concurrently(&node, reply)
+        }
+    }
+
+    fn validate(&self) -> Result<Append> {
+        let AppendIfRequest { topic: name, partition, key, condition, records, .. } = &self.request;
+        self.context.authorizer(&self.node).topic(Operation::Write, name)?;
+        if is_internal(name) {
+            let reason = format!("Cannot append to internal topic {name}");
+            return Err(Error::new(Code::INVALID_TOPIC_EXCEPTION, reason));
+        }
+        let topic = self.node.topic(name).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
+        if *condition != Condition::Any {
+            check_indexed(&self.node, &topic)?;
+            if topic.key_partitioner().is_none() {
+                let reason = format!(
+                    "a key of {name} may have records in several partitions: use a topic that was \
+                     created with wellhead.key.partitioner, and has not gained partitions since"
+                );
+                return Err(Error::new(Code::KEY_PARTITIONER_REQUIRED, reason));
+            }
+        }
+        let target = KeyTarget::resolve(&self.node, topic, *partition, key)?;
+        check_batch(records)?;
+        Ok(Append { target, key: key.clone(), condition: *condition, batch: records.to_vec() })
+    }
+
+    /// Repeats the attempt until it is decided, and waits for the commit.
+    async fn complete(
+        &self,
+        mut append: Append,
+        mut attempt: Attempt,
+    ) -> Result<KeyVersion, Failure> {
+        loop {
+            if matches!(attempt, Ok(AppendIfOutcome::Incomplete)) {
+                (append, attempt) = Box::pin(self.attempt_blocking(append)).await?;
+            }
+            let target = &append.target;
+            let committed = |offset, leader_epoch| {
+                wait_for_acks(&self.node, &target.partition, offset, leader_epoch, self.deadline)
+            };
+            let failure = match attempt {
+                Ok(AppendIfOutcome::Appended(appended, position)) => {
+                    return match committed(appended.last_offset, appended.leader_epoch).await {
+                        Ok(()) => Ok(target.version_at(position)),
+                        Err(code) => Err(Failure { error: code.into(), in_doubt: true }),
+                    };
+                }
+                Ok(AppendIfOutcome::Pending { offset, in_transaction: false }) => {
+                    committed(offset, target.leader_epoch).await.map_err(Error::code)?;
+                    attempt = append.attempt(&self.node, INLINE_EXAMINED_BYTES_MAX);
+                    continue;
+                }
+                // Waiting for it could hold up the connection's other responses for minutes.
+                Ok(AppendIfOutcome::Pending { offset, .. }) => open_transaction(offset).into(),
+                Ok(AppendIfOutcome::Conflict { offset }) => {
+                    self.node.meters.append_conflicts.add(1);
+                    conflict(target, offset).into()
+                }
+                Ok(AppendIfOutcome::Stale(cause)) => target.stale_version(&cause).into(),
+                Ok(AppendIfOutcome::Incomplete) => index_unavailable(target).into(),
+                Err(failure) => failure,
+            };
+            if rejects_version(&failure.error) {
+                Box::pin(target.confirm_leadership(&self.node, self.deadline)).await?;
+            }
+            return Err(failure);
+        }
+    }
+
+    async fn attempt_blocking(&self, mut append: Append) -> Result<(Append, Attempt), Failure> {
+        let node = self.node.clone();
+        let attempted = run_lookup(&self.node, &self.context, self.deadline, move || {
+            let attempt = append.attempt(&node, EXAMINED_BYTES_MAX);
+            (append, attempt)
+        });
+        let failed =
+            |error: Error| Failure { in_doubt: error.code != Code::REQUEST_TIMED_OUT, error };
+        attempted.await.map_err(failed)
+    }
+
+    fn respond(&self, result: Result<KeyVersion, Failure>) -> ServiceReply {
+        let mut response = AppendIfResponse::default();
+        match result {
+            Ok(version) => response.version = version,
+            Err(Failure { error, in_doubt }) => {
+                response.status = error_status(&self.node, &self.request.topic, &error);
+                response.in_doubt = in_doubt;
+            }
+        }
+        response.status.throttle_time_ms = self.throttle_ms;
+        self.context.respond(&response)
+    }
+}
+
+impl Append {
+    fn attempt(&mut self, node: &Node, max_examined_bytes: u64) -> Attempt {
+        let KeyTarget { partition, leader_epoch, .. } = &self.target;
+        check_writable(node, partition, -1)?;
+        let expected = match self.condition {
+            Condition::Any => Expected::Any,
+            Condition::New => Expected::New,
+            Condition::Unchanged(version) => Expected::Version(self.target.position_of(version)?),
+        };
+        let condition = AppendCondition { key: &self.key, expected, max_examined_bytes };
+        Ok(partition.append_if(*leader_epoch, &mut self.batch, condition, &*node.clock)?)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self { error, in_doubt: false }
+    }
+}
+
+impl From<AppendError> for Failure {
+    fn from(AppendError { code, message, record_errors }: AppendError) -> Self {
+        let message = record_errors.into_iter().next().map_or(message, |first| first.message);
+        // Recovery may find the batch of a write that failed.
+        Self { error: Error::new(code, message), in_doubt: code == Code::KAFKA_STORAGE_ERROR }
+    }
+}
+
+/// Without a sequence number, a retry would conflict with its own first attempt.
+fn check_batch(records: &[u8]) -> Result<()> {
+    let batch =
+        BatchRef::parse(records).map_err(|e| Error::new(Code::INVALID_RECORD, e.to_string()))?;
+    if batch.len() != records.len() || batch.producer_id() < 0 || batch.is_transactional() {
+        let reason = "AppendIf takes exactly one idempotent, non-transactional batch";
+        return Err(Error::new(Code::INVALID_RECORD, reason));
+    }
+    Ok(())
+}
+
+fn conflict(target: &KeyTarget, offset: i64) -> Error {
+    let reason = format!(
+        "the key has an event at offset {offset} of {}-{} that the expected version does not \
+         cover: read the key again and retry",
+        target.topic.name,
+        target.partition.log.partition()
+    );
+    Error::new(Code::VERSION_CONFLICT, reason)
+}
+
+fn open_transaction(offset: i64) -> Error {
+    let reason = format!("the key's record at offset {offset} is in an open transaction; retry");
+    Error::new(Code::CONCURRENT_TRANSACTIONS, reason)
+}
+
+fn index_unavailable(target: &KeyTarget) -> Error {
+    let log = &target.partition.log;
+    let (code, state) = if log.key_index_is_damaged() {
+        (Code::KEY_INDEX_DAMAGED, "is damaged and is being rebuilt")
+    } else {
+        (Code::KEY_INDEX_NOT_READY, "is still being built")
+    };
+    let (topic, partition, left) = (log.topic(), log.partition(), log.key_index_lag_bytes());
+    let reason = format!("the key index of {topic}-{partition} {state}, with {left} bytes left");
+    Error::new(code, reason + "; retry")
+}
