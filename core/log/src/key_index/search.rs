@@ -20,6 +20,8 @@ const CATCH_UP_BYTES_MAX: u64 = 4 << 20;
 const FIRST_READ_BYTES: u64 = 512;
 /// A backward scan lists the batches of about this many bytes at a time.
 const BACKWARD_WINDOW_BYTES: u64 = 64 << 10;
+/// A backward search tries this many entries of a table before it copies all those of its key.
+const NEWEST_ENTRIES: usize = 16;
 /// How often a search meets damage in a segment's index before it only scans the segment.
 const INDEX_ATTEMPTS: usize = 2;
 
@@ -143,37 +145,53 @@ impl Cursor<'_> {
     fn search_segment(&mut self, segment: &Segment) -> Result<(), Stop> {
         let index = SegmentIndex { folder: self.folder, segment };
         let attempts = if self.folder.config().key_index { INDEX_ATTEMPTS } else { 0 };
+        let table_limit = match self.search.direction {
+            Direction::Forward => usize::MAX,
+            Direction::Backward => NEWEST_ENTRIES,
+        };
         for _ in 0..attempts {
             if !faults::on(Bug::UnindexedTailIgnored) {
                 let left = self.search.max_examined_bytes.saturating_sub(self.examined_bytes);
                 self.examined_bytes += index.catch_up(left.min(CATCH_UP_BYTES_MAX))?.unwrap_or(0);
             }
-            let contents = index.contents()?;
-            let (stored, tail) = (contents.stored.clone(), contents.table.batches().end);
-            let hash = hash_key(stored.seed, self.search.key);
-            let in_table = contents.table.find(hash, self.relative_offsets(segment).start);
-            drop(contents);
-            let runs = stored.runs.len();
-            let searched =
-                self.search.direction.order(0..runs + 2).try_for_each(|part| {
-                    match stored.runs.get(part) {
-                        Some(run) => self.search_run(segment, &stored, run, hash),
-                        None if part == runs => {
-                            self.search_table(segment, &in_table, stored.end()..tail)
-                        }
-                        None if faults::on(Bug::UnindexedTailIgnored) => Ok(()),
-                        None => self.scan(segment, tail),
-                    }
-                });
-            match searched {
+            match self.search_index(index, table_limit) {
                 Err(Stop::IndexDamaged(_)) if faults::on(Bug::DamagedRunMeansAbsent) => {
                     return Ok(());
                 }
-                Err(Stop::IndexDamaged(position)) => index.discard(&stored, position)?,
+                Err(Stop::IndexDamaged(_)) => {}
                 other => return other,
             }
         }
         self.scan(segment, Boundary::default())
+    }
+
+    /// Searches the runs, the table and the tail, and discards what it finds damaged.
+    fn search_index(&mut self, index: SegmentIndex<'_>, table_limit: usize) -> Result<(), Stop> {
+        let (segment, contents) = (index.segment, index.contents()?);
+        let stored = contents.stored.clone();
+        let (hash, tail) = (hash_key(stored.seed, self.search.key), contents.table.batches().end);
+        let in_table = contents.table.find(hash, self.relative_offsets(segment).start, table_limit);
+        drop(contents);
+        let is_partial = in_table.len() == table_limit;
+        let (runs, table_start) = if is_partial {
+            (&[][..], in_table[0].offset)
+        } else {
+            (&stored.runs[..], stored.end().offset)
+        };
+        let mut parts = self.search.direction.order(0..runs.len() + 2);
+        let searched = parts.try_for_each(|part| match runs.get(part) {
+            Some(run) => self.search_run(segment, &stored, run, hash),
+            None if part == runs.len() => {
+                self.search_table(segment, &in_table, table_start..tail.offset)
+            }
+            None if faults::on(Bug::UnindexedTailIgnored) => Ok(()),
+            None => self.scan(segment, tail),
+        });
+        if let Err(Stop::IndexDamaged(position)) = searched {
+            index.discard(&stored, position)?;
+        }
+        searched?;
+        if is_partial { self.search_index(index, usize::MAX) } else { Ok(()) }
     }
 
     fn search_run(
@@ -192,7 +210,7 @@ impl Cursor<'_> {
             for i in self.search.direction.order(found.start as usize..found.end as usize) {
                 self.follow(segment, reader.entry(i as u32)?)?;
             }
-            self.pass(absolute_offsets(segment, run.start..run.end));
+            self.pass(absolute_offsets(segment, run.start.offset..run.end.offset));
         }
         Ok(())
     }
@@ -201,10 +219,10 @@ impl Cursor<'_> {
         &mut self,
         segment: &Segment,
         entries: &[Entry],
-        covered: Range<Boundary>,
+        covered: Range<u32>,
     ) -> Result<(), Stop> {
         let end = self.relative_offsets(segment).end;
-        if covered.start.offset < end {
+        if covered.start < end {
             // The batch of the next entry may begin within the offsets.
             let count = entries.len().min(entries.partition_point(|e| e.offset < end) + 1);
             for i in self.search.direction.order(0..count) {
@@ -363,8 +381,8 @@ impl Cursor<'_> {
     }
 }
 
-fn absolute_offsets(segment: &Segment, covered: Range<Boundary>) -> Range<i64> {
-    segment.base + i64::from(covered.start.offset)..segment.base + i64::from(covered.end.offset)
+fn absolute_offsets(segment: &Segment, covered: Range<u32>) -> Range<i64> {
+    segment.base + i64::from(covered.start)..segment.base + i64::from(covered.end)
 }
 
 /// Extends `bytes`, which begin at `position`, to `len` bytes or to the end of the segment.

@@ -55,13 +55,13 @@ impl MemTable {
         true
     }
 
-    /// The entries of a hash from a relative offset on, in offset order.
-    pub(super) fn find(&self, hash: u64, from: u32) -> Vec<Entry> {
+    /// The newest `limit` entries of a hash from a relative offset on, in offset order.
+    pub(super) fn find(&self, hash: u64, from: u32, limit: usize) -> Vec<Entry> {
         let mut found = Vec::new();
         let mut index = self.heads.get(self.bucket(hash)).copied().unwrap_or(END_OF_CHAIN);
         while let Some(entry) = self.batches.entries.get(index as usize) {
             if entry.hash == hash {
-                if entry.offset < from {
+                if entry.offset < from || found.len() == limit {
                     break;
                 }
                 found.push(*entry);

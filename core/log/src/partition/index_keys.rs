@@ -59,6 +59,8 @@ impl PartitionLog {
     }
 
     fn extend_key_index(&self, view: &LogView) -> Result<bool, LogError> {
+        // A removal may have cleared the flag just after a search loaded a segment again.
+        self.folder.has_key_index.store(true, Ordering::Relaxed);
         self.key_indexes(view).try_for_each(|m| m.index.load())?;
         let mut segments = self.key_indexes(view);
         let more = segments.next().map_or(Ok(false), Maintenance::step)?;

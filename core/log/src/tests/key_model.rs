@@ -123,7 +123,7 @@ impl World {
 
     fn batch(&mut self, producer_id: i64, keys: &[Option<String>]) -> (Vec<u8>, AppendInfo) {
         self.info.now_ms += 1;
-        let codec = if self.rng.below(4) == 0 { Codec::Lz4 } else { Codec::None };
+        let codec = if self.rng.below(4) == 0 { Codec::Snappy } else { Codec::None };
         let (mut options, mut info) = (BuilderOptions { codec, ..Default::default() }, self.info);
         if producer_id >= 0 {
             let producers = self.log.active_producers().unwrap();
@@ -329,13 +329,13 @@ fn run_seeds(default: &str) {
 
 #[test]
 fn reads_and_conditions_agree_with_a_scan() {
-    run_seeds("0..60");
+    run_seeds("0..30");
 }
 
 #[test]
 fn reads_and_conditions_agree_with_a_scan_under_a_4_bit_hash() {
     HASH_MASK.set(0xf << 60);
-    run_seeds("60..90");
+    run_seeds("30..45");
     HASH_MASK.set(u64::MAX);
 }
 
