@@ -10,7 +10,7 @@ use crate::config::{CommitMode, LogConfig, LogDirOptions};
 use crate::error::LogError;
 use crate::files::{read_derived, remove_if_exists};
 use crate::findings::Finding;
-use crate::journal::Journal;
+use crate::journal::{Journal, sync_segments};
 use crate::naming::{is_deleted_name, parse_dir_name};
 use crate::partition::{Directory, PartitionLog};
 use crate::partition_dir::PartitionDir;
@@ -538,6 +538,13 @@ impl Directory for DirShared {
     }
     fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError> {
         DirShared::invalidate_journal(self, [partition], sync)
+    }
+    fn sync_now(&self, partition: &Arc<Syncer>) -> Result<(), LogError> {
+        let _journal = self.journal.lock();
+        // A group commit may just have failed, and a sync is never retried.
+        self.store.offline().map_or(Ok(()), Err)?;
+        sync_segments(&self.store, std::slice::from_ref(partition))
+            .map_err(|e| self.store.go_offline(&e))
     }
     fn commit_now(&self) -> Result<usize, LogError> {
         commit::run_once(self)

@@ -533,7 +533,7 @@ impl Journal {
 }
 
 /// Syncs everything of these partitions, and once the root if one of them is new in it.
-fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
+pub(crate) fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
     let jobs: Vec<SyncJob> = partitions.iter().map(|p| p.take_all()).collect();
     let all = partitions.len() >= SYNC_ALL_FROM && store.sync_file_system();
     let mut root = false;

@@ -45,6 +45,8 @@ use wellhead_base::TopicId;
 pub(crate) trait Directory: Send + Sync {
     /// Voids the partition's journal entries. With `sync`, syncs its segments first.
     fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
+    /// Syncs the partition's files on this thread, which may hold its state lock.
+    fn sync_now(&self, partition: &Arc<Syncer>) -> Result<(), LogError>;
     /// Runs one group commit, where there is no commit thread.
     fn commit_now(&self) -> Result<usize, LogError>;
     /// Writes a checkpoint. The caller holds no state lock.
@@ -350,6 +352,10 @@ impl PartitionLog {
             });
         }
         self.invalidate_journal(true)?;
+        if self.syncer.ends().durable < offset {
+            // All that remains will count as durable, also earlier segments and a new folder.
+            self.dir.sync_now(&self.syncer)?;
+        }
         self.syncer.freeze(offset);
         log.truncate(&self.syncer, &view, offset).map_err(|e| self.folder.fail(e))
     }

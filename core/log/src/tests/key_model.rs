@@ -217,7 +217,8 @@ impl World {
             self.disk.power_cut(self.rng.next_u64());
         } else {
             self.dir.close().unwrap();
-            for (path, bytes) in self.old_files.drain(..) {
+            let has_folder = self.fixture.disk.exists(self.log.path());
+            for (path, bytes) in self.old_files.drain(..).filter(|_| has_folder) {
                 files::replace(&*self.fixture.disk, &path, &bytes, true).unwrap();
             }
         }

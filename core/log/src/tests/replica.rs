@@ -328,3 +328,22 @@ fn a_follower_keeps_acknowledged_records_across_power_failures() {
         }
     }
 }
+
+#[test]
+fn what_a_truncation_keeps_survives_a_power_failure() {
+    for seed in 0..20 {
+        let sim = SimDisk::new();
+        let f = in_memory(&sim);
+        let config = LogConfig { segment_bytes: 100, ..LogConfig::default() };
+        let dir = f.open();
+        let p = log(&dir, config.clone());
+        for offset in 0..4 {
+            p.append_as_follower(&mut led(offset, 1, 0), 0).unwrap();
+        }
+        p.truncate_as_follower(3, 1).unwrap();
+        assert_eq!(p.ends().unwrap().durable, 3);
+        sim.power_cut(seed);
+        let dir = f.open();
+        assert_eq!(values(&log(&dir, config)), ["0 of 0", "1 of 0", "2 of 0"], "seed {seed}");
+    }
+}
