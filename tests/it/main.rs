@@ -4,6 +4,8 @@ mod admin;
 mod consumer_protocol;
 mod dirs;
 mod embedded;
+mod event_store;
+mod event_store_retries;
 mod foreign;
 mod group_fixture;
 mod groups;

@@ -170,6 +170,10 @@ impl Cursor {
         if page.version.topic_id != layout.topic.id {
             return Err(Error::code(Code::INCONSISTENT_TOPIC_ID));
         }
+        // A topic loses its partitioner if an earlier release adds partitions.
+        if page.status.partitioner.is_none() && layout.fixed_partition(key).is_some() {
+            return Err(Error::code(Code::KEY_PARTITIONER_REQUIRED));
+        }
         if page.compacted {
             self.complete_from = Some(i64::MAX);
         } else if page.log_start_offset > self.remaining.start {

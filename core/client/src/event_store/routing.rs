@@ -116,11 +116,7 @@ impl Router {
         }
         let refresh = self.refreshes_started.fetch_add(1, Ordering::SeqCst) + 1;
         let topic = self.fetch_metadata().await?;
-        let index = match self.cached(0).filter(|old| old.topic.id == topic.id) {
-            Some(Layout { index: permanent @ KeyIndex::Partitioned(_), .. }) => permanent,
-            _ => self.probe(&topic).await?,
-        };
-        let layout = Layout { topic, index };
+        let layout = Layout { index: self.probe(&topic).await?, topic };
         *self.cached.lock() = Some((refresh, layout.clone()));
         Ok(layout)
     }
