@@ -18,6 +18,7 @@ mod console;
 mod consumer;
 mod dropped_records;
 mod errors;
+mod event_store;
 mod exit;
 mod frame;
 mod handle;
@@ -66,6 +67,8 @@ mod _wellhead {
     use super::consumer::Consumer;
     #[pymodule_export]
     use super::dropped_records::ScanReport;
+    #[pymodule_export]
+    use super::event_store::{EventStore, Operation, Version, WakeQueue};
     #[pymodule_export]
     use super::exit::_leaving;
     #[pymodule_export]

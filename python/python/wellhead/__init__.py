@@ -2,7 +2,7 @@
 
 The clients follow the API of confluent-kafka, so most programs run with `import wellhead as
 confluent_kafka`. Additions include `Broker` (the embedded broker), `Consumer.batches()` (Arrow
-batches), `JobQueue`, `wellhead.aio` (asyncio) and `wellhead.streams`.
+batches), `EventStore`, `JobQueue`, `wellhead.aio` (asyncio) and `wellhead.streams`.
 """
 
 import atexit as _atexit
@@ -31,7 +31,7 @@ from ._model import (
 )
 from ._partitioners import consistent, fnv1a, murmur2
 from ._share import ShareConsumer
-from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition
+from ._wellhead import Batch, KafkaError, KafkaException, Message, TopicPartition, Version
 from ._workers import Reject
 from .admin import AdminClient
 from .cimpl import (
@@ -54,19 +54,40 @@ from .serializing_producer import SerializingProducer
 if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
     from ._console import Console
+    from ._event_store import (
+        ANY,
+        NEW,
+        EventStore,
+        ForeignVersion,
+        History,
+        OutcomeUnknown,
+        RecordedEvent,
+        StaleVersion,
+        VersionConflict,
+    )
     from ._load import Loaded, load
     from ._table import table
     from ._queries import QueryClient
     from ._queue import JobQueue
     from ._sql import sql
     from ._topic_table import TopicTable
-    from .aio import AsyncConsumer, AsyncProducer, AsyncShareConsumer
+    from .aio import AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer
 
 #: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
 _LATER = {
     "AsyncConsumer": ".aio",
     "AsyncProducer": ".aio",
     "AsyncShareConsumer": ".aio",
+    "AsyncEventStore": ".aio",
+    "ANY": "._event_store",
+    "NEW": "._event_store",
+    "EventStore": "._event_store",
+    "ForeignVersion": "._event_store",
+    "History": "._event_store",
+    "OutcomeUnknown": "._event_store",
+    "RecordedEvent": "._event_store",
+    "StaleVersion": "._event_store",
+    "VersionConflict": "._event_store",
     "JobQueue": "._queue",
     "Console": "._console",
     "Loaded": "._load",
@@ -82,9 +103,11 @@ __version__: str = _wellhead.__version__
 __commit__: str = _wellhead.__commit__
 
 __all__ = [
+    "ANY",
     "AcknowledgeType",
     "AdminClient",
     "AsyncConsumer",
+    "AsyncEventStore",
     "AsyncProducer",
     "AsyncShareConsumer",
     "Batch",
@@ -99,6 +122,9 @@ __all__ = [
     "DeserializingConsumer",
     "DeserializingShareConsumer",
     "ElectionType",
+    "EventStore",
+    "ForeignVersion",
+    "History",
     "IllegalStateException",
     "IsolationLevel",
     "JobQueue",
@@ -107,16 +133,20 @@ __all__ = [
     "Loaded",
     "Message",
     "Messages",
+    "NEW",
     "Node",
     "OFFSET_BEGINNING",
     "OFFSET_END",
     "OFFSET_INVALID",
     "OFFSET_STORED",
+    "OutcomeUnknown",
     "Producer",
     "QueryClient",
+    "RecordedEvent",
     "Reject",
     "SerializingProducer",
     "ShareConsumer",
+    "StaleVersion",
     "TIMESTAMP_CREATE_TIME",
     "TIMESTAMP_LOG_APPEND_TIME",
     "TIMESTAMP_NOT_AVAILABLE",
@@ -126,6 +156,8 @@ __all__ = [
     "TopicPartitionInfo",
     "TopicTable",
     "Uuid",
+    "Version",
+    "VersionConflict",
     "consistent",
     "fnv1a",
     "libversion",

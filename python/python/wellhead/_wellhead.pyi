@@ -36,6 +36,10 @@ __all__ = [
     "_command",
     "_Console",
     "_Consumer",
+    "_EventStore",
+    "_Operation",
+    "Version",
+    "_WakeQueue",
     "_Frame",
     "_load",
     "_QueryClient",
@@ -801,6 +805,53 @@ def _configure_registry(url: str, properties: List[Tuple[str, str]]) -> List[Tup
 def _resolve_path(path: Union[str, "os.PathLike[str]"]) -> str: ...
 def _resolve_property(name: str, value: str) -> str: ...
 def _registered(format: str, declared: bool, name: str) -> str: ...
+
+@final
+class Version:
+    def __new__(cls, text: str) -> Version: ...
+    @property
+    def partition(self) -> int | None: ...
+    @property
+    def offset(self) -> int | None: ...
+    def __eq__(self, value: object, /) -> bool: ...
+    def __hash__(self) -> int: ...
+
+@final
+class _EventStore:
+    @staticmethod
+    def open(
+        admin: _Admin,
+        topic: str,
+        create: bool,
+        partitions: int,
+        replication_factor: int,
+        configs: _Pairs,
+        timeout: float,
+    ) -> _Operation: ...
+    def read(
+        self, key: bytes, after: Version | None, last: int | None, timeout: float
+    ) -> _Operation: ...
+    def append(
+        self,
+        key: bytes,
+        events: list[tuple[bytes | None, _HeadersType]],
+        timestamp: int,
+        version: Version | None,
+        any: bool,
+        timeout: float,
+    ) -> _Operation: ...
+
+@final
+class _Operation:
+    def wait(self) -> Any: ...
+    def poll(self, queue: _WakeQueue, token: int) -> Any: ...
+    def cancel(self) -> None: ...
+
+@final
+class _WakeQueue:
+    def __new__(cls) -> _WakeQueue: ...
+    def fileno(self) -> int: ...
+    def take(self) -> list[int]: ...
 
 @final
 class _QueryClient:

@@ -1,4 +1,4 @@
-"""Producer and consumer for asyncio.
+"""The clients for asyncio.
 
 The event loop watches a file descriptor for delivery reports and records, so no thread waits for
 them. Only infrequent requests use a thread: committed(), list_topics() and a synchronous commit().
@@ -6,6 +6,7 @@ them. Only infrequent requests use a thread: committed(), list_topics() and a sy
 """
 
 from ._consumer import AIOConsumer, AsyncConsumer
+from ._event_store import AsyncEventStore
 from ._producer import AIOProducer, AsyncProducer
 from ._serdes import AsyncDeserializingConsumer, AsyncSerializingProducer
 from ._share import AsyncShareConsumer
@@ -15,6 +16,7 @@ __all__ = [
     "AIOProducer",
     "AsyncConsumer",
     "AsyncDeserializingConsumer",
+    "AsyncEventStore",
     "AsyncProducer",
     "AsyncSerializingProducer",
     "AsyncShareConsumer",

@@ -1,0 +1,182 @@
+"""`EventStore` and `AsyncEventStore`. tests/it has the retries and the details of reads."""
+
+import asyncio
+import dataclasses
+import datetime
+import decimal
+import pickle
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from conftest import read
+
+import wellhead
+from wellhead import ANY, NEW, AsyncEventStore, EventStore, KafkaError, KafkaException, Version
+from wellhead.admin import (
+    AclBinding,
+    ScramCredentialInfo,
+    ScramMechanism,
+    UserScramCredentialUpsertion,
+)
+from wellhead.error import ValueDeserializationError, ValueSerializationError
+from wellhead.schema_registry import SchemaRegistryClient
+from wellhead.schema_registry.avro import AvroDeserializer, AvroSerializer
+
+
+@pytest.fixture
+def store(broker, topic):
+    with EventStore(topic, broker) as opened:
+        yield opened
+
+
+def test_versions_and_conditions(store, admin):
+    first = store.append("ann", [{"n": 1}], expected=NEW, headers={"id": "a"}, timestamp=7)
+    second = store.append(b"ann", [{"n": 2}, None], expected=Version(str(first)))
+    store.append("bob", [{"n": 3}], expected=ANY)
+    events, version = history = store.read("ann")
+    assert events == [{"n": 1}, {"n": 2}, None] and not history.partial
+    assert history.records[0] == ({"n": 1}, 0, 0, 7, [("id", b"a")])
+    assert {version, pickle.loads(pickle.dumps(version))} == {second} != {first}
+    assert (version.partition, version.offset) == (0, 2)
+    assert store.read("ann", after=first).events == store.read("ann", last=2).events == events[1:]
+    for outdated in (first, NEW):
+        with pytest.raises(wellhead.VersionConflict):
+            store.append("ann", [{}], expected=outdated)
+    with pytest.raises(wellhead.ForeignVersion, match="another key"):
+        store.append("bob", [{}], expected=second)
+
+    for deleted in admin.delete_records([wellhead.TopicPartition(store.topic, 0, 3)]).values():
+        deleted.result()
+    assert store.read("ann").partial
+    with pytest.raises(wellhead.StaleVersion):
+        store.read("ann", after=first)
+
+
+def test_bad_arguments_append_nothing(store):
+    for key, events, expected, error, message in [
+        ("k", [{}], None, TypeError, "NEW or ANY"),
+        (None, [{}], ANY, TypeError, "a key must be"),
+        ("k", {"n": 1}, ANY, TypeError, "list of events"),
+        ("k", [], ANY, KafkaException, "at least one"),
+        ("k", [{}, "{}"], ANY, ValueSerializationError, "format='text'"),
+        ("k", [{"n": object()}], ANY, ValueSerializationError, "cannot represent"),
+    ]:
+        with pytest.raises(error, match=message):
+            store.append(key, events, expected=expected)
+    with pytest.raises(ValueError, match="not a version"):
+        Version("3")
+    assert store.read("k").events == []
+    store.close()
+    with pytest.raises(RuntimeError, match="closed"):
+        store.read("k")
+
+
+def test_consumers_and_sql_read_the_events_of_concurrent_threads(store, broker, consumer):
+    def increment(_):
+        while True:
+            events, version = store.read("k")
+            try:
+                return store.append("k", [{"n": len(events)}], expected=version)
+            except wellhead.VersionConflict:
+                continue
+
+    with ThreadPoolExecutor(4) as threads:
+        assert len(set(threads.map(increment, range(12)))) == 12
+    plain = consumer()
+    plain.assign([wellhead.TopicPartition(store.topic, 0, 0)])
+    assert [m.value() for m in read(plain, 12)] == [b'{"n": %d}' % n for n in range(12)]
+    total = wellhead.sql(f'SELECT sum(n) AS n FROM "{store.topic}"', bootstrap=broker)
+    assert total.to_pylist() == [{"n": 66}]
+
+
+def test_serialization(store, broker, topic):
+    paid = dataclasses.make_dataclass("Paid", ["amount", "on"])
+    store.append("k", [paid(decimal.Decimal("0.10"), datetime.date(2026, 1, 2))], expected=NEW)
+    assert store.read("k").events == [{"amount": "0.10", "on": "2026-01-02"}]
+
+    registry = SchemaRegistryClient.new_client({"url": "mock://"})
+    schema = '{"type": "record", "name": "E", "fields": [{"name": "n", "type": "int"}]}'
+    writer, reader = AvroSerializer(registry, schema), AvroDeserializer(registry)
+    with EventStore(topic, broker, value_serializer=writer, value_deserializer=reader) as avro:
+        avro.append("avro", [{"n": 1}], expected=NEW)
+        assert avro.read("avro").events == [{"n": 1}]
+    with EventStore(topic, broker, format="raw") as raw:
+        assert raw.read("avro").events[0][5:] == b"\2"
+    with pytest.raises(ValueDeserializationError, match="offset 1"):
+        store.read("avro")
+
+
+def test_asyncio_tasks_share_a_store_and_can_be_cancelled(tmp_path):
+    async def key_serializer(key, _context):
+        await asyncio.sleep(0)
+        return str(key)
+
+    async def main(broker):
+        async with AsyncEventStore("t", broker, key_serializer=key_serializer) as store:
+            appends = [store.append(n % 5, [{"n": n}], expected=NEW) for n in range(50)]
+            kinds = list(map(type, await asyncio.gather(*appends, return_exceptions=True)))
+            assert (kinds.count(Version), kinds.count(wellhead.VersionConflict)) == (5, 45)
+            broker.close()
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(store.append(9, [{}], expected=NEW), 0.01)
+            with wellhead.Broker(tmp_path):
+                await store.append(9, [{"n": 9}], expected=NEW)
+                assert (await store.read(9)).events == [{"n": 9}]
+
+    with wellhead.Broker(tmp_path) as broker:
+        asyncio.run(main(broker))
+
+
+def test_fork_and_ctrl_c(python, tmp_path):
+    script = """
+        import os, signal, sys, wellhead
+        broker = wellhead.Broker(sys.argv[1])
+        store = wellhead.EventStore("t", broker, timeout=600)
+        if os.fork() == 0:
+            try:
+                store.read("k")
+            except RuntimeError as e:
+                print("before a fork" in str(e))
+            store.close()
+            sys.exit()
+        os.wait()
+        print(store.append("k", [{}], expected=wellhead.NEW).offset)
+        broker.close()
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        try:
+            signal.setitimer(signal.ITIMER_REAL, 0.05)
+            store.read("k")
+        except KeyboardInterrupt:
+            print("interrupted")
+    """
+    ran = python(script, tmp_path / "data")
+    assert ran.stdout.split() == ["True", "0", "interrupted"], ran.stderr
+
+
+def test_read_and_write_each_need_only_their_own_acl(tmp_path):
+    secured = {
+        "listeners": "SASL_PLAINTEXT://127.0.0.1:0",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    }
+    login = {"security.protocol": "sasl_plaintext", "sasl.mechanism": "SCRAM-SHA-256"}
+    scram, owner = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096), f"embedded:{tmp_path}"
+
+    def store_that_may(operation):
+        acl = AclBinding("topic", "t", "literal", f"User:{operation}", "*", operation, "allow")
+        user = UserScramCredentialUpsertion(operation, scram, b"secret")
+        with wellhead.AdminClient({"bootstrap.servers": owner}) as root:
+            root.alter_user_scram_credentials([user])[operation].result()
+            root.create_acls([acl])[acl].result()
+        config = {**login, "sasl.username": operation, "sasl.password": "secret"}
+        return EventStore("t", broker.listen, config=config)
+
+    with wellhead.Broker(tmp_path, config=secured) as broker:
+        EventStore("t", owner).close()
+        with store_that_may("read") as reader, store_that_may("write") as writer:
+            version = writer.append("k", [{}], expected=NEW)
+            assert reader.read("k") == ([{}], version)
+            with pytest.raises(KafkaException) as denied:
+                writer.read("k")
+            assert denied.value.args[0] == KafkaError.TOPIC_AUTHORIZATION_FAILED
+            with pytest.raises(KafkaException, match="AUTHORIZATION_FAILED"):
+                reader.append("k", [{}], expected=version)
