@@ -288,6 +288,7 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/consumer.rs", 14),
     ("ffi/src/deprecated.rs", 4),
     ("ffi/src/driver.rs", 10),
+    ("ffi/src/event_store.rs", 5),
     ("ffi/src/functions.rs", 6),
     ("ffi/src/borrow.rs", 1),
     ("ffi/src/lists.rs", 6),

@@ -805,6 +805,31 @@ typedef struct wh_function {
   wh_process_call process;
 } wh_function;
 
+// The state of a key after a read or an append.
+typedef struct wh_key_state {
+  // NUL-terminated and URL-safe. It is valid until the call's batch is freed.
+  const char *version;
+  // The offset and partition of the key's last event, or -1 without one.
+  int64_t offset;
+  int32_t partition;
+  // 1 if retention, compaction or a deletion may have removed some of the requested events.
+  uint32_t partial;
+} wh_key_state;
+
+// An event to append. Fields that are zero have their default.
+typedef struct wh_new_event {
+  // Null for a tombstone.
+  const void *value;
+  // -1 if the value is NUL-terminated.
+  int64_t value_len;
+  // Milliseconds since the Unix epoch, or 0 for the current time.
+  int64_t timestamp;
+  // In the layout of wh_record.
+  const uint8_t *headers;
+  uint32_t headers_len;
+  uint32_t header_count;
+} wh_new_event;
+
 // A record to send. Its key, value and headers are adjacent at `data_offset` in the arena, as in
 // wh_record. A length of -1 means null; any other negative length is INVALID_ARG. 64 bytes.
 typedef struct wh_send {
@@ -1366,6 +1391,81 @@ int32_t wh_driver_restart(uint64_t driver, struct wh_error *err);
 // `err` is null or points to a wh_error.
 int32_t wh_driver_close(uint64_t driver, struct wh_error *err);
 
+// Opens the event store of a topic on an admin client's connections, so it works until that client
+// is closed. Any number of threads may use it.
+//
+// A missing topic is created, unless the option `create` is `false`. The other options apply to
+// that creation: `partitions`, `replication.factor`, and any topic property.
+//
+// # Safety
+// `topic` is NUL-terminated; `options` points to `option_count` properties, and `store` to a
+// uint64_t; `err` is null or points to a wh_error.
+int32_t wh_event_store_open(uint64_t admin,
+                            const char *topic,
+                            const struct wh_property *options,
+                            size_t option_count,
+                            int32_t timeout_ms,
+                            uint64_t *store,
+                            struct wh_error *err);
+
+// Reads a key's committed events into the batch's records, oldest first and without their key.
+// `after` is null, or a version whose events are omitted. `last` is -1, or how many of the latest
+// events to return.
+//
+// # Safety
+// `key` is valid for its length, or NUL-terminated if that is -1; `after` is null or
+// NUL-terminated; `state` points to a wh_key_state; the rest is as in wh_consumer_poll.
+int32_t wh_event_store_read(uint64_t store,
+                            const void *key,
+                            int64_t key_len,
+                            const char *after,
+                            int64_t last,
+                            int32_t timeout_ms,
+                            struct wh_key_state *state,
+                            uint64_t *batch,
+                            struct wh_view *view,
+                            struct wh_error *err);
+
+// Appends all events or none, and waits until they are committed. `expected` is a version,
+// WH_EXPECT_NEW or WH_EXPECT_ANY; a key in another state gives VERSION_CONFLICT. After
+// APPEND_OUTCOME_UNKNOWN the events may be committed, now or later. After any other error they
+// are not. The batch holds only the new version's text.
+//
+// # Safety
+// `events` and the pointers in it are valid for their lengths; `expected` is NUL-terminated; the
+// rest is as in wh_event_store_read.
+int32_t wh_event_store_append(uint64_t store,
+                              const void *key,
+                              int64_t key_len,
+                              const struct wh_new_event *events,
+                              size_t event_count,
+                              const char *expected,
+                              int32_t timeout_ms,
+                              struct wh_key_state *state,
+                              uint64_t *batch,
+                              struct wh_error *err);
+
+// Closes the handle. Calls in progress continue until the admin client is closed.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_event_store_close(uint64_t store, struct wh_error *err);
+
+// Validates a stored version, and describes it. `state->version` is the argument itself.
+//
+// # Safety
+// `version` is NUL-terminated; `state` points to a wh_key_state; `err` is null or points to a
+// wh_error.
+int32_t wh_key_version_parse(const char *version, struct wh_key_state *state, struct wh_error *err);
+
+// Sets `equal` to 1 if two versions end with the same event, and else to 0. The text of equal
+// versions may differ.
+//
+// # Safety
+// `a` and `b` are NUL-terminated; `equal` points to an int32_t; `err` is null or points to a
+// wh_error.
+int32_t wh_key_version_equal(const char *a, const char *b, int32_t *equal, struct wh_error *err);
+
 // Returns the view of an existing batch.
 //
 // # Safety
@@ -1852,6 +1952,10 @@ int32_t wh_producer_fail_transaction(uint64_t producer,
 /* For a share consumer's RECORDS event: the id for wh_acknowledgement, and the attempt from 1. */
 #define WH_DELIVERY_ID(event) ((event).message_offset)
 #define WH_DELIVERY_COUNT(event) ((event).message_len)
+
+/* For wh_event_store_append: the key must have no events, or the append is unconditional. */
+#define WH_EXPECT_NEW "new"
+#define WH_EXPECT_ANY "any"
 
 /* Struct initializers: any partition, no key and no value; no offset, epoch or metadata. */
 #define WH_SEND_INIT {0, 0, 0, -1, -1, 0, 0, 0, 0, -1, 0}

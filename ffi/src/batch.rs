@@ -7,6 +7,7 @@
 
 use crate::boundary::flags;
 use std::ptr;
+use wellhead::event_store::RecordedEvent;
 use wellhead::{
     BorrowedBatch, DeliveryReport, Event, Persisted, RecordSet, ShareEvent, TopicPartition,
     TopicPartitionOffset,
@@ -413,11 +414,7 @@ impl Batch {
             if r.header_count() > 0 {
                 for (name, value) in r.headers() {
                     header_count += 1;
-                    self.arena.extend_from_slice(&(name.len() as u32).to_ne_bytes());
-                    self.arena
-                        .extend_from_slice(&value.map_or(-1, |v| v.len() as i32).to_ne_bytes());
-                    self.arena.extend_from_slice(name.as_bytes());
-                    self.arena.extend_from_slice(value.unwrap_or_default());
+                    self.push_header(name, value);
                 }
             }
             self.records.push(wh_record {
@@ -443,6 +440,48 @@ impl Batch {
             first: first as u32,
             count: count as u32,
             ..wh_event::default()
+        });
+    }
+
+    #[inline]
+    fn push_header(&mut self, name: &str, value: Option<&[u8]>) {
+        self.arena.extend_from_slice(&(name.len() as u32).to_ne_bytes());
+        self.arena.extend_from_slice(&value.map_or(-1, |v| v.len() as i32).to_ne_bytes());
+        self.arena.extend_from_slice(name.as_bytes());
+        self.arena.extend_from_slice(value.unwrap_or_default());
+    }
+
+    /// Appends a key's events, without their topic and key.
+    pub fn push_history(&mut self, events: &[RecordedEvent]) {
+        for run in events.chunk_by(|a, b| a.partition == b.partition) {
+            self.events.push(wh_event {
+                kind: WH_EVENT_RECORDS,
+                partition: run[0].partition,
+                leader_epoch: -1,
+                offset: run[0].offset,
+                first: self.records.len() as u32,
+                count: run.len() as u32,
+                ..wh_event::default()
+            });
+            run.iter().for_each(|event| self.push_recorded_event(event));
+        }
+    }
+
+    fn push_recorded_event(&mut self, event: &RecordedEvent) {
+        let data_offset = self.arena.len() as u64;
+        self.arena.extend_from_slice(event.value.as_deref().unwrap_or_default());
+        let headers_at = self.arena.len();
+        event.headers.iter().for_each(|(name, value)| self.push_header(name, value.as_deref()));
+        self.records.push(wh_record {
+            offset: event.offset,
+            timestamp: event.timestamp_ms,
+            data_offset,
+            key_len: -1,
+            value_len: event.value.as_ref().map_or(-1, |v| v.len() as i32),
+            headers_len: (self.arena.len() - headers_at) as u32,
+            header_count: event.headers.len() as u32,
+            timestamp_type: event.timestamp_type as u32,
+            reserved: 0,
         });
     }
 

@@ -44,7 +44,7 @@ pub extern "C" fn wh_error_text(code: i32) -> *const c_char {
 ///
 /// # Safety
 /// A pointer that is not null is NUL-terminated and valid during `'a`.
-unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
+pub(crate) unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
     if text.is_null() {
         return Err(Error::invalid_arg(format!("{what} is null")));
     }
@@ -57,7 +57,11 @@ unsafe fn c_str<'a>(text: *const c_char, what: &str) -> Result<&'a str> {
 ///
 /// # Safety
 /// As `c_str` for a length of -1, else as `boundary::array`.
-unsafe fn bytes<'a>(data: *const c_void, len: i64, what: &str) -> Result<Option<&'a [u8]>> {
+pub(crate) unsafe fn bytes<'a>(
+    data: *const c_void,
+    len: i64,
+    what: &str,
+) -> Result<Option<&'a [u8]>> {
     match nullable_len(len, what)? {
         _ if data.is_null() && len <= 0 => Ok(None),
         // SAFETY: guaranteed by the caller (tested: table.c, plain.c).

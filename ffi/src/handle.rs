@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead::streams::run::App;
-use wellhead::{Admin, Broker, Consumer, Producer, ShareConsumer};
+use wellhead::{Admin, Broker, Consumer, EventStore, Producer, ShareConsumer};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
@@ -27,6 +27,7 @@ pub enum Object {
     Consumer(Consumer),
     ShareConsumer(ShareConsumer),
     Admin(Arc<AdminClient>),
+    EventStore(EventStore),
     Batch(Arc<Batch>),
     Program(Arc<App>),
     Driver(Arc<Driver>),
@@ -40,6 +41,7 @@ impl Object {
             Object::Consumer(_) => "consumer",
             Object::ShareConsumer(_) => "share consumer",
             Object::Admin(_) => "admin",
+            Object::EventStore(_) => "event store",
             Object::Batch(_) => "batch",
             Object::Program(_) => "streams application",
             Object::Driver(_) => "test driver",
@@ -198,6 +200,7 @@ kinds! {
     consumer take_consumer Consumer Consumer, "consumer";
     share_consumer take_share_consumer ShareConsumer ShareConsumer, "share consumer";
     admin take_admin Admin Arc<AdminClient>, "admin";
+    event_store take_event_store EventStore EventStore, "event store";
     batch take_batch Batch Arc<Batch>, "batch";
     program take_program Program Arc<App>, "streams application";
     driver take_driver Driver Arc<Driver>, "test driver";

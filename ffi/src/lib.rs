@@ -25,6 +25,7 @@ pub mod credentials;
 pub mod deprecated;
 pub mod driver;
 mod driver_handle;
+pub mod event_store;
 pub mod functions;
 pub mod handle;
 pub mod json;

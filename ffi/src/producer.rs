@@ -165,7 +165,7 @@ fn send_one<'a>(
 }
 
 /// Decodes headers. `count` headers must use exactly the given bytes.
-fn read_headers<'a>(
+pub(crate) fn read_headers<'a>(
     mut rest: &'a [u8],
     count: u32,
     out: &mut Vec<(&'a str, Option<&'a [u8]>)>,

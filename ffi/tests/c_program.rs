@@ -1,7 +1,7 @@
 //! Builds and runs the C programs in ffi/tests/c against the committed header and the shared
 //! library: round trips (abi.c), invalid handles and arguments (table.c), concurrency (threads.c),
-//! streams (streams.c), transactions (transactions.c), share and KIP-848 groups (groups.c) and
-//! convenience functions (plain.c).
+//! streams (streams.c), transactions (transactions.c), share and KIP-848 groups (groups.c), the
+//! event store (event_store.c) and convenience functions (plain.c).
 //!
 //! They use AddressSanitizer if the C compiler has it. `make asan` also instruments the library and
 //! passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as skipped.
@@ -212,6 +212,12 @@ fn transactions() {
 #[test]
 fn share_and_consumer_groups() {
     let Some(program) = Program::build("groups.c") else { return };
+    program.holds(&[]);
+}
+
+#[test]
+fn event_store() {
+    let Some(program) = Program::build("event_store.c") else { return };
     program.holds(&[]);
 }
 

@@ -14,8 +14,8 @@ enum { FAIL = -196, TRANSPORT = -195, ALL_BROKERS_DOWN = -187, INVALID_ARG = -18
 
 /* Kinds of handles, for masks. */
 enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64,
-       SHARE_CONSUMER = 128, ALL_KINDS = 255 };
-enum { KINDS = 8 };
+       SHARE_CONSUMER = 128, EVENT_STORE = 256, ALL_KINDS = 511 };
+enum { KINDS = 9 };
 
 static int failures; /* of threads as well: __atomic */
 
@@ -78,6 +78,13 @@ static inline uint64_t open_client(int kind, const char *address) {
         OK(wh_share_consumer_new(props, 2, &h, &err));
         break;
     case ADMIN: OK(wh_admin_new(props, 1, &h, &err)); break;
+    case EVENT_STORE: {
+        static uint64_t admin; /* It outlives the stores. */
+        if (admin == 0)
+            OK(wh_admin_new(props, 1, &admin, &err));
+        OK(wh_event_store_open(admin, "events", NULL, 0, 60000, &h, &err));
+        break;
+    }
     case PROGRAM: {
         wh_property of_program[] = {{TEXT("bootstrap.servers"), TEXT(address)}, {TEXT("application.id"), TEXT("c-program")}, {TEXT("create.sources"), TEXT("true")}};
         OK(wh_streams_start(TEXT(TABLE_PLAN), of_program, 3, NULL, 0, &h, &err));
@@ -96,6 +103,7 @@ static inline int32_t close_any(int kind, uint64_t h) {
     case CONSUMER: return wh_consumer_close(h, 10000, &err);
     case SHARE_CONSUMER: return wh_share_consumer_close(h, 10000, &err);
     case ADMIN: return wh_admin_close(h, &err);
+    case EVENT_STORE: return wh_event_store_close(h, &err);
     case PROGRAM: return wh_streams_close(h, 10000, &err);
     case DRIVER: return wh_driver_close(h, &err);
     default: return wh_batch_free(h, &err);

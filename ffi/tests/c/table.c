@@ -19,6 +19,7 @@ typedef struct {
     int32_t a, c;
     int16_t result;
     wh_view v;
+    wh_key_state state;
     struct ArrowArrayStream s;
 } outs;
 #define UNTOUCHED ((outs){.b = 77, .n = 77, .low = 77, .high = 77, .a = 77, .c = 77, .result = 77})
@@ -323,6 +324,24 @@ static void every_bad_argument(const world *w) {
     BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, &bad_kind, 1, NULL, 0);
     BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, &undelivered, 1, bad_text, 2);
     BAD(wh_share_consumer_acknowledge, STATE, share, &undelivered, 1, NULL, 0);
+
+    const uint64_t store = w->live[8];
+    const wh_property bad_count = WH_PROPERTY("partitions", "many");
+    const wh_new_event events[] = {{0}, {.value_len = 1}, {.header_count = 1}, {.timestamp = -1}};
+    BAD(wh_event_store_open, INVALID_ARG, admin, NULL, NULL, 0, 0, &o.b);
+    BAD(wh_event_store_open, INVALID_ARG, admin, NAME, &bad_count, 1, 0, &o.b);
+    BAD(wh_event_store_open, INVALID_ARG, admin, NAME, NULL, 0, 0, NULL);
+    BAD(wh_event_store_read, INVALID_ARG, store, NULL, 0, NULL, -1, 0, &o.state, &o.b, &o.v);
+    BAD(wh_event_store_read, INVALID_ARG, store, T, 1, "v1.", -1, 0, &o.state, &o.b, &o.v);
+    BAD(wh_event_store_read, INVALID_ARG, store, T, 1, NULL, -2, 0, &o.state, &o.b, &o.v);
+    BAD(wh_event_store_read, INVALID_ARG, store, T, 1, NULL, -1, 0, NULL, &o.b, &o.v);
+    BAD(wh_event_store_append, INVALID_ARG, store, T, 1, NULL, 1, "any", 0, &o.state, &o.b);
+    BAD(wh_event_store_append, INVALID_ARG, store, T, 1, events, 1, NULL, 0, &o.state, &o.b);
+    BAD(wh_event_store_append, INVALID_ARG, store, T, 1, events, 1, "any", 0, &o.state, NULL);
+    for (const wh_new_event *bad = events + 1; bad < events + 4; bad++)
+        BAD(wh_event_store_append, INVALID_ARG, store, T, 1, bad, 1, "any", 0, &o.state, &o.b);
+    BAD(wh_key_version_parse, INVALID_ARG, NULL, &o.state);
+    BAD(wh_key_version_equal, INVALID_ARG, "new", "new", &o.a);
 
     BAD(wh_event_fd, INVALID_ARG, producer, NULL);
     BAD(wh_event_fd, INVALID_ARG, producer, (int32_t *)odd);
