@@ -94,16 +94,7 @@ func (b *sendBuffer) add(msg *Message, size int, delivery chan Event, fields rep
 	}
 	if len(msg.Headers) > 0 {
 		at := len(arena)
-		for _, h := range msg.Headers {
-			valueLen := int32(-1)
-			if h.Value != nil {
-				valueLen = int32(len(h.Value))
-			}
-			arena = binary.NativeEndian.AppendUint32(arena, uint32(len(h.Key)))
-			arena = binary.NativeEndian.AppendUint32(arena, uint32(valueLen))
-			arena = append(arena, h.Key...)
-			arena = append(arena, h.Value...)
-		}
+		arena = appendHeaders(arena, msg.Headers)
 		send.HeadersLen = uint32(len(arena) - at)
 	}
 	if !msg.Timestamp.IsZero() {
@@ -166,4 +157,19 @@ func (b *sendBuffer) recycle(t outgoingBatch, fields reportFields) {
 	if !fields.key && !fields.value && cap(t.arena) == blockBytes && len(b.blocks) < maxFreeBlocks {
 		b.blocks = append(b.blocks, t.arena[:0])
 	}
+}
+
+// appendHeaders encodes headers in the C library's layout.
+func appendHeaders(arena []byte, headers []Header) []byte {
+	for _, h := range headers {
+		valueLen := int32(-1)
+		if h.Value != nil {
+			valueLen = int32(len(h.Value))
+		}
+		arena = binary.NativeEndian.AppendUint32(arena, uint32(len(h.Key)))
+		arena = binary.NativeEndian.AppendUint32(arena, uint32(valueLen))
+		arena = append(arena, h.Key...)
+		arena = append(arena, h.Value...)
+	}
+	return arena
 }

@@ -1,0 +1,115 @@
+//go:build cgo
+
+package cabi
+
+// #include <stdlib.h>
+// #include "library.h"
+import "C"
+
+import (
+	"runtime"
+	"unsafe"
+)
+
+// Conditions of EventStoreAppend besides a version.
+const (
+	ExpectNew = C.WH_EXPECT_NEW
+	ExpectAny = C.WH_EXPECT_ANY
+)
+
+// NewEvent is a wh_new_event.
+type NewEvent struct {
+	Value, Headers []byte
+	HeaderCount    int
+	Timestamp      int64
+}
+
+// KeyState is a wh_key_state.
+type KeyState struct {
+	Version   string
+	Offset    int64
+	Partition int32
+	Partial   bool
+}
+
+// EventStoreOpen opens an event store on an admin client's connections.
+func EventStoreOpen(admin uint64, topic string, options []Property, ms int) (uint64, *Error) {
+	var e C.wh_error
+	var h C.uint64_t
+	p, n := properties(options)
+	defer C.free(unsafe.Pointer(p))
+	code := C.wh_event_store_open(C.uint64_t(admin), terminated(topic), p, n, millis(ms), &h, &e)
+	return uint64(h), errorFromC(code, &e)
+}
+
+// EventStoreRead reads a key. after may be empty, and last may be -1.
+func EventStoreRead(h uint64, key, after string, last, ms int) (*Batch, KeyState, *Error) {
+	var state KeyState
+	var version *C.char
+	if after != "" {
+		version = terminated(after)
+	}
+	batch, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+		var s C.wh_key_state
+		code := C.wh_event_store_read(C.uint64_t(h), unsafe.Pointer(terminated(key)),
+			C.int64_t(len(key)), version, C.int64_t(last), millis(ms), &s, bh, v, e)
+		state = keyState(&s)
+		return code
+	})
+	return batch, state, err
+}
+
+// EventStoreAppend appends events, and waits until they are committed.
+func EventStoreAppend(h uint64, key, expected string, events []NewEvent,
+	ms int) (KeyState, *Error) {
+	var pinner runtime.Pinner
+	defer pinner.Unpin()
+	rows := make([]C.wh_new_event, len(events))
+	for i, event := range events {
+		value, headers := bytesPtr(event.Value), bytesPtr(event.Headers)
+		pinner.Pin(value)
+		pinner.Pin(headers)
+		rows[i] = C.wh_new_event{
+			value: unsafe.Pointer(value), value_len: C.int64_t(len(event.Value)),
+			headers: headers, headers_len: C.uint32_t(len(event.Headers)),
+			header_count: C.uint32_t(event.HeaderCount), timestamp: C.int64_t(event.Timestamp),
+		}
+	}
+	var e C.wh_error
+	var s C.wh_key_state
+	var batch C.uint64_t
+	code := C.wh_event_store_append(C.uint64_t(h), unsafe.Pointer(terminated(key)),
+		C.int64_t(len(key)), unsafe.SliceData(rows), C.size_t(len(rows)), terminated(expected),
+		millis(ms), &s, &batch, &e)
+	if code != 0 {
+		return KeyState{}, errorFromC(code, &e)
+	}
+	defer BatchFree(uint64(batch))
+	return keyState(&s), nil
+}
+
+// EventStoreClose closes the handle.
+func EventStoreClose(h uint64) { C.wh_event_store_close(C.uint64_t(h), nil) }
+
+// KeyVersionParse validates a version's text.
+func KeyVersionParse(version string) (KeyState, *Error) {
+	var e C.wh_error
+	var s C.wh_key_state
+	text := C.CString(version)
+	defer C.free(unsafe.Pointer(text))
+	code := C.wh_key_version_parse(text, &s, &e)
+	return keyState(&s), errorFromC(code, &e)
+}
+
+// KeyVersionEqual reports whether both versions are valid and end with the same event.
+func KeyVersionEqual(a, b string) bool {
+	var equal C.int32_t
+	return C.wh_key_version_equal(terminated(a), terminated(b), &equal, nil) == 0 && equal != 0
+}
+
+func keyState(s *C.wh_key_state) KeyState {
+	return KeyState{C.GoString(s.version), int64(s.offset), int32(s.partition), s.partial != 0}
+}
+
+// terminated copies s into Go memory, with a final NUL.
+func terminated(s string) *C.char { return (*C.char)(unsafe.Pointer(textPtr(s + "\x00"))) }
