@@ -57,6 +57,21 @@ def test_what_python_writes_another_client_reads_and_the_reverse(kafka, codec):
         assert read(reader, kafka.address, topic, len(records), f"g-{topic}") == records, (writer, reader)
 
 
+def test_an_event_store_scans_and_refuses_conditions(kafka):
+    wellhead = importlib.import_module("wellhead")
+    with wellhead.EventStore("events", kafka.address, format="raw", partitions=2) as store:
+        assert store.read("ann").events == []
+        first = store.append("ann", [b"a"], expected=wellhead.ANY)
+        second = store.append("ann", [b"b", b"c"], expected=wellhead.ANY)
+        write("confluent_kafka", kafka.address, "events", [(b"bob", b"d", [])], "zstd")
+        assert store.read("ann") == ([b"a", b"b", b"c"], second)
+        assert store.read("ann", after=first) == store.read("ann", last=2) == ([b"b", b"c"], second)
+        assert store.read("bob").events == [b"d"] and not store.read("bob").partial
+        for expected in (second, wellhead.NEW):
+            with pytest.raises(wellhead.KafkaException, match="UNSUPPORTED_FEATURE.*Apache Kafka"):
+                store.append("ann", [b"x"], expected=expected)
+
+
 def test_the_python_clients_own_tests_pass_there(kafka):
     files = [f"tests/test_{n}.py" for n in ("admin", "admin_security", "clients", "group", "aio", "arrow", "transactions")]
     r = subprocess.run([sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *files], cwd=REPO / "python", env=at(kafka), capture_output=True, text=True, timeout=400)
