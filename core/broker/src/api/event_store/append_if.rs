@@ -1,7 +1,7 @@
 //! AppendIf: a compare-and-append on one key. Like Produce, it appends on arrival and then waits
 //! for the commit. Only a long lookup, or an uncommitted record of the key, moves it to a task.
 
-use super::target::{KeyTarget, check_indexed, rejects_version};
+use super::target::{KeyTarget, check_indexed, needs_current_leader};
 use super::{error_status, run_concurrently, run_lookup, timeout};
 use crate::api::produce::{check_writable, wait_for_acks};
 use crate::api::request::{RequestBody, RequestContext};
@@ -170,7 +170,7 @@ impl Call {
                 Ok(AppendIfOutcome::Incomplete) => index_unavailable(target).into(),
                 Err(failure) => failure,
             };
-            if rejects_version(&failure.error) {
+            if needs_current_leader(&failure.error) {
                 Box::pin(target.confirm_leadership(&self.node, self.deadline)).await?;
             }
             return Err(failure);

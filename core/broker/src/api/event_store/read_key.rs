@@ -1,7 +1,7 @@
 //! ReadKey: one page of a key's committed records. A page that ends the key's history is
 //! linearizable.
 
-use super::target::{KeyTarget, check_indexed, rejects_version};
+use super::target::{KeyTarget, check_indexed, needs_current_leader};
 use super::{error_status, run_concurrently, run_lookup, timeout};
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -67,7 +67,7 @@ async fn respond(
     if !target.partition.is_leader_in(target.leader_epoch) {
         return Err(Code::NOT_LEADER_OR_FOLLOWER.into());
     }
-    if page.as_ref().map_or_else(rejects_version, |page| ends_history(request, page))
+    if page.as_ref().map_or_else(needs_current_leader, |page| ends_history(request, page))
         && !bugs::on(Bug::DeposedLeaderReadsKey)
     {
         target.confirm_leadership(node, deadline).await?;

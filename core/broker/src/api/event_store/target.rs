@@ -89,9 +89,12 @@ impl KeyTarget {
 }
 
 /// Whether only the current leader may report this error. A deposed one would reject the versions
-/// that its successor has issued.
-pub(super) fn rejects_version(error: &Error) -> bool {
-    matches!(error.code, Code::STALE_VERSION | Code::FOREIGN_VERSION)
+/// and sequence numbers that continue its successor's log.
+pub(super) fn needs_current_leader(error: &Error) -> bool {
+    matches!(
+        error.code,
+        Code::STALE_VERSION | Code::FOREIGN_VERSION | Code::OUT_OF_ORDER_SEQUENCE_NUMBER
+    )
 }
 
 pub(super) fn check_indexed(node: &Node, topic: &Topic) -> Result<()> {
