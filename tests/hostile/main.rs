@@ -18,6 +18,7 @@ mod schema;
 mod bombs;
 mod brokers;
 mod decoders;
+mod event_store;
 mod files;
 mod log;
 mod memory;

@@ -28,7 +28,7 @@ use wellhead_wire::messages::{
 use wellhead_wire::{Request, Writer};
 
 /// Longer than any answer that is not asked to wait; a busy machine is not a failure.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// How long to wait for a response that a mutation has delayed.
 const SHORT: Duration = Duration::from_millis(20);
 
@@ -37,19 +37,19 @@ const TOGETHER: usize = 12;
 
 /// The outcome of a frame.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Clone, Copy)]
-enum Outcome {
+pub(crate) enum Outcome {
     Answered,
     Closed,
     Waits,
 }
 
-struct Node {
+pub(crate) struct Node {
     broker: Broker,
     _dir: tempfile::TempDir,
     topic: TopicId,
 }
 
-fn node() -> Node {
+pub(crate) fn node() -> Node {
     let dir = directory();
     let properties = [
         ("listeners", "127.0.0.1:0"),
@@ -77,7 +77,7 @@ fn node() -> Node {
     node
 }
 
-fn runtime() -> tokio::runtime::Handle {
+pub(crate) fn runtime() -> tokio::runtime::Handle {
     wellhead_net::runtime().expect("the runtime")
 }
 
@@ -90,7 +90,7 @@ impl Node {
             .to_owned()
     }
 
-    fn ask<R: Request>(&self, request: &R, version: i16) -> R::Response {
+    pub(crate) fn ask<R: Request>(&self, request: &R, version: i16) -> R::Response {
         let frame = encode_request(request, version, 7, Some("healthy")).expect("a request");
         let bytes = runtime().block_on(async {
             let mut c = in_process::connect(&self.name()).expect("a connection");
@@ -111,7 +111,7 @@ impl Node {
         assert_eq!(r.error_code, 0);
     }
 
-    async fn send(&self, frame: Bytes, wait: Duration) -> Outcome {
+    pub(crate) async fn send(&self, frame: Bytes, wait: Duration) -> Outcome {
         let mut c = loop {
             match in_process::connect(&self.name()) {
                 Ok(c) => break c,

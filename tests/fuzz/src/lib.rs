@@ -17,6 +17,9 @@ use std::path::Path;
 use std::sync::Arc;
 use wellhead_base::env::{Disk, ManualClock, OpenMode};
 use wellhead_log::{CommitMode, LogConfig, LogDir, LogDirOptions, LogError, PartitionLog};
+use wellhead_wire::event_store::{
+    AppendIfRequest, AppendIfResponse, ReadKeyRequest, ReadKeyResponse,
+};
 use wellhead_wire::{Message, Reader, Writer};
 
 struct RoundTrip<'a> {
@@ -26,6 +29,12 @@ struct RoundTrip<'a> {
 
 impl Run for RoundTrip<'_> {
     fn message<M: Message + FromJson>(&mut self) {
+        self.check::<M>();
+    }
+}
+
+impl RoundTrip<'_> {
+    fn check<M: Message>(&self) {
         let v = self.version;
         let Ok(m) = M::decode(&mut Reader::new(self.body), v) else { return };
         let mut w = Writer::new();
@@ -40,6 +49,15 @@ impl Run for RoundTrip<'_> {
 /// Reads a body as this message; what can be read can be written, and is read again as the same.
 pub fn round_trip(name: &str, version: i16, body: &Bytes) {
     json::with_message(name, &mut RoundTrip { body, version });
+}
+
+/// The same for the messages of ReadKey and AppendIf, which Kafka does not define.
+pub fn round_trip_event_store(body: &Bytes) {
+    let trip = RoundTrip { body, version: 0 };
+    trip.check::<ReadKeyRequest>();
+    trip.check::<ReadKeyResponse>();
+    trip.check::<AppendIfRequest>();
+    trip.check::<AppendIfResponse>();
 }
 
 /// The input's parts: each begins with its length in two bytes; the last one is what is left.
