@@ -4,6 +4,7 @@
 
 mod admin;
 mod connection;
+mod event_store;
 mod history;
 mod machine;
 #[path = "../sim/months/mod.rs"]
@@ -78,7 +79,10 @@ fn main() -> ExitCode {
                 _ => Run { result: Ok(()), digest: 0, marks: seeds::Marks::new() },
             };
             let found = seeds::find_bugs(&quietly, &all, a.bug.as_deref(), a.threads);
-            seeds::find_bugs(&months, bugs::MONTHS, a.bug.as_deref(), a.threads) && found
+            let event_store = |seed| quietly(plan::EVENT_STORE_FIRST + seed);
+            found
+                & seeds::find_bugs(&months, bugs::MONTHS, a.bug.as_deref(), a.threads)
+                & seeds::find_bugs(&event_store, bugs::EVENT_STORE, a.bug.as_deref(), a.threads)
         }
         _ => {
             seeds::note_panics();

@@ -13,6 +13,8 @@ const MONTHS_FIRST: u64 = 4;
 /// because the additional frames and writes would change its course.
 const GUARDS_STRIDE: u64 = 9;
 const GUARDS_FIRST: u64 = 5;
+/// The seeds from this one on run the event store's workload.
+pub const EVENT_STORE_FIRST: u64 = 1_000_000_000;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -61,11 +63,41 @@ pub struct Plan {
     /// Its topics are of both classes, whatever `page_cache` says.
     pub transactions: Option<Options>,
     pub months: bool,
+    pub event_store: bool,
     pub properties: Vec<(String, String)>,
 }
 
 impl Plan {
+    /// The faults of an ordinary seed, and always kills, pauses and network partitions.
+    fn draw_event_store(seed: u64) -> Self {
+        // Odd seeds have no workload of their own.
+        let mut plan = Self::draw((seed % (EVENT_STORE_FIRST / 2)) * 2 + 1);
+        let mut rng = Rng::seeded(seed);
+        for (name, value) in [
+            ("wellhead.key.index.memory.bytes", [4_096, 1 << 20][rng.below(2) as usize]),
+            ("transaction.state.log.num.partitions", 1),
+            ("log.index.interval.bytes", 100),
+            ("transaction.abort.timed.out.transaction.cleanup.interval.ms", 200),
+        ] {
+            plan.properties.push((name.into(), value.to_string()));
+        }
+        Self {
+            event_store: true,
+            faults_ms: 6_000,
+            kills: plan.kills.max(100),
+            pauses: plan.pauses.max(200),
+            isolations: plan.isolations.max(400),
+            stalls: [0, 10][rng.below(2) as usize],
+            moves: 0,
+            troubled_join: false,
+            ..plan
+        }
+    }
+
     pub fn draw(seed: u64) -> Self {
+        if seed >= EVENT_STORE_FIRST {
+            return Self::draw_event_store(seed);
+        }
         let mut rng = Rng::seeded(seed ^ 0xc1a5_7e12);
         let mut rate = |percent: u64, most: u64| {
             if rng.below(100) < percent { 1 + rng.below(most) } else { 0 }
@@ -98,6 +130,7 @@ impl Plan {
             page_cache: false,
             transactions: None,
             months: seed % MONTHS_STRIDE == MONTHS_FIRST,
+            event_store: false,
             properties: Vec::new(),
         };
         if plan.months {

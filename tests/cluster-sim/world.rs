@@ -2,6 +2,7 @@
 //! step.
 
 mod disk_faults;
+mod event_store;
 mod months;
 mod scenarios;
 
@@ -108,6 +109,9 @@ impl World {
         self.begin(&mut admin)?;
         if self.plan.months {
             return self.run_months();
+        }
+        if self.plan.event_store {
+            return self.run_event_store(&mut admin);
         }
         let options = self.plan.transactions.clone();
         self.transactions = options.map(|o| Workload::new(self.seed, self.plan.nodes, o));

@@ -16,7 +16,8 @@ mod queue;
 pub mod requests;
 
 pub use batch::Record;
-use client::{Client, Task};
+pub use client::Client;
+use client::Task;
 use logs::Logs;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
@@ -43,7 +44,7 @@ pub const PAGE_CACHE: TopicPartition = TopicPartition("txn-page-cache", 0);
 pub const COMPACTED: TopicPartition = TopicPartition("txn-compacted", 0);
 pub const DATA: [TopicPartition; 3] = [FSYNC, PAGE_CACHE, COMPACTED];
 pub const DEAD_LETTERS: TopicPartition = TopicPartition("dlq.queue", 0);
-const STATE_TOPIC: &str = "__transaction_state";
+pub const STATE_TOPIC: &str = "__transaction_state";
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The transaction protocol: before KIP-890, or with it.
@@ -138,9 +139,19 @@ pub struct Workload {
 
 impl Workload {
     pub fn new(seed: u64, nodes: usize, options: Options) -> Self {
+        Self::of(seed, nodes, options, start_clients)
+    }
+
+    /// A workload whose first task is `start`.
+    pub fn of<F: Future<Output = Checked> + 'static>(
+        seed: u64,
+        nodes: usize,
+        options: Options,
+        start: fn(Rc<Client>) -> F,
+    ) -> Self {
         let logs = Arc::new(Mutex::new(Logs::default()));
         let client = Rc::new(Client::new(seed, nodes, options, logs));
-        client.spawn("producers", start_clients(client.clone()));
+        client.spawn("producers", start(client.clone()));
         Self { client, tasks: Vec::new() }
     }
 
@@ -186,14 +197,15 @@ impl Workload {
         checker::check(&self.client.history.borrow(), &self.client.logs())
     }
 
-    /// Deletes or corrupts aborted-transaction indexes of a stopped node.
+    /// Deletes or corrupts aborted-transaction indexes and key indexes of a stopped node.
     pub fn damage_indexes(&self, disk: &SimDisk) {
         let client = &self.client;
         if !client.options.lost_indexes || client.chance(50) {
             return;
         }
         for path in disk.files() {
-            if !path.to_string_lossy().contains(".txn") || client.chance(60) {
+            let is_index = [".txn", ".keyindex"].iter().any(|s| path.to_string_lossy().contains(s));
+            if !is_index || client.chance(60) {
                 continue;
             }
             let len = disk.content(&path).map_or(0, |bytes| bytes.len());
@@ -203,7 +215,7 @@ impl Workload {
                 1 => disk.damage(&path, |bytes| bytes.truncate(at)),
                 _ => drop(disk.disk().remove_file(&path)),
             }
-            client.mark("transaction indexes damaged");
+            client.mark("transaction and key indexes damaged");
             client.trace(format_args!("damage {kind} to {}", path.display()));
         }
     }

@@ -114,6 +114,18 @@ pub fn produce(
     options: BuilderOptions,
     records: &[Record],
 ) -> (i16, ProduceRequest) {
+    let topic_data = vec![produce_request::TopicProduceData {
+        name: partition.0.into(),
+        partition_data: vec![produce_request::PartitionProduceData {
+            index: partition.1,
+            records: Some(encode_batch(options, records)),
+        }],
+        ..Default::default()
+    }];
+    (9, ProduceRequest { transactional_id: None, acks: -1, timeout_ms: TIMEOUT_MS, topic_data })
+}
+
+pub fn encode_batch(options: BuilderOptions, records: &[Record]) -> bytes::Bytes {
     let mut batch = BatchBuilder::new(options);
     for record in records {
         let value = (!record.tombstone).then_some(&b"value"[..]);
@@ -121,15 +133,7 @@ pub fn produce(
             .append(BASE_TIMESTAMP_MS + record.id, Some(&[record.key]), value, NO_HEADERS)
             .expect("the record is small");
     }
-    let topic_data = vec![produce_request::TopicProduceData {
-        name: partition.0.into(),
-        partition_data: vec![produce_request::PartitionProduceData {
-            index: partition.1,
-            records: Some(batch.finish().expect("the batch has records").into()),
-        }],
-        ..Default::default()
-    }];
-    (9, ProduceRequest { transactional_id: None, acks: -1, timeout_ms: TIMEOUT_MS, topic_data })
+    batch.finish().expect("the batch has records").into()
 }
 
 pub fn fetch(partition: TopicPartition, fetch_offset: i64, max_bytes: i32) -> (i16, FetchRequest) {
