@@ -32,7 +32,7 @@ def parse_date(text):
     return datetime.fromisoformat(text)
 
 
-REFUSED_EDIT = "cannot (change|turn a stream into a table|turn a table into a stream)"
+REFUSED_EDIT = "cannot (turn a stream into a table|turn a table into a stream)"
 PARSERS = {"int": int, "id": int, "text": str, "money": Decimal, "date": parse_date}
 
 

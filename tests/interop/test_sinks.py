@@ -540,14 +540,27 @@ def test_another_source_does_not_inherit_the_rows_of_a_table(s: Setup) -> None:
     s.produce("former", ("1", '{"n":1}'))
     s.sinks("former", "db")
     s.expect_rows("former", (1, 1))
+    replace = "CREATE OR REPLACE SINK former_db FROM {} WITH (connection = 'db', table = 'former')"
     with pytest.raises(AssertionError, match="would keep the rows"):
-        s.sql("""CREATE OR REPLACE SINK former_db FROM latter
-            WITH (connection = 'db', table = 'former')""")
-    s.sql("DROP SINK former_db; DROP TABLE former DELETE TOPIC")
-    s.create("TABLE former (id int KEY, n string)")
-    s.produce("former", ("2", '{"n":"two"}'))
-    s.sinks("former", "db")
-    s.expect_rows("former", (2, "two"))
+        s.sql(replace.format("latter"))
+    s.sql(f"CREATE TABLE twice AS SELECT id, n * 2 AS n FROM former; {replace.format('twice')}")
+    s.expect_rows("former", (1, 2))
+
+
+def test_a_sink_keeps_the_rows_and_columns_of_others(s: Setup) -> None:
+    s.create("TABLE mixed (id int KEY, n int, f float, viewed int)")
+    s.sinks("mixed", "db")
+    s.postgres.execute("""ALTER TABLE mixed ADD note text;
+        INSERT INTO mixed VALUES (0, 7, 0.5, 8, 'mine');
+        CREATE VIEW mixed_view AS SELECT viewed FROM mixed""")
+    rows: list[tuple[object, ...]] = [(0, "7", 0.5, 8, "mine")]
+    for key, columns in [(1, ", note string"), (2, "")]:
+        s.sql("DROP SINK mixed_db; DROP TABLE mixed DELETE TOPIC")
+        s.create(f"TABLE mixed (id int KEY, n string, f int {columns})")
+        s.produce("mixed", (str(key), '{"n":"text","f":3}'))
+        s.sinks("mixed", "db")
+        rows.append((key, "text", 3, None, None))
+        s.expect_rows("mixed", *rows)
 
 
 def test_a_timestamp_that_readers_cannot_convert_is_a_dead_letter(s: Setup) -> None:
@@ -560,12 +573,34 @@ def test_a_timestamp_that_readers_cannot_convert_is_a_dead_letter(s: Setup) -> N
     assert read.fetchall() == [(1, 1)]
 
 
-def test_a_sink_of_a_refilled_stream_is_told_to_use_a_new_target(s: Setup) -> None:
+def test_a_refilled_stream_needs_a_target_without_its_old_rows(s: Setup) -> None:
     s.create("STREAM fed (n int)")
+    s.produce_numbers("fed", [1, 2, 3])
     stream = "CREATE OR REPLACE STREAM refilled WITH (backfill = true) AS SELECT * FROM fed"
-    sink = "CREATE SINK refilled_db FROM refilled WITH (connection = 'db')"
-    script = f"EXPLAIN SCRIPT {stream}; {sink}; {{}} {stream} WHERE n > 1; {sink}"
+    s.sql(stream)
+    s.sinks("refilled", "db", "folder")
+    s.expect_numbers("refilled", [1, 2, 3], "db", "folder")
     with pytest.raises(AssertionError, match="with a new table or path"):
+        s.sql(f"{stream} WHERE n > 1")
+    s.drop_sinks()
+    s.sql(f"{stream} WHERE n > 1")
+    s.sinks("refilled", "db", "folder")
+    for sink in ("refilled_db", "refilled_folder"):
+        s.expect_status(sink, "waiting", "has rows from before")
+    s.expect_numbers("refilled", [1, 2, 3], "db", "folder")
+    s.postgres.execute("TRUNCATE refilled")
+    s.expect_numbers("refilled", [2, 3], "db")
+    s.sql(f"""DROP SINK refilled_folder; {stream} WHERE n > 2;
+        CREATE OR REPLACE SINK refilled_db FROM refilled WITH (connection = 'db', table = 'new')""")
+    s.expect_numbers("new", [3], "db")
+
+
+def test_an_edited_insert_does_not_leave_old_rows_in_a_sink_unasked(s: Setup) -> None:
+    script = """EXPLAIN SCRIPT CREATE STREAM a (n int) WITH (partitions = 1);
+        CREATE STREAM b (n int) WITH (partitions = 1);
+        CREATE QUERY q AS INSERT INTO b SELECT * FROM a;
+        CREATE SINK b_db FROM b WITH (connection = 'db');
+        CREATE OR REPLACE QUERY q {} AS INSERT INTO b SELECT * FROM a WHERE n > 1"""
+    with pytest.raises(AssertionError, match="b_db would get its rows twice"):
         s.sql(script.format(""))
-    report = s.node.run("sql", "--server", "-e", script.format("DROP SINK refilled_db;"))
-    assert "they stay beside the new ones" in report
+    s.sql(script.format("WITH (backfill = false)"))

@@ -206,6 +206,16 @@ def test_a_webhook_gets_new_rows_in_order_through_failures(s: Setup) -> None:
     eventually(lambda: [row for _, row in s.mock.accepted[6:]], [{"n": None, "_deleted": True}])
 
 
+def test_a_new_webhook_skips_the_backlog_of_its_queries(s: Setup) -> None:
+    s.create("STREAM backlog (n int)")
+    s.produce_numbers("backlog", range(5000))
+    s.sql("""CREATE STREAM spread AS SELECT * FROM backlog PARTITION BY n; PAUSE spread;
+        CREATE STREAM rare AS SELECT * FROM spread WHERE n % 999 = 0; RESUME spread;
+        CREATE SINK rare_hook FROM rare WITH (connection = 'hook');
+        INSERT INTO backlog VALUES (9990)""")
+    eventually(s.mock.received, [9990])
+
+
 def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
     script = """CREATE OR REPLACE TABLE sums AS SELECT k, sum(n) AS n {} FROM parts GROUP BY k;
         CREATE OR REPLACE TABLE high AS SELECT k, n, n AS {} FROM sums WHERE n > 0"""

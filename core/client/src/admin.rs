@@ -6,12 +6,12 @@
 //! `TIMED_OUT` and the last cause. A request whose response was lost is also retried, so creating a
 //! topic may report `TOPIC_ALREADY_EXISTS` because of its own first attempt.
 
+mod batch_scan;
 pub(crate) mod call;
 mod configs;
 mod describe_groups;
 mod extension;
 mod features;
-mod foreign_records;
 mod groups;
 mod log_dirs;
 mod members;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
-use wellhead_streams::plan::{Plan, Source};
+use wellhead_streams::plan::{NodeOp, Plan, Source};
 use wellhead_streams::sql::{self, QueryResult, Statement, names};
 
 /// Every node holds the whole catalog, and receives it again from each new leader.
@@ -80,6 +80,13 @@ pub struct Job {
     pub rule_version: Option<u32>,
 }
 
+impl Job {
+    /// Where a sink writes.
+    pub fn destination(&self) -> Option<&str> {
+        if let Work::Sink { destination, .. } = &self.work { Some(destination) } else { None }
+    }
+}
+
 /// Plans and sources are JSON text, which only the node that runs them has to understand.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -106,6 +113,20 @@ pub enum DesiredState {
 impl Object {
     pub fn topic(&self) -> Option<&str> {
         self.relation.as_ref()?.topic.as_deref()
+    }
+    /// The topic of a query's result: its own, or the target of an INSERT.
+    pub fn output_topic(&self) -> Option<&str> {
+        let Job { work: Work::Query { plan }, writes, .. } = self.job.as_ref()? else {
+            return None;
+        };
+        if self.relation.is_some() || writes.len() == 1 {
+            return self.topic().or(writes.first().map(String::as_str));
+        }
+        // The sinks of dead letters come last.
+        from_stored::<Plan>(plan, None).ok()?.nodes.iter().find_map(|node| match &node.op {
+            NodeOp::Sink(sink) => writes.get(&sink.topic).map(String::as_str),
+            _ => None,
+        })
     }
     pub fn is_dropped(&self) -> bool {
         matches!(self.desired, DesiredState::Dropped { .. })

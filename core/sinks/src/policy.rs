@@ -24,6 +24,8 @@ pub struct Policy {
     pub skipped: Vec<String>,
     /// Changes with each REPLAY statement.
     pub replay_token: u64,
+    /// See `Environment::source_version`.
+    pub source_version: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

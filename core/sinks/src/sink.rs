@@ -37,6 +37,8 @@ pub struct Environment {
     pub memory_bytes: usize,
     /// Whether a node of release 0.3 may take over the sink.
     pub has_older_nodes: bool,
+    /// Identifies the last edit that has emptied the topic and written it again.
+    pub source_version: Option<u64>,
 }
 
 impl Sink {
@@ -92,6 +94,11 @@ impl Sink {
         self.starts_at_end
     }
 
+    /// False for a webhook.
+    pub fn stores_rows(&self) -> bool {
+        !matches!(self.policy.mode, WriteMode::Send { .. })
+    }
+
     /// Where the sink writes, without secrets. Sinks with equal destinations fence each other.
     pub fn destination(&self) -> String {
         format!("connection {}, {}", self.connection, self.destination)
@@ -107,7 +114,12 @@ impl Sink {
         // A commit holds up to three copies of its rows, and the consumer two fetches.
         let Environment { client, memory_bytes, .. } = &environment;
         let commit_bytes = self.policy.commit_bytes.min(memory_bytes / 4);
-        let policy = Policy { name: name.to_owned(), commit_bytes, ..self.policy.clone() };
+        let policy = Policy {
+            name: name.to_owned(),
+            commit_bytes,
+            source_version: environment.source_version.filter(|_| self.stores_rows()),
+            ..self.policy.clone()
+        };
         let mut source = TopicSource::new(&self.source, client, memory_bytes / 8)?;
         source.decoder.timestamp_max_ms = policy.timestamp_max_ms;
         let sends_table = policy.is_table && matches!(policy.mode, WriteMode::Send { .. });

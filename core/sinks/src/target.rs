@@ -55,6 +55,10 @@ pub trait Target {
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()>;
     /// The next commit starts a replay. This concerns a target that stores rejected rows itself.
     fn prepare(&mut self, _: Replay) {}
+    /// Whether the target is known to have no rows.
+    fn is_empty(&mut self) -> Result<bool> {
+        Ok(false)
+    }
     /// How long the target has asked the sink to wait after the last error.
     fn retry_after_ms(&self) -> i64 {
         0
@@ -93,6 +97,9 @@ pub struct Checkpoint {
     pub topic_id: String,
     /// The id before the topic was last recreated, which a lagging broker may still report.
     pub former_topic_id: Option<String>,
+    /// The `Policy::source_version` of the rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_version: Option<u64>,
     /// The next offset to read, by partition.
     pub offsets: BTreeMap<i32, i64>,
     #[serde(default)]

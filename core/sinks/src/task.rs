@@ -204,6 +204,7 @@ impl Task {
             Some(stored) => self.resume(stored)?,
             None => self.first_checkpoint()?,
         };
+        self.follow_source_version(stored.as_ref(), &mut next)?;
         self.mark_rename(&mut next)?;
         self.apply_statements(&mut next);
         if next.needs_refill {

@@ -3,9 +3,9 @@
 //! A table can correct its rows in place, and a reader of its current rows just follows. The
 //! records of a stream, or the earlier rows of a table, can only be deleted and written again.
 
-use crate::catalog::{Catalog, Job, Object, ObjectId, Work, from_stored};
+use super::fallback::{Fallbacks, Obstacle, Refusal};
+use crate::catalog::{Catalog, Job, Object, Work, from_stored};
 use std::collections::BTreeSet;
-use wellhead_base::{Error, Result};
 use wellhead_streams::edit::{InputChanges, OutputChange, StateChange, reads_history};
 use wellhead_streams::plan::{Checked, Plan};
 
@@ -19,9 +19,11 @@ pub enum Action {
     Refill,
 }
 
-/// A query or sink that is edited, or that reads the output of one.
+/// A query or sink that is edited, or that reads or shares the output of one.
 pub struct Impact {
     pub object: Object,
+    /// See `Object::output_topic`.
+    pub topic: Option<String>,
     pub action: Action,
     /// None for a sink, and for a plan that this node cannot read.
     pub plan: Option<Checked>,
@@ -29,45 +31,62 @@ pub struct Impact {
     pub output: OutputChange,
     /// Whether the rows that it has written must follow the edit.
     pub backfills: bool,
+    /// `backfill = true` or an edited INSERT asks for that, so it has no fallback.
+    pub is_required: bool,
+    /// Its new key or types cannot read the records that it has written.
+    pub breaks_schema: bool,
+    /// The query for whose sake it is refilled, if that is another one.
+    pub refilled_for: Option<Obstacle>,
+}
+
+/// What an assessment needs besides the plans.
+pub struct Edit<'a> {
+    /// Identifies the edit. Without it, all queries continue.
+    pub version: Option<u64>,
+    /// The sinks that store their rows, and the streams that are about to get a table as a reader.
+    pub needs_rows: &'a dyn Fn(&Object) -> bool,
+    pub breaks_schema: &'a dyn Fn(&Object) -> bool,
+    pub fallbacks: &'a Fallbacks,
+}
+
+impl Edit<'_> {
+    /// The option `backfill`, or its fallback.
+    fn backfill(&self, query: &Object) -> Option<bool> {
+        let falls_back = self.fallbacks.new_rows_only.contains_key(&query.id);
+        query.edit.backfill.or(falls_back.then_some(false))
+    }
 }
 
 /// Returns the affected jobs, each after its inputs. `after` is `before` with the new definitions.
-/// Without a `version`, which identifies the edit, they all continue. The streams in `feeding`
-/// are about to get a table as a reader.
-pub fn assess(
-    before: &Catalog,
-    after: &Catalog,
-    version: Option<u64>,
-    feeding: &[ObjectId],
-) -> Result<Vec<Impact>> {
+pub fn assess(before: &Catalog, after: &Catalog, edit: &Edit<'_>) -> Result<Vec<Impact>, Refusal> {
     let mut all = downstream(before, after);
-    if version.is_some() {
-        choose_backfills(&mut all, feeding);
-    }
-    compare_plans(before, &mut all);
-    let Some(version) = version else { return Ok(all) };
+    choose_backfills(before, &mut all, edit);
+    compare_plans(before, &mut all, edit);
+    all.iter().try_for_each(|impact| impact.check_old_rows(edit))?;
+    let Some(version) = edit.version else { return Ok(all) };
     choose_refills(&mut all);
-    let mut refilled = BTreeSet::new();
-    for impact in &mut all {
-        impact.follow_inputs(&refilled, version)?;
-        if let Some(topic) = impact.object.topic().filter(|_| impact.action == Action::Refill) {
-            impact.check_refill(after, topic)?;
-            refilled.insert(topic.to_owned());
+    for at in 0..all.len() {
+        follow_refills(before, &mut all, at, edit)?;
+        if all[at].action == Action::Refill {
+            refill_other_writers(after, &mut all, at, edit)?;
         }
     }
+    let refills = all.iter().filter(|impact| impact.action == Action::Refill);
+    let refilled = refills.filter_map(|impact| impact.topic.clone()).collect();
+    all.iter_mut().for_each(|impact| impact.record(&refilled, version));
     Ok(all)
 }
 
 /// Whether a query that backfills reads the topic of `writer`.
 pub fn feeds_backfill(catalog: &Catalog, writer: &Object) -> bool {
-    let mut open: Vec<&str> = writer.topic().into_iter().collect();
+    let mut open: Vec<&str> = writer.output_topic().into_iter().collect();
     let mut unvisited: Vec<_> = catalog.jobs().collect();
     while let Some(topic) = open.pop() {
         for (reader, _) in unvisited.extract_if(.., |(_, job)| job.reads.contains(topic)) {
             if reader.edit.backfill.unwrap_or(reader.kind() == "table") {
                 return true;
             }
-            open.extend(reader.topic().filter(|_| reader.edit.backfill.is_none()));
+            open.extend(reader.output_topic().filter(|_| reader.edit.backfill.is_none()));
         }
     }
     false
@@ -78,23 +97,19 @@ pub fn checked_plan(object: &Object) -> Option<Checked> {
     from_stored::<Plan>(plan, None).and_then(|plan| plan.check()).ok()
 }
 
-/// The error for an edit that cannot be applied to the earlier rows of a query.
-pub fn cannot_backfill(name: &str, why: &str) -> Error {
-    Error::invalid_arg(format!(
-        "the edit needs {name} to be computed again, but {why}. To apply it to new rows only, \
-         define {name} WITH (backfill = false). To start over, drop {name} with DELETE TOPIC"
-    ))
-}
-
 impl Impact {
     pub fn new(object: &Object) -> Impact {
         Impact {
             object: object.clone(),
+            topic: object.output_topic().map(str::to_owned),
             action: Action::Continue,
             plan: checked_plan(object),
             state: StateChange::default(),
             output: OutputChange::default(),
             backfills: false,
+            is_required: false,
+            breaks_schema: false,
+            refilled_for: None,
         }
     }
 
@@ -103,7 +118,7 @@ impl Impact {
     }
 
     pub fn reads(&self, writer: &Impact) -> bool {
-        writer.object.topic().is_some_and(|topic| self.job().reads.contains(topic))
+        writer.topic.as_ref().is_some_and(|topic| self.job().reads.contains(topic))
     }
 
     /// Why it reads its sources again.
@@ -115,6 +130,22 @@ impl Impact {
         }
     }
 
+    /// The refusal of its action. `why` is a clause.
+    pub fn refusal(&self, why: impl Into<String>) -> Refusal {
+        Refusal::Obstacle(Obstacle { why: why.into(), ..self.obstacle() })
+    }
+
+    fn obstacle(&self) -> Obstacle {
+        self.refilled_for.clone().unwrap_or_else(|| Obstacle {
+            query: self.object.id,
+            name: self.object.name.clone(),
+            kind: self.object.kind(),
+            why: String::new(),
+            is_required: self.is_required,
+            breaks_schema: self.breaks_schema,
+        })
+    }
+
     fn is_table(&self) -> bool {
         self.object.kind() == "table"
     }
@@ -123,25 +154,27 @@ impl Impact {
         self.backfills && !self.output.is_empty()
     }
 
-    /// Settles the action, given the topics that are refilled before it, and records it.
-    fn follow_inputs(&mut self, refilled: &BTreeSet<String>, version: u64) -> Result<()> {
-        let inputs: Vec<String> = self.job().reads.intersection(refilled).cloned().collect();
-        let mut reason = self.state.replay_reason.clone().filter(|_| self.backfills);
-        if let Some(topic) = inputs.first() {
-            if self.object.relation.is_none() || self.object.edit.backfill == Some(false) {
-                let (kind, name) = (self.object.kind(), &self.object.name);
-                let remedy = if self.object.is_sink() {
-                    "drop the sink first, and create it again with a new table or path"
-                } else {
-                    "remove that first, and the rows that it has written"
-                };
-                let why = format!("the {kind} {name} would get its rows twice: {remedy}");
-                return Err(cannot_backfill(topic, &why));
-            } else if !self.is_table() {
-                self.action = Action::Refill;
-            }
-            reason = Some(format!("{topic} is refilled"));
+    /// Refuses to keep rows that are unreadable, or unasked, a table's rows that lack a column.
+    fn check_old_rows(&self, edit: &Edit<'_>) -> Result<(), Refusal> {
+        let is_rewritten = self.state.has_all_rows || self.state.incompatibility.is_some();
+        let leaves_nulls = self.is_table() && !is_rewritten && !self.output.added.is_empty();
+        match edit.fallbacks.new_rows_only.get(&self.object.id) {
+            Some(why) if leaves_nulls || self.breaks_schema => Err(self.refusal(why)),
+            _ if self.breaks_schema && !self.backfills => Err(self.refusal(
+                "that takes an edited statement without backfill = false, and a finalized upgrade",
+            )),
+            _ => Ok(()),
         }
+    }
+
+    /// Settles the action, given the topics that are refilled, and stores it in the object.
+    fn record(&mut self, refilled: &BTreeSet<String>, version: u64) {
+        let inputs: Vec<String> = self.job().reads.intersection(refilled).cloned().collect();
+        let reason = (inputs.first().map(|topic| format!("{topic} is refilled"))).or(self
+            .state
+            .replay_reason
+            .clone()
+            .filter(|_| self.backfills));
         if let Some(reason) = reason.filter(|_| self.is_table() && self.action != Action::Refill) {
             self.action = Action::Rebuild(reason);
         }
@@ -151,19 +184,9 @@ impl Impact {
             edit.source_versions.extend(reread.map(|topic| (topic, version)));
             (edit.version, edit.has_stale_rows, edit.is_partial) = (Some(version), false, false);
         }
-        Ok(())
-    }
-
-    fn check_refill(&self, catalog: &Catalog, topic: &str) -> Result<()> {
-        let mut others = catalog.jobs().filter(|(other, _)| other.id != self.object.id);
-        let why = if let Some((other, _)) = others.find(|(_, job)| job.writes.contains(topic)) {
-            format!("that would delete the rows that {} has written to it", other.name)
-        } else if self.plan.iter().flat_map(Checked::sources).any(|(_, s)| s.from_latest) {
-            "it reads a source with from = 'latest'".to_owned()
-        } else {
-            return Ok(());
-        };
-        Err(cannot_backfill(&self.object.name, &why))
+        if self.action == Action::Refill {
+            (edit.refill, edit.renamed) = (Some(version), None);
+        }
     }
 }
 
@@ -171,28 +194,47 @@ fn downstream(before: &Catalog, after: &Catalog) -> Vec<Impact> {
     let written = after.jobs().flat_map(|(_, job)| job.writes.clone()).collect();
     let mut ordered = after.upstream(&written);
     ordered.extend(after.jobs().filter(|(_, job)| job.writes.is_empty()));
-    let (mut reached, mut all) = (BTreeSet::new(), Vec::new());
-    for (object, job) in ordered {
-        if before.get(object.id) != Some(object) || !job.reads.is_disjoint(&reached) {
-            reached.extend(object.topic().map(str::to_owned));
-            all.push(Impact::new(object));
+    let is_affected = |object: &Object, job: &Job, reached: &BTreeSet<String>| {
+        before.get(object.id).is_none_or(|old| **old != *object)
+            || !job.reads.is_disjoint(reached)
+            || object.output_topic().is_some_and(|topic| reached.contains(topic))
+    };
+    let mut reached = BTreeSet::new();
+    for (object, job) in &ordered {
+        if is_affected(object, job, &reached) {
+            reached.extend(object.output_topic().map(str::to_owned));
         }
     }
-    all
+    ordered.retain(|(object, job)| is_affected(object, job, &reached));
+    ordered.into_iter().map(|(object, _)| Impact::new(object)).collect()
 }
 
-/// By default a table backfills, and a stream does so for the tables that are computed from it.
-fn choose_backfills(all: &mut [Impact], feeding: &[ObjectId]) {
+/// By default a table backfills. A stream does so for the tables and sinks that store its rows,
+/// and if its records would not fit its new key, types or column names.
+fn choose_backfills(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
     for at in (0..all.len()).rev() {
-        let writer = &all[at];
+        let (writer, object) = (&all[at], &all[at].object);
+        let old = before.get(object.id).filter(|old| old.job != object.job);
+        let plans = old.and_then(|old| checked_plan(old)).zip(writer.plan.as_ref());
+        let change = plans.map(|(old, new)| OutputChange::between(&old, new, &InputChanges::new()));
+        let breaks_schema = (edit.breaks_schema)(object);
+        let mut readers = all.iter().filter(|reader| reader.backfills && reader.reads(writer));
         let default = writer.is_table()
-            || feeding.contains(&writer.object.id)
-            || all.iter().any(|r| r.backfills && r.reads(writer));
-        all[at].backfills = writer.object.edit.backfill.unwrap_or(default);
+            || breaks_schema
+            || change.is_some_and(|change| !change.renamed.is_empty())
+            || (edit.needs_rows)(object)
+            || readers.clone().next().is_some();
+        let backfills = edit.version.is_some() && edit.backfill(object).unwrap_or(default);
+        let is_required = object.edit.backfill == Some(true)
+            || object.kind() == "query" && old.is_some_and(|old| old.statement != object.statement)
+            || readers.any(|reader| reader.is_required);
+        let writer = &mut all[at];
+        (writer.backfills, writer.is_required) = (backfills, is_required);
+        writer.breaks_schema = breaks_schema;
     }
 }
 
-fn compare_plans(before: &Catalog, all: &mut [Impact]) {
+fn compare_plans(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
     let mut changes = InputChanges::new();
     for impact in all {
         let Some(old) = before.get(impact.object.id) else { continue };
@@ -205,19 +247,24 @@ fn compare_plans(before: &Catalog, all: &mut [Impact]) {
                 impact.state.replay_reason = Some(format!("{column} has another type"));
             }
         }
+        impact.output.rows |= impact.breaks_schema;
+        let declines = edit.backfill(&impact.object) == Some(false);
         let is_edited = **old != impact.object;
         let leaves_rows = !impact.is_table() || impact.state.replay_reason.is_some();
         let edit = &mut impact.object.edit;
         if is_edited && !impact.backfills {
             edit.has_stale_rows |= leaves_rows && !impact.output.is_empty();
             // This withdraws a rebuild that cannot finish.
-            edit.version.take_if(|_| edit.backfill == Some(false));
+            edit.version.take_if(|_| declines);
         } else if is_edited && edit.has_stale_rows {
             impact.output.rows = true;
             impact.state.replay_reason = Some("it has rows of an earlier definition".to_owned());
         }
-        if let Some(topic) = impact.object.topic().filter(|_| impact.backfills) {
-            changes.insert(topic.to_owned(), impact.output.clone());
+        if let Some(topic) = impact.topic.clone().filter(|_| impact.backfills) {
+            let change = changes.entry(topic).or_default();
+            change.rows |= impact.output.rows;
+            change.columns.extend(impact.output.columns.clone());
+            change.renamed.extend(impact.output.renamed.clone());
         }
     }
 }
@@ -234,14 +281,69 @@ fn retyped_column(old: &Checked, new: &Checked) -> Option<String> {
 fn choose_refills(all: &mut [Impact]) {
     for at in (0..all.len()).rev() {
         let writer = &all[at];
-        let Some(topic) = writer.object.topic().filter(|_| writer.is_corrected()) else { continue };
+        let Some(topic) = writer.topic.as_ref().filter(|_| writer.is_corrected()) else { continue };
         let needs_history = |reader: &Impact| {
             reader.action == Action::Refill
                 || reader.plan.as_ref().is_some_and(|plan| reads_history(plan, topic))
         };
         let mut readers = all.iter().filter(|reader| reader.is_corrected() && reader.reads(writer));
-        if !writer.is_table() || readers.any(needs_history) {
+        if !writer.is_table() || writer.breaks_schema {
             all[at].action = Action::Refill;
+        } else if let Some(reader) = readers.find(|r| needs_history(r)).map(Impact::obstacle) {
+            (all[at].action, all[at].refilled_for) = (Action::Refill, Some(reader));
         }
     }
+}
+
+/// A reader of a refilled topic gets all rows again, so it must start over too.
+fn follow_refills(
+    before: &Catalog,
+    all: &mut [Impact],
+    at: usize,
+    edit: &Edit<'_>,
+) -> Result<(), Refusal> {
+    let (reader, object) = (&all[at], &all[at].object);
+    let Some(writer) = all.iter().find(|w| w.action == Action::Refill && reader.reads(w)) else {
+        return Ok(());
+    };
+    let twice = format!("the {} {} would get its rows twice", object.kind(), object.name);
+    if object.is_sink() {
+        let old = before.get(object.id).and_then(|old| old.job.as_ref()?.destination());
+        if !reader.backfills || old == reader.job().destination() {
+            let target = if reader.backfills { "with a new table or path" } else { "afterwards" };
+            let why = format!("{twice}: drop the sink first, and create it again {target}");
+            return Err(writer.refusal(why));
+        }
+    } else if edit.backfill(object) == Some(false) {
+        return Err(writer.refusal(format!("{twice}, because it does not backfill")));
+    } else if !reader.is_table() && reader.action != Action::Refill {
+        (all[at].action, all[at].refilled_for) = (Action::Refill, Some(writer.obstacle()));
+    }
+    Ok(())
+}
+
+/// A refill empties the topic, so all queries that write it start over.
+fn refill_other_writers(
+    catalog: &Catalog,
+    all: &mut [Impact],
+    at: usize,
+    edit: &Edit<'_>,
+) -> Result<(), Refusal> {
+    let Some(topic) = all[at].topic.clone() else { return Ok(()) };
+    for (other, _) in catalog.jobs().filter(|(_, job)| job.writes.contains(&topic)) {
+        let (name, is_writer) =
+            (&other.name, |i: &Impact| i.object.id == other.id && i.topic == all[at].topic);
+        let found = all.iter().position(is_writer);
+        let Some(found) = found.filter(|_| edit.backfill(other) != Some(false)) else {
+            let why = format!("that would delete the rows that {name} has written to {topic}");
+            return Err(all[at].refusal(why));
+        };
+        if all[found].plan.iter().flat_map(Checked::sources).any(|(_, s)| s.from_latest) {
+            return Err(all[at].refusal(format!("{name} reads a source with from = 'latest'")));
+        } else if all[found].action != Action::Refill {
+            (all[found].action, all[found].refilled_for) =
+                (Action::Refill, Some(all[at].obstacle()));
+        }
+    }
+    Ok(())
 }

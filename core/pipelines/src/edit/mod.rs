@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `identity` | which stored query an INSERT continues |
 //! | `impact` | which queries continue, rebuild their state or refill their topic |
+//! | `fallback` | what they do if that is impossible |
 //! | `report` | the same in words |
 //! | `sequence` | the order in which they stop and start |
 
+pub mod fallback;
 pub mod identity;
 pub mod impact;
 pub mod report;
@@ -30,8 +32,11 @@ pub struct EditState {
     pub has_stale_rows: bool,
     /// Its state is rebuilt from the records that are left.
     pub is_partial: bool,
-    /// It writes the topic of a predecessor again, and is ready only once it has caught up.
-    pub is_refill: bool,
+    /// The columns that its earlier records have under other names.
+    pub renamed: Option<RenamedColumns>,
+    /// The request for which it writes the topic of a predecessor again. It is ready only once it
+    /// has caught up.
+    pub refill: Option<u64>,
     /// It is such a predecessor, whose clean-up empties the topic.
     pub truncates: bool,
     /// How to create that topic again, in case it cannot be truncated.
@@ -47,6 +52,16 @@ pub struct TopicSpec {
     pub partitions: i32,
     pub replication: i32,
     pub configs: Vec<(String, String)>,
+    /// The topic has other configs than these, so truncating it does not suffice.
+    #[serde(default)]
+    pub has_new_configs: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RenamedColumns {
+    pub names: BTreeSet<String>,
+    /// By partition, at the last rename.
+    pub end_offsets: Vec<i64>,
 }
 
 impl EditState {

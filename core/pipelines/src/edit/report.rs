@@ -2,8 +2,9 @@
 
 use super::impact::{Action, Impact};
 
-/// One line, and one for a warning. `is_replaced`: its definition changes.
-pub fn describe(impact: &Impact, is_replaced: bool) -> Vec<String> {
+/// One line, and one for a warning. `is_replaced`: its definition changes. `obstacle`: why it
+/// does not backfill.
+pub fn describe(impact: &Impact, is_replaced: bool, obstacle: Option<&String>) -> Vec<String> {
     let Impact { object, state, .. } = impact;
     let (name, kind) = (&object.name, object.kind());
     let fate = match impact.replay_reason() {
@@ -21,7 +22,14 @@ pub fn describe(impact: &Impact, is_replaced: bool) -> Vec<String> {
         }
         None => "kept; it continues with the new definition".to_owned(),
     };
-    let warning = warning(impact, is_replaced).map(|warning| format!("Warning: {warning}"));
+    let warning = obstacle
+        .map(|why| {
+            format!(
+                "the edit of {name} applies to new rows only, unlike a fresh run, because {why}"
+            )
+        })
+        .or_else(|| warning(impact, is_replaced))
+        .map(|warning| format!("Warning: {warning}"));
     [format!("  {kind} {name}: {fate}")].into_iter().chain(warning).collect()
 }
 
@@ -31,9 +39,6 @@ fn warning(impact: &Impact, is_replaced: bool) -> Option<String> {
         return Some(format!("{name} continues from only the records that its sources still have"));
     }
     let is_stale = is_replaced && edit.has_stale_rows && !impact.output.is_empty();
-    let remedy = match impact.object.relation {
-        Some(_) => ". WITH (backfill = true) computes the earlier ones again",
-        None => "",
-    };
-    is_stale.then(|| format!("the edit of {name} applies to new rows only{remedy}"))
+    let remedy = "WITH (backfill = true) computes the earlier ones again";
+    is_stale.then(|| format!("the edit of {name} applies to new rows only. {remedy}"))
 }

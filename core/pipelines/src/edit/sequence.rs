@@ -16,17 +16,24 @@ pub fn order(
     new_id: &dyn Fn() -> Result<u64>,
 ) -> Result<Vec<Object>> {
     let mut predecessors = Vec::new();
+    let refills = jobs.iter().filter(|job| job.action == Action::Refill);
+    let refills: Vec<_> = refills.map(|job| (job.topic.clone(), job.object.id)).collect();
     for at in 0..jobs.len() {
-        let Impact { object, action, .. } = &mut jobs[at];
+        let Impact { object, topic, action, .. } = &mut jobs[at];
         // An unfinished edit may have left it waiting for a query that it no longer reads.
         let reads = object.job.as_ref().map(|job| job.reads.clone()).unwrap_or_default();
         object.edit.awaits_ready.retain(|id| {
-            before.get(*id).and_then(|writer| writer.topic()).is_some_and(|t| reads.contains(t))
+            before
+                .get(*id)
+                .and_then(|writer| writer.output_topic())
+                .is_some_and(|t| reads.contains(t))
         });
         if let Some(old) = before.get(object.id).filter(|_| *action == Action::Refill) {
             // With a new id, a late step of the clean-up cannot touch the successor's state.
-            (object.id, object.edit.is_refill) = (ObjectId(new_id()?), true);
-            object.edit.awaits_ready.insert(old.id);
+            object.id = ObjectId(new_id()?);
+            // Each predecessor empties the topic after it is fenced, so the last leaves no record.
+            let writers = refills.iter().filter(|(written, _)| written == topic);
+            object.edit.awaits_ready.extend(writers.map(|(_, id)| id));
             predecessors.push(Object {
                 desired: DesiredState::Dropped { delete_topic_id: None },
                 edit: EditState { truncates: true, ..EditState::default() },

@@ -5,11 +5,13 @@ use super::compile::{Compiled, Dependent, compile};
 use super::replace::is_unchanged;
 use super::session::Session;
 use crate::catalog::{Object, ObjectId, columns_of};
+use crate::edit::fallback::Fallbacks;
 use crate::edit::identity::Insert;
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
 use wellhead_session::stored::script::created_name;
+use wellhead_streams::plan::Source;
 use wellhead_streams::sql::Statement;
 use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
 
@@ -20,6 +22,7 @@ pub struct Cascade<'a> {
     pub request: &'a Execute,
     /// False if the statement is the stored one, and only a release or a schema has changed.
     pub is_edited: bool,
+    pub fallbacks: &'a Fallbacks,
 }
 
 impl Cascade<'_> {
@@ -45,7 +48,10 @@ impl Cascade<'_> {
             let compiled = match edited {
                 Some(Ok(new)) => Ok(new),
                 Some(Err(e)) => self.recompile(old).map_err(|_| e),
-                None => self.recompile(old),
+                None => match self.fallbacks.kept_definitions.get(&old.id) {
+                    Some(why) => Err(Error::invalid_arg(why.clone())),
+                    None => self.recompile(old),
+                },
             };
             failed.remove(&old.id);
             let new = compiled.unwrap_or_else(|e| {
@@ -57,6 +63,17 @@ impl Cascade<'_> {
             open.extend(users(&old.name));
         }
         failed.into_values().map(|(old, e)| self.leave_behind(old, &e)).collect()
+    }
+
+    pub fn is_replaced(&self, object: &Object) -> bool {
+        self.before.catalog.get(object.id).is_none_or(|old| **old != *object)
+    }
+
+    /// Whether release 0.3 accepts the replacement of this object.
+    pub fn is_released_edit(&self, old: &Object) -> bool {
+        old.topic().is_some()
+            && self.type_change(&old.name).is_none()
+            && self.before.dependent_of(old).and(self.breaking_change(&old.name)).is_none()
     }
 
     /// The statements of the script that replace stored objects.
@@ -143,17 +160,29 @@ impl Cascade<'_> {
             |input: &String| self.breaking_change(input).or_else(|| self.type_change(input));
         match dependent.uses.iter().find_map(change) {
             Some(change) => Err(Error::invalid_arg(format!(
-                "CREATE OR REPLACE cannot {change} while {name} uses it. Replace {name} next in \
-                 the same script, or drop it first. In {name}: {why}"
+                "CREATE OR REPLACE cannot {change} while {name} uses it. Put a definition of \
+                 {name} that fits next in the script, or drop it first. In {name}: {why}"
             ))),
             None => Ok(format!("Warning: {name} keeps its definition until it is replaced: {why}")),
         }
     }
 
-    fn type_change(&self, name: &str) -> Option<String> {
+    /// How a redefined relation's topic is read, before and after.
+    pub fn sources(&self, name: &str) -> Option<(Source, Source)> {
+        if self.before.catalog.named(name)?.relation == self.after.catalog.named(name)?.relation {
+            return None;
+        }
         let [was, is] = [self.before, &self.after]
-            .map(|session| Some(session.sql_catalog().find(name).ok()?.0.source.clone()?.fields));
-        let (was, is) = (was?, is?);
+            .map(|session| session.sql_catalog().find(name).ok()?.0.source.clone());
+        was.zip(is)
+    }
+
+    fn type_change(&self, name: &str) -> Option<String> {
+        let (was, is) = self.sources(name)?;
+        if was.key != is.key {
+            return Some(format!("change the key of {name}"));
+        }
+        let (was, is) = (was.fields, is.fields);
         let retyped = was.iter().find(|w| is.iter().any(|f| f.name == w.name && f.ty != w.ty))?;
         Some(format!("change the type of the column {} of {name}", retyped.name))
     }

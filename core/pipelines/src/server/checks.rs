@@ -1,8 +1,9 @@
 //! Checks a compiled object against the cluster's topics and its other objects.
 
 use super::node::SCHEMAS_TOPIC;
+use super::refill::emptied_topic;
 use super::session::Session;
-use crate::catalog::{DesiredState, Job, Object, PREFIX, Work};
+use crate::catalog::{DesiredState, Job, Object, PREFIX};
 use crate::protocol::try_again;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
@@ -12,7 +13,7 @@ use wellhead_streams::run::default_topic_config;
 /// An unfinished DROP may still write or delete its topic.
 pub fn await_drops(session: &Session<'_>, new: &Object) -> Result<()> {
     let conflicts = |old: &Object| {
-        old.topic().is_some_and(|topic| uses_topic(new, topic)) || old.name == new.name
+        emptied_topic(old).is_some_and(|topic| uses_topic(new, topic)) || old.name == new.name
     };
     match session.catalog.all().find(|old| old.is_dropped() && conflicts(old)) {
         Some(old) if !session.is_dry_run => {
@@ -41,6 +42,26 @@ pub fn missing_topic(
         configs: default_topic_config(object.kind() == "table"),
         ..NewTopic::default()
     }))
+}
+
+/// A line for a replacement whose option `partitions` differs from its topic.
+pub fn partitions_warning(
+    session: &Session<'_>,
+    object: &Object,
+    partitions: Option<i32>,
+) -> Result<String> {
+    let is_replacement = session.catalog.get(object.id).is_some();
+    if let Some((topic, wanted)) = object.topic().zip(partitions).filter(|_| is_replacement)
+        && let Some(found) = session.node.admin(session.caller)?.topic(topic)?
+        && found.partitions.len() as i32 != wanted
+    {
+        return Ok(format!(
+            "\nWarning: {topic} keeps its {} partition(s), because the option partitions applies \
+             only to a new topic. `wellhead topic alter` adds partitions",
+            found.partitions.len()
+        ));
+    }
+    Ok(String::new())
 }
 
 /// Refuses a job that could only fail, or that would corrupt its output.
@@ -85,38 +106,13 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, why));
         }
     }
-    if let Work::Sink { destination, .. } = &job.work {
-        let is_same =
-            |j: &Job| matches!(&j.work, Work::Sink { destination: d, .. } if d == destination);
-        if let Some((other, _)) = others().find(|(_, job)| is_same(job)) {
-            let why = format!("the sink {} already writes to {destination}", other.name);
-            return Err(Error::invalid_arg(why));
-        }
+    if let Some(destination) = job.destination()
+        && let Some((other, _)) = others().find(|(_, job)| job.destination() == Some(destination))
+    {
+        let why = format!("the sink {} already writes to {destination}", other.name);
+        return Err(Error::invalid_arg(why));
     }
     Ok(())
-}
-
-/// Lines about the earlier edits of what an object begins to read.
-pub fn input_warnings(session: &Session<'_>, new: &Object) -> String {
-    let (name, old, mut lines) = (&new.name, session.catalog.get(new.id), Vec::new());
-    for other in session.catalog.live().filter(|other| session.is_visible(other)) {
-        let is_new_input =
-            new.uses.contains(&other.name) && old.is_none_or(|old| !old.uses.contains(&other.name));
-        if is_new_input && other.edit.has_stale_rows && other.kind() == "stream" {
-            lines.push(format!(
-                "\nWarning: {0} has rows of an earlier definition, in which new and renamed \
-                 columns are null. Define {0} WITH (backfill = true) to compute them again",
-                other.name
-            ));
-        } else if is_new_input && other.edit.is_refill && new.is_sink() {
-            lines.push(format!(
-                "\nWarning: an edit has refilled {}. If the target of {name} has rows from before \
-                 that, they stay beside the new ones: drop that table, or choose another path",
-                other.name
-            ));
-        }
-    }
-    lines.concat()
 }
 
 pub fn uses_topic(object: &Object, topic: &str) -> bool {

@@ -6,7 +6,9 @@ mod insert;
 use super::instance::load_plan;
 use super::session::Session;
 use super::{dead_letters, upgrade};
-use crate::catalog::{DesiredState, Job, Object, ObjectId, Recovery, Relation, Work, to_stored};
+use crate::catalog::{
+    DesiredState, Job, Object, ObjectId, Recovery, Relation, Work, to_stored, uses_registry,
+};
 use crate::edit::EditState;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
@@ -130,8 +132,14 @@ impl Compiler<'_> {
         let from = self.catalog.find(&from)?.0;
         let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
         let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
-        let (work, topic) =
-            super::sink::compile(self.session, &self.catalog, &object, &from.name, options)?;
+        let (work, topic) = super::sink::compile(
+            self.session,
+            &self.catalog,
+            &object,
+            &from.name,
+            options,
+            self.dependent.is_some(),
+        )?;
         object.uses.insert(from.name.clone());
         object.job = Some(Job {
             work,
@@ -289,7 +297,7 @@ impl Compiler<'_> {
         size("memory", &text, MEMORY_BYTES_MIN)
     }
 
-    /// The records that a query has written may stay, so a replacement must be able to read them.
+    /// The records that a query has written must stay readable, unless a refill replaces them.
     fn check_replacement(&self, new: &Object, sources: Option<(&Source, &Source)>) -> Result<()> {
         let Some(old) = self.session.catalog.get(new.id) else { return Ok(()) };
         let refused = |what: &str| {
@@ -309,8 +317,15 @@ impl Compiler<'_> {
         };
         let format = |s: &Source| [&s.format, &s.key_format].map(std::mem::discriminant);
         let is_positional = matches!(was.format, Format::Csv { .. } | Format::Avro { .. });
+        // A declaration only says how to read, so its types can be corrected.
+        let unreadable = unreadable_column(was, is).filter(|_| old.job.is_some());
+        // A registry could reject the new schemas after the topic is emptied.
+        let refills = old.job.is_some()
+            && new.relation.as_ref().is_some_and(|relation| !uses_registry(&relation.definition));
         if was.topic != is.topic {
             return refused(&format!("change the topic from {} to {}", was.topic, is.topic));
+        } else if refills && (was.key != is.key || unreadable.is_some()) {
+            return Ok(());
         } else if was.key != is.key {
             return refused(&format!(
                 "change the key from ({}) to ({})",
@@ -322,20 +337,7 @@ impl Compiler<'_> {
         {
             return refused("change the format, or the columns of a format without field names");
         }
-        // A declaration only says how to read, so its types can be corrected.
-        for column in was.fields.iter().filter(|_| old.job.is_some()) {
-            let is_readable_as = |ty: &Type| {
-                *ty == column.ty
-                    || matches!(
-                        (&is.format, &column.ty, ty),
-                        (Format::Json, Type::Int, Type::Float)
-                    )
-            };
-            if is.fields.iter().any(|new| new.name == column.name && !is_readable_as(&new.ty)) {
-                return refused(&format!("change the type of the column {}", column.name));
-            }
-        }
-        Ok(())
+        unreadable.map_or(Ok(()), |name| refused(&format!("change the type of the column {name}")))
     }
 
     fn source_of(&self, name: &str) -> Option<Source> {
@@ -345,6 +347,19 @@ impl Compiler<'_> {
     fn stored(&self, value: &impl JsonText) -> String {
         to_stored(value, self.catalog.registry.as_deref())
     }
+}
+
+/// A column whose new type cannot read the values that were written with its old one.
+pub fn unreadable_column<'a>(was: &'a Source, is: &Source) -> Option<&'a str> {
+    let is_readable = |old: &Type, new: &Type| match (&is.format, old, new) {
+        (Format::Json, Type::Int, Type::Float) => true,
+        (Format::Json, Type::Int | Type::Decimal { .. }, Type::Decimal { .. }) => old.fits(new),
+        _ => old == new,
+    };
+    let found = was.fields.iter().find(|old| {
+        is.fields.iter().any(|new| new.name == old.name && !is_readable(&old.ty, &new.ty))
+    });
+    found.map(|column| column.name.as_str())
 }
 
 fn key_text(source: &Source) -> String {

@@ -6,7 +6,7 @@
 //! | `node` | settings, the catalog's copy and clients |
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `checks`, `show` | statements |
-//! | `replace`, `cascade`, `refill`, `readers` | edits |
+//! | `replace`, `cascade`, `refill`, `readers`, `renames` | edits |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
 //! | `sink` | compiling and starting sinks |
 //! | `resources`, `disk_account`, `volume` | the memory and disk space of queries |
@@ -28,6 +28,7 @@ mod node;
 mod pull;
 mod readers;
 mod refill;
+mod renames;
 mod replace;
 mod replication;
 mod resources;

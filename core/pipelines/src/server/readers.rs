@@ -2,10 +2,12 @@
 
 use super::node::{Node, REQUEST_TIMEOUT};
 use super::session::Session;
-use crate::catalog::{Object, PREFIX};
+use crate::catalog::PREFIX;
+use crate::edit::fallback::Refusal;
+use crate::edit::impact::Impact;
 use crate::protocol::try_again;
 use std::collections::BTreeSet;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Result};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_client::Admin;
 use wellhead_client::admin::GroupListing;
@@ -16,8 +18,8 @@ const NAMES_MAX: usize = 5;
 const COMMITS_SUFFIX: &str = "-streams-commits";
 
 /// Refuses an unasked refill of a topic with such readers. Returns a warning for a requested one.
-pub fn check_refill(session: &Session<'_>, query: &Object) -> Result<Option<String>> {
-    let Some(topic) = query.topic() else { return Ok(None) };
+pub fn check_refill(session: &Session<'_>, writers: &[&Impact]) -> Result<Option<String>, Refusal> {
+    let Some(topic) = &writers[0].topic else { return Ok(None) };
     let groups = groups_of(session.node, topic)?;
     if groups.is_empty() {
         return Ok(None);
@@ -29,17 +31,16 @@ pub fn check_refill(session: &Session<'_>, query: &Object) -> Result<Option<Stri
     if names.len() < groups.len() {
         names.push(format!("{} not shown", groups.len() - names.len()));
     }
-    let (name, names) = (&query.name, names.join(", "));
+    let (name, names) = (&writers[0].object.name, names.join(", "));
     let reset = "reset those that keep totals, with `wellhead streams reset`";
-    if query.edit.backfill == Some(true) {
+    if writers.iter().any(|writer| writer.object.edit.backfill == Some(true)) {
         return Ok(Some(format!(
             "Warning: the groups that read {topic} ({names}) get its rows twice: {reset}"
         )));
     }
-    Err(Error::invalid_arg(format!(
-        "the edit would write {topic} again, so the groups that read it ({names}) would get its \
-         rows twice. Define {name} WITH (backfill = false) to apply the edit to new rows only, or \
-         WITH (backfill = true) and then {reset}"
+    Err(writers[0].refusal(format!(
+        "the groups that read {topic} ({names}) would get its rows twice. To accept that, define \
+         {name} WITH (backfill = true), and then {reset}"
     )))
 }
 

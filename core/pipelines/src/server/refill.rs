@@ -1,53 +1,78 @@
 //! The I/O of a refill: its checks, emptying the predecessor's topic, and catching up.
 
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT, check_outcomes};
+use super::session::Session;
 use crate::catalog::Object;
 use crate::edit::TopicSpec;
+use crate::edit::fallback::Refusal;
+use crate::edit::impact::Impact;
 use crate::protocol::try_again;
 use std::time::{Duration, Instant};
-use wellhead_base::{Code, Error, Result};
-use wellhead_broker::extension::Identity;
+use wellhead_base::{Code, Result};
+use wellhead_broker::extension::{Identity, Operation};
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{TopicMetadata, TopicPartition, TopicPartitionOffset};
-use wellhead_streams::run::App;
+use wellhead_streams::run::{App, default_topic_config};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// `ConfigEntry::source` of a topic's own configs.
 const TOPIC_CONFIG: i8 = 1;
 
-/// Refuses to delete records unasked, unless all have the producer id of the query.
-pub fn check_owns_records(node: &Node, query: &Object, topic: &str) -> Result<()> {
+/// Refuses to delete records that may not be from these writers of a topic, unless the topic's own
+/// query, which is the first, asks for that.
+pub fn check(session: &Session<'_>, writers: &[&Impact]) -> Result<(), Refusal> {
+    let (first @ Impact { object, .. }, node) = (writers[0], session.node);
+    let Some(topic) = first.topic.as_deref() else { return Ok(()) };
+    session.authorize_topic(Operation::Delete, topic).map_err(|e| first.refusal(e.message()))?;
+    // One predecessor would create the topic again while another still writes.
+    if writers.len() > 1 && topic_spec(node, topic)?.is_some_and(|spec| is_compacted(&spec)) {
+        return Err(first.refusal(format!("{topic} is compacted, and has several writers")));
+    }
+    // In a dry run, an earlier statement may already have decided to empty the topic.
+    let is_emptied = session.catalog.all().any(|o| emptied_topic(o) == Some(topic));
+    if is_emptied || object.relation.is_some() && object.edit.backfill == Some(true) {
+        return Ok(());
+    }
     let client = node.admin(&Identity::node())?;
     let Some(found) = client.topic(topic)? else { return Ok(()) };
-    let why = match first_foreign_record(&client, query, &found) {
+    let why = match first_foreign_record(&client, writers, &found) {
         Ok(None) => return Ok(()),
         Ok(Some(record)) => format!("{record} may be from another producer"),
         Err(e) if e.code == Code::TIMED_OUT => "their producers were not checked in time".into(),
-        Err(e) if e.code == Code::OFFSET_OUT_OF_RANGE => return Err(try_again(e.message())),
-        Err(e) => return Err(e),
+        Err(e) if e.code == Code::OFFSET_OUT_OF_RANGE => return Err(try_again(e.message()).into()),
+        Err(e) => return Err(e.into()),
     };
-    Err(Error::invalid_arg(format!(
-        "the edit would delete all records of {topic} and compute them again, but {why}. Define \
-         {} WITH (backfill = true) to delete them, or WITH (backfill = false) to apply the edit \
-         to new rows only",
-        query.name
+    let remedy = match object.relation {
+        Some(_) => format!("define {} WITH (backfill = true)", object.name),
+        None => "delete them first".to_owned(),
+    };
+    Err(first.refusal(format!(
+        "that would delete all records of {topic}, and {why}. To accept that, {remedy}"
     )))
+}
+
+/// The topic that a dropped object may still empty or delete.
+pub fn emptied_topic(object: &Object) -> Option<&str> {
+    let topic = if object.edit.truncates { object.output_topic() } else { object.topic() };
+    topic.filter(|_| object.is_dropped())
 }
 
 fn first_foreign_record(
     client: &PrincipalAdmin,
-    query: &Object,
+    writers: &[&Impact],
     topic: &TopicMetadata,
 ) -> Result<Option<String>> {
     let (admin, started) = (&client.admin, Instant::now());
     let starts = client.offsets(topic, OffsetSpec::Earliest)?;
     let ends = end_offsets(client, topic)?;
-    let described = admin.describe_transactions(&[&query.id.application()], REQUEST_TIMEOUT)?.pop();
-    let own = described.and_then(|(_, found)| found.ok()).map(|found| found.producer_id);
+    let ids: Vec<_> = writers.iter().map(|writer| writer.object.id.application()).collect();
+    let ids: Vec<_> = ids.iter().map(String::as_str).collect();
+    let described = admin.describe_transactions(&ids, REQUEST_TIMEOUT)?.into_iter();
+    let own: Vec<_> = described.filter_map(|(_, found)| Some(found.ok()?.producer_id)).collect();
     for (start, end) in starts.into_iter().zip(ends) {
         let timeout = REQUEST_TIMEOUT.saturating_sub(started.elapsed());
         if let Some(offset) =
-            admin.first_foreign_record(end.tp(), start..end.offset, own, timeout)?
+            admin.first_foreign_record(end.tp(), start..end.offset, &own, timeout)?
         {
             return Ok(Some(format!("offset {offset} of {}", end.tp())));
         }
@@ -78,12 +103,28 @@ pub fn topic_spec(node: &Node, name: &str) -> Result<Option<TopicSpec>> {
         partitions: topic.partitions.len() as i32,
         replication: topic.partitions.iter().map(|p| p.replicas.len() as i32).min().unwrap_or(1),
         configs: own.filter_map(|entry| Some((entry.name, entry.value?))).collect(),
+        has_new_configs: false,
     }))
+}
+
+fn is_compacted(spec: &TopicSpec) -> bool {
+    spec.configs.iter().any(|(name, value)| name == "cleanup.policy" && value.contains("compact"))
+}
+
+/// For a result that gains or loses its key, without which it cannot be compacted.
+pub fn set_compaction(spec: &mut TopicSpec, compacts: bool) {
+    if is_compacted(spec) != compacts {
+        spec.configs.retain(|(name, _)| name != "cleanup.policy");
+        let mut defaults = default_topic_config(compacts);
+        defaults.retain(|(name, _)| spec.configs.iter().all(|(own, _)| own != name));
+        spec.configs.extend(defaults);
+        spec.has_new_configs = true;
+    }
 }
 
 /// Call it once the predecessor is fenced. Every step can be repeated.
 pub fn truncate(node: &Node, client: &PrincipalAdmin, predecessor: &Object) -> Result<()> {
-    let Some(name) = predecessor.topic().filter(|_| predecessor.edit.truncates) else {
+    let Some(name) = predecessor.output_topic().filter(|_| predecessor.edit.truncates) else {
         return Ok(());
     };
     let spec = predecessor.edit.topic.clone();
@@ -116,18 +157,20 @@ fn delete_contents(
     if !is_current()? {
         return Ok(false);
     }
-    match client.admin.delete_records(&ends, REQUEST_TIMEOUT)?.into_iter().find_map(|o| o.error) {
-        Some(e) if e.code == Code::POLICY_VIOLATION && is_current()? => {
-            let deleted = client.admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
-            check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART).map(|()| true)
+    if !predecessor.edit.topic.as_ref().is_some_and(|spec| spec.has_new_configs) {
+        let outcomes = client.admin.delete_records(&ends, REQUEST_TIMEOUT)?;
+        match outcomes.into_iter().find_map(|o| o.error) {
+            Some(e) if e.code == Code::POLICY_VIOLATION && is_current()? => {}
+            error => return error.map_or(Ok(false), Err),
         }
-        error => error.map_or(Ok(false), Err),
     }
+    let deleted = client.admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
+    check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART).map(|()| true)
 }
 
 /// Whether readers must wait longer, so that they do not publish totals of a part of the topic.
 pub fn is_behind(node: &Node, object: &Object, app: &App) -> bool {
-    object.edit.is_refill
+    object.edit.refill.is_some()
         && node.cached_catalog().live().any(|o| o.edit.awaits_ready.contains(&object.id))
         && app.catch_up(CATCH_UP_TIMEOUT).is_err()
 }

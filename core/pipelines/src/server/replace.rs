@@ -2,16 +2,18 @@
 
 use super::cascade::Cascade;
 use super::checks::await_drops;
+use super::compile::unreadable_column;
 use super::node::REQUEST_TIMEOUT;
+use super::renames;
 use super::session::Session;
 use super::upgrade::is_same_definition;
-use super::{readers, refill};
+use super::{readers, refill, sink};
 use crate::catalog::{Object, ObjectId};
-use crate::edit::impact::{self, Action, Impact, cannot_backfill, checked_plan};
+use crate::edit::fallback::{Fallbacks, Refusal};
+use crate::edit::impact::{self, Action, Edit, Impact, checked_plan};
 use crate::edit::{report, sequence};
 use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
-use wellhead_broker::extension::Operation;
 use wellhead_streams::edit::differs_in_unused_columns;
 use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
@@ -43,49 +45,111 @@ pub fn plan(
     new: &Object,
     feeding: &[ObjectId],
 ) -> Result<(Vec<Object>, String)> {
-    let is_edited = is_edited(old, new);
-    let mut cascade = Cascade { before: session, after: session.clone(), request, is_edited };
-    let warnings = cascade.run(new)?;
-    let (before, after) = (&session.catalog, &cascade.after.catalog);
-    // A script that is only repeated after an upgrade must neither fail nor delete records.
-    let backfills = is_edited && session.node.host.standard_sql_enabled()?;
-    let mut jobs = impact::assess(before, after, backfills.then_some(request.request_id), feeding)?;
-    let is_replaced = |object: &Object| before.get(object.id).is_none_or(|old| **old != *object);
-
-    let verb = if old.is_some() { "Replaced" } else { "Created" };
-    let mut lines = vec![format!("{verb} {} {}", new.kind(), new.name)];
-    for job in &mut jobs {
-        if is_replaced(&job.object) {
-            session.check_may_manage(&job.object)?;
-            await_drops(session, &job.object)?;
-            if job.action == Action::Refill {
-                lines.extend(readers::check_refill(session, &job.object)?);
+    let mut fallbacks = Fallbacks::default();
+    // Each query has at most two fallbacks.
+    loop {
+        let mut cascade = Cascade {
+            before: session,
+            after: session.clone(),
+            request,
+            is_edited: is_edited(old, new),
+            fallbacks: &fallbacks,
+        };
+        let warnings = cascade.run(new)?;
+        match assess(&cascade, feeding) {
+            Ok((jobs, report)) => {
+                let verb = if old.is_some() { "Replaced" } else { "Created" };
+                let title = format!("{verb} {} {}", new.kind(), new.name);
+                let mut lines = [vec![title], report, warnings].concat();
+                lines.sort_by_key(|line| line.starts_with("Warning: "));
+                return Ok((changed_objects(&cascade, jobs, &new.name)?, lines.join("\n")));
             }
-            check_stream_columns(&cascade, job)?;
-            if is_edited {
-                lines.extend(check_replay(session, job)?);
+            Err(Refusal::Other(e)) => return Err(e),
+            Err(Refusal::Obstacle(obstacle)) => {
+                let is_released = old.is_some_and(|old| cascade.is_released_edit(old));
+                if !is_released || !fallbacks.add(&obstacle, new) {
+                    return Err(obstacle.to_error());
+                }
             }
-        }
-        if session.may_manage(&job.object) {
-            lines.extend(report::describe(job, is_replaced(&job.object)));
         }
     }
-    // Warnings come last.
-    lines.extend(warnings);
-    lines.sort_by_key(|line| line.starts_with("Warning: "));
+}
 
-    jobs.retain(|job| is_replaced(&job.object));
-    let predecessors = sequence::order(before, &mut jobs, &random_id)?;
-    let declarations = after.live().filter(|o| o.job.is_none() && is_replaced(o));
+/// Returns the affected jobs, and the lines of their report.
+fn assess(
+    cascade: &Cascade<'_>,
+    feeding: &[ObjectId],
+) -> Result<(Vec<Impact>, Vec<String>), Refusal> {
+    let Cascade { before: session, after, request, is_edited, fallbacks } = cascade;
+    // A script that is only repeated after an upgrade must neither fail nor delete records.
+    let backfills = *is_edited && session.node.host.standard_sql_enabled()?;
+    let edit = Edit {
+        version: backfills.then_some(request.request_id),
+        needs_rows: &|o| feeding.contains(&o.id) || sink::stores_rows(session.node, o),
+        breaks_schema: &|o| {
+            cascade.sources(&o.name).is_some_and(|(was, is)| {
+                was.key != is.key || unreadable_column(&was, &is).is_some()
+            })
+        },
+        fallbacks,
+    };
+    let mut jobs = impact::assess(&session.catalog, &after.catalog, &edit)?;
+    let mut lines = Vec::new();
+    for job in jobs.iter_mut().filter(|job| cascade.is_replaced(&job.object)) {
+        session.check_may_manage(&job.object).map_err(|e| job.refusal(e.message()))?;
+        await_drops(session, &job.object)?;
+        check_stream_columns(cascade, job)?;
+        renames::record(session.node, job)?;
+        if *is_edited {
+            lines.extend(check_replay(session, job)?);
+        }
+    }
+    // A topic's own query comes before the INSERTs.
+    let mut refills: Vec<_> = jobs.iter().filter(|job| job.action == Action::Refill).collect();
+    refills.sort_by_key(|job| (&job.topic, job.object.relation.is_none()));
+    for writers in refills.chunk_by(|a, b| a.topic == b.topic) {
+        lines.extend(readers::check_refill(session, writers)?);
+        refill::check(session, writers)?;
+    }
+    for job in &jobs {
+        let (id, is_replaced) = (job.object.id, cascade.is_replaced(&job.object));
+        let obstacle = fallbacks.new_rows_only.get(&id);
+        if obstacle.is_some()
+            || session.may_manage(&job.object) && (is_replaced || jobs.iter().any(|w| job.reads(w)))
+        {
+            let obstacle = obstacle.filter(|_| !fallbacks.kept_definitions.contains_key(&id));
+            lines.extend(report::describe(job, is_replaced, obstacle));
+        }
+    }
+    Ok((jobs, lines))
+}
+
+/// The objects to commit, beginning with `root`.
+fn changed_objects(
+    cascade: &Cascade<'_>,
+    mut jobs: Vec<Impact>,
+    root: &str,
+) -> Result<Vec<Object>> {
+    jobs.retain(|job| cascade.is_replaced(&job.object));
+    let predecessors = sequence::order(&cascade.before.catalog, &mut jobs, &random_id)?;
+    let declarations =
+        cascade.after.catalog.live().filter(|o| o.job.is_none() && cascade.is_replaced(o));
     let mut objects: Vec<Object> = declarations.map(|o| Object::clone(o)).collect();
     objects.extend(jobs.into_iter().map(|job| job.object));
-    objects.sort_by_key(|object| object.name != new.name);
+    objects.sort_by_key(|object| object.name != root);
     for mut predecessor in predecessors {
-        let topic = predecessor.topic().unwrap_or_default();
-        predecessor.edit.topic = refill::topic_spec(session.node, topic)?;
+        let topic = predecessor.output_topic().unwrap_or_default();
+        let mut spec = refill::topic_spec(cascade.before.node, topic)?;
+        if let Some((spec, (was, is))) = spec.as_mut().zip(cascade.sources(&predecessor.name))
+            && was.key.is_empty() != is.key.is_empty()
+            && (is.key.is_empty() || predecessor.kind() == "table")
+        {
+            refill::set_compaction(spec, !is.key.is_empty());
+        }
+        predecessor.edit.topic = spec;
         objects.push(predecessor);
     }
-    Ok((objects, lines.join("\n")))
+    Ok(objects)
 }
 
 /// Readers of a stream that continues may not have read its earlier records yet.
@@ -107,36 +171,35 @@ fn check_stream_columns(cascade: &Cascade<'_>, job: &Impact) -> Result<()> {
 
 /// Refuses a replay that cannot repeat the first run, unless the query accepts that. Returns a
 /// warning about its lookups.
-fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String>> {
+fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String>, Refusal> {
     let Some(plan) = job.plan.as_ref().filter(|_| job.replay_reason().is_some()) else {
         return Ok(None);
     };
     let (object, application) = (&job.object, job.object.id.application());
-    if let Some(topic) = object.topic().filter(|_| job.action == Action::Refill) {
-        let refused = |e: Error| cannot_backfill(&object.name, e.message());
-        session.authorize_topic(Operation::Delete, topic).map_err(refused)?;
-        // In a dry run, an earlier statement may already have decided to empty the topic.
-        let is_emptied = session.catalog.all().any(|o| o.is_dropped() && o.topic() == Some(topic));
-        if object.edit.backfill.is_none() && !is_emptied {
-            refill::check_owns_records(session.node, object, topic)?;
-        }
-    }
+    // A stream may have the only copy of a table's earlier rows.
+    let repeats_output = job.action == Action::Refill && object.edit.backfill.is_none();
     let access = session.node.host.client_access(&object.owner, &application)?;
     let applications = Applications::new(&access.properties(), REQUEST_TIMEOUT)?;
-    match applications.lost_input(&application, plan, &object.edit.state_version())? {
+    match applications.lost_input(
+        &application,
+        plan,
+        &object.edit.state_version(),
+        repeats_output,
+    )? {
         Some(why) if object.edit.backfill != Some(false) => {
-            return Err(cannot_backfill(&object.name, &why));
+            return Err(job.refusal(why));
         }
         lost => job.object.edit.is_partial = lost.is_some(),
     }
-    check_lookups(&applications, &job.object, plan)
+    check_lookups(&applications, job, plan)
 }
 
 fn check_lookups(
     applications: &Applications,
-    query: &Object,
+    job: &Impact,
     plan: &Checked,
-) -> Result<Option<String>> {
+) -> Result<Option<String>, Refusal> {
+    let query = &job.object;
     let (name, version) = (&query.name, query.edit.state_version());
     let reordered = applications.reordered_table(&query.id.application(), plan, &version)?;
     if let Some(table) = reordered.as_ref().filter(|_| query.edit.backfill.is_none()) {
@@ -145,7 +208,7 @@ fn check_lookups(
              timestamp order or before its first record. To accept that, define {name} WITH \
              (backfill = true)"
         );
-        return Err(cannot_backfill(name, &why));
+        return Err(job.refusal(why));
     }
     let global = plan.sources().find(|(_, source)| source.kind == SourceKind::Global);
     let table = reordered.or(global.map(|(_, source)| source.topic.clone()));

@@ -1,9 +1,9 @@
 //! Compiles and starts sinks.
 
-use super::node::Node;
+use super::node::{Node, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::{Object, Work, to_stored};
-use crate::protocol::Status;
+use crate::protocol::{Status, try_again};
 use serde::Deserialize;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Operation};
@@ -11,6 +11,7 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_sinks::{Environment, Relation, RelationDetails, RunningSink, Sink, TopicOffsets};
 use wellhead_streams::expr::{Expr, PSEUDO};
 use wellhead_streams::plan::{NodeOp, Plan, Source};
+use wellhead_streams::run::admin::Applications;
 use wellhead_streams::sql;
 
 /// Release 0.3 would ignore METADATA columns, but it refuses a sink with this unknown option.
@@ -32,18 +33,21 @@ pub fn compile(
     object: &Object,
     from: &str,
     mut options: Vec<(String, String)>,
+    is_dependent: bool,
 ) -> Result<(Work, String)> {
     let Session { node, caller, .. } = session;
     let source = catalog.find(from)?.0.source.as_ref().ok_or_else(|| is_computed(from))?;
     let mut details = details(catalog, from, source)?;
     let plain = to_stored(source, node.registry_for(caller).ok().as_deref());
     let sink = load(node, caller, &with_details(&plain, &details), &options)?;
-    check_mirror(session, object, &sink, &source.topic)?;
+    // The queries of a dry run, or of an edit that is being planned, do not run yet.
+    let is_live = !is_dependent && !session.is_dry_run;
+    check_mirror(session, object, &sink, &source.topic, is_live)?;
     let destination = sink.destination();
     if sink.starts_at_end() {
         details.end = match stored_end(session, object, &source.topic, &destination) {
             Some(end) => Some(end),
-            None => Some(topic_end(session, &source.topic)?),
+            None => Some(topic_end(session, &source.topic, is_live)?),
         };
     }
     if !details.metadata_columns.is_empty() {
@@ -65,7 +69,11 @@ pub fn compile(
 pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Result<RunningSink> {
     let job = object.job.as_ref().expect("only a job is started");
     let Work::Sink { source, options, .. } = &job.work else { unreachable!("it is a sink") };
+    let catalog = node.cached_catalog();
+    let writers =
+        catalog.live().filter(|o| o.output_topic().is_some_and(|t| job.reads.contains(t)));
     let environment = Environment {
+        source_version: writers.filter_map(|writer| writer.edit.refill).max(),
         client,
         prefix: object.id.application(),
         replication_factor: node.replication_factor(),
@@ -75,6 +83,14 @@ pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Res
     load(node, &object.owner, source, options)?
         .with_recovery(&object.recovery.skipped, object.recovery.replay)
         .start(&object.name, environment)
+}
+
+/// Whether the object is a sink whose target keeps the rows, unlike a webhook.
+pub fn stores_rows(node: &Node, object: &Object) -> bool {
+    let Some(Work::Sink { source, options, .. }) = object.job.as_ref().map(|job| &job.work) else {
+        return false;
+    };
+    load(node, &object.owner, source, options).ok().is_none_or(|sink| sink.stores_rows())
 }
 
 /// A sink's counts are those of its checkpoint, and are known once it has read that.
@@ -132,22 +148,43 @@ fn is_computed(name: &str) -> Error {
 }
 
 /// A table does not record which sink wrote a row, so those of a former source cannot be deleted.
-fn check_mirror(session: &Session<'_>, new: &Object, sink: &Sink, topic: &str) -> Result<()> {
+/// The new source must overwrite them all.
+fn check_mirror(
+    session: &Session<'_>,
+    new: &Object,
+    sink: &Sink,
+    topic: &str,
+    is_live: bool,
+) -> Result<()> {
     if let Some(old) = session.catalog.get(new.id)
         && let Some(job) = old.job.as_ref().filter(|job| !job.reads.contains(topic))
         && let Work::Sink { source, options, .. } = &job.work
         && let Some((_, table)) = sink.mirror()
         && load(session.node, &old.owner, source, options)
             .is_ok_and(|s| s.mirror() == sink.mirror())
+        && let Some(former) = job.reads.first()
+        && lacks_keys(session, topic, former, is_live)?
     {
         return Err(Error::invalid_arg(format!(
-            "the table {table} would keep the rows of the sink's former source. Choose another \
-             table, or run DROP SINK {}, drop {table} in PostgreSQL unless you want those rows, \
-             and create the sink again",
+            "the table {table} would keep the rows of the sink's former source, whose keys \
+             {topic} lacks. Choose another table, or run DROP SINK {}, drop {table} in \
+             PostgreSQL unless you want those rows, and create the sink again",
             new.name
         )));
     }
     Ok(())
+}
+
+fn lacks_keys(session: &Session<'_>, topic: &str, former: &str, is_live: bool) -> Result<bool> {
+    [topic, former].iter().try_for_each(|t| session.authorize_topic(Operation::Read, t))?;
+    let client = session.node.admin(session.caller)?;
+    if is_live {
+        await_writers(session, topic)?;
+    } else if session.catalog.jobs().any(|(_, job)| job.writes.contains(topic)) {
+        // Its rows are not known yet. A dependent is left to its own statement.
+        return Ok(!session.is_dry_run);
+    }
+    Applications::new(&client.access.properties(), REQUEST_TIMEOUT)?.lacks_keys(topic, former)
 }
 
 /// A replacement keeps the start of the sink that it replaces.
@@ -162,13 +199,27 @@ fn stored_end(session: &Session<'_>, new: &Object, topic: &str, to: &str) -> Opt
 }
 
 /// A topic that its query has yet to create is read whole.
-fn topic_end(session: &Session<'_>, topic: &str) -> Result<TopicOffsets> {
+fn topic_end(session: &Session<'_>, topic: &str, is_live: bool) -> Result<TopicOffsets> {
     session.authorize_topic(Operation::Read, topic)?;
+    if is_live {
+        await_writers(session, topic)?;
+    }
     let client = session.node.admin(session.caller)?;
     let Some(topic) = client.topic(topic)? else { return Ok(TopicOffsets::default()) };
     let ends = client.offsets(&topic, OffsetSpec::Latest)?;
     let offsets = topic.partitions.iter().map(|partition| partition.id).zip(ends).collect();
     Ok(TopicOffsets { topic_id: Some(topic.id.to_string()), offsets })
+}
+
+/// Waits until the topic has the results of its queries' backlog, unless they cannot run.
+fn await_writers(session: &Session<'_>, topic: &str) -> Result<()> {
+    for id in super::upstream(session, Some([topic.to_owned()].into())) {
+        if let Some(e) = super::catch_up(session, id).err().filter(|e| e.code != Code::STATE) {
+            let why = format!("the sink waits for the backlog of {topic}: {}", e.message());
+            return Err(try_again(why));
+        }
+    }
+    Ok(())
 }
 
 fn with_details(source: &str, details: &RelationDetails) -> String {

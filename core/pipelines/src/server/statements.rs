@@ -1,12 +1,12 @@
 //! Executes one statement. Everything is checked before anything changes.
 
 use super::checks::{
-    await_drops, check_is_user_topic, check_job, input_warnings, missing_topic, uses_topic,
+    await_drops, check_is_user_topic, check_job, missing_topic, partitions_warning, uses_topic,
 };
 use super::compile::{self, Compiled};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::session::Session;
-use super::{dead_letters, replace, show};
+use super::{dead_letters, renames, replace, show};
 use crate::catalog::{DesiredState, Object};
 use crate::edit::impact::feeds_backfill;
 use crate::protocol::{
@@ -45,15 +45,19 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         let (statements, mut session) = (parse_script(text)?, session.clone());
         session.is_dry_run = true;
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
+        let mut updated = Vec::new();
         for (at, statement) in statements.iter().enumerate() {
             if is_read(statement) || matches!(statement.standard(), Some(Statement::Values { .. }))
             {
                 continue;
             }
             let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
-            let request = script::request(&statements, at, &files)?;
+            let request =
+                Execute { updated: updated.clone(), ..script::request(&statements, at, &files)? };
             let execution = Execution::new(&session, &request, statement);
-            lines.push(execution.run().map_err(|e| statement.position.annotate(&e))?.message);
+            let executed = execution.run().map_err(|e| statement.position.annotate(&e))?;
+            lines.push(executed.message);
+            updated.extend(executed.updated);
             execution.staged.take().iter().for_each(|object| session.stage(object));
         }
         Ok(Executed::message(lines.join("\n")))
@@ -169,7 +173,10 @@ impl<'a> Execution<'a> {
         let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
         let old = session.catalog.get(object.id);
         if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
-            return Ok(Executed::message(format!("{name} is unchanged{warning}")));
+            let is_updated = self.request.updated.contains(&name);
+            let state =
+                if is_updated { "was updated by an earlier statement" } else { "is unchanged" };
+            return Ok(Executed::message(format!("{name} {state}{warning}")));
         }
         await_drops(session, &object)?;
         let missing = match &object.job {
@@ -190,7 +197,9 @@ impl<'a> Execution<'a> {
         let declared = object.topic().filter(|_| object.job.is_none() && partitions.is_some());
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
-        let warning = warning + &input_warnings(session, &object);
+        let warning = warning
+            + &renames::check_reader(session, &object)?
+            + &partitions_warning(session, &object, partitions)?;
         let replaces_inferred_schema = object.job.is_none()
             && object.topic() == Some(&name)
             && session.dependent_of(&object).is_some();
@@ -293,13 +302,15 @@ impl<'a> Execution<'a> {
     /// The first object is the statement's own, which a retry finds by its revision.
     fn commit_all(&self, mut objects: Vec<Object>, message: String) -> Result<Executed> {
         let Session { node, caller, version: base, is_dry_run, .. } = self.session;
+        let dependents = objects[1..].iter().filter(|object| !object.is_dropped());
+        let updated = dependents.map(|object| object.name.clone()).collect();
         if *is_dry_run {
             self.staged.replace(objects);
-            return Ok(Executed::message(message));
+            return Ok(Executed { updated, ..Executed::message(message) });
         }
         let object = Box::new(Object { revision: self.request.request_id, ..objects.remove(0) });
         objects.iter_mut().for_each(|dependent| dependent.revision = !object.revision);
-        let executed = changed(&object, message);
+        let executed = Executed { updated, ..changed(&object, message) };
         let request = NodeRequest::Commit { base: *base, object, dependents: objects };
         node.call::<()>(node.leader()?, &request, REQUEST_TIMEOUT)?;
         tracing::info!("{}: {}", caller.principal(), executed.message.escape_debug());

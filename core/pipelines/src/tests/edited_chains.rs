@@ -7,9 +7,11 @@ use wellhead_base::env::Rng;
 const ROUNDS: i64 = 2;
 const SOURCE: &str = "CREATE OR REPLACE STREAM raw (g string, v int, at timestamp, $0) \
                       WITH (partitions = 2, timestamp = 'at');";
+/// The INSERTs into the stream `merged`.
+const BRANCHES: [&str; 2] = ["SELECT g, v * $8 AS v FROM clean", "SELECT g, v FROM raw"];
 const CHAIN: [(&str, &str, &str); 5] = [
     ("STREAM", "clean", "SELECT g, $1 AS v, at FROM raw $2"),
-    ("TABLE", "sums", "SELECT $3 AS g, sum(v) AS $4 FROM clean $5 GROUP BY $3"),
+    ("TABLE", "sums", "SELECT $3 AS g, sum(v) AS $4 $9 FROM merged $5 GROUP BY $3 $9"),
     ("TABLE", "large", "SELECT * FROM sums WHERE $4 > $6"),
     ("TABLE", "overall", "SELECT count(*) AS c, sum($4) AS s FROM large"),
     (
@@ -18,7 +20,7 @@ const CHAIN: [(&str, &str, &str); 5] = [
         "SELECT g, window_start, window_end, max(v) AS $4 FROM clean GROUP BY g, $7",
     ),
 ];
-const CHOICES: [&[&str]; 8] = [
+const CHOICES: [&[&str]; 10] = [
     &["w AS v + 1", "w AS v * 3", "w AS v + 1, unused int"],
     &["w", "v"],
     &["", "WHERE v > 3", "WHERE v > 99"],
@@ -27,12 +29,23 @@ const CHOICES: [&[&str]; 8] = [
     &["", "WHERE v % 2 = 0"],
     &["0", "12"],
     &["TUMBLE(at, '1 day')", "TUMBLE(at, '4 days')"],
+    &["1", "2"],
+    &["", ", v"],
 ];
 
 fn script(chosen: &[usize], as_views: bool) -> String {
-    let create = CHAIN.map(|(kind, name, query)| {
+    let mut create = CHAIN.map(|(kind, name, query)| {
         format!("CREATE OR REPLACE {} {name} AS {query};\n", if as_views { "VIEW" } else { kind })
     });
+    let merged = if as_views {
+        format!("CREATE OR REPLACE VIEW merged AS {};\n", BRANCHES.join(" UNION ALL "))
+    } else {
+        let inserts = BRANCHES.map(|query| format!("INSERT INTO merged {query};\n")).concat();
+        format!(
+            "CREATE OR REPLACE STREAM merged (g string, v int) WITH (partitions = 2); {inserts}"
+        )
+    };
+    create[0] += &merged;
     let fill = |text: String, i: usize| text.replace(&format!("${i}"), CHOICES[i][chosen[i]]);
     (0..CHOICES.len()).fold(SOURCE.to_owned() + &create.concat(), fill)
 }
@@ -79,7 +92,8 @@ fn simulate(seed: u64) {
         }
     }
     let repeated = user.client.execute(&script(&chosen, false), TIMEOUT).unwrap();
-    assert!(repeated.iter().all(|result| result.message.ends_with("is unchanged")), "{repeated:?}");
+    let is_kept = |said: &str| said.ends_with("is unchanged") || said.ends_with("already exists");
+    assert!(repeated.iter().all(|result| is_kept(&result.message)), "{repeated:?}");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use wellhead_client::admin::{ConfigResource, NewTopic, ResourceType};
 
 impl User {
     #[track_caller]
-    fn says(&self, script: &str, parts: &[&str]) {
+    pub(super) fn says(&self, script: &str, parts: &[&str]) {
         let results = self.client.execute(script, TIMEOUT).expect(script);
         let said = results.into_iter().map(|r| r.message).collect::<Vec<_>>().join("\n");
         assert!(parts.iter().all(|part| said.contains(part)), "{script}: {said}");
@@ -14,7 +14,7 @@ impl User {
 }
 
 #[test]
-fn an_edit_that_needs_expired_input_is_refused_with_its_alternative() {
+fn an_edit_that_needs_expired_input_is_refused_unless_its_state_can_continue() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(&[ORDERS, TOTALS].concat());
@@ -29,14 +29,17 @@ fn an_edit_that_needs_expired_input_is_refused_with_its_alternative() {
     };
     user.says(&edit("", "sum(n)", ""), &["totals: migrated"]);
     assert_eq!(user.order("tea", 2)["m"], 3);
-    user.refused(&edit("", "sum(n)", "WHERE n > 1"), "no longer has all of the offsets");
+    let required = edit("WITH (backfill = true)", "sum(n)", "WHERE n > 1");
+    user.refused(&required, "no longer has all of the offsets");
+    user.says(&edit("", "sum(n)", "WHERE n > 2"), &["new rows only", "no longer has"]);
+    assert_eq!(user.order("tea", 2)["m"], 3);
     user.refused(&edit("", "sum(n * 2)", ""), "WITH (backfill = false)");
     let with = "WITH (backfill = false)";
     user.says(&edit(with, "sum(n)", "WHERE n > 1"), &["new rows only"]);
     assert_eq!(user.order("tea", 4)["m"], 7);
-    user.refused(&edit("", "sum(n)", "WHERE n > 1"), "no longer has");
+    user.refused(&required, "no longer has");
     user.says(&edit(with, "sum(n * 2)", ""), &["only the records that its sources still have"]);
-    assert_eq!(user.order("tea", 8)["m"], 28);
+    assert_eq!(user.order("tea", 8)["m"], 32);
 }
 
 #[test]
@@ -59,15 +62,25 @@ fn a_dry_run_reports_on_the_dependents_and_changes_nothing() {
     let renamed = totals.replace("AS n", "AS m");
     user.refused(&renamed, "cannot remove n from totals while best uses it");
     let both = format!("EXPLAIN SCRIPT {renamed} {}", best.replace("(n)", "(m)"));
-    user.says(&both, &["totals: migrated", "best: rebuilt", "best is unchanged"]);
-    for (other, error) in [
-        ("INSERT INTO copies SELECT * FROM orders", "delete the rows that insert_copies_1"),
-        (
-            "CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s SELECT n FROM copies",
-            "insert_s_1 would get its rows twice",
-        ),
+    user.says(
+        &both,
+        &[
+            "totals: migrated",
+            "best: rebuilt from its sources (its aggregation",
+            "best was updated",
+        ],
+    );
+    let required = filter.replace("copies", "copies WITH (backfill = true)");
+    for (insert, error) in [
+        ("copies SELECT * FROM orders", "delete the rows that q"),
+        ("s SELECT n FROM copies", "q would get its rows twice"),
     ] {
-        user.refused(&format!("EXPLAIN SCRIPT {other}; {filter}"), error);
+        let other = format!(
+            "EXPLAIN SCRIPT CREATE STREAM s (n int) WITH (partitions = 1);
+             CREATE QUERY q WITH (backfill = false) AS INSERT INTO {insert}"
+        );
+        user.refused(&format!("{other}; {required}"), error);
+        user.says(&format!("{other}; {filter}"), &["new rows only", error]);
     }
     user.refused("EXPLAIN SCRIPT DROP TABLE best;\n PAUSE best", "(line 2, column 2)");
     assert_eq!(user.values("__wellhead_catalog"), before);
@@ -137,7 +150,8 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
 
     user.run("INSERT INTO sold VALUES ('cake', 1)");
     let edit = |with| format!("CREATE OR REPLACE STREAM sold {with} AS SELECT * FROM orders");
-    user.refused(&edit(""), "may be from another producer");
+    user.says(&edit(""), &["new rows only", "may be from another producer"]);
+    assert_eq!(user.select("SELECT count(*) AS c FROM sold"), json!([{"c": 3}]));
     user.says(&format!("EXPLAIN {}", edit("WITH (backfill = true)")), &["sold: rebuilt"]);
 }
 
@@ -153,10 +167,10 @@ fn a_refill_that_would_repeat_rows_for_a_group_must_be_requested() {
     let edit = |with| {
         format!("CREATE OR REPLACE STREAM copies {with} AS SELECT item, -n AS n FROM orders")
     };
-    user.refused(&edit(""), "(billing) would get its rows twice");
+    user.says(&edit(""), &["copies: kept", "(billing) would get its rows twice"]);
     let explain = |with| format!("EXPLAIN {}", edit(with));
     user.says(&explain("WITH (backfill = true)"), &["(billing) get its rows twice"]);
-    user.says(&explain("WITH (backfill = false)"), &["new rows only"]);
+    user.says(&explain("WITH (backfill = false)").replace("-n", "n + 1"), &["new rows only"]);
 }
 
 #[test]
@@ -165,7 +179,7 @@ fn an_edit_takes_the_rest_of_its_script_into_account() {
     let (_broker, user) = open(directory.path(), &[]);
     user.run(&[ORDERS, COPIES, "INSERT INTO orders VALUES ('tea', 1)"].concat());
     user.client.catch_up(TIMEOUT).unwrap();
-    let rename = "CREATE OR REPLACE STREAM copies AS SELECT item, n AS m FROM orders;";
+    let rename = "CREATE OR REPLACE STREAM copies AS SELECT item, abs(n) AS m FROM orders;";
     let before = user.values("__wellhead_catalog");
     for refused in ["CREATE STREAM s AS SELECT n FROM copies", "CREATE STREAM s (n int)"] {
         user.refused(&format!("{rename}\n\n{refused}"), "(line 3, ");
@@ -207,4 +221,51 @@ fn a_declaration_replaces_the_inferred_schema_of_a_failed_query() {
     user.await_state("totals", "failed", "Declare the schema");
     user.says("CREATE STREAM orders (item string, n float)", &["totals: rebuilt"]);
     assert_eq!(user.order("tea", 1)["n"], 3.5);
+}
+
+#[test]
+fn without_its_input_only_an_edit_that_release_3_got_right_goes_ahead() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let orders = |with| {
+        format!(
+            "CREATE OR REPLACE STREAM orders (item string KEY, n int, at timestamp)
+             WITH (partitions = 1 {with});"
+        )
+    };
+    let days = "CREATE OR REPLACE TABLE days AS
+                SELECT item, sum(n) AS n FROM orders GROUP BY item, TUMBLE('1d');";
+    let view = "CREATE OR REPLACE VIEW large AS SELECT item, n FROM orders WHERE n > 0;";
+    user.run(&[&orders(""), days, view, &TOTALS.replace("orders", "large")].concat());
+    user.run("INSERT INTO orders VALUES ('tea', 1, 1000)");
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.admin.delete_records(&[TopicPartition::new("orders", 0).at(-1)], TIMEOUT).unwrap();
+    user.refused(&days.replace("AS n", "AS m"), "no longer has");
+    user.refused(&view.replace('0', "1"), "TABLE totals WITH (backfill = false)");
+    user.run("DROP TABLE totals; DROP VIEW large");
+
+    let retimed = orders(", timestamp = 'at'");
+    user.refused(&[&retimed, days].concat(), "no longer has");
+    user.says(&retimed, &["days keeps its definition"]);
+    user.says(&orders(", grace = '1h'"), &["days applies to new rows only"]);
+    user.run("INSERT INTO orders VALUES ('tea', 2, 1000)");
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.select("SELECT sum(n) AS n FROM days"), json!([{"n": 3}]));
+}
+
+#[test]
+fn a_column_that_a_reader_does_not_use_writes_nothing_to_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let large = "CREATE OR REPLACE TABLE large AS SELECT item, n FROM totals WHERE n > 0;";
+    let copy = "CREATE OR REPLACE TABLE copy AS SELECT * FROM totals";
+    let script = [&TOTALS.replace("CREATE", "CREATE OR REPLACE"), large, copy].concat();
+    user.run(&[ORDERS, &script].concat());
+    user.order("tea", 1);
+    user.order("tea", 2);
+    let (written, script) = (user.values("large"), script.replace("AS n", "AS n, max(n) AS top"));
+    user.says(&script, &["large is unchanged", "copy: rebuilt", "copy was updated"]);
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.values("large"), written);
+    user.says(&script, &["copy is unchanged"]);
 }

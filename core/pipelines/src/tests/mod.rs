@@ -8,8 +8,10 @@ mod edits;
 mod isolation;
 mod lookups;
 mod names;
+mod programs;
 mod pull;
 mod recovery;
+mod refills;
 mod statements;
 
 pub use bounds::simulated_volume;

@@ -64,7 +64,7 @@ fn a_refused_statement_changes_nothing() {
         ("CREATE OR REPLACE STREAM orders (item string KEY, m int)", "cannot remove n"),
         ("CREATE OR REPLACE STREAM orders (item string KEY, n string)", "type of the column n"),
         ("CREATE OR REPLACE STREAM totals AS SELECT * FROM orders", "a table into a stream"),
-        ("CREATE OR REPLACE TABLE totals AS SELECT n, count(*) FROM orders GROUP BY n", "the key"),
+        ("CREATE OR REPLACE STREAM orders (item string, n int KEY)", "change the key"),
         ("CREATE SINK s FROM orders WITH (connection = 'lake')", "lake"),
         (&with("topic = 'totals'"), "another writer"),
         (&with("topic = '_schemas'"), "is internal"),

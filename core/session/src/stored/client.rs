@@ -34,6 +34,8 @@ pub struct Client {
     /// The tables that were looked up since this client's last other call. The first lookup of any
     /// other table is fresh, so a client reads its own writes.
     synced_tables: Mutex<BTreeSet<String>>,
+    /// The index of the last submitted statement, and the dependents that its script has changed.
+    updated: Mutex<(usize, Vec<String>)>,
 }
 
 #[derive(Clone, Copy)]
@@ -59,7 +61,12 @@ impl Client {
 
     #[doc(hidden)]
     pub fn with_registry(admin: Admin, registry_properties: Vec<(String, String)>) -> Client {
-        Client { admin, registry_properties, synced_tables: Mutex::default() }
+        Client {
+            admin,
+            registry_properties,
+            synced_tables: Mutex::default(),
+            updated: Mutex::default(),
+        }
     }
 
     /// Shares an admin client's connections and credentials. Keep the result: a new client's first
@@ -116,7 +123,7 @@ impl Client {
                 self.writing(|| self.insert(into, columns.as_deref(), rows, deadline))
             }
             _ => script::request(script, at, &|i| read_files(&script[i].command))
-                .and_then(|request| self.writing(|| self.submit(request, deadline))),
+                .and_then(|request| self.writing(|| self.submit(request, at, deadline))),
         };
         result.map_err(|e| statement.position.annotate(&e))
     }
@@ -216,9 +223,19 @@ impl Client {
         Ok(StatementResult { message, rows: None, types: Vec::new() })
     }
 
-    fn submit(&self, request: Execute, deadline: Deadline) -> Result<StatementResult> {
+    fn submit(
+        &self,
+        mut request: Execute,
+        at: usize,
+        deadline: Deadline,
+    ) -> Result<StatementResult> {
+        let (last, mut updated) = std::mem::take(&mut *self.updated.lock());
+        updated.retain(|_| last < at);
+        request.updated.clone_from(&updated);
         let request_id = request.request_id;
         let mut executed: Executed = self.call(ClientRequest::Execute(request), deadline)?;
+        updated.append(&mut executed.updated);
+        *self.updated.lock() = (at, updated);
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
         if let Some(Status { state, error, .. }) = pending {
             let why = error.as_deref().unwrap_or("see SHOW QUERIES");

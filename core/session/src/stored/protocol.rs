@@ -117,6 +117,9 @@ pub struct Execute {
     /// The script's INSERT ... SELECT of which it also creates the target or a source.
     #[serde(default)]
     pub inserts: Vec<String>,
+    /// `Executed::updated` of the script's earlier statements.
+    #[serde(default)]
+    pub updated: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -126,6 +129,9 @@ pub struct Executed {
     pub rows: Vec<serde_json::Value>,
     /// The object whose node has yet to act on the statement.
     pub pending: Option<ObjectId>,
+    /// The other objects that the statement has changed.
+    #[serde(default)]
+    pub updated: Vec<String>,
 }
 
 impl Executed {

@@ -16,8 +16,8 @@ pub fn request(
     at: usize,
     files: &dyn Fn(usize) -> Result<Files>,
 ) -> Result<Execute> {
-    let replaces = matches!(script[at].standard(), Some(Statement::Replace(_)));
-    let is_insert = matches!(script[at].standard(), Some(Statement::Insert { .. }));
+    let replaces =
+        matches!(script[at].standard(), Some(Statement::Replace(_) | Statement::Insert { .. }));
     let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
     // A missing file is reported when its own statement runs.
     let following = definitions.map_while(|i| Some((script[i].text.clone(), files(i).ok()?)));
@@ -35,7 +35,8 @@ pub fn request(
         is_retry: false,
         following_positions: positions.take(following.len()).collect(),
         following,
-        inserts: if replaces || is_insert { declared_inserts(script) } else { Vec::new() },
+        updated: Vec::new(),
+        inserts: if replaces { declared_inserts(script) } else { Vec::new() },
     })
 }
 

@@ -35,7 +35,6 @@ pub struct PostgresTarget {
     attributes: Attributes,
     /// The columns of the loaded checkpoint, until the next commit.
     loaded_columns: Option<BTreeMap<String, String>>,
-    loaded_topic_id: Option<String>,
     replay: Option<Replay>,
     retry_rows: usize,
 }
@@ -53,7 +52,6 @@ impl PostgresTarget {
             offsets,
             attributes,
             loaded_columns,
-            loaded_topic_id: None,
             replay,
             retry_rows: RETRY_ROWS_MIN,
         }
@@ -83,12 +81,7 @@ impl PostgresTarget {
         };
         let is_altered = old_columns != next.columns && {
             let is_shared = offsets::is_shared(session, table)?;
-            let is_recreated = self.loaded_topic_id.as_ref().is_some_and(|id| *id != next.topic_id);
-            if is_recreated && !is_shared && schema::clear_if_retyped(session, table, &old_columns)?
-            {
-                next.warn("the topic was recreated with other types: its old rows are deleted");
-            }
-            schema::migrate(session, table, &old_columns, is_shared)?
+            schema::migrate(session, table, &old_columns, is_shared, next)?
         };
         match self.replay.take() {
             Some(Replay::DeadLetters) => failures::replay(session, table, next)?,
@@ -249,7 +242,6 @@ impl Target for PostgresTarget {
             target.offsets.load(session, &target.table, target.policy.start.is_some())
         })?;
         self.loaded_columns = Some(loaded.iter().flat_map(|c| c.columns.clone()).collect());
-        self.loaded_topic_id = loaded.as_ref().map(|c| c.topic_id.clone());
         self.replay = loaded.is_none().then_some(Replay::Topic);
         Ok(loaded)
     }
@@ -272,6 +264,12 @@ impl Target for PostgresTarget {
             // This also fails if the table was replaced before the rows locked it.
             target.offsets.store(session, &target.table, next)
         })
+    }
+
+    fn is_empty(&mut self) -> Result<bool> {
+        self.transaction(
+            |target, session| Ok(offsets::count(session, &target.table, 1)? == Some(0)),
+        )
     }
 
     fn prepare(&mut self, replay: Replay) {

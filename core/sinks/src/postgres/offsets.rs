@@ -272,7 +272,7 @@ fn may_refill(session: &mut Session, table: &Table) -> Result<bool> {
 }
 
 /// The number of rows, up to `limit`. None if the user may not read them, or it takes too long.
-fn count(session: &mut Session, table: &Table, limit: u64) -> Result<Option<u64>> {
+pub fn count(session: &mut Session, table: &Table, limit: u64) -> Result<Option<u64>> {
     let sql =
         format!("SELECT count(*)::text FROM (SELECT FROM {} LIMIT {limit}) t", table.qualified);
     let counted = session.savepoint(|session| session.query(&sql, &[]))?;

@@ -1,14 +1,15 @@
 //! Creates, alters and describes tables.
 
-use super::session::Session;
+use super::session::{NOT_ALTERABLE, ROW_REJECTED, Session};
 use super::table::{HIDDEN_RANK, RANK, Table, column_type, quote};
 use super::values::Syntax;
 use crate::relation::Column;
+use crate::target::Checkpoint;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 
-/// Marks the tables that a sink may alter.
+/// Marks the tables and columns that a sink may alter.
 const CREATED_COMMENT: &str = "Created by a Wellhead sink";
 /// Serializes CREATE TABLE, which fails when it races even with IF NOT EXISTS.
 const CREATE_LOCK: i64 = i64::from_be_bytes(*b"wellhead");
@@ -123,11 +124,17 @@ pub fn name_rank(session: &mut Session, table: &mut Table) -> Result<()> {
 
 pub fn create(session: &mut Session, table: &Table) -> Result<()> {
     let (name, definition) = (&table.qualified, table.definition());
+    let comments: String = table.columns.iter().map(|column| mark(table, column)).collect();
+    // Without IF NOT EXISTS, it fails instead of marking a table that a user has just created.
     let script = format!(
-        "CREATE TABLE IF NOT EXISTS {name} ({definition});
+        "CREATE TABLE {name} ({definition}); {comments}
          COMMENT ON TABLE {name} IS '{CREATED_COMMENT}'"
     );
     create_if_missing(session, name, &script)
+}
+
+fn mark(table: &Table, column: &Column) -> String {
+    format!("COMMENT ON COLUMN {}.{} IS '{CREATED_COMMENT}';", table.qualified, quote(&column.name))
 }
 
 pub fn is_created_by_sink(session: &mut Session, table: &Table) -> Result<bool> {
@@ -138,51 +145,64 @@ pub fn is_created_by_sink(session: &mut Session, table: &Table) -> Result<bool> 
 }
 
 /// Follows a change from the `old` columns, in a table that a sink has created. Returns whether it
-/// has altered the table.
+/// has added a column.
 pub fn migrate(
     session: &mut Session,
     table: &Table,
     old: &BTreeMap<String, String>,
     is_shared: bool,
+    next: &mut Checkpoint,
 ) -> Result<bool> {
     if !is_created_by_sink(session, table)? {
         return Ok(false);
     }
+    let (existing, qualified) = (describe(session, table)?, &table.qualified);
+    let mut added = table.columns.iter().filter(|column| !existing.contains_key(&column.name));
+    for column in added.clone() {
+        let (name, ty, comment) =
+            (quote(&column.name), column_type(&column.ty), mark(table, column));
+        session.script(&format!("ALTER TABLE {qualified} ADD {name} {ty}; {comment}"))?;
+    }
+    let created = session.query(
+        "SELECT attname::text FROM pg_attribute WHERE attrelid = $1::regclass AND NOT attisdropped \
+         AND col_description(attrelid, attnum) = $2",
+        &[qualified, CREATED_COMMENT],
+    )?;
     // The topic of a table has all of its rows, while PostgreSQL may have a stream's only copy.
     let is_mirror = !table.is_stream && !is_shared;
-    let (mut existing, mut actions) = (describe(session, table)?, Vec::new());
-    for (index, column) in table.columns.iter().enumerate() {
-        let (name, ty) = (quote(&column.name), column_type(&column.ty));
-        if existing.remove(&column.name).is_none() {
-            actions.push(format!("ADD {name} {ty}"));
-        } else if is_mirror && is_retyped(column, old) {
-            // The refill replaces the values, which may have no cast to the new type.
-            let value = if table.key.contains(&index) { &name } else { "NULL" };
-            actions.push(format!("ALTER {name} TYPE {ty} USING {value}::{ty}"));
+    for (name, attribute) in existing.iter().filter(|(name, _)| is_mirror && created.contains(name))
+    {
+        let outcome = session.savepoint(|session| {
+            match table.columns.iter().find(|column| column.name == *name) {
+                Some(column) if is_retyped(column, old) => {
+                    retype(session, table, column, attribute)
+                }
+                None if old.contains_key(name) => {
+                    session.script(&format!("ALTER TABLE {qualified} DROP {}", quote(name)))
+                }
+                _ => Ok(()),
+            }
+        })?;
+        match outcome {
+            Err(e) if [ROW_REJECTED, NOT_ALTERABLE].contains(&e.code) => {
+                next.warn(&format!("the column {name} stays as it was: {}", e.message()));
+            }
+            outcome => outcome?,
         }
     }
-    let removed = existing.keys().filter(|name| is_mirror && old.contains_key(*name));
-    actions.extend(removed.map(|name| format!("DROP {}", quote(name))));
-    if !actions.is_empty() {
-        session.script(&format!("ALTER TABLE {} {}", table.qualified, actions.join(", ")))?;
-    }
-    Ok(!actions.is_empty())
+    Ok(added.next().is_some())
 }
 
-/// A change of type discards a column's values, which a recreated topic cannot restore. Returns
-/// whether it has deleted those rows.
-pub fn clear_if_retyped(
-    session: &mut Session,
-    table: &Table,
-    old: &BTreeMap<String, String>,
-) -> Result<bool> {
-    let clears = !table.is_stream
-        && table.value_columns().iter().any(|i| is_retyped(&table.columns[*i], old))
-        && is_created_by_sink(session, table)?;
-    if clears {
-        session.script(&format!("DELETE FROM {}", table.qualified))?;
+/// Fails unless every value survives, because the topic may not have all rows of the table.
+fn retype(session: &mut Session, table: &Table, column: &Column, old: &Attribute) -> Result<()> {
+    let (table, name, ty) = (&table.qualified, quote(&column.name), column_type(&column.ty));
+    let cast = format!("{name}::text::{ty}");
+    session.script(&format!("LOCK TABLE {table}"))?;
+    let differs = format!("EXISTS (SELECT FROM {table} WHERE {cast}::{} <> {name})", old.ty);
+    if session.holds(&differs, &[])? {
+        return Err(Error::new(NOT_ALTERABLE, format!("{ty} cannot hold all of its values")));
     }
-    Ok(clears)
+    session.script(&format!("ALTER TABLE {table} ALTER {name} TYPE {ty} USING {cast}"))
 }
 
 fn is_retyped(column: &Column, old: &BTreeMap<String, String>) -> bool {

@@ -29,6 +29,8 @@ pub const ROW_REJECTED: Code = Code::INVALID_RECORD;
 pub const ROW_DEPENDS: Code = Code::NOENT;
 /// The row violates a unique or exclusion constraint.
 pub const ROW_CONFLICTS: Code = Code::DUPLICATE_RESOURCE;
+/// A view depends on a column, or its values have no cast to another type.
+pub const NOT_ALTERABLE: Code = Code::UNSUPPORTED_FEATURE;
 
 /// The address and credentials of a database.
 #[derive(Clone)]
@@ -141,6 +143,9 @@ fn to_error(error: tokio_postgres::Error) -> Error {
         // No partition was found.
         SqlState::CHECK_VIOLATION if error.constraint().is_none() => ROW_DEPENDS,
         SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => ROW_CONFLICTS,
+        SqlState::DEPENDENT_OBJECTS_STILL_EXIST
+        | SqlState::FEATURE_NOT_SUPPORTED
+        | SqlState::CANNOT_COERCE => NOT_ALTERABLE,
         _ if is_rejection => ROW_REJECTED,
         _ => Code::FAIL,
     };

@@ -5,9 +5,44 @@ use crate::bugs::{self, Bug};
 use crate::policy::WriteMode;
 use crate::source::Input;
 use crate::target::{Checkpoint, Replay};
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 
 impl Task {
+    /// After an edit has written the topic again, the sink starts over, and only without rows.
+    pub(super) fn follow_source_version(
+        &mut self,
+        stored: Option<&Checkpoint>,
+        next: &mut Checkpoint,
+    ) -> Result<()> {
+        let source_version = self.policy.source_version.or(next.source_version);
+        if let Some(stored) = stored.filter(|stored| stored.source_version != source_version)
+            && (stored.topic_id != next.topic_id || !self.has_read_current_records(stored)?)
+        {
+            if stored.written > 0 && !self.target.is_empty()? {
+                return Err(Error::invalid_arg(format!(
+                    "an edit has written {} again, and the target has rows from before that: \
+                     choose another table or path, or drop the table",
+                    self.policy.topic
+                )));
+            }
+            let (version, epoch) = (next.version, next.epoch);
+            *next = Checkpoint { version, epoch, ..self.first_checkpoint()? };
+            self.target.prepare(Replay::Topic);
+        }
+        next.source_version = source_version;
+        Ok(())
+    }
+
+    /// Release 0.3 removes the version from a checkpoint, so the offsets must confirm a difference.
+    fn has_read_current_records(&mut self, stored: &Checkpoint) -> Result<bool> {
+        for (&partition, &offset) in &stored.offsets {
+            if offset > self.source.bounds(partition)?.start {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// The sink starts once its table is rewritten, so only earlier records have the old name.
     pub(super) fn mark_rename(&mut self, next: &mut Checkpoint) -> Result<()> {
         let (old, new) = (&next.columns, &self.policy.columns);

@@ -19,6 +19,10 @@ pub struct OutputChange {
     pub rows: bool,
     /// These are new, or have other values.
     pub columns: BTreeSet<String>,
+    /// Those of them that are new, and null in the written rows.
+    pub added: BTreeSet<String>,
+    /// Those new ones that the written rows have under another name, which is gone.
+    pub renamed: BTreeSet<String>,
 }
 
 /// By topic.
@@ -30,11 +34,19 @@ impl OutputChange {
             return OutputChange::default();
         };
         let was = exact_lineage(old, &InputChanges::new()).swap_remove(was);
+        let unmarked = exact_lineage(new, &InputChanges::new()).swap_remove(is);
+        let (added, removed) = (only_in(&unmarked, &was), only_in(&was, &unmarked));
+        let is_renamed = |name: &&String| {
+            removed.iter().any(|old| was.origin(old) == unmarked.origin(name))
+                || !removed.is_empty() && inputs.values().any(|i| i.renamed.contains(*name))
+        };
         let is = exact_lineage(new, inputs).swap_remove(is);
         let columns = is.columns.iter().filter(|column| !was.columns.contains(column));
         OutputChange {
             rows: was.rows != is.rows || shape == Kind::Stream && was.time != is.time,
             columns: columns.map(|column| column.name.clone()).collect_btree(),
+            renamed: added.iter().filter(is_renamed).cloned().collect_btree(),
+            added,
         }
     }
 
@@ -52,6 +64,8 @@ pub struct StateChange {
     pub incompatibility: Option<String>,
     /// Why a table needs a replay of its sources to equal a fresh run.
     pub replay_reason: Option<String>,
+    /// Whether all rows of the new table can be written from the state.
+    pub has_all_rows: bool,
     /// The topics that the old plan did not read from their beginning, and the new one does.
     pub new_sources: BTreeSet<String>,
 }
@@ -59,7 +73,7 @@ pub struct StateChange {
 impl StateChange {
     pub fn between(old: &Checked, new: &Checked) -> StateChange {
         let changes = compare(&describe(old), new);
-        let incompatibility = first_rebuild(&changes);
+        let incompatibility = first_rebuild(&changes).map(|store| incompatibility(new, store));
         let added = new.sources().map(|(_, source)| source).filter(|source| {
             !source.from_latest && source_of(old, &source.topic).is_none_or(|s| s.from_latest)
         });
@@ -72,6 +86,7 @@ impl StateChange {
             .or_else(|| incompatibility.clone())
             .or_else(|| replay_reason(old, new).map(str::to_owned)),
             incompatibility,
+            has_all_rows: has_all_rows(old, new),
             new_sources,
         }
     }
@@ -79,14 +94,17 @@ impl StateChange {
 
 /// Whether the result depends on a topic's earlier records, and not just on its current rows.
 pub fn reads_history(plan: &Checked, topic: &str) -> bool {
-    let timed = (0..plan.nodes.len()).filter(|at| {
-        let node = &plan.nodes[*at];
-        matches!(node.kind, NodeKind::Plan(_))
-            && !has_dead_letters(plan, *at)
-            && (node.shape == Kind::Stream || evicts_rows(plan, *at))
-    });
-    let above = plan.ancestors(timed);
+    let mut outputs = plan.leaves();
+    outputs.retain(|at| !has_dead_letters(plan, *at));
+    let mut above = plan.history_of(outputs);
+    above.extend(plan.ancestors((0..plan.nodes.len()).filter(|at| evicts_rows(plan, *at))));
     plan.sources().any(|(at, source)| source.topic == topic && above.contains(&at))
+}
+
+/// Whether the result depends on a column of a topic.
+pub fn reads_column(plan: &Checked, topic: &str, column: &str) -> bool {
+    let change = OutputChange { columns: [column.to_owned()].into(), ..OutputChange::default() };
+    !OutputChange::between(plan, plan, &[(topic.to_owned(), change)].into()).is_empty()
 }
 
 /// Whether the sources have only gained or lost columns that the result does not depend on.
@@ -109,17 +127,21 @@ fn replay_reason(old: &Checked, new: &Checked) -> Option<&'static str> {
     let recorded: Vec<_> = exact_stores(old).into_iter().map(|(_, layout)| layout).collect();
     if first_rebuild(&match_stores(&recorded, &exact_stores(new), new)).is_some() {
         return Some("other rows reach its state");
-    } else if OutputChange::between(old, new, &InputChanges::new()).is_empty() {
-        return None;
     }
+    let is_changed = !OutputChange::between(old, new, &InputChanges::new()).is_empty();
+    (is_changed && !has_all_rows(old, new)).then_some("its state does not have all of the new rows")
+}
+
+fn has_all_rows(old: &Checked, new: &Checked) -> bool {
     let rereads_table = new
         .sources()
         .any(|(_, is)| is.kind != SourceKind::Stream && source_of(old, &is.topic) != Some(is));
-    let (table, _) = result(new)?;
-    let is_stored = is_in_one_store(new, table)
-        && !evicts_rows(new, table)
-        && !new.reads_record_metadata(table);
-    (rereads_table || !is_stored).then_some("its state does not have all of the new rows")
+    result(new).is_some_and(|(table, _)| {
+        !rereads_table
+            && is_in_one_store(new, table)
+            && !evicts_rows(new, table)
+            && !new.reads_record_metadata(table)
+    })
 }
 
 fn is_in_one_store(plan: &Checked, table: usize) -> bool {
@@ -133,11 +155,27 @@ fn is_in_one_store(plan: &Checked, table: usize) -> bool {
     }
 }
 
-fn first_rebuild(changes: &[(String, StoreChange)]) -> Option<String> {
-    changes.iter().find_map(|(store, change)| match change {
-        StoreChange::Rebuild(reason) => Some(format!("store {store}: {reason}")),
-        _ => None,
-    })
+fn first_rebuild(changes: &[(String, StoreChange)]) -> Option<&str> {
+    let rebuilt = changes.iter().find(|(_, change)| matches!(change, StoreChange::Rebuild(_)));
+    rebuilt.map(|(store, _)| store.as_str())
+}
+
+/// Names the part of the statement that a store belongs to.
+fn incompatibility(plan: &Checked, store: &str) -> String {
+    let node = plan.nodes.iter().find(|n| n.store.as_ref().is_some_and(|s| s.name == store));
+    let part = match node.map(|node| &plan.plan.nodes[node.origin].op) {
+        Some(NodeOp::Aggregate(_)) => "its aggregation",
+        Some(NodeOp::Join(_) | NodeOp::UnboundedJoin(_)) => "its join",
+        Some(NodeOp::Rank(_) | NodeOp::Over(_)) => "its ranking or OVER window",
+        _ => "it",
+    };
+    format!("{part} needs other rows or columns than it has stored")
+}
+
+/// The names of the columns that `other` lacks.
+fn only_in(lineage: &Lineage, other: &Lineage) -> BTreeSet<String> {
+    let names = lineage.columns.iter().map(|column| &column.name);
+    names.filter(|name| other.columns.iter().all(|c| c.name != **name)).cloned().collect_btree()
 }
 
 fn source_of<'a>(plan: &'a Checked, topic: &str) -> Option<&'a Source> {

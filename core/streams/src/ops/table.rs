@@ -71,14 +71,25 @@ pub struct Materialize {
     node: usize,
     codec: TableCodec,
     rules: Rules,
+    /// Emit-on-change (KIP-557): a record with the stored row and timestamp is no update. An edit
+    /// upstream writes such records, if it changes only columns that this plan does not read.
+    drops_idempotent_updates: bool,
 }
 impl Materialize {
     pub fn new(node: usize, schema: &Arc<Schema>) -> Materialize {
-        Materialize { node, codec: TableCodec::new(schema), rules: Rules::KafkaStreams }
+        let (codec, rules) = (TableCodec::new(schema), Rules::KafkaStreams);
+        Materialize { node, codec, rules, drops_idempotent_updates: false }
     }
 
     pub(crate) fn of(plan: &crate::plan::Checked, node: usize) -> Materialize {
-        Materialize { rules: plan.rules(node), ..Materialize::new(node, &plan.nodes[node].schema) }
+        let (rules, origin) = (plan.rules(node), &plan.plan.nodes[plan.nodes[node].origin]);
+        Materialize {
+            rules,
+            drops_idempotent_updates: rules == Rules::Standard
+                && origin.inputs.is_empty()
+                && plan.feeds_only_sql_tables(node),
+            ..Materialize::new(node, &plan.nodes[node].schema)
+        }
     }
 
     /// Applies a chunk to the table and counts the skipped rows. Returns the changes with their old
@@ -132,7 +143,11 @@ impl Materialize {
                 ops.push(op);
             };
             table.enforce_budget()?;
+            let mut is_idempotent = false;
             let old = table.lookup(key, &mut None)?.map(|e| {
+                is_idempotent = self.drops_idempotent_updates
+                    && e.time == chunk.times[i]
+                    && e.row == values.get(i);
                 olds.push(e.row);
                 olds.len() - 1
             });
@@ -146,6 +161,7 @@ impl Materialize {
             table.put(key, values.get(i), chunk.times[i]);
             match old {
                 None => emit((0, i), Op::Insert),
+                Some(_) if is_idempotent => {}
                 Some(old) => {
                     emit((1, old), Op::Before);
                     emit((0, i), Op::After);

@@ -10,6 +10,7 @@ mod compose;
 mod describe;
 mod extension;
 mod frame;
+mod history;
 mod json;
 mod names;
 pub(crate) mod properties;

@@ -64,7 +64,7 @@ impl CheckedNode {
     }
 
     /// A column as an expression over the node's input.
-    fn definition(&self, column: &str) -> Expr {
+    pub(super) fn definition(&self, column: &str) -> Expr {
         match self.op() {
             Some(NodeOp::Select { columns, .. } | NodeOp::SelectKey { columns }) => {
                 columns.iter().rfind(|(name, _)| name == column).map(|(_, e)| e.clone())

@@ -2,18 +2,19 @@
 
 use super::client_config::ClientConfig;
 use super::commit_log::{self, CommitLog, latest_versions, version_of};
-use super::deploy::{has_lost_records, is_joined_table, missing_records, reordered_table};
+use super::deploy::{has_lost_records, missing_records, needs_history, reordered_table};
 use super::lookup::endpoints_topic;
 use super::manifest::{
     self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
 };
 use super::port::{Cluster, KafkaCluster};
-use super::ranges::Connection;
+use super::ranges::{Connection, partitions_of};
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::source_table;
 use super::topics;
 use crate::engine::joined_tables;
-use crate::plan::{Checked, SourceKind};
+use crate::evolve::edit::reads_history;
+use crate::plan::Checked;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -222,12 +223,14 @@ impl Applications {
         application: &str,
         plan: &Checked,
         state_version: &str,
+        repeats_output: bool,
     ) -> Result<Option<String>> {
         let connection = self.connection();
         let committed = self.replayed_offsets(application, state_version)?;
         for (_, source) in plan.sources() {
             let topic = &source.topic;
-            let needs_history = source.kind == SourceKind::Stream || is_joined_table(plan, topic);
+            let needs_history =
+                needs_history(plan, source) || repeats_output && reads_history(plan, topic);
             let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
             for (tp, extent) in connection.log_extents(partitions)? {
                 let position = &committed[&tp];
@@ -262,6 +265,31 @@ impl Applications {
             plan,
             &self.replayed_offsets(application, state_version)?,
         )
+    }
+
+    /// Whether a table lacks a key that another has. Compares hashes of the other's first million.
+    #[doc(hidden)]
+    pub fn lacks_keys(&self, table: &str, other: &str) -> Result<bool> {
+        const KEYS_MAX: usize = 1_000_000;
+        let (connection, mut is_missing) = (self.connection(), BTreeMap::new());
+        let counts = topics::existing(connection.cluster)?;
+        for topic in [other, table] {
+            let partitions = partitions_of(topic, counts.get(topic).copied().unwrap_or(0));
+            connection.read(connection.extents(partitions)?, |set| {
+                for record in set.iter() {
+                    let key = wellhead_base::fnv::hash(&[record.key.unwrap_or_default()]);
+                    if topic == table {
+                        is_missing.entry(key).and_modify(|m| *m = record.value.is_none());
+                    } else if record.value.is_none() {
+                        is_missing.remove(&key);
+                    } else if is_missing.len() < KEYS_MAX {
+                        is_missing.insert(key, true);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        Ok(is_missing.into_values().any(|is_missing| is_missing))
     }
 
     /// The committed offsets, without those of the sources that this `state.version` replaces.

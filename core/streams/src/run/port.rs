@@ -12,6 +12,7 @@ use super::supervision::Supervision;
 use super::transactional_id::{self, IdFile};
 use super::transactions::{KafkaTransactions, Transactions};
 use crate::topic_schema::{self, TopicSchema, Types};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,6 +98,10 @@ pub trait Cluster {
     /// Commits for a group that has no members.
     fn commit_idle(&self, group: &str, offsets: &[TopicPartitionOffset]) -> Result<()>;
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>>;
+    /// False if each of these offsets is known to have a record, an aborted one or a marker.
+    fn may_have_gaps(&self, _tp: &TopicPartition, _offsets: Range<i64>) -> Result<bool> {
+        Ok(true)
+    }
     /// Whether a topic is known to have one replica, in a cluster of several brokers.
     fn lacks_replicas(&self, _topic: &str) -> bool {
         false
@@ -392,6 +397,19 @@ impl Cluster for KafkaCluster {
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<(String, Result<()>)>> {
         let topics = topics.to_vec();
         self.admin_request(move |admin, timeout| admin.create_topics(&topics, timeout, false))
+    }
+    fn may_have_gaps(&self, tp: &TopicPartition, offsets: Range<i64>) -> Result<bool> {
+        /// Each scan has a timeout of its own.
+        const SCAN_OFFSETS: i64 = 100_000;
+        for start in offsets.clone().step_by(SCAN_OFFSETS as usize) {
+            let (tp, part) = (tp.clone(), start..offsets.end.min(start + SCAN_OFFSETS));
+            match self.admin_request(move |admin, timeout| admin.has_gaps(tp, part, timeout)) {
+                Ok(false) => {}
+                Err(e) if e.code == Code::OFFSET_OUT_OF_RANGE => return Ok(true),
+                outcome => return outcome,
+            }
+        }
+        Ok(false)
     }
     fn lacks_replicas(&self, topic: &str) -> bool {
         let topic = topic.to_owned();

@@ -77,10 +77,6 @@ impl Compiler<'_> {
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
             return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
-        } else if object.edit.backfill == Some(true) {
-            return Err(Error::invalid_arg(
-                "an INSERT cannot backfill a shared stream: use CREATE STREAM ... AS",
-            ));
         }
         let mut plan = self.plan(statement, object)?;
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;

@@ -1,7 +1,7 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
 use super::compacted::CONVERTED;
-use super::joined_tables::{has_lost_records, is_joined_table, reordered_table};
+use super::joined_tables::{has_lost_records, reordered_table};
 use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
@@ -305,7 +305,6 @@ impl Deployer<'_> {
         offsets: &mut Offsets,
     ) -> Result<()> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
-        let is_stored_query = self.connection.cluster.supervision().is_some();
         let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
         // What was last read of the tables, and the cleaner may have changed during the read.
         let (mut unverified, mut tail_reads) = (OffsetRanges::new(), 0..TAIL_READS_MAX);
@@ -326,7 +325,7 @@ impl Deployer<'_> {
                 // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
                 let may_advance = source.kind == SourceKind::Table
                     && !source.from_latest
-                    && target.replaces_all_below(at, &tables, is_stored_query);
+                    && target.replaces_all_below(at, &tables);
                 let reads_to_end = may_advance
                     && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
                 if reads_to_end || target.is_added_table(observed, at) {
@@ -344,9 +343,6 @@ impl Deployer<'_> {
                 ranges.insert(tp, range);
             }
         }
-        // Of these tables, the current rows suffice.
-        let snapshots: BTreeSet<TopicPartition> =
-            unverified.keys().filter(|_| is_stored_query).cloned().collect_btree();
         // Several processes commit at different event times. Where no old state fixes the offsets,
         // the replay stops at the earliest of them, so that the slower partitions are not late.
         let aligns = target.manifest.stores.len() == target.rebuilds.len();
@@ -461,9 +457,7 @@ impl Deployer<'_> {
             }
             checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
         }
-        unread.retain(|tp, range| {
-            !range.is_empty() && !paused.contains(tp) && !snapshots.contains(tp)
-        });
+        unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(observed, target, &unread)?;
         if !nodes.is_empty()
             && let Some(table) = reordered_table(self.connection, plan, &observed.committed)?
@@ -507,7 +501,7 @@ impl Deployer<'_> {
         Ok(upstream)
     }
 
-    /// Offsets without records are transaction markers, unless the topic is compacted.
+    /// Fails if offsets without records are due to compaction, and not to transactions.
     fn check_gaps(
         &self,
         observed: &ObservedState,
@@ -522,7 +516,7 @@ impl Deployer<'_> {
             if self.config.rebuild != Rebuild::Partial
                 && gaps.keys().any(|tp| *tp.topic == source.topic)
                 && self.connection.cleanup_policy(&source.topic)?.compacts
-                && self.may_lack_records(observed, target, &source.topic)?
+                && self.may_lack_records(observed, &source.topic)?
             {
                 return Err(
                     self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic))
@@ -532,14 +526,8 @@ impl Deployer<'_> {
         Ok(())
     }
 
-    /// Only the records of a joined table are counted.
-    fn may_lack_records(
-        &self,
-        observed: &ObservedState,
-        target: &TargetState,
-        topic: &str,
-    ) -> Result<bool> {
-        let mut may_lack = !is_joined_table(&target.plan, topic);
+    fn may_lack_records(&self, observed: &ObservedState, topic: &str) -> Result<bool> {
+        let mut may_lack = false;
         for commit in observed.inputs().filter(|o| *o.topic == *topic) {
             may_lack = may_lack || has_lost_records(self.connection, commit)?;
         }

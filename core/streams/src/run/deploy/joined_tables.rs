@@ -14,11 +14,13 @@ pub fn is_joined_table(plan: &Checked, topic: &str) -> bool {
 }
 
 /// Whether a source partition has fewer records than were read. Where those were not counted, each
-/// offset stands for one.
+/// gap in its batches stands for one.
 pub fn has_lost_records(connection: Connection<'_>, commit: &TopicPartitionOffset) -> Result<bool> {
     let (first, read) = (consumed(commit).start, checkpoint(commit).read_records(commit.offset));
     let expected = read.count + (read.start - first).max(0);
-    Ok(expected > 0 && connection.count(&commit.tp(), first..read.end)? < expected)
+    Ok(expected > 0
+        && connection.cluster.may_have_gaps(&commit.tp(), first..read.end)?
+        && connection.count(&commit.tp(), first..read.end)? < expected)
 }
 
 /// A table whose records were not written in the order of their timestamps and the stream's.

@@ -121,13 +121,18 @@ fn history_sources<'a>(
     plan: &'a Checked,
     store: &str,
 ) -> impl Iterator<Item = &'a Source> + use<'a> {
-    let above = plan.ancestors([store_node(plan, store)]).into_iter();
-    let above = plan.ancestors(above.filter(|at| {
-        plan.nodes[*at].shape == Kind::Stream && matches!(plan.nodes[*at].kind, NodeKind::Plan(_))
-    }));
+    let above = plan.history_of([store_node(plan, store)].into());
     plan.sources()
         .filter(move |(at, s)| above.contains(at) && s.kind != SourceKind::Global)
         .map(|(_, s)| s)
+}
+
+/// Whether a rebuild of all stores needs every record of a source.
+pub fn needs_history(plan: &Checked, source: &Source) -> bool {
+    let mut stores = plan.nodes.iter().filter_map(|node| node.store.as_ref());
+    source.kind == SourceKind::Stream
+        || is_joined_table(plan, &source.topic)
+        || stores.any(|store| history_sources(plan, &store.name).any(|needed| needed == source))
 }
 
 impl Deployer<'_> {

@@ -172,7 +172,9 @@ impl SinkDiff<'_> {
     /// Adds the records to write. Returns how many rows stay that the result lacks, and that the
     /// application may have written.
     pub fn collect(&self, out: &mut SinkRows) -> Result<u64> {
-        let (prefix, tag, mut kept) = (topic_prefix(self.topic), self.writer_id, 0);
+        let (prefix, mut kept) = (topic_prefix(self.topic), 0);
+        let tag = self.tag(&prefix)?;
+        let tag = tag.as_deref();
         self.result.scan(&prefix, &mut |row| {
             if self.is_needed(&row)? { out.put(SinkRow { tag, ..row }) } else { Ok(()) }
         })?;
@@ -180,7 +182,8 @@ impl SinkDiff<'_> {
             return Ok(0);
         };
         contents.scan(&prefix, &mut |row| {
-            let is_ours = row.tag.map(|found| tag.is_some_and(|id| found.starts_with(id)));
+            let is_ours =
+                row.tag.map(|found| self.writer_id.is_some_and(|id| found.starts_with(id)));
             let is_current = |new: SinkRow<'_>| {
                 new.value == row.value
                     || new.value.is_some() && self.changes.may_overwrite_with(&new)
@@ -199,6 +202,18 @@ impl SinkDiff<'_> {
             Ok(())
         })?;
         Ok(kept)
+    }
+
+    /// The records are backdated, so their tag says up to which time the topic's history is mixed.
+    fn tag(&self, prefix: &[u8]) -> Result<Option<Vec<u8>>> {
+        let mut latest_ms = 0;
+        for rows in self.contents.into_iter().chain([self.result]) {
+            rows.scan(prefix, &mut |row| {
+                latest_ms = latest_ms.max(row.time);
+                Ok(())
+            })?;
+        }
+        Ok(self.writer_id.map(|id| [id, format!("rebuilt={latest_ms}").as_bytes()].concat()))
     }
 
     fn is_needed(&self, row: &SinkRow<'_>) -> Result<bool> {

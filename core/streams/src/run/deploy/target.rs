@@ -535,7 +535,7 @@ impl TargetState {
     }
 
     /// Whether all that depends on a table source is a rebuilt table or one of these sinks.
-    pub fn replaces_all_below(&self, source: usize, sinks: &BTreeSet<&str>, is_sql: bool) -> bool {
+    pub fn replaces_all_below(&self, source: usize, sinks: &BTreeSet<&str>) -> bool {
         let is_below = |at: usize| self.plan.ancestors([at]).contains(&source);
         let nodes = self.plan.nodes.iter().enumerate();
         let mut below = nodes
@@ -544,19 +544,12 @@ impl TargetState {
             self.manifest.stores.keys().filter(|store| is_below(store_node(&self.plan, store)));
         stores.all(|store| self.rebuilds.contains_key(store))
             && self.plan.plan.nodes.iter().all(|node| !matches!(node.op, NodeOp::DeadLetters))
+            && !self.plan.history_of(self.plan.leaves()).contains(&source)
             && below.all(|(_, node)| match &node.kind {
                 NodeKind::Plan(NodeOp::Sink(sink)) => {
                     node.shape == Kind::Table && sinks.contains(sink.topic.as_str())
                 }
                 NodeKind::Plan(NodeOp::Foreach { .. }) => false,
-                // SQL passes a table's rows through these with distinct keys, as in UNION ALL.
-                NodeKind::Plan(
-                    NodeOp::ToStream
-                    | NodeOp::Select { .. }
-                    | NodeOp::SelectKey { .. }
-                    | NodeOp::Merge,
-                ) if is_sql => true,
-                NodeKind::Plan(_) => node.shape == Kind::Table,
                 _ => true,
             })
     }

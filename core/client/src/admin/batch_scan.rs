@@ -1,5 +1,4 @@
-//! Finds records by their batches' producer ids, which a consumer does not see. Not a stable
-//! interface.
+//! Searches the headers of record batches, which a consumer does not see. Not a stable interface.
 
 use super::Admin;
 use super::call::{AdminCall, outcome};
@@ -14,6 +13,13 @@ use wellhead_wire::messages::fetch_request::{FetchPartition, FetchRequest, Fetch
 
 const FETCH_BYTES: i32 = 4 << 20;
 
+#[derive(Clone)]
+enum Search {
+    /// A record of none of these producers.
+    Foreign(Vec<i64>),
+    Gap,
+}
+
 impl Admin {
     /// The first of these offsets that has a record of another producer, committed or not.
     #[doc(hidden)]
@@ -21,11 +27,32 @@ impl Admin {
         &self,
         tp: TopicPartition,
         offsets: Range<i64>,
-        producer_id: Option<i64>,
+        producer_ids: &[i64],
         timeout: Duration,
     ) -> Result<Option<i64>> {
-        self.run("reading producer ids", timeout, |mut call| async move {
-            call.retry(|call| scan(call, tp.clone(), offsets.clone(), producer_id)).await
+        self.search_batches(tp, offsets, Search::Foreign(producer_ids.to_vec()), timeout)
+    }
+
+    /// Whether compaction has removed a record, an aborted record or a marker from these offsets.
+    #[doc(hidden)]
+    pub fn has_gaps(
+        &self,
+        tp: TopicPartition,
+        offsets: Range<i64>,
+        timeout: Duration,
+    ) -> Result<bool> {
+        Ok(self.search_batches(tp, offsets, Search::Gap, timeout)?.is_some())
+    }
+
+    fn search_batches(
+        &self,
+        tp: TopicPartition,
+        offsets: Range<i64>,
+        search: Search,
+        timeout: Duration,
+    ) -> Result<Option<i64>> {
+        self.run("reading batch headers", timeout, |mut call| async move {
+            call.retry(|call| scan(call, tp.clone(), offsets.clone(), search.clone())).await
         })
     }
 }
@@ -34,7 +61,7 @@ async fn scan(
     call: AdminCall,
     tp: TopicPartition,
     mut offsets: Range<i64>,
-    producer_id: Option<i64>,
+    search: Search,
 ) -> Result<Option<i64>> {
     let topics = call.refresh_metadata(&[&tp.topic]).await?.topics;
     let topic_id = topics.first().ok_or(Error::code(Code::UNKNOWN_TOPIC_OR_PART))?.id;
@@ -57,9 +84,16 @@ async fn scan(
             outcome(partition.error_code, None)?;
             for batch in Batches::new(partition.records.as_deref().unwrap_or_default()) {
                 let batch = batch.map_err(|e| Error::new(Code::BAD_MSG, format!("{tp}: {e}")))?;
-                let has_records = !batch.is_control() && batch.record_count() > 0;
-                if has_records && Some(batch.producer_id()) != producer_id {
-                    return Ok(Some(batch.base_offset().max(offsets.start)));
+                let (base, records) = (batch.base_offset(), i64::from(batch.record_count()));
+                let is_found = match &search {
+                    Search::Foreign(own) => {
+                        !batch.is_control() && records > 0 && !own.contains(&batch.producer_id())
+                    }
+                    Search::Gap if offsets.is_empty() => false,
+                    Search::Gap => base > offsets.start || records <= batch.last_offset() - base,
+                };
+                if is_found {
+                    return Ok(Some(base.max(offsets.start)));
                 }
                 offsets.start = batch.last_offset() + 1;
             }
