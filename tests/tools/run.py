@@ -196,6 +196,7 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "upgrade": lambda: [
         *pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
         *pytest("TLS upgrade", 1, "tests/interop/test_tls_cluster.py", "-m", "upgrade"),
+        *pytest("key index rollback", 1, "tests/interop/test_key_index.py", "-m", "upgrade"),
     ],
     "packages": lambda: pytest("packages", 1, "tests/packages"),
     "interop": lambda: pytest(
