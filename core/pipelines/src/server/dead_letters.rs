@@ -11,7 +11,7 @@ use wellhead_client::admin::{ConfigResource, ResourceType};
 use wellhead_streams::Format;
 use wellhead_streams::format::InputCheck;
 use wellhead_streams::plan::{NodeOp, Plan, Sink, SourceKind};
-use wellhead_streams::run::{App, SKIP_ADVICE};
+use wellhead_streams::run::{App, EXCLUSION_PREFIX, SKIP_ADVICE};
 use wellhead_streams::sql::stored::RecoveryAction;
 
 /// Errors and warnings travel in every heartbeat. This leaves room for the SKIP statement.
@@ -102,12 +102,14 @@ pub fn apply(
         recovery.replay = request_id.max(1);
         return Ok(format!("{name} replays its dead letters{when}"));
     };
-    if !is_record_name(&record) {
+    let input = record.strip_prefix(EXCLUSION_PREFIX).filter(|input| input.contains('@'));
+    let position = input.unwrap_or(&record);
+    if !is_record_name(position) {
         return Err(Error::invalid_arg(format!(
             "SKIP takes a record such as 'orders-0@17': copy it from the error of {name}"
         )));
     }
-    if let Some((topic, _)) = record.split_once('@').and_then(|(at, _)| at.rsplit_once('-'))
+    if let Some((topic, _)) = position.split_once('@').and_then(|(at, _)| at.rsplit_once('-'))
         && !topic.starts_with(&application)
         && job.iter().all(|job| !job.reads.contains(topic))
     {

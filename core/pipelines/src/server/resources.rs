@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Host;
-use wellhead_streams::run::Supervision;
+use wellhead_streams::run::{SKIP_ADVICE, Supervision};
 
 #[derive(Default)]
 pub struct NodeResources(Mutex<BTreeMap<ObjectId, Arc<QueryResources>>>);
@@ -71,10 +71,13 @@ impl QueryResources {
         let text = super::advice::for_stored_query(e.message());
         let is_too_large = e.code == Code::INVALID_TRANSACTION_TIMEOUT
             || e.code == Code::CRIT_SYS_RESOURCE && text.contains("budget");
-        if !is_too_large || self.shrink_steps() {
+        let passes_record = self.supervision.take_restart();
+        if !is_too_large || self.shrink_steps() || passes_record {
             return Error::new(e.code, text);
         }
-        let text = format!("{text}. It runs again after a replacement or RESUME {}", self.name);
+        let (text, skip) = text.split_at(text.rfind(SKIP_ADVICE).unwrap_or(text.len()));
+        let text =
+            format!("{text}. It runs again after a replacement or RESUME {}{skip}", self.name);
         self.exceeded.lock().insert(Error::new(e.code, text)).clone()
     }
 

@@ -3,6 +3,8 @@
 use super::SkipList;
 use crate::chunk::{Chunk, Origin};
 use crate::format::{Format, from_base64};
+use crate::types::Field;
+use arrow_array::ArrayRef;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -172,6 +174,14 @@ impl std::fmt::Display for DeadLetter {
         }
         write!(f, ": {}", self.reason)
     }
+}
+
+/// The key of the first row as JSON, shortened for an error message.
+pub fn key_excerpt(fields: &[Field], columns: &[ArrayRef]) -> Result<String> {
+    let (mut json, mut ends) = (Vec::new(), Vec::new());
+    Format::Json.encoder(fields)?.encode(columns, &mut json, &mut ends)?;
+    let key = ends.first().map_or(&b"{}"[..], |end| &json[..(*end).min(3 * KEY_EXCERPT_BYTES)]);
+    Ok(String::from_utf8_lossy(key).into_owned())
 }
 
 /// A collision-resistant name for some bytes: 128 bits of their SHA-256.

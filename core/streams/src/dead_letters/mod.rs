@@ -1,12 +1,14 @@
 //! What happens to a record that cannot be read, computed or written. No I/O: `run::dead_letters`
 //! stores and replays such records. See docs/guides/dead-letters.md.
 
+mod exclusions;
 mod letter;
 mod sink_rules;
 mod skip_list;
 #[cfg(test)]
 mod tests;
 
-pub use letter::{DeadLetter, RecordPosition, digest};
+pub use exclusions::{EXCLUSION_PREFIX, OversizedRecords, with_exclusion_advice};
+pub use letter::{DeadLetter, RecordPosition, digest, key_excerpt};
 pub use sink_rules::{SinkRules, TopicLimits};
 pub use skip_list::{SKIP_ADVICE, SkipList};

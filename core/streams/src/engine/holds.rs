@@ -110,7 +110,7 @@ impl Task {
     }
 
     /// Returns whether the operator has to advance.
-    fn set_hold(&mut self, node: usize, time: i64) -> bool {
+    pub(super) fn set_hold(&mut self, node: usize, time: i64) -> bool {
         let operator = self.operators.get_mut(&node).expect("it is in the task's subtopology");
         let hold = self.holds.get_mut(&node).expect("each timed operator has a hold");
         operator.set_hold(time);
@@ -120,7 +120,7 @@ impl Task {
         hold.deferred.is_some_and(|d| d.min(time) > hold.reached || time > before && d > before)
     }
 
-    fn advance_to_hold(&mut self, env: &mut TaskContext<'_>, node: usize) -> Result<()> {
+    pub(super) fn advance_to_hold(&mut self, env: &mut TaskContext<'_>, node: usize) -> Result<()> {
         let OperatorHold { time, deferred, .. } = self.holds[&node];
         self.with_operator(env, node, |op, cx| {
             op.advance(deferred.unwrap_or(NEVER).min(time), cx)
@@ -167,10 +167,9 @@ impl Engine {
         self.advance_sender_holds();
         self.update_skew_holds();
         // Holds fall first, because what one operator emits must not advance the next too far.
-        for rises in [false, true] {
-            for (&node, inputs) in &shared.holds.operators {
-                has_advanced |= self.update_operator(node, inputs, rises)?;
-            }
+        self.lower_holds()?;
+        for (&node, inputs) in &shared.holds.operators {
+            has_advanced |= self.update_operator(node, inputs, true)?;
         }
         for (&node, inputs) in &shared.holds.repartitions {
             let hold = self.hold_of(node, inputs, None);
@@ -182,14 +181,25 @@ impl Engine {
         Ok(has_advanced)
     }
 
+    pub(super) fn lower_holds(&mut self) -> Result<()> {
+        for (&node, inputs) in &self.shared.clone().holds.operators {
+            self.update_operator(node, inputs, false)?;
+        }
+        Ok(())
+    }
+
+    /// Whether a hold on this operator may reach a timed operator in another process.
+    pub(super) fn holds_other_processes(&self, node: usize) -> bool {
+        self.may_have_peers && self.shared.holds.group(node).is_some_and(|g| g.repartitions_buffers)
+    }
+
     fn update_operator(&mut self, node: usize, inputs: &TimeInputs, rises: bool) -> Result<bool> {
         let common = (!inputs.repartitions.is_empty()).then(|| self.hold_of(node, inputs, None));
-        let mut has_advanced = false;
+        let mut risen = Vec::new();
         // One partition cannot trail itself. And a hold in another process would decide which of
         // its repartitioned rows are late, which must not depend on timing.
         let waits_for_live = (common.is_some() || inputs.all_sources().count() > 1)
-            && !(self.may_have_peers
-                && self.shared.holds.group(node).is_some_and(|g| g.repartitions_buffers));
+            && !self.holds_other_processes(node);
         for id in self.tasks_in(self.shared.plan.nodes[node].subtopology) {
             let mut hold = common.unwrap_or_else(|| self.hold_of(node, inputs, Some(id)));
             if !waits_for_live {
@@ -198,20 +208,18 @@ impl Engine {
             let task = self.task(id)?;
             let time = if rises { hold.time() } else { hold.time().min(task.holds[&node].time) };
             if task.set_hold(node, time) && rises {
-                self.with_task(id, |task, env| task.advance_to_hold(env, node))?;
-                self.needs_flush.insert(id);
-                has_advanced = true;
+                risen.push((id, time));
             }
         }
-        self.progressed |= has_advanced;
-        if has_advanced {
-            self.process_repartitioned()?;
+        if risen.is_empty() {
+            return Ok(false);
         }
-        Ok(has_advanced)
+        self.progressed = true;
+        self.raise_holds(node, &risen).map(|()| true)
     }
 
     /// Processes the rows that were repartitioned in memory, and no others.
-    fn process_repartitioned(&mut self) -> Result<()> {
+    pub(super) fn process_repartitioned(&mut self) -> Result<()> {
         let mut progressed = true;
         while std::mem::take(&mut progressed) {
             for id in self.queued.clone() {

@@ -166,6 +166,7 @@ impl SourceReader {
         if self.source.strict {
             bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
+        bad.extend(self.skipped.excluded(topic, partition, input.offsets));
         self.dates.iter().for_each(|at| truncate_to_days(&mut columns[*at]));
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());

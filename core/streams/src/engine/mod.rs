@@ -7,9 +7,11 @@
 //! changes: every record before `first_waiting` is then reflected in the state and the outputs.
 //! docs/guides/event-time.md explains the watermarks.
 
+mod blame;
 mod boundary;
 mod checkpoint;
 mod clock_skew;
+mod closing;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
@@ -51,6 +53,7 @@ mod tests;
 mod timing;
 mod watermark;
 
+pub(crate) use blame::RecordCost;
 pub(crate) use boundary::{SinkWatermark, SourceDemand, WriterProgress};
 pub use checkpoint::Checkpoint;
 pub(crate) use clock_skew::CLOCK_SKEW_MAX_MS;
@@ -496,9 +499,9 @@ impl Engine {
         Ok(())
     }
 
-    /// No row waits in any queue.
+    /// No row waits in any queue, and no result is overdue.
     pub fn is_idle(&self) -> bool {
-        self.queued.is_empty()
+        self.queued.is_empty() && !self.is_closing()
     }
 
     /// Lets other partitions run up to the time of these records, which are not processed. Returns

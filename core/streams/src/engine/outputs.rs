@@ -3,6 +3,7 @@
 //! A window that closes, or a join with many matches, can emit more than the memory budget for one
 //! row. The older records then wait on disk.
 
+use super::blame::StepDeadline;
 use crate::chunk::Origin;
 use crate::format::NULL_KEY;
 use crate::headers::Headers;
@@ -95,6 +96,9 @@ pub struct Outputs {
     batches: VecDeque<OutputBatch>,
     overflow: Option<Overflow>,
     pub(super) cost: StepCost,
+    pub(super) deadline: Option<StepDeadline>,
+    /// The node at which one row has exceeded the memory budget.
+    pub(super) failed_row_at: Option<usize>,
 }
 
 struct Overflow {

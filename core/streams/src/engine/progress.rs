@@ -43,7 +43,8 @@ impl Task {
         let inputs = self.inbox.queues.iter().filter(|(port, q)| {
             chosen(port.node) && (q.remote || self.sources.contains_key(&port.node))
         });
-        inputs.map(|(_, q)| q.complete).min().unwrap_or(i64::MAX)
+        let limit = if self.is_closing { NEVER } else { i64::MAX };
+        inputs.map(|(_, q)| q.complete).fold(limit, i64::min)
     }
 }
 

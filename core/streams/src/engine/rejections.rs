@@ -66,6 +66,7 @@ impl Rejections {
             let is_future = dead.columns[1].as_string::<i32>().value(row).ends_with(FUTURE_ADVICE);
             let keeps = self.policy.keeps_unreadable
                 || self.policy.keeps_future && is_future
+                || !self.policy.skipped.excluded(&topic, partition, &[offset]).is_empty()
                 || self.policy.skipped.contains(&at.to_string());
             let letter = keeps.then(|| Box::new(unreadable(dead, row).at(Some(at.clone()))));
             held.lock().records.insert(at, letter);
@@ -300,7 +301,10 @@ impl Engine {
         self.note_replayed_row((id, node), &rows, input);
         // After a start, no step has set the holds yet.
         self.update_holds()?;
-        self.with_task(id, |task, env| task.forward(env, node, 0, rows))?;
+        self.blame(Some(at.clone()), &mut |engine| {
+            engine.with_task(id, |task, env| task.forward(env, node, 0, rows.clone()))?;
+            engine.process_repartitioned()
+        })?;
         self.needs_flush.insert(id);
         Ok(true)
     }

@@ -4,13 +4,15 @@
 //! TCP's slow start. During a slice, the rest of each queue looks as if it were not fetched yet.
 //! The order of rows is therefore unchanged, and a commit may follow any slice.
 
+use super::blame::RecordCost;
 use super::inbox::{InputQueue, NEVER, QueueId, QueueItem};
 use super::outputs::StepCost;
 use super::queued_rows::QueuedRows;
 use super::{Engine, RepartitionMode, TaskId};
 use crate::chunk::{Chunk, Op};
+use crate::dead_letters::RecordPosition;
 use crate::plan::{Checked, NodeKind, NodeOp};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::env::Clock;
@@ -27,7 +29,7 @@ pub(crate) struct StepLimit {
     pub clock: Arc<dyn Clock>,
     /// See `StepCost::write_bytes`.
     pub write_bytes: usize,
-    /// Each slice has one record per queue.
+    /// Each slice has one record, or the results of one deadline.
     pub is_minimal: bool,
 }
 
@@ -38,6 +40,16 @@ pub(super) struct Slicer {
     /// By node: how many rows each of its queues gives to the next slice.
     rows: BTreeMap<usize, usize>,
     has_backlog: bool,
+    /// The operators that have closed a slice of windows in this step.
+    pub closed: BTreeSet<usize>,
+    /// Of this step's records that were processed alone.
+    pub largest: Option<RecordCost>,
+}
+
+impl Slicer {
+    pub fn limit(&self) -> Option<&StepLimit> {
+        self.limit.as_ref().map(|(limit, _)| limit)
+    }
 }
 
 /// The part of a queue that follows the current slice.
@@ -61,16 +73,18 @@ impl Engine {
         let now_ms = limit.as_ref().map(|limit| limit.clock.mono_ms());
         (self.slicer.limit, self.slicer.has_backlog) = (limit.zip(now_ms), false);
         self.outputs.cost = StepCost::default();
+        self.slicer.closed.clear();
+        self.tasks.values_mut().for_each(|task| task.is_closing = false);
     }
 
     pub(crate) fn end_step(&mut self) -> StepCost {
-        self.slicer.limit = None;
+        (self.slicer.limit, self.outputs.deadline) = (None, None);
         self.outputs.cost
     }
 
-    /// Whether the last step stopped at its limit, and left rows for the next.
+    /// Whether the last step stopped at its limit, and left work for the next.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.slicer.has_backlog && !self.is_idle()
+        self.slicer.has_backlog && !self.queued.is_empty() || self.is_closing()
     }
 
     /// How many records to feed before the next step. A pushed-down UNNEST expands them at once.
@@ -89,21 +103,60 @@ impl Engine {
         let Some((limit, _)) = self.slicer.limit.as_ref().filter(|_| !force) else {
             return self.run_queued(force);
         };
-        let rows_max = self.slice_rows_max(limit.is_minimal);
+        let (is_minimal, mut is_blocked) = (limit.is_minimal, false);
+        let rows_max = self.slice_rows_max(is_minimal);
         loop {
             let (used, rows) = (self.used_share(), self.outputs.cost.input_rows);
             // Rows that were repartitioned in memory are processed even beyond the limit.
-            let is_over = used >= 1.0 && rows > 0;
-            let slices = self.hide_tails(if is_over { 0 } else { rows_max })?;
+            let is_over = used >= 1.0 && rows > 0 || self.is_closing();
+            let only =
+                if is_minimal && !is_blocked && !is_over { self.first_queue() } else { None };
+            let slices = self.hide_tails(if is_over { 0 } else { rows_max }, only)?;
             let has_more = slices.iter().any(|slice| slice.tail.is_some());
-            self.run_queued(false)?;
+            let time = self.deferrable_time(&slices, only.is_some());
+            let is_held = time.map_or(Ok(false), |time| self.defer_closings(time))?;
+            let record = only.and_then(|(id, queue)| self.first_record(id, queue));
+            self.blame(record, &mut |engine| engine.run_queued(false))?;
             // The next slice should take half of a step.
             self.restore_tails(slices, (0.5 / (self.used_share() - used)).min(GROWTH_MAX));
-            if !has_more || self.outputs.cost.input_rows == rows {
+            if is_held {
+                self.update_holds()?;
+            }
+            is_blocked = self.outputs.cost.input_rows == rows;
+            if !has_more || is_blocked && only.is_none() {
                 self.slicer.has_backlog = has_more && is_over;
                 return Ok(());
             }
         }
+    }
+
+    /// The queue with the earliest item.
+    fn first_queue(&self) -> Option<(TaskId, QueueId)> {
+        let heads = self.queued.iter().flat_map(|id| {
+            let queues = self.tasks[id].inbox.queues.iter();
+            queues.filter_map(|(port, queue)| {
+                Some((queue.items.front().filter(|item| !item.volatile)?.key(), *port, *id))
+            })
+        });
+        heads.min().map(|(_, port, id)| (id, port))
+    }
+
+    /// None unless the queue is that of a source.
+    fn first_record(&self, id: TaskId, port: QueueId) -> Option<RecordPosition> {
+        let task = self.tasks.get(&id).filter(|task| task.sources.contains_key(&port.node))?;
+        let offset = task.inbox.queues[&port].items.front()?.rows.as_ref()?.first_offset()?;
+        let topic = self.topic_by_node[&port.node].as_str().into();
+        Some(RecordPosition { topic, partition: id.partition, offset })
+    }
+
+    /// The time that a slice reaches, unless that can make one of its own rows late.
+    fn deferrable_time(&self, slices: &[QueueSlice], is_one_record: bool) -> Option<i64> {
+        let mut items =
+            slices.iter().flat_map(|s| &self.tasks[&s.task].inbox.queues[&s.queue].items);
+        items.try_fold(None, |time: Option<i64>, item| {
+            let is_timely = |rows: &QueuedRows| is_one_record && rows.first_time() == item.key();
+            item.rows.as_ref().is_none_or(is_timely).then(|| time.max(Some(item.key())))
+        })?
     }
 
     fn slice_rows_max(&self, is_minimal: bool) -> usize {
@@ -118,7 +171,7 @@ impl Engine {
     }
 
     /// How much of its limit the step has used.
-    fn used_share(&self) -> f64 {
+    pub(super) fn used_share(&self) -> f64 {
         let Some((limit, started_ms)) = &self.slicer.limit else { return 0.0 };
         let (cost, budget) = (self.outputs.cost, self.shared.budget.as_ref());
         let queued_max = budget.map_or(QUEUED_BYTES_MAX, |budget| 2 * budget.step_bytes());
@@ -127,8 +180,13 @@ impl Engine {
         time.max(written).max(cost.queued_bytes as f64 / queued_max as f64)
     }
 
-    /// Leaves one slice in each queue whose rows a committed offset would bring back.
-    fn hide_tails(&mut self, rows_max: usize) -> Result<Vec<QueueSlice>> {
+    /// Leaves one slice in each queue whose rows a committed offset would bring back, or `only` in
+    /// one of them.
+    fn hide_tails(
+        &mut self,
+        rows_max: usize,
+        only: Option<(TaskId, QueueId)>,
+    ) -> Result<Vec<QueueSlice>> {
         let mut slices = Vec::new();
         for id in self.queued.clone() {
             let task = self.tasks.get_mut(&id).expect("a queued task is open");
@@ -138,6 +196,7 @@ impl Engine {
                     && (is_source || self.repartition_mode == RepartitionMode::Topics)
                 {
                     let rows = self.slicer.rows.get(&port.node).copied().unwrap_or(1);
+                    let rows = if only.is_none_or(|only| only == (id, port)) { rows } else { 0 };
                     let tail = queue.hide_tail(rows.min(rows_max), is_source)?;
                     slices.push(QueueSlice { task: id, queue: port, rows: queue.rows(), tail });
                 }

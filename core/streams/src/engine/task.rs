@@ -1,6 +1,7 @@
 //! A task: the operators of one subtopology for one partition (Kafka Streams' `StreamTask`).
 
 use super::ExecutionPlan;
+use super::blame::StepDeadline;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::failed_values::ArgumentGuard;
 use super::future_timestamps::FutureBound;
@@ -13,6 +14,7 @@ use super::slicing::entries_per_row;
 use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
+use crate::dead_letters::key_excerpt;
 use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
@@ -86,6 +88,8 @@ pub(super) struct Task {
     pub idle_domains: BTreeSet<usize>,
     /// The current rows are from such a domain, so their watermark must not make them late.
     pub is_resuming: bool,
+    /// Results are due that the step had no room for. See `closing`.
+    pub is_closing: bool,
     /// The greatest stamp of what was processed.
     pub read_at: i64,
     /// When rows were last processed.
@@ -114,6 +118,7 @@ impl Task {
             idle_limits: BTreeMap::new(),
             idle_domains: BTreeSet::new(),
             is_resuming: false,
+            is_closing: false,
             read_at: NEVER,
             active_ms: 0,
             counters: Counters::default(),
@@ -208,6 +213,7 @@ impl Task {
         self.uncommitted.clear();
         self.outbox.clear();
         self.idle_limits.clear();
+        self.is_closing = false;
         for (node, source) in shared.plan.sources() {
             // Merged topics may differ in their number of partitions.
             if self.readers.contains_key(&node)
@@ -302,19 +308,30 @@ impl Task {
                 let rows = next_rows(&chunk, from, rows_max, shared.step_bytes);
                 let used = match limits::check_result("a row", chunk_bytes(&rows) / rows.len()) {
                     Ok(()) => self.offer(env, node, reader, rows)?,
-                    Err(e) => {
-                        let rejector = RowRejector::new(shared, node, reader.0);
-                        let rejector = rejector.filter(|r| r.handles(&e) && rows.len() == 1);
-                        let Some(rejector) = rejector else { return Err(e) };
-                        rejector
-                            .reject(&rows, e.message(), &mut self.dropped_records)
-                            .map(|()| 1)?
-                    }
+                    Err(e) => self.reject_large_row(env, node, reader.0, &rows, &e).map(|()| 1)?,
                 };
                 (from, rows_max) = (from + used, 2 * used);
             }
         }
         Ok(())
+    }
+
+    /// Makes a dead letter of a row of `node` that exceeds the budget, or fails with its key.
+    fn reject_large_row(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        reader: usize,
+        row: &Chunk,
+        e: &Error,
+    ) -> Result<()> {
+        let rejector = RowRejector::new(env.shared, node, reader);
+        if let Some(rejector) = rejector.filter(|r| r.handles(e) && row.len() == 1) {
+            return rejector.reject(row, e.message(), &mut self.dropped_records);
+        }
+        env.outputs.failed_row_at = Some(reader);
+        let key = key_excerpt(row.schema.key_fields(), row.key_columns())?;
+        Err(Error::new(e.code, format!("for the key {key}, {}", e.message())))
     }
 
     /// Passes rows of `node` to one reader. Returns how many it took: all, without a budget.
@@ -372,6 +389,7 @@ impl Task {
         let mut act = Some(act);
         while let Some(op) = self.operators.get_mut(&node) {
             limits::check_cancelled()?;
+            env.outputs.deadline.as_ref().map_or(Ok(()), StepDeadline::check)?;
             env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
             let mut cx = Cx {
                 tables: &mut self.tables,
@@ -383,8 +401,10 @@ impl Task {
             };
             let policy = env.shared.failure_policies[node];
             let failures = policy.begin();
-            act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx))?;
-            let unfinished = op.resume(&mut cx)?;
+            let acted = act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx));
+            let unfinished = acted.and_then(|()| op.resume(&mut cx)).inspect_err(|_| {
+                env.outputs.failed_row_at = env.shared.fails_by_row(node).then_some(node);
+            })?;
             policy.finish(failures, env.shared, cx.told)?;
             for (port, chunk) in cx.out {
                 if port == 0 && env.shared.timing.nodes[node].restamps {

@@ -10,7 +10,7 @@
 use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
-use super::{Cx, NO_KEY, Operator, Readers, SkippedRows};
+use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, nth_deadline};
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
@@ -607,6 +607,15 @@ impl Operator for GroupBy {
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.stream_time = self.stream_time.max(time);
         self.round(cx)
+    }
+
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        let windows = self.open_windows.iter().take_while(|_| self.spec.emit == Emit::Final);
+        let deadlines = windows.flat_map(|(start, window)| {
+            let closes = start.saturating_add(self.size()).saturating_add(self.spec.grace_ms);
+            std::iter::repeat_n(closes, window.keys.len())
+        });
+        Ok(nth_deadline(deadlines, results, until))
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -259,6 +259,10 @@ pub trait Operator: Send {
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
+    /// The stream time by which about `results` buffered results are due, unless it exceeds `until`.
+    fn closing_time(&mut self, _results: usize, _until: i64) -> Result<Option<i64>> {
+        Ok(None)
+    }
     /// Keeps rows from advancing event time beyond `time`. The task calls `advance` when it rises.
     fn set_hold(&mut self, _time: i64) {}
     /// Shows a lookup join the rows of its table that are still queued.
@@ -422,6 +426,11 @@ fn build_aggregate(
             Box::new(sliding::SlidingWindows::new(node, &spec, schema, readers, rules)?)
         }
     })
+}
+
+/// `Operator::closing_time` for results with these ascending deadlines.
+fn nth_deadline(deadlines: impl Iterator<Item = i64>, results: usize, until: i64) -> Option<i64> {
+    deadlines.take_while(|deadline| *deadline <= until).nth(results - 1)
 }
 
 /// How many rows an operator collects before it emits them and lets the task `resume` it.

@@ -15,7 +15,7 @@ use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
-use super::{Cx, Operator, Readers};
+use super::{Cx, Operator, Readers, nth_deadline};
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -481,6 +481,18 @@ impl Operator for SessionWindows {
     fn advance(&mut self, time: i64, cx: &mut Cx<'_>) -> Result<()> {
         self.stream_time = self.stream_time.max(time);
         self.round(cx)
+    }
+
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        if self.emit != Emit::Final || self.ends.len() < results {
+            return Ok(None);
+        }
+        let (delay, mut popped) = (self.gap.saturating_add(self.grace).saturating_add(1), vec![]);
+        let ends = std::iter::from_fn(|| self.ends.pop().inspect(|entry| popped.push(*entry)));
+        let deadlines = ends.map(|Reverse((end, ..))| end.saturating_add(delay));
+        let time = nth_deadline(deadlines, results, until);
+        self.ends.extend(popped);
+        Ok(time)
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -15,7 +15,7 @@ use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
-use super::{Cx, Operator, Readers};
+use super::{Cx, Operator, Readers, nth_deadline};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
 use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
@@ -417,6 +417,12 @@ impl Operator for SlidingWindows {
         // A row that expires before its commit is not logged, so closed windows may be incomplete.
         self.evict_closed(true);
         Ok(())
+    }
+
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        let starts = self.starts.iter().take_while(|_| self.emit == Emit::Final);
+        let closes = |start| self.end(start).saturating_add(self.grace).saturating_add(1);
+        Ok(nth_deadline(starts.map(|(start, _)| closes(*start)), results, until))
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

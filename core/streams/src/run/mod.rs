@@ -58,7 +58,10 @@ pub use topics::default_topic_config;
 #[doc(hidden)]
 pub use upstream::{StoredWriter, StoredWriters};
 #[doc(hidden)]
-pub use {crate::dead_letters::SKIP_ADVICE, dead_letters::DeadLetterCounts};
+pub use {
+    crate::dead_letters::{EXCLUSION_PREFIX, SKIP_ADVICE},
+    dead_letters::DeadLetterCounts,
+};
 #[doc(hidden)]
 pub use {
     crate::state::spill::{DiskGuard, DiskWrite},

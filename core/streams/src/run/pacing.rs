@@ -1,5 +1,6 @@
 //! Sizes commits to the rate at which the cluster accepts records, like a congestion window.
 
+use crate::engine::RecordCost;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use wellhead_base::{Code, Error};
 
@@ -16,7 +17,7 @@ const COMMIT_TARGET_MS: i64 = 30_000;
 const MINIMAL_ROWS: usize = 50_000;
 
 /// What one commit covers.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub struct Work {
     pub started_ms: i64,
     pub rows: usize,
@@ -24,6 +25,8 @@ pub struct Work {
     pub bytes: usize,
     /// The time spent waiting for the producer.
     pub write_ms: i64,
+    /// Known while slices are minimal.
+    pub largest: Option<RecordCost>,
 }
 
 impl Work {
@@ -61,7 +64,7 @@ impl Pacer {
     /// How much may be added before the next commit.
     pub fn room_bytes(&self) -> Option<usize> {
         let window = self.window_bytes?.min(self.ceiling_bytes);
-        Some(window.saturating_sub(self.open.map_or(0, |work| work.bytes)))
+        Some(window.saturating_sub(self.open.as_ref().map_or(0, |work| work.bytes)))
     }
 
     pub fn is_minimal(&self) -> bool {
@@ -70,10 +73,12 @@ impl Pacer {
 
     pub fn on_step(&mut self, step: Work) {
         if step.rows > 0 || step.bytes > 0 {
-            let open = self.open.get_or_insert(Work { rows: 0, bytes: 0, write_ms: 0, ..step });
+            let open =
+                self.open.get_or_insert(Work { started_ms: step.started_ms, ..Work::default() });
             open.rows += step.rows;
             open.bytes = open.bytes.saturating_add(step.bytes);
             open.write_ms += step.write_ms;
+            open.largest = open.largest.take().max(step.largest);
         }
     }
 
@@ -112,7 +117,7 @@ impl Pacer {
 
     /// Makes transactions smaller than one that has timed out. Returns false if most of it came
     /// from one minimal slice, which cannot be divided.
-    pub fn on_timeout(&mut self, work: Work) -> bool {
+    pub fn on_timeout(&mut self, work: &Work) -> bool {
         let window = self.window_bytes.unwrap_or(usize::MAX).min(self.ceiling_bytes);
         let is_divisible = !self.is_minimal() || work.bytes / 2 < window;
         if self.is_minimal() && work.is_large() {

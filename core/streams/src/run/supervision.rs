@@ -1,6 +1,7 @@
 //! What a node shares with the successive runs of one stored query.
 
 use super::port::Producer;
+use crate::dead_letters::OversizedRecords;
 use crate::state::spill::{DiskGuard, DiskWrite};
 use std::cell::Cell;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub struct Supervision {
     pub memory_bytes: AtomicUsize,
     /// Set by each delivery report, which shows progress within a step.
     pub has_written: AtomicBool,
+    pub(super) oversized: Arc<OversizedRecords>,
 }
 
 impl Supervision {
@@ -31,7 +33,13 @@ impl Supervision {
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),
             has_written: false.into(),
+            oversized: Arc::default(),
         }
+    }
+
+    /// Whether the next run will pass the record at which the last one has failed.
+    pub fn take_restart(&self) -> bool {
+        self.oversized.take_restart()
     }
 
     pub(super) fn guard(self: &Arc<Self>, producer: Box<dyn Producer>) -> Box<dyn Producer> {

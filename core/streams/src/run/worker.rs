@@ -120,7 +120,8 @@ impl Worker {
         let options = EngineOptions::new(config.application.clone());
         let (declared_plan, suspects, waiting_since) =
             (without_self_joins(&plan), Vec::new(), None);
-        let settings = Settings::parse(&config.client).expect("`App::start` has validated them");
+        let mut settings =
+            Settings::parse(&config.client).expect("`App::start` has validated them");
         if let Some(bytes) = settings.state_max_bytes {
             // Even an empty record takes a value in every column.
             let columns =
@@ -128,6 +129,10 @@ impl Worker {
             config.poll_records = config.poll_records.min((bytes / 16 / (8 * columns)).max(64));
         }
         let (cluster, shutdown) = (Rc::<dyn Cluster>::from(cluster), status.shutdown.clone());
+        Arc::make_mut(&mut settings.dead_letters.skipped).oversized = match cluster.supervision() {
+            Some(node) => Some(node.oversized.clone()),
+            None => (!settings.fixed_identity).then(Arc::default),
+        };
         let mut pacer = Pacer::new(config.is_exactly_once(), config.commit_interval_ms);
         if cluster.supervision().is_some_and(|node| node.has_minimal_steps.load(Relaxed)) {
             pacer.minimize();

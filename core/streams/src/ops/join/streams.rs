@@ -13,7 +13,7 @@ use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
 use crate::ops::paging::{EntryInfo, Pageable};
-use crate::ops::{Cx, NO_VALUE, Operator, SkippedRows, TableCodec};
+use crate::ops::{Cx, NO_VALUE, Operator, SkippedRows, TableCodec, nth_deadline};
 use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::state::rows;
 use crate::state::{KeyIndex, Store};
@@ -469,6 +469,11 @@ impl Operator for StreamStreamJoin {
         self.close(&mut out);
         self.expire();
         self.emit_results(None, out, cx)
+    }
+
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        let deadlines = self.unmatched.keys().map(|(end, _)| end.saturating_add(1));
+        Ok(nth_deadline(deadlines, results, until))
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

@@ -12,7 +12,7 @@ use super::tables;
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
 use crate::ops::paging::{EntryInfo, Pageable, push_group};
-use crate::ops::{Cx, Operator, SkippedRows, TableCodec, with_values};
+use crate::ops::{Cx, Operator, SkippedRows, TableCodec, nth_deadline, with_values};
 use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{Store, TableStore};
@@ -255,6 +255,11 @@ impl Operator for TemporalJoin {
         self.join_due_rows(cx.tables.get(&self.table), &mut out)?;
         self.expire_versions(cx.tables.get(&self.table))?;
         self.emit_results(out, cx)
+    }
+
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        let deadlines = self.buffer.keys().map(|(time, _)| time.saturating_add(self.grace));
+        Ok(nth_deadline(deadlines, results, until))
     }
 
     fn store(&mut self) -> Option<&mut dyn Store> {

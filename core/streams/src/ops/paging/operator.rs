@@ -233,6 +233,11 @@ impl Operator for PagedOperator {
         self.pager.changed = true;
         self.pager.operator.emit_if_empty(cx)
     }
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        let in_memory = self.pager.operator.closing_time(results, until)?;
+        Ok(self.pager.nth_deadline(results, in_memory.unwrap_or(until))?.or(in_memory))
+    }
+
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(&mut self.pager)
     }

@@ -139,6 +139,18 @@ impl Pager {
         self.deadlines.earliest.is_some_and(|earliest| earliest <= time)
     }
 
+    /// `Operator::closing_time` for the groups on disk.
+    pub fn nth_deadline(&self, mut results: usize, until: i64) -> Result<Option<i64>> {
+        let mut deadline = until;
+        if self.is_due(until) {
+            self.deadlines.table.scan(&[], &mut |key, _| {
+                (deadline, results) = (rows::sortable_time_of(key), results - 1);
+                Ok(results > 0 && deadline <= until)
+            })?;
+        }
+        Ok((results == 0 && deadline <= until).then_some(deadline))
+    }
+
     /// Forgets the deadlines that stream time has reached.
     pub fn retire(&mut self, due: &DueGroups) {
         let now = self.time().unwrap_or(i64::MIN);

@@ -94,6 +94,22 @@ impl DueEntries {
         DueEntries(vec![kind])
     }
 
+    /// `Operator::closing_time` for entries that are due `delay_ms` after their time.
+    pub fn nth_deadline(
+        &self,
+        store: &SortedStore,
+        delay_ms: i64,
+        mut results: usize,
+        until: i64,
+    ) -> Result<Option<i64>> {
+        let mut deadline = until;
+        store.scan_from(&self.0[..1], &self.0, &mut |key, _| {
+            (deadline, results) = (split_timed_key(key)?.0.saturating_add(delay_ms), results - 1);
+            Ok(results > 0 && deadline <= until)
+        })?;
+        Ok((results == 0 && deadline <= until).then_some(deadline))
+    }
+
     /// Removes the next entry, unless it is later than `through`.
     pub fn pop(&mut self, store: &mut SortedStore, through: i64) -> Result<Option<Entry>> {
         let mut next = None;

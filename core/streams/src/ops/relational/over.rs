@@ -227,6 +227,10 @@ impl Operator for OverWindow {
         Ok(!done)
     }
 
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        DueEntries::new(ROW).nth_deadline(&self.store, self.delay_ms, results, until)
+    }
+
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(&mut self.store)
     }

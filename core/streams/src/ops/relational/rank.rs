@@ -397,6 +397,13 @@ impl Operator for TopN {
         Ok(unfinished)
     }
 
+    fn closing_time(&mut self, results: usize, until: i64) -> Result<Option<i64>> {
+        if !self.spec.emit_final {
+            return Ok(None);
+        }
+        DueEntries::new(TIMER).nth_deadline(&self.store, self.spec.grace_ms, results, until)
+    }
+
     fn store(&mut self) -> Option<&mut dyn Store> {
         Some(&mut self.store)
     }

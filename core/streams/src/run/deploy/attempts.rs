@@ -14,10 +14,12 @@ impl Deployer<'_> {
     /// Keeps the output of a replay's steps from piling up.
     pub(super) fn replay_limit(&self) -> StepLimit {
         let node = self.connection.cluster.supervision();
+        let oversized = self.dead_letters.settings.skipped.oversized.as_ref();
         StepLimit {
             clock: self.connection.clock.clone(),
             write_bytes: usize::MAX,
-            is_minimal: node.is_some_and(|node| node.has_minimal_steps.load(Relaxed)),
+            is_minimal: node.is_some_and(|node| node.has_minimal_steps.load(Relaxed))
+                || oversized.is_some_and(|records| records.has_restarted()),
         }
     }
 

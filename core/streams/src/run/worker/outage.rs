@@ -43,7 +43,7 @@ impl Worker {
         if crate::run::sim::Bug::OutagesAreFatal.is_planted() {
             return false;
         }
-        if self.outlasts_rejection(e, running.as_deref()) {
+        if self.outlasts_oversized_row(e) || self.outlasts_rejection(e, running.as_deref()) {
             return true;
         }
         let has_run_here = || {

@@ -126,7 +126,8 @@ impl Worker {
 
     /// A program that stops may never run again, so it emits what waits only for live inputs.
     pub(super) fn release_before_stop(&mut self, r: &mut WorkerState) -> Result<()> {
-        if self.settings.fixed_identity || r.needs_restart || !r.engine.delays_results() {
+        let delays_results = r.engine.delays_results() || r.engine.is_closing();
+        if self.settings.fixed_identity || r.needs_restart || !delays_results {
             return Ok(());
         }
         r.engine.request_progress(self.clock.wall_ms());
@@ -134,7 +135,11 @@ impl Worker {
         if !r.probe_failed {
             r.engine.release_live_holds();
         }
-        self.process(r)
+        self.process(r)?;
+        while r.engine.is_closing() && !r.taking_over && self.commit(r)?.is_none() {
+            self.process(r)?;
+        }
+        Ok(())
     }
 
     /// Requests a commit if the watermarks have changed without any input.

@@ -1,10 +1,14 @@
 //! Runs the engine in bounded steps, and tells the pacer what they and their commits cost.
 
 use super::{Worker, WorkerState};
+use crate::dead_letters::with_exclusion_advice;
 use crate::engine::StepLimit;
 use crate::run::pacing::Work;
 use std::sync::atomic::Ordering::Relaxed;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
+
+/// A step of a stored query may compute for its transaction timeout, but at least this long.
+const STEP_TIMEOUT_MS_MIN: i64 = 900_000;
 
 impl Worker {
     pub(super) fn begin_step(&self, r: &mut WorkerState) {
@@ -15,6 +19,10 @@ impl Worker {
             write_bytes: room_bytes.unwrap_or(usize::MAX),
             is_minimal: self.pacer.is_minimal(),
         }));
+        if self.cluster.supervision().is_some() {
+            let timeout_ms = self.cluster.transaction_timeout().ms().max(STEP_TIMEOUT_MS_MIN);
+            r.engine.time_out_step(self.clock.clone(), timeout_ms);
+        }
     }
 
     /// Produces the step's outputs.
@@ -25,7 +33,8 @@ impl Worker {
         r.writer.poll()?;
         let now_ms = self.clock.mono_ms();
         let (rows, bytes) = (cost.input_rows, cost.write_bytes);
-        self.pacer.on_step(Work { started_ms, rows, bytes, write_ms: now_ms - started_ms });
+        let (write_ms, largest) = (now_ms - started_ms, r.engine.take_largest_record());
+        self.pacer.on_step(Work { started_ms, rows, bytes, write_ms, largest });
         if r.engine.has_backlog() {
             (r.eager, r.fed_ms) = (true, now_ms);
         }
@@ -49,11 +58,28 @@ impl Worker {
         let has_expired = |work: &Work| self.clock.mono_ms() - work.started_ms >= timeout.ms();
         let Some(work) = self.pacer.discard().filter(has_expired) else { return Ok(()) };
         let is_extended = self.pacer.is_minimal() && timeout.extend();
-        let can_shrink = self.pacer.on_timeout(work) && self.cluster.supervision().is_none();
+        let can_shrink = self.pacer.on_timeout(&work) && self.cluster.supervision().is_none();
         if can_shrink || is_extended || !work.is_large() {
             return Ok(());
         }
         let what = format!("the output of one step, about {} KiB,", work.bytes >> 10);
-        Err(timeout.exceeded_by(&what))
+        let e = timeout.exceeded_by(&what);
+        Err(match work.largest.filter(|largest| largest.bytes > work.bytes / 2) {
+            Some(largest) => with_exclusion_advice(&e, &largest.record),
+            None => e,
+        })
+    }
+
+    /// Whether the worker restarts to find or to pass a record with a row beyond the budget.
+    pub(super) fn outlasts_oversized_row(&mut self, e: &Error) -> bool {
+        let oversized = self.settings.dead_letters.skipped.oversized.as_ref();
+        if self.settings.fixed_identity || !oversized.is_some_and(|all| all.take_restart()) {
+            return false;
+        }
+        tracing::warn!("{} restarts from its last commit: {e}", self.config.application);
+        self.outage.is_operator_error.set(false);
+        self.pacer.discard();
+        self.pacer.minimize();
+        true
     }
 }
