@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::lock::Mutex;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Host;
 use wellhead_streams::run::{SKIP_ADVICE, Supervision};
 
@@ -69,10 +69,7 @@ impl QueryResources {
     /// Records the error that ended a run. Returns it in the terms of a stored query.
     pub fn end_run(&self, e: &Error) -> Error {
         let text = super::advice::for_stored_query(e.message());
-        let is_too_large = e.code == Code::INVALID_TRANSACTION_TIMEOUT
-            || e.code == Code::CRIT_SYS_RESOURCE && text.contains("budget");
-        let passes_record = self.supervision.take_restart();
-        if !is_too_large || self.shrink_steps() || passes_record {
+        if self.supervision.prepare_retry(e) {
             return Error::new(e.code, text);
         }
         let (text, skip) = text.split_at(text.rfind(SKIP_ADVICE).unwrap_or(text.len()));

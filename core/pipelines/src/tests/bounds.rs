@@ -63,6 +63,26 @@ fn only_a_row_that_exceeds_the_disk_budget_by_itself_stops_a_query() {
 }
 
 #[test]
+fn no_single_record_stops_a_query_for_good() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let hog = HOG.replace("WITH (", "WITH (disk = '1 MiB', ");
+    user.run(&format!("{ORDERS} {}, ('x', 300), ('x', 2); {hog}", orders(1, 1)));
+    user.run(
+        "CREATE TABLE sizes WITH (memory = '8 MiB') AS
+         SELECT item, sum(octet_length(replace(repeat(item, n), 'x', repeat('y', 9000)))) AS n
+         FROM orders GROUP BY item",
+    );
+    user.await_state("hog", "failed", "RESUME hog. To skip the record, run SKIP 'input/orders-");
+    user.run(user.query("hog")["error"].as_str().unwrap().rsplit_once("run ").unwrap().1);
+    for name in ["hog", "sizes"] {
+        until("the dead letter", || user.query(name)["dead_letters"] == 1);
+    }
+    until("the other rows", || user.values("hog").len() == 3);
+    until("their sum", || user.column("SELECT n FROM sizes", "n") == [27_000]);
+}
+
+#[test]
 fn a_node_lends_the_memory_that_its_queries_do_not_use() {
     let directory = tempfile::tempdir().unwrap();
     // Two such budgets are the default capacity.

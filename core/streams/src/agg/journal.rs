@@ -215,10 +215,14 @@ impl Journals {
         }
         let journal = self.open(to.id);
         journal.indexed_segments = Some(to.segments);
+        #[cfg(test)]
+        if crate::state::spill::Fault::IndexedRowUnlogged.strikes() {
+            return;
+        }
         row.write(journal.segments.entry(to.segments - 1).or_default());
     }
 
-    /// Replaces an indexed journal that has many retractions.
+    /// Replaces an indexed journal that is old, incomplete or partly redundant.
     fn compact(&mut self, reference: &mut JournalRef) {
         let (index, id) = (self.shared_index(), (self.last_id.wrapping_add(1), reference.id.1));
         let rewritten = index.lock().rewrite(reference.id, id.0);
@@ -276,7 +280,7 @@ pub(super) fn lost_segment() -> Error {
 
 /// Adds the remedy to an error that a journal's contents have caused.
 pub(super) fn restore_error(store: &str, column: &str, cause: Error) -> Error {
-    if matches!(cause.code, Code::FS | Code::TIMED_OUT) {
+    if matches!(cause.code, Code::FS | Code::TIMED_OUT | Code::CRIT_SYS_RESOURCE) {
         return cause;
     }
     let text = format!(

@@ -156,7 +156,7 @@ fn check_parameters(a: &Agg, arg: &Type, table: bool) -> Result<()> {
     Err(Error::invalid_arg(why))
 }
 
-fn without_distinct(a: &Agg) -> Agg {
+pub(crate) fn without_distinct(a: &Agg) -> Agg {
     Agg { function: a.function.replace("_distinct", ""), ..a.clone() }
 }
 
@@ -319,7 +319,7 @@ fn floats(arg: Option<&ArrayRef>) -> Float64Array {
 }
 
 /// Encodes a column so that equal values have equal bytes. Zeros and NaNs are canonicalized.
-fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
+pub(crate) fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
     let arg = arg.expect("the function has an argument");
     let mut out = Rows::default();
     rows::encode(ty, &rows::key_columns(std::slice::from_ref(arg)), arg.len(), layout, &mut out);

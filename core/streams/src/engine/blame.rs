@@ -7,6 +7,7 @@ use super::timing::{op, waits};
 use super::{Engine, ExecutionPlan};
 use crate::dead_letters::{RecordPosition, with_exclusion_advice};
 use crate::plan::NodeOp;
+use crate::state::spill::exceeds_budget;
 use std::sync::Arc;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
@@ -74,7 +75,7 @@ impl Engine {
     fn explain(&self, e: Error, record: Option<RecordPosition>, bytes: usize) -> Error {
         // Stores latch their errors. A small record is not the cause of a full store or disk.
         let is_full = self.check_state().is_err();
-        if ![Code::CRIT_SYS_RESOURCE, Code::INVALID_TRANSACTION_TIMEOUT].contains(&e.code)
+        if !exceeds_budget(&e) && e.code != Code::INVALID_TRANSACTION_TIMEOUT
             || is_full && bytes <= self.shared.step_bytes
         {
             return e;

@@ -14,6 +14,7 @@ use crate::dropped::{DropReason, DroppedRecords};
 use crate::format::Format;
 use crate::ops::{self, Cx, Operator, SkippedRows};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp};
+use crate::state::spill::exceeds_budget;
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -107,7 +108,7 @@ impl RowRejector {
     }
 
     pub fn handles(&self, e: &Error) -> bool {
-        e.code == Code::CRIT_SYS_RESOURCE && self.rejections.policy.has_queue
+        exceeds_budget(e) && self.rejections.policy.has_queue
     }
 
     pub fn reject(&self, row: &Chunk, reason: &str, report: &mut DroppedRecords) -> Result<()> {

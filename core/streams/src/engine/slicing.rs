@@ -79,6 +79,7 @@ impl Engine {
 
     pub(crate) fn end_step(&mut self) -> StepCost {
         (self.slicer.limit, self.outputs.deadline) = (None, None);
+        self.shared.budget.iter().for_each(|budget| budget.set_backlog(self.has_backlog()));
         self.outputs.cost
     }
 

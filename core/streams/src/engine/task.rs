@@ -186,8 +186,8 @@ impl Task {
         {
             let instances = [operator, build()?]
                 .map(|op| op.into_pageable().expect("every other store can be paged"));
-            let key_len = shared.plan.nodes[node.inputs[0].node].schema.key_len();
-            operator = Box::new(PagedOperator::new(instances, key_len, budget, store)?);
+            let input = &shared.plan.nodes[node.inputs[0].node].schema;
+            operator = Box::new(PagedOperator::new(instances, input, budget, store)?);
         }
         self.calls_user_functions |= linked.is_used()
             || matches!(

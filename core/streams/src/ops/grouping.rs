@@ -96,6 +96,9 @@ impl AggregateColumns {
     }
     fn accumulator(&self, index: usize) -> Result<Box<dyn Accumulator>> {
         let (name, a) = &self.specs[index];
+        if self.deduplicated_type(index).is_some() {
+            return agg::accumulator(&agg::without_distinct(a), &self.input, false);
+        }
         let inner = agg::accumulator(a, &self.input, self.table)?;
         let (Some(arg), true) =
             (&self.args[index], agg::has_unbounded_state(&a.function, self.table))
@@ -113,9 +116,20 @@ impl AggregateColumns {
             JournaledColumn { index, name: name.clone(), input: [arg.ty()], timed, age_ms_max };
         Ok(Box::new(JournaledAccumulator::new(inner, column, self.journals.clone())))
     }
-    /// By column. Sessions merge, and sliding windows have no journals, so neither has an index.
+    fn is_sliding(&self) -> bool {
+        matches!(self.window, Some(Window::Sliding { .. }))
+    }
+    /// The argument's type, for a DISTINCT aggregate whose accumulator must get each value only
+    /// once. A set in each sliding window would take quadratic memory.
+    pub(crate) fn deduplicated_type(&self, column: usize) -> Option<Type> {
+        let function = &self.specs[column].1.function;
+        let is_distinct = function.ends_with("_distinct") && !function.starts_with("approx_");
+        let argument = self.args[column].as_ref().filter(|_| is_distinct && self.is_sliding());
+        argument.filter(|argument| argument.key_types().is_empty()).map(Argument::ty)
+    }
+    /// By column. Sliding windows have no journals, and so no index.
     pub(crate) fn indexed_functions(&self) -> Result<Vec<Option<IndexedFunction>>> {
-        let specs = self.specs.iter().filter(|_| self.window.is_none_or(|w| w.grid().is_some()));
+        let specs = self.specs.iter().filter(|_| !self.is_sliding());
         specs.map(|(name, a)| IndexedFunction::new(name, a, &self.input, self.table)).collect()
     }
     /// The journals to which an entry's accumulators refer.

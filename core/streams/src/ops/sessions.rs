@@ -257,7 +257,7 @@ impl SessionWindows {
     }
     fn flush(&mut self, batch: &mut PendingRows, args: &[Option<ArrayRef>]) -> Result<()> {
         self.save_old_values(&batch.slots)?;
-        self.accumulators.update(&batch.slots, args, &batch.rows, &batch.times)?;
+        self.accumulators.update(&batch.slots, args, &batch.rows, &batch.times, &[])?;
         self.accumulators.record_headers(&batch.slots, batch.rows.iter().copied());
         *batch = PendingRows::default();
         Ok(())

@@ -11,6 +11,8 @@
 //! The changelog holds only the rows (the aggregates' arguments), from which open windows are
 //! rebuilt. A closed window stays queryable for a day, in memory only.
 
+mod distinct;
+
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
@@ -52,6 +54,8 @@ pub struct SlidingWindows {
     /// The argument types of the aggregates that have an argument.
     args: Vec<Type>,
     has_arg: Vec<bool>,
+    /// By aggregate: see `AggregateColumns::deduplicated_type`.
+    distinct_types: Vec<Option<[Type; 1]>>,
     emit: Emit,
     size: i64,
     grace: i64,
@@ -92,6 +96,9 @@ impl SlidingWindows {
         let columns = AggregateColumns::new(node, spec, input, false)?.with_rules(rules);
         let types: Vec<Option<Type>> = columns.arg_types();
         Ok(SlidingWindows {
+            distinct_types: (0..types.len())
+                .map(|i| columns.deduplicated_type(i).map(|ty| [ty]))
+                .collect(),
             has_arg: types.iter().map(Option::is_some).collect(),
             args: types.into_iter().flatten().collect(),
             emit: spec.emit,
@@ -178,7 +185,8 @@ impl SlidingWindows {
             seq,
             emitted: false,
         };
-        self.accumulators.update(&vec![slot; all.len()], &args, &all, &times)?;
+        let is_new = self.first_occurrences(&args);
+        self.accumulators.update(&vec![slot; all.len()], &args, &all, &times, &is_new)?;
         if slot as usize == self.windows.len() {
             self.windows.push(window);
         } else {
@@ -241,6 +249,18 @@ impl SlidingWindows {
             .collect();
         self.accumulators.save_old_values(&fresh)
     }
+    /// Adds a row that is not stored yet to windows of its group.
+    fn add_to_windows(
+        &mut self,
+        slots: &[u32],
+        args: &[Option<ArrayRef>],
+        row: usize,
+        time: i64,
+    ) -> Result<()> {
+        let is_new = self.lacking_windows(slots, args, row, time)?;
+        let (rows, times) = (vec![row as u32; slots.len()], vec![time; slots.len()]);
+        self.accumulators.update(slots, args, &rows, &times, &is_new)
+    }
     fn add_row(
         &mut self,
         i: usize,
@@ -259,12 +279,7 @@ impl SlidingWindows {
             .collect();
         check_result("one row's aggregation", slots.len() * stored.len())?;
         self.save_old_values(&slots)?;
-        self.accumulators.update(
-            &slots,
-            args,
-            &vec![i as u32; slots.len()],
-            &vec![time; slots.len()],
-        )?;
+        self.add_to_windows(&slots, args, i, time)?;
         self.seq += 1;
         for s in &slots {
             let p = &mut self.windows[*s as usize];
@@ -500,7 +515,7 @@ impl Store for SlidingWindows {
         let (behind, before): (Vec<_>, Vec<_>) =
             windows.into_iter().partition(|(_, w)| self.windows[*w as usize].seq < seq);
         let slots: Vec<u32> = behind.iter().map(|w| w.1).collect();
-        self.accumulators.update(&slots, &args, &vec![0; slots.len()], &vec![time; slots.len()])?;
+        self.add_to_windows(&slots, &args, 0, time)?;
         for s in slots {
             let p = &mut self.windows[s as usize];
             p.time = p.time.max(time);

@@ -78,19 +78,23 @@ impl WindowSlots {
         self.columns.iter_mut().for_each(|c| c.reset(slot));
         self.free.push(slot);
     }
-    /// Row `rows[i]` of the arguments goes into `slots[i]`.
+    /// Row `rows[i]` of the arguments goes into `slots[i]`, except in the columns where
+    /// `is_new[column][i]` exists and is false.
     pub fn update(
         &mut self,
         slots: &[u32],
         args: &[Option<ArrayRef>],
         rows: &[u32],
         times: &[i64],
+        is_new: &[Option<Vec<bool>>],
     ) -> Result<()> {
         if slots.is_empty() {
             return Ok(());
         }
         let index = UInt32Array::from_iter_values(rows.iter().copied());
-        for (c, a) in self.columns.iter_mut().zip(args) {
+        for (column, (c, a)) in self.columns.iter_mut().zip(args).enumerate() {
+            let nulls = is_new.get(column).and_then(Option::as_deref).map(Into::into);
+            let index = UInt32Array::new(index.values().clone(), nulls);
             let part = a
                 .as_ref()
                 .map(|a| arrow_select::take::take(a, &index, None).map_err(kernel))

@@ -2,12 +2,12 @@
 
 use super::port::Producer;
 use crate::dead_letters::OversizedRecords;
-use crate::state::spill::{DiskGuard, DiskWrite};
+use crate::state::spill::{DiskGuard, DiskWrite, exceeds_budget};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::{DeliveryReport, ProducerRecord};
 
 /// What a record takes in a batch beside its key, value and headers.
@@ -37,9 +37,11 @@ impl Supervision {
         }
     }
 
-    /// Whether the next run will pass the record at which the last one has failed.
-    pub fn take_restart(&self) -> bool {
-        self.oversized.take_restart()
+    /// Prepares the run after a failure. Returns false if it would only exceed the same limit.
+    pub fn prepare_retry(&self, e: &Error) -> bool {
+        let passes_record = self.oversized.take_restart();
+        let is_too_large = e.code == Code::INVALID_TRANSACTION_TIMEOUT || exceeds_budget(e);
+        !is_too_large || !self.has_minimal_steps.swap(true, Relaxed) || passes_record
     }
 
     pub(super) fn guard(self: &Arc<Self>, producer: Box<dyn Producer>) -> Box<dyn Producer> {

@@ -77,6 +77,9 @@ fn large_intermediate_results_are_computed_in_steps() {
           FROM ta JOIN (SELECT k, WIDE AS w FROM tb) r ON ta.g = r.k", &[("ta", 120), ("tb", 1)]),
         ("STREAM o AS SELECT a.n + octet_length(w) AS x
           FROM a LEFT JOIN (SELECT g, WIDE AS w FROM b) r WITHIN 1 HOUR ON a.g = r.g", &[("a", 300), ("b", 2)]),
+        // One key of a windowed join exceeds the budget.
+        ("STREAM o AS SELECT l.n + b.n + octet_length(w) AS x FROM (SELECT g, n, WIDE AS w FROM a) l
+          FULL JOIN b WITHIN 1 HOUR ON l.g = b.g", &[("a", 150), ("b", 2)]),
         // The wide rows are repartitioned in order.
         ("STREAM o AS SELECT n, octet_length(lag(w) OVER (PARTITION BY g ORDER BY _timestamp)) AS x
           FROM (SELECT g, n, WIDE AS w FROM a)", &[("a", 200)]),

@@ -126,6 +126,81 @@ fn aggregates_of_a_table_equal_those_in_memory_and_their_journals_shrink() {
     }
 }
 
+#[test]
+fn sessions_merge_on_disk_as_in_memory() {
+    let select = "SELECT g, count(DISTINCT s) a, sum(DISTINCT i) b, quantile(f, 0.9) c, \
+                  median(d) e, mode(i) m FROM a GROUP BY g, SESSION('1h') GRACE '1 day'";
+    for seed in seeds() {
+        let ((budget, _dir), mut rng) = (budget(100_000), Rng::seeded(seed));
+        let [mut want, mut got] = [None, Some(&budget)].map(|b| Query::new("STREAM", select, b));
+        let mut rows = |count| Vec::from_iter((0..count).map(|key| (key, random_row(&mut rng))));
+        for hour in [3, 7] {
+            want.pipe(&rows(620), hour * 3_600_000).unwrap();
+            want.commit();
+        }
+        (got.logs, got.sink) = (want.logs.clone(), want.sink.clone());
+        restore(&mut got.driver, &got.logs);
+        // A large session meets a small one on each side, then a large one.
+        for (step, hour) in [1, 2, 5, 4, 6, 6].into_iter().enumerate() {
+            let rows = rows(3);
+            if step > 3 {
+                restore(&mut want.driver, &got.logs);
+            }
+            for query in [&mut want, &mut got] {
+                query.pipe(&rows, hour * 3_600_000).unwrap();
+                query.commit();
+            }
+            assert!(budget.has_spilled());
+            assert_eq!(got.sink, want.sink, "seed {seed}, hour {hour}");
+        }
+    }
+}
+
+#[test]
+fn sessions_and_modes_may_exceed_the_budget() {
+    if !is_isolated() {
+        return;
+    }
+    let (budget, _dir) = budget(1 << 20);
+    let select =
+        "SELECT g, count(DISTINCT s) n, mode(s) m FROM a GROUP BY g, SESSION('1s') GRACE '1h'";
+    let mut query = Query::new("STREAM", select, Some(&budget));
+    let ((), peak) = peak_during(|| {
+        let batches = (0..50).map(|n| (n * 40..n * 40 + 40, 1000 + n as i64 % 2 * 2000));
+        for (ids, time) in batches.chain([(7..8, 2000)]) {
+            query.pipe(&users(ids, 1), time).unwrap();
+            query.driver.engine().drain(&mut |_, _, _, _| {});
+        }
+    });
+    let mode = users(7..8, 1)[0].1.replace(r#"{"g":0,"s""#, r#""n":2000,"m""#);
+    assert!(query.sink.len() == 1 && query.sink.values().all(|row| row.ends_with(&mode)));
+    assert!(peak < 1 << 20, "{peak}");
+}
+
+#[test]
+fn sliding_windows_keep_no_sets_for_distinct_aggregates() {
+    let select = |columns| format!("SELECT g, {columns} FROM a GROUP BY g, SLIDE('1s') GRACE '1s'");
+    let columns = [
+        "count(DISTINCT i) n, sum(DISTINCT i) t",
+        "cardinality(histogram(i)) n, CAST(array_sum(collect_set(i)) AS int) t",
+    ];
+    let [mut got, mut want] = columns.map(|columns| Query::new("STREAM", &select(columns), None));
+    let mut rng = Rng::seeded(1);
+    for n in 0..80 {
+        let row = [(0, format!(r#"{{"g":0,"i":{}}}"#, rng.below(40)))];
+        let time = 5000 + n * 20 - 10 * rng.below(50) as i64;
+        for query in [&mut got, &mut want] {
+            query.pipe(&row, time).unwrap();
+        }
+        if n == 50 {
+            restore(&mut got.driver, &Changelogs::new());
+        }
+    }
+    assert_eq!(got.sink, want.sink);
+    let [bytes, with_sets] = [got, want].map(|mut query| query.driver.engine().state_bytes());
+    assert!(bytes < with_sets / 4, "{bytes}, {with_sets}");
+}
+
 /// Rows with distinct strings of 500 bytes, in scattered order.
 fn users(ids: std::ops::Range<u64>, groups: u64) -> Vec<(u64, String)> {
     let user = |id: u64| format!("{:020}", id.wrapping_mul(0x9e37_79b9_7f4a_7c15)).repeat(25);
@@ -182,15 +257,20 @@ fn an_inherited_hash_counts_once() {
     }
 }
 
+const COLLECT: &str = "SELECT g, cardinality(collect_set(s)) n FROM a GROUP BY g";
+
 #[test]
 fn a_group_without_an_index_stays_in_memory_until_it_fails() {
     let (budget, _dir) = budget(1 << 20);
-    let mut query = Query::new("STREAM", "SELECT g, mode(s) m FROM a GROUP BY g", Some(&budget));
+    let mut query = Query::new("STREAM", COLLECT, Some(&budget));
     query.pipe(&users(0..800, 800), 1).unwrap();
     assert!(budget.has_spilled());
     io_bytes();
     let error = (0..2000).find_map(|id| query.pipe(&users(id..id + 1, 1), 1).err()).unwrap();
-    assert!(error.code == Code::CRIT_SYS_RESOURCE && error.message().contains("a single key"));
+    assert!(
+        error.code == Code::CRIT_SYS_RESOURCE && error.message().contains(r#"{"g":0}"#),
+        "{error}"
+    );
     let io = io_bytes();
     assert!(io < 8 << 20, "{io}");
 }
@@ -198,7 +278,7 @@ fn a_group_without_an_index_stays_in_memory_until_it_fails() {
 #[test]
 fn large_groups_that_evict_each_other_fail() {
     let (budget, _dir) = budget(1 << 20);
-    let mut query = Query::new("STREAM", "SELECT g, mode(s) m FROM a GROUP BY g", Some(&budget));
+    let mut query = Query::new("STREAM", COLLECT, Some(&budget));
     let row = |g: u64, s: &str| (0, format!(r#"{{"g":{},"s":"{s}"}}"#, g % 8));
     for n in 0..8 * 4 {
         query.pipe(&[row(n / 4, &(n % 4).to_string().repeat(25_000))], 1).unwrap();

@@ -1,5 +1,6 @@
 //! Every kind of store under a memory budget. `run::sim::spilling` adds crashes and disk faults.
 
+mod disk_faults;
 mod equivalence;
 mod fan_out;
 mod large_groups;

@@ -38,6 +38,7 @@ pub(super) enum Query {
     Fold,
     Least(usize),
     Greatest,
+    MostFrequent,
     Percentile(Fraction),
 }
 
@@ -67,6 +68,7 @@ impl IndexedFunction {
             ("sum_distinct" | "mean_distinct", false, _) => (Query::Fold, plain),
             ("min", false, _) => (Query::Least(1), ordered),
             ("max", false, _) => (Query::Greatest, ordered),
+            ("mode", false, _) => (Query::MostFrequent, ordered),
             ("min" | "first", true, _) => (Query::Least(1), Encoding::SortEntry),
             ("max" | "last", true, _) => (Query::Greatest, Encoding::SortEntry),
             ("collect" | "string_agg", true, Some(limit)) if table => {
@@ -155,8 +157,13 @@ impl IndexedFunction {
         state: &'a [u8],
         each: &mut OnElement<'_>,
     ) -> Result<&'a [u8]> {
-        let from = &mut state.strip_prefix(self.tag.as_slice()).ok_or_else(rows::corrupt_row)?;
-        for _ in 0..take_count(from)? {
+        let from = &mut state.strip_prefix(self.tag.as_slice()).unwrap_or(state);
+        let elements = match self.tag.filter(|_| from.len() == state.len()) {
+            None => take_count(from)?,
+            Some(WITH_VALUES) => 0,
+            Some(_) => return Err(rows::corrupt_row()),
+        };
+        for _ in 0..elements {
             match self.encoding {
                 Encoding::Float => each(&float_element(f64::take(from)?), 1)?,
                 Encoding::Units => each(&units_element(i128::take(from)?), 1)?,
@@ -170,6 +177,17 @@ impl IndexedFunction {
         *from = from.strip_prefix(&[0]).ok_or_else(rows::corrupt_row)?;
         let hashes = take_count(from)?;
         take(from, 8 * hashes)
+    }
+
+    /// The inverse of `read_checkpoint`. Only a function that `stores_counts` may have elements.
+    pub(super) fn checkpoint(&self, elements: CountedState, inherited: &[u8]) -> Vec<u8> {
+        let mut state = [self.tag.as_slice(), &elements.finish()].concat();
+        if self.tag == Some(WITH_VALUES) {
+            state.push(0);
+            put_len(&mut state, inherited.len() / 8);
+            state.extend_from_slice(inherited);
+        }
+        state
     }
 
     /// The result that lies this far from one element towards the next.
@@ -187,7 +205,7 @@ impl IndexedFunction {
     }
 }
 
-/// The stored state of a function that `stores_counts`. Empty, it is that of any over a table.
+/// The stored state of a function that `stores_counts`.
 #[derive(Default)]
 pub(super) struct CountedState {
     pub len: usize,

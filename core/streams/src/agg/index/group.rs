@@ -2,7 +2,9 @@
 
 use super::function::{CountedState, IndexedFunction, Query};
 use crate::agg::sketch::hash;
-use crate::state::rows::{corrupt_row, put_bytes, put_len, take_bytes, take_i64, take_u64};
+use crate::state::rows::{
+    corrupt_row, put_bytes, put_len, sortable_time, take_bytes, take_i64, take_u64,
+};
 use crate::state::spill::CachedTable;
 use arrow_array::{ArrayRef, Int64Array};
 use std::sync::Arc;
@@ -13,14 +15,16 @@ use wellhead_expr::limits::check_result;
 pub struct Summary {
     /// Numbers the multiset, from 1. It outlives a rewrite of the journal.
     pub multiset: usize,
-    /// How many segments of the journal the multiset has, their size, and that of their
-    /// retractions.
+    /// How many segments of the journal the multiset has, their size, and that of the rows
+    /// that a rewrite would drop or combine.
     pub segments: usize,
     pub journal_bytes: usize,
-    pub retracted_bytes: usize,
+    pub redundant_bytes: usize,
+    /// The event time of the last rewrite for age.
+    pub renewed_time: usize,
     /// The hashes of values that an earlier release counted, and that have not recurred.
     pub inherited: Vec<u8>,
-    distinct: usize,
+    pub distinct: usize,
     /// The state of `Query::Fold`; empty before its first element.
     fold: Vec<u8>,
     /// A percentile moves by at most one rank per row, so its search starts at the last result.
@@ -64,12 +68,13 @@ impl Summary {
         prefix
     }
 
-    fn fields(&mut self) -> ([&mut usize; 7], [&mut Vec<u8>; 3]) {
+    fn fields(&mut self) -> ([&mut usize; 8], [&mut Vec<u8>; 3]) {
         let numbers = [
             &mut self.multiset,
             &mut self.segments,
             &mut self.journal_bytes,
-            &mut self.retracted_bytes,
+            &mut self.redundant_bytes,
+            &mut self.renewed_time,
             &mut self.distinct,
             &mut self.rows_below_pivot,
             &mut self.rows,
@@ -79,7 +84,8 @@ impl Summary {
 
     /// Accounts for an element that has entered or left the multiset.
     fn toggle(&mut self, function: &IndexedFunction, element: &[u8], enters: bool) -> Result<()> {
-        self.distinct = if enters { self.distinct + 1 } else { self.distinct - 1 };
+        let distinct = self.distinct.checked_add_signed(if enters { 1 } else { -1 });
+        self.distinct = distinct.ok_or_else(corrupt_row)?;
         if !self.inherited.is_empty() {
             let hash = hash(element).to_be_bytes();
             if let Some(at) = self.inherited.chunks(8).position(|known| known == hash) {
@@ -100,7 +106,8 @@ impl Summary {
     }
 }
 
-/// The table scans only forwards, so descending order has keys of its own.
+/// The table scans only forwards, so descending order has keys of its own. For
+/// `Query::MostFrequent` it is the order of the counts.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Order {
     Ascending,
@@ -144,6 +151,12 @@ impl IndexedGroup<'_> {
                 *rows_below_pivot = rows_below_pivot.wrapping_add_signed(by as isize);
             }
         }
+        if let Query::MostFrequent = self.function.query {
+            let prefix = self.summary.prefix(Order::Descending);
+            for (rank, value) in [(old, None), (new, count)].into_iter().filter(|(n, _)| *n != 0) {
+                self.table.put(&[&prefix[..], &sortable_time(!rank), element].concat(), value)?;
+            }
+        }
         if (old == 0) != (new == 0) {
             self.summary.toggle(self.function, element, old == 0)?;
         }
@@ -180,13 +193,19 @@ impl IndexedGroup<'_> {
             },
             Query::Fold => fold.clone(),
             Query::Least(count) => self.first(count)?,
-            Query::Greatest => self.first(1)?,
+            Query::Greatest | Query::MostFrequent => self.first(1)?,
         };
         self.function.restore(&state)?.output(&[0])
     }
 
+    /// Begins with the elements that the result needs.
     pub fn scan(&mut self, visit: &mut Visit<'_>) -> Result<()> {
-        self.scan_from(self.order(), &[], visit)
+        let Query::MostFrequent = self.function.query else {
+            return self.scan_from(self.order(), &[], visit);
+        };
+        self.table.scan(&self.summary.prefix(Order::Descending), &[], &mut |key, count| {
+            visit(key.get(8..).ok_or_else(corrupt_row)?, decode_count(count)?)
+        })
     }
 
     /// The state of a group that has only the first elements.
@@ -206,9 +225,9 @@ impl IndexedGroup<'_> {
         let order = if rank < below { Order::Descending } else { Order::Ascending };
         let mut found = None;
         self.scan_from(order, &pivot, &mut |element, count| {
-            let count = count as usize;
+            let count = usize::try_from(count).map_err(|_| corrupt_row())?;
             if order == Order::Descending && element != pivot {
-                below -= count;
+                below = below.checked_sub(count).ok_or_else(corrupt_row)?;
             }
             if (below..below + count).contains(&rank) {
                 found = Some(element.to_vec());
@@ -222,7 +241,7 @@ impl IndexedGroup<'_> {
         Ok(self.summary.pivot.clone())
     }
 
-    fn scan_from(&mut self, order: Order, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
+    pub fn scan_from(&mut self, order: Order, from: &[u8], visit: &mut Visit<'_>) -> Result<()> {
         self.table.scan(&self.summary.prefix(order), &order.convert(from), &mut |key, count| {
             visit(&order.convert(key), decode_count(count)?)
         })

@@ -5,17 +5,20 @@
 //!
 //! - `function`: which aggregates have an index, and how their values are encoded.
 //! - `group`: the updates and results of one group.
+//! - `merge`: the union of two sessions.
 
 mod function;
 mod group;
+mod merge;
 
 pub use function::IndexedFunction;
+pub(super) use merge::MergedGroup;
 
 use super::journal::{JournalHead, JournalId, JournalRow, SegmentKey, lost_segment, restore_error};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::spill::{CachedTable, MemoryBudget, SpillQueue};
 use arrow_array::{Array, ArrayRef};
-use function::CountedState;
+use function::{CountedState, Query};
 use group::{IndexedGroup, Order, Summary};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -23,11 +26,14 @@ use wellhead_expr::limits::check_cancelled;
 
 /// The size at which a segment of an indexed journal ends.
 pub const SEGMENT_BYTES: usize = SpillQueue::BLOCK_BYTES;
-/// Fewer retractions are not worth a rewrite.
-const RETRACTED_BYTES_MIN: usize = 2048;
+/// Less is not worth a rewrite.
+const REDUNDANT_BYTES_MIN: usize = 2048;
 
 /// Reads a segment from the cold tier.
 pub type ReadSegment<'a> = dyn Fn(SegmentKey) -> Result<Option<Vec<u8>>> + 'a;
+
+/// Appends a row to a journal, and returns its number of segments.
+type LogRow<'a> = dyn FnMut(&JournalRow<'_>) -> usize + 'a;
 
 /// The indexes of one store's journals.
 pub struct JournalIndex {
@@ -68,7 +74,7 @@ impl JournalIndex {
             self.last_multiset += 1;
             Summary::new(self.last_multiset)
         });
-        let mut group = self.group(column, summary);
+        let mut group = self.group(column, summary)?;
         let is_blind = group.function.is_set && group.summary.segments == 0;
         for index in group.summary.segments..head.segments {
             let segment = read(SegmentKey { journal, column, index })?.ok_or_else(lost_segment);
@@ -95,22 +101,33 @@ impl JournalIndex {
         self.invalidate(SegmentKey { journal, column, index: 0 })
     }
 
-    /// Adds or retracts rows. `log` appends one to the journal, and returns its segment count.
+    /// Adds or retracts rows.
     pub(super) fn update(
         &mut self,
         id: JournalId,
         arg: &ArrayRef,
         adds: bool,
-        log: &mut dyn FnMut(&JournalRow<'_>) -> usize,
+        log: &mut LogRow<'_>,
     ) -> Result<()> {
         let mut group = self.open(id)?;
         let (elements, values) = (group.function.elements(arg), plain_values(group.function, arg));
         for i in (0..arg.len()).filter(|i| arg.is_valid(*i)) {
+            let distinct = group.summary.distinct;
             if group.add(elements.get(i), if adds { 1 } else { -1 })? {
                 let row = JournalRow { adds, time: None, value: values.get(i) };
                 group.summary.segments = log(&row);
-                count_row(&mut group.summary, &row);
+                count_row(&mut group, &row, distinct);
             }
+        }
+        save(group, id.0)
+    }
+
+    /// Has the next commit rewrite a journal that is too old at this event time.
+    pub(super) fn renew(&mut self, id: JournalId, time: i64, age_ms_max: i64) -> Result<()> {
+        let mut group = self.open(id)?;
+        if time.saturating_sub(group.summary.renewed_time as i64) > age_ms_max {
+            group.summary.renewed_time = time as usize;
+            force_rewrite(&mut group.summary);
         }
         save(group, id.0)
     }
@@ -121,14 +138,14 @@ impl JournalIndex {
         save(group, id.0).map(|()| result)
     }
 
-    /// If retractions and the rows that they cancel are half of a journal, writes its live rows
-    /// and moves its index to the journal `new`.
+    /// If a quarter of a journal is redundant, writes its live rows and
+    /// moves its index to the journal `new`.
     pub(super) fn rewrite(&mut self, id: JournalId, new: u64) -> Result<Option<RewrittenJournal>> {
-        let (mut rows, bytes_max) = (SpillQueue::new(&self.budget), self.budget.step_bytes());
+        let (mut rows, bytes_max) = (SpillQueue::new(&self.budget), 2 * self.budget.step_bytes());
         let mut group = self.open(id)?;
-        let (function, Summary { retracted_bytes, journal_bytes, .. }) =
+        let (function, Summary { redundant_bytes, journal_bytes, .. }) =
             (group.function, &group.summary);
-        if *retracted_bytes < RETRACTED_BYTES_MIN.max(journal_bytes / 4) {
+        if *redundant_bytes < REDUNDANT_BYTES_MIN.max(journal_bytes / 4) {
             return Ok(None);
         }
         let (mut repeated, mut segment) = (CountedState::default(), Vec::new());
@@ -149,8 +166,9 @@ impl JournalIndex {
             Ok(true)
         })?;
         rows.push(&segment);
-        let (checkpoint, summary) = (repeated.finish(), &mut group.summary);
-        (summary.segments, summary.retracted_bytes) = (segments, 0);
+        let summary = &mut group.summary;
+        let checkpoint = function.checkpoint(repeated, &summary.inherited);
+        (summary.segments, summary.redundant_bytes) = (segments, 0);
         summary.journal_bytes = checkpoint.len() + bytes + segment.len();
         group.table.put(&summary_key(id.0), None)?;
         save(group, new).map(|()| Some(RewrittenJournal { checkpoint, rows, segments }))
@@ -162,12 +180,13 @@ impl JournalIndex {
 
     fn open(&mut self, (journal, column): JournalId) -> Result<IndexedGroup<'_>> {
         let summary = self.summary(journal)?.ok_or_else(rows::corrupt_row)?;
-        Ok(self.group(column, summary))
+        self.group(column, summary)
     }
 
-    fn group(&mut self, column: usize, summary: Summary) -> IndexedGroup<'_> {
-        let function = self.functions[column].as_ref().expect("the index covers the column");
-        IndexedGroup { table: &mut self.table, function, summary }
+    fn group(&mut self, column: usize, summary: Summary) -> Result<IndexedGroup<'_>> {
+        let function = self.functions.get(column).and_then(Option::as_ref);
+        let function = function.ok_or_else(rows::corrupt_row)?;
+        Ok(IndexedGroup { table: &mut self.table, function, summary })
     }
 
     fn summary(&mut self, journal: u64) -> Result<Option<Summary>> {
@@ -193,17 +212,25 @@ fn replay(group: &mut IndexedGroup<'_>, segment: &[u8], is_blind: bool) -> Resul
         let arg = rows::decode(&function.input, values, Layout::Plain)?.remove(0);
         let elements = function.elements(&arg);
         for (i, row) in batch.iter().enumerate().filter(|(i, _)| arg.is_valid(*i)) {
+            let distinct = group.summary.distinct;
             add(group, elements.get(i), if row.adds { 1 } else { -1 })?;
-            count_row(&mut group.summary, row);
+            count_row(group, row, distinct);
         }
     }
     Ok(())
 }
 
-fn count_row(summary: &mut Summary, row: &JournalRow<'_>) {
-    let bytes = 2 + row.value.len();
+/// Accounts for a row in the journal. The group had `distinct` elements before it.
+fn count_row(group: &mut IndexedGroup<'_>, row: &JournalRow<'_>, distinct: usize) {
+    let (summary, bytes) = (&mut group.summary, 2 + row.value.len());
+    let repeats =
+        matches!(group.function.query, Query::MostFrequent) && summary.distinct == distinct;
     summary.journal_bytes += bytes;
-    summary.retracted_bytes += if row.adds { 0 } else { bytes };
+    summary.redundant_bytes += if row.adds && !repeats { 0 } else { bytes };
+}
+
+fn force_rewrite(summary: &mut Summary) {
+    summary.redundant_bytes = usize::MAX / 2;
 }
 
 fn plain_values(function: &IndexedFunction, arg: &ArrayRef) -> Rows {

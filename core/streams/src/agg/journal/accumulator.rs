@@ -5,6 +5,7 @@ use super::{
     restore_error, take_reference,
 };
 use crate::agg::Accumulator;
+use crate::agg::index::MergedGroup;
 use crate::chunk::kernel;
 use crate::state::rows::{self, Layout, Rows, put_len};
 use crate::types::Type;
@@ -117,6 +118,11 @@ impl JournaledAccumulator {
             let arg = arrow_select::take::take(arg, &rows, None).map_err(kernel)?;
             if let Some(reference) = indexed.and_then(|s| self.references.get_mut().get_mut(&s)) {
                 let mut journals = self.journals.lock();
+                let age_ms_max = self.column.age_ms_max;
+                if let Some(times) = times.filter(|_| age_ms_max < i64::MAX) {
+                    let latest = rows.values().iter().map(|r| times[*r as usize]).fold(0, i64::max);
+                    journals.shared_index().lock().renew(reference.id, latest, age_ms_max)?;
+                }
                 journals.shared_index().lock().update(
                     reference.id,
                     &arg,
@@ -147,6 +153,38 @@ impl JournaledAccumulator {
             Some(times) => self.inner.get_mut().update(slots, arg, times),
             None => self.inner.get_mut().retract(slots, arg),
         }
+    }
+
+    /// Adds the smaller group to the index of the larger. Returns false if both are in memory
+    /// instead.
+    fn merge_indexed(&mut self, into: u32, from: u32) -> Result<bool> {
+        let index = self.journals.lock().shared_index();
+        let bytes =
+            |slot| self.indexed_journal(slot).map(|id| index.lock().journal_bytes(id)).transpose();
+        let (kept, ended) = if bytes(into)? < bytes(from)? { (from, into) } else { (into, from) };
+        let Some(id) = self.indexed_journal(kept) else { return Ok(false) };
+        let mut state = Vec::new();
+        self.inner.get_mut().write(ended, &mut state);
+        let merged =
+            self.indexed_journal(ended).map_or(MergedGroup::State(state), MergedGroup::Indexed);
+        let mut reference = self.references.get_mut().remove(&kept).expect("it has a journal");
+        let log = &mut |row: &JournalRow<'_>| {
+            self.journals.lock().append_row(&mut reference, row);
+            reference.segments
+        };
+        if !self.inner.borrow().inherited_estimate(ended) && index.lock().merge(id, &merged, log)? {
+            self.supersede(ended);
+            self.inner.get_mut().reset(ended);
+            self.references.get_mut().insert(into, reference);
+            return Ok(true);
+        }
+        self.references.get_mut().insert(kept, reference);
+        for slot in [into, from] {
+            if let Some(id) = self.indexed_journal(slot) {
+                index.lock().load(id, &mut **self.inner.get_mut(), slot)?;
+            }
+        }
+        Ok(false)
     }
 
     /// Replaces the results of the indexed groups among these.
@@ -242,6 +280,9 @@ impl Accumulator for JournaledAccumulator {
     }
     fn merge(&mut self, into: u32, from: u32) -> Result<()> {
         self.load(&[into, from])?;
+        if self.has_indexed_groups && self.merge_indexed(into, from)? {
+            return Ok(());
+        }
         self.supersede(into);
         self.supersede(from);
         self.inner.get_mut().merge(into, from)?;

@@ -12,13 +12,13 @@
 use super::sides::{self, SideBuilder};
 use crate::chunk::{Chunk, Op};
 use crate::headers::SparseHeaders;
-use crate::ops::paging::{EntryInfo, Pageable};
+use crate::ops::paging::{EntryInfo, Pageable, Partners, push_group};
 use crate::ops::{Cx, NO_VALUE, Operator, SkippedRows, TableCodec, nth_deadline};
 use crate::plan::{CheckedNode, How, Join, Rules};
 use crate::state::rows;
-use crate::state::{KeyIndex, Store};
+use crate::state::{KeyIndex, Rows, Store};
 use crate::types::Schema;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -26,6 +26,7 @@ use wellhead_base::Result;
 const SEGMENTS: i64 = 4;
 /// Each part of one row's matches repeats the search, so it has at least this size.
 const PART_BYTES_MIN: usize = 64 << 10;
+const SEARCHED_ENTRIES_MAX: usize = 16;
 const NONE: u32 = u32::MAX;
 const NEVER: i64 = i64::MIN;
 /// In the changelog, marks an unmatched row that is preceded by headers.
@@ -59,6 +60,10 @@ struct Segment {
     entries: Vec<Entry>,
     arena: Vec<u8>,
     dirty: Vec<u32>,
+    max_seq: u64,
+    /// Built by a restore: the first `indexed` entries, by slot, time and arrival.
+    index: HashMap<(u32, RowOrder), u32>,
+    indexed: usize,
 }
 impl Segment {
     fn push(
@@ -74,6 +79,7 @@ impl Segment {
         if slot as usize >= self.last.len() {
             self.last.resize(slot as usize + 1, NONE);
         }
+        self.max_seq = self.max_seq.max(seq);
         let previous = std::mem::replace(&mut self.last[slot as usize], n);
         self.entries.push(Entry {
             slot,
@@ -96,6 +102,19 @@ impl Segment {
     }
     fn headers(&self, e: &Entry) -> &[u8] {
         &self.arena[e.at + e.len as usize..][..e.headers as usize]
+    }
+    /// The latest entry of a row. A search of its key would make a hot key's restore quadratic.
+    fn find(&mut self, key: &[u8], order: RowOrder) -> Option<u32> {
+        let slot = self.keys.find(key).filter(|_| order.1 <= self.max_seq)?;
+        if self.entries_of(key).nth(SEARCHED_ENTRIES_MAX).is_none() {
+            let order_of = |e: &Entry| (e.time, e.seq);
+            return self.entries_of(key).find(|n| order_of(&self.entries[*n as usize]) == order);
+        }
+        for (n, e) in self.entries.iter().enumerate().skip(self.indexed) {
+            self.index.insert((e.slot, (e.time, e.seq)), n as u32);
+        }
+        self.indexed = self.entries.len();
+        self.index.get(&(slot, order)).copied()
     }
     fn mark(&mut self, entry: u32) {
         let e = &mut self.entries[entry as usize];
@@ -120,6 +139,8 @@ struct Side {
     segments: BTreeMap<i64, Segment>,
 }
 
+/// Time and arrival.
+type RowOrder = (i64, u64);
 /// Side, segment and entry.
 type RowLocation = (usize, i64, u32);
 
@@ -139,8 +160,10 @@ pub struct StreamStreamJoin {
     unmatched: BTreeMap<(i64, u64), RowLocation>,
     /// Scratch space for a row's matches.
     found: Vec<(i64, u64, i64, u32)>,
-    /// How many matches of the next row are emitted already. An eviction keeps it.
-    emitted_matches: usize,
+    /// Where the next row continues, and whether it has had a match. An eviction keeps it.
+    unfinished: Option<(RowOrder, bool)>,
+    /// The first partner of the next row that is not in memory.
+    unloaded: Option<RowOrder>,
 }
 
 /// The output for one chunk.
@@ -180,7 +203,8 @@ impl StreamStreamJoin {
             seq: 0,
             unmatched: BTreeMap::new(),
             found: Vec::new(),
-            emitted_matches: 0,
+            unfinished: None,
+            unloaded: None,
         };
         s.segment_ms = (s.retention_ms() / SEGMENTS).max(1);
         s
@@ -205,7 +229,8 @@ impl StreamStreamJoin {
     }
 
     /// Joins a row with the other side's stored rows, then stores it. Returns false if the output
-    /// is full before the last match. The next call must then have the same row.
+    /// is full before the last match, or a partner is not loaded. The next call must then have the
+    /// same row.
     fn join_row(
         &mut self,
         port: usize,
@@ -231,11 +256,16 @@ impl StreamStreamJoin {
             }
         }
         found.sort_unstable();
-        for (t, seq, s, n) in found.iter().skip(self.emitted_matches) {
-            if out.matched_bytes > out.bytes_max {
-                return false;
+        let (first, mut matched) = self.unfinished.take().unwrap_or(((NEVER, 0), false));
+        let mut next = self.unloaded;
+        for (t, seq, s, n) in found.iter().skip_while(|(t, seq, ..)| (*t, *seq) < first) {
+            if next.is_some_and(|unloaded| unloaded <= (*t, *seq)) {
+                break;
+            } else if out.matched_bytes > out.bytes_max {
+                next = Some((*t, *seq));
+                break;
             }
-            self.emitted_matches += 1;
+            matched = true;
             let segment = self.sides[other].segments.get_mut(s).expect("the row was found in it");
             let e = segment.entries[*n as usize];
             out.key.row(i);
@@ -250,8 +280,11 @@ impl StreamStreamJoin {
                 self.unmatched.remove(&(self.end(other, *t), *seq));
             }
         }
-        let matched = !found.is_empty() || !self.how.emits_unmatched(port);
-        (self.found, self.emitted_matches) = (found, 0);
+        (self.found, self.unfinished) = (found, next.map(|next| (next, matched)));
+        if next.is_some() {
+            return false;
+        }
+        matched |= !self.how.emits_unmatched(port);
         self.seq += 1;
         let location = self.put(port, key, value, time, self.seq, matched);
         let segment =
@@ -336,7 +369,7 @@ impl StreamStreamJoin {
         cx.emit(Chunk::new(self.schema.clone(), columns, out.times).with_headers(headers));
         Ok(())
     }
-    /// Restores a changelog entry. `may_exist` costs a search among the rows of its key.
+    /// Restores a changelog entry.
     fn restore(&mut self, key: &[u8], value: Option<&[u8]>, may_exist: bool) -> Result<()> {
         let mut key = key;
         let side = usize::from(rows::take(&mut key, 1)?[0]);
@@ -353,10 +386,7 @@ impl StreamStreamJoin {
         let end = self.end(side, time);
         // An updated row occurs several times in the changelog.
         let segment = self.sides[side].segments.entry(s).or_default();
-        let old = segment.entries_of(key).take_while(|_| may_exist).find(|n| {
-            segment.entries[*n as usize].seq == seq && segment.entries[*n as usize].time == time
-        });
-        if let Some(n) = old {
+        if may_exist && let Some(n) = segment.find(key, (time, seq)) {
             segment.entries[n as usize].removed = true;
             self.unmatched.remove(&(end, seq));
         }
@@ -453,6 +483,7 @@ impl Operator for StreamStreamJoin {
             }
         }
         self.expire();
+        self.unloaded = None;
         cx.skip_null_keys(&chunk, no_key);
         cx.skip(&chunk, no_value, NO_VALUE);
         if !late.is_empty() {
@@ -556,6 +587,7 @@ impl Store for StreamStreamJoin {
                 + (s.last.capacity() + s.dirty.capacity()) * 4
                 + s.entries.capacity() * size_of::<Entry>()
                 + s.arena.capacity()
+                + s.index.capacity() * 40
         };
         let waiting =
             self.unmatched.len() * (size_of::<(i64, u64)>() + size_of::<RowLocation>()) * 2;
@@ -572,6 +604,26 @@ impl Store for StreamStreamJoin {
 impl Pageable for StreamStreamJoin {
     fn header_bytes(&self) -> usize {
         17
+    }
+    fn groups_by_key(&self) -> bool {
+        false
+    }
+    fn groups_of_row(&self, _: &[u8], _: i64, _: &mut Rows) {}
+    fn partners(&self, port: usize, key: &[u8], time: i64, resumes: bool) -> Option<Partners> {
+        let ((from, to), mut prefix) = (self.window(port, time), Rows::default());
+        push_group(&mut prefix, self.header_bytes(), key, &[1 - port as u8]);
+        let first = self.unfinished.filter(|_| resumes).map_or((from, 0), |(next, _)| next);
+        let header = |(time, seq): RowOrder| [time.to_be_bytes(), seq.to_be_bytes()].concat();
+        // On disk, times before the epoch follow all others.
+        let ranges = [(first, to.min(-1)), (first.max((0, 0)), to)].into_iter();
+        let ranges = ranges.filter(|(first, to)| first.0 <= *to);
+        let ranges = ranges.map(|(first, to)| header(first)..=header((to, u64::MAX))).collect();
+        Some(Partners { prefix: prefix.bytes, ranges })
+    }
+    fn stop_at_partner(&mut self, mut key: &[u8]) -> Result<()> {
+        rows::take(&mut key, 1)?;
+        self.unloaded = Some((rows::take_i64(&mut key)?, rows::take_u64(&mut key)?));
+        Ok(())
     }
     fn advances_time(&self, _: usize, _: &Chunk, _: usize) -> bool {
         true

@@ -10,6 +10,7 @@ use crate::ops::grouping::AggregateColumns;
 use crate::plan::Rules;
 use crate::state::Store;
 use crate::state::rows::{self, Rows};
+use std::ops::RangeInclusive;
 use wellhead_base::Result;
 
 /// An operator whose state can be unloaded, and loaded again one key group at a time.
@@ -22,6 +23,15 @@ pub trait Pageable: Operator + Store {
     /// Adds the groups that a row with this key and time reads or changes.
     fn groups_of_row(&self, key: &[u8], _time: i64, out: &mut Rows) {
         push_group(out, self.header_bytes(), key, &[]);
+    }
+    /// The entries that a row of a join reads, in its order. `resumes`: the last call may have
+    /// stopped within this row.
+    fn partners(&self, _port: usize, _key: &[u8], _time: i64, _resumes: bool) -> Option<Partners> {
+        None
+    }
+    /// Stops the next row before the partner with this changelog key, which is not loaded.
+    fn stop_at_partner(&mut self, _key: &[u8]) -> Result<()> {
+        Ok(())
     }
     /// Whether a row advances stream time.
     fn advances_time(&self, _port: usize, chunk: &Chunk, row: usize) -> bool {
@@ -55,6 +65,14 @@ pub trait Pageable: Operator + Store {
     fn raise_sequence(&mut self, at_least: u64) -> u64 {
         self.aggregates().map_or(0, |columns| columns.journals.lock().raise_last_id(at_least))
     }
+}
+
+/// Entries that an operator can take in parts. Each is a group of its own.
+pub struct Partners {
+    /// Begins the keys on disk of all entries that rows with this key and port may read.
+    pub prefix: Vec<u8>,
+    /// What follows the prefix in those that this row reads.
+    pub ranges: Vec<RangeInclusive<Vec<u8>>>,
 }
 
 #[derive(Default)]

@@ -1,14 +1,18 @@
 //! Loads key groups from the cold tier, and limits those that must be in memory whole.
 
-use super::layout::{Pageable, changelog_key, disk_key, is_journal, journal_group};
+use super::layout::{Pageable, changelog_key, disk_key, is_journal, journal_group, split};
 use crate::agg::journal::{JournalHead, SegmentKey};
+use crate::dead_letters::key_excerpt;
+use crate::ops::TableCodec;
 use crate::state::KeyIndex;
 use crate::state::spill::ColdTier;
-use wellhead_base::Result;
+use crate::types::Schema;
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
 
 /// Loading a smaller group costs little more than finding it.
 const LARGE_GROUP_BYTES_MIN: usize = 64 << 10;
-/// How much of large groups one chunk may load, in multiples of the largest allowed group.
+/// How much of large groups one batch of input may load, in multiples of the largest allowed group.
 const LARGE_LOADS_MAX: usize = 256;
 
 /// An upper estimate of the memory that an entry needs in a typical operator.
@@ -24,23 +28,58 @@ pub(super) struct LargeLoads {
 }
 
 impl LargeLoads {
-    /// Records a load for the current chunk. Returns whether the group is large.
-    pub fn record(&mut self, tier: &ColdTier, group: &[u8], bytes: usize) -> Result<bool> {
-        let key_bytes_max = tier.budget().key_bytes_max();
-        let is_large = bytes >= LARGE_GROUP_BYTES_MIN.max(key_bytes_max / 32);
+    /// Records a load for the current batch. Returns whether the group is large.
+    pub fn record(&mut self, tier: &ColdTier, group: &[u8], bytes: usize) -> bool {
+        let is_large = bytes >= LARGE_GROUP_BYTES_MIN.max(tier.budget().key_bytes_max() / 32);
         if is_large && !self.groups.insert(group).1 {
             self.reloaded_bytes += bytes;
         }
-        if self.reloaded_bytes / LARGE_LOADS_MAX > key_bytes_max {
-            return Err(tier.memory.exceeded("its large keys do not fit into memory together"));
-        }
-        Ok(is_large)
+        is_large
     }
+
+    pub fn is_thrashing(&self, tier: &ColdTier) -> bool {
+        self.reloaded_bytes / LARGE_LOADS_MAX > tier.budget().key_bytes_max()
+    }
+}
+
+/// The error for a group that does not fit into memory. `input` has the columns of its key.
+pub(super) fn too_large(
+    tier: &ColdTier,
+    input: &Arc<Schema>,
+    operator: &dyn Pageable,
+    group: &[u8],
+    reason: &str,
+) -> Error {
+    let key = match group {
+        // A temporal join has no header, and its keys begin with the kind of the entry.
+        [0, _, key @ ..] => key,
+        [_, key @ ..] if operator.groups_by_key() => key,
+        [] => group,
+        _ => split(group).0,
+    };
+    let columns = TableCodec::new(input).decode_keys([Some(key)]);
+    let key = columns.and_then(|columns| key_excerpt(input.key_fields(), &columns));
+    let reason = key.map_or_else(|_| reason.to_owned(), |key| format!("{reason}: the group {key}"));
+    let remedy = "Raise the budget (state.max.bytes, or a stored query's option memory), or use \
+                  more selective keys or shorter windows";
+    tier.memory.exceeded(&reason, remedy)
 }
 
 /// Restores a group and what it needs, unless it is resident. Returns their estimated memory.
 pub(super) fn load(
     tier: &ColdTier,
+    input: &Arc<Schema>,
+    operator: &mut dyn Pageable,
+    resident: &mut KeyIndex,
+    group: &[u8],
+) -> Result<usize> {
+    load_for(tier, (input, group), operator, resident, group)
+}
+
+/// An error names `owner`, since a journal has no key.
+fn load_for(
+    tier: &ColdTier,
+    (input, owner): (&Arc<Schema>, &[u8]),
     operator: &mut dyn Pageable,
     resident: &mut KeyIndex,
     group: &[u8],
@@ -49,6 +88,9 @@ pub(super) fn load(
         return Ok(0);
     }
     let is_prefix = operator.groups_by_key() || is_journal(group);
+    // One entry may be as large as the row from which it came.
+    let budget = tier.budget();
+    let bytes_max = if is_prefix { budget.key_bytes_max() } else { 2 * budget.result_bytes_max() };
     let (mut encoded, mut decoded) = (0, 0);
     let mut restore = |at: &[u8], value: &[u8]| {
         let key = changelog_key(at);
@@ -60,18 +102,19 @@ pub(super) fn load(
             return Ok(());
         }
         encoded += key.len() + value.len();
-        if encoded > tier.budget().key_bytes_max() {
-            return Err(tier.memory.exceeded("a single key holds over an eighth of the budget"));
+        if encoded > bytes_max {
+            let reason = "a single key holds over an eighth of the budget";
+            return Err(too_large(tier, input, operator, owner, reason));
         }
         decoded += decoded_bytes(key.len() + value.len());
         for head in journals {
             if open_indexed(tier, operator, head)? {
                 resident.insert(&journal_group(head));
             }
-            decoded += load(tier, operator, resident, &journal_group(head))?;
+            decoded += load_for(tier, (input, owner), operator, resident, &journal_group(head))?;
         }
         for other in operator.dependencies(&key, value)?.iter() {
-            decoded += load(tier, operator, resident, other)?;
+            decoded += load(tier, input, operator, resident, other)?;
         }
         operator.load(&key, value)
     };

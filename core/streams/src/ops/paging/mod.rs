@@ -8,7 +8,8 @@ mod layout;
 mod loader;
 mod operator;
 mod pager;
+mod partners;
 
 pub(crate) use layout::push_group;
-pub use layout::{EntryInfo, Pageable};
+pub use layout::{EntryInfo, Pageable, Partners};
 pub(crate) use operator::PagedOperator;

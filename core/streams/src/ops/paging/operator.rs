@@ -12,14 +12,12 @@ use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
 use crate::state::spill::{MemoryBudget, chunk_bytes, next_rows};
 use crate::state::{Rows, Store};
-
+use crate::types::Schema;
 use std::sync::Arc;
 use wellhead_base::Result;
 
 pub(crate) struct PagedOperator {
     pager: Pager,
-    /// The number of key columns of the input.
-    key_columns: usize,
     /// The port, the chunk and its first unprocessed row.
     input: Option<(usize, Chunk, usize)>,
     /// The stream time to reach before any further row.
@@ -36,13 +34,12 @@ impl PagedOperator {
     /// Takes two new instances of the operator.
     pub fn new(
         instances: [Box<dyn Pageable>; 2],
-        key_columns: usize,
+        input: &Arc<Schema>,
         budget: &Arc<MemoryBudget>,
         store: &str,
     ) -> Result<PagedOperator> {
         Ok(PagedOperator {
-            pager: Pager::new(instances, budget, store)?,
-            key_columns,
+            pager: Pager::new(instances, input, budget, store)?,
             input: None,
             target: None,
             hold: i64::MAX,
@@ -84,7 +81,7 @@ impl PagedOperator {
                 self.target = Some(if end == from { times[0] } else { now });
                 return Ok(0);
             }
-            end = from + self.load_rows(&chunk.slice(from, end - from))?;
+            end = from + self.load_rows(port, &chunk.slice(from, end - from))?;
         }
         let count = self.process_rows(port, &chunk.slice(from, end - from), groups.len(), cx)?;
         due.inspect(|due| self.pager.retire(due));
@@ -122,10 +119,26 @@ impl PagedOperator {
     }
 
     /// Loads the groups of the first rows, up to one batch. Returns the number of those rows.
-    fn load_rows(&mut self, rows: &Chunk) -> Result<usize> {
+    fn load_rows(&mut self, port: usize, rows: &Chunk) -> Result<usize> {
         let keys = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
         let (mut groups, mut bytes) = (Rows::default(), 0);
         for (row, key) in keys.iter().enumerate() {
+            if let Some(partners) =
+                self.pager.operator.partners(port, key, rows.times[row], row == 0)
+            {
+                if bytes > self.pager.tier.budget().batch_bytes()
+                    && !self.pager.is_resident(&partners.prefix)
+                {
+                    return Ok(row);
+                }
+                match self.pager.load_partners(&partners, &mut bytes)? {
+                    Some(next) if row == 0 => {
+                        return self.pager.operator.stop_at_partner(&next).map(|()| 1);
+                    }
+                    Some(_) => return Ok(row),
+                    None => continue,
+                }
+            }
             groups.clear();
             self.pager.operator.groups_of_row(key, rows.times[row], &mut groups);
             if bytes > self.pager.tier.budget().batch_bytes()
@@ -200,7 +213,9 @@ impl Operator for PagedOperator {
     fn process(&mut self, port: usize, chunk: Chunk, _cx: &mut Cx<'_>) -> Result<()> {
         debug_assert!(self.input.is_none(), "the previous chunk is unfinished");
         self.input = Some((port, chunk, 0));
-        self.pager.large_loads = LargeLoads::default();
+        if !self.pager.tier.budget().has_backlog() {
+            self.pager.large_loads = LargeLoads::default();
+        }
         Ok(())
     }
     fn advance(&mut self, time: i64, _cx: &mut Cx<'_>) -> Result<()> {
@@ -242,6 +257,6 @@ impl Operator for PagedOperator {
         Some(&mut self.pager)
     }
     fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
-        self.pager.find(keys, self.key_columns)
+        self.pager.find(keys)
     }
 }

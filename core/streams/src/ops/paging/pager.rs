@@ -9,7 +9,7 @@
 use super::layout::{
     Pageable, changelog_key, disk_key, group_of, journal_group, segment_of, split,
 };
-use super::loader::{LargeLoads, decoded_bytes, load};
+use super::loader::{LargeLoads, decoded_bytes, load, too_large};
 use crate::agg::index::JournalIndex;
 use crate::chunk::Chunk;
 use crate::keys::KeyRange;
@@ -17,10 +17,11 @@ use crate::ops::grouping::AggregateColumns;
 use crate::state::rows::{self, Rows};
 use crate::state::spill::{ColdTier, MemoryBudget, SpillTable};
 use crate::state::{KeyIndex, OnKey, Store};
+use crate::types::Schema;
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 
 /// How much larger than its journal a set of small values is in memory.
 const REPLAY_EXPANSION: usize = 6;
@@ -30,7 +31,10 @@ pub(super) struct Pager {
     /// A second instance. It answers queries from disk, and describes entries during a drain.
     scratch: RefCell<Box<dyn Pageable>>,
     pub tier: ColdTier,
-    resident: KeyIndex,
+    input: Arc<Schema>,
+    pub resident: KeyIndex,
+    /// The size and the key of the largest group that rows have loaded since the last eviction.
+    largest_group: (usize, Vec<u8>),
     /// Shared with both instances.
     index: Arc<Mutex<JournalIndex>>,
     pub large_loads: LargeLoads,
@@ -51,7 +55,7 @@ pub(super) struct Pager {
     sweep_cursor: Vec<u8>,
 }
 
-/// Key groups by the time at which they are due.
+/// Key groups by the time at which they are due. Rows that are groups follow in arrival order.
 struct DeadlineIndex {
     table: SpillTable,
     /// A lower bound of the deadlines in the table. None if it is empty.
@@ -75,6 +79,7 @@ impl DueGroups {
 impl Pager {
     pub fn new(
         [operator, scratch]: [Box<dyn Pageable>; 2],
+        input: &Arc<Schema>,
         budget: &Arc<MemoryBudget>,
         store: &str,
     ) -> Result<Pager> {
@@ -86,6 +91,8 @@ impl Pager {
             columns.journals.lock().index = Some(index.clone());
         }
         Ok(Pager {
+            input: input.clone(),
+            largest_group: (0, Vec::new()),
             index,
             large_loads: LargeLoads::default(),
             holds_large_group: false,
@@ -114,9 +121,16 @@ impl Pager {
 
     /// Makes a group resident. Returns an estimate of the memory that this took.
     pub fn load(&mut self, group: &[u8]) -> Result<usize> {
-        let bytes = load(&self.tier, &mut *self.operator, &mut self.resident, group)?;
+        let bytes = load(&self.tier, &self.input, &mut *self.operator, &mut self.resident, group)
+            .map_err(|e| self.latched(e))?;
         self.unmeasured_bytes += bytes;
-        if self.large_loads.record(&self.tier, group, bytes)? {
+        if bytes > self.largest_group.0 {
+            self.largest_group = (bytes, group.to_vec());
+        }
+        if self.large_loads.record(&self.tier, group, bytes) {
+            if self.large_loads.is_thrashing(&self.tier) {
+                return Err(self.too_large("its large keys do not fit into memory together"));
+            }
             self.holds_large_group |= bytes > self.tier.budget().batch_bytes();
             self.has_loaded_large_group = true;
         }
@@ -127,12 +141,24 @@ impl Pager {
     pub fn load_due(&mut self, time: i64) -> Result<DueGroups> {
         let mut bytes = 0;
         let due = self.deadlines.due(time, self.tier.budget(), |group| {
-            let loaded = load(&self.tier, &mut *self.operator, &mut self.resident, group)?;
+            let loaded =
+                load(&self.tier, &self.input, &mut *self.operator, &mut self.resident, group)?;
             bytes += loaded;
             Ok(loaded)
         });
         self.unmeasured_bytes += bytes;
-        due
+        due.map_err(|e| self.latched(e))
+    }
+
+    /// Marks an error as that of the store, and not of the current row.
+    fn latched(&self, e: Error) -> Error {
+        self.tier.budget().latch(Err(e.clone()));
+        e
+    }
+
+    fn too_large(&self, reason: &str) -> Error {
+        let (_, group) = &self.largest_group;
+        self.latched(too_large(&self.tier, &self.input, &*self.operator, group, reason))
     }
 
     pub fn is_due(&self, time: i64) -> bool {
@@ -174,18 +200,19 @@ impl Pager {
         let bytes = self.bytes();
         // Sliding windows can be far larger than the entries from which they are computed.
         if self.tier.spilled && bytes / 8 > self.tier.budget().key_bytes_max() {
-            return Err(self.tier.memory.exceeded("a single key needs more than the budget"));
+            return Err(self.too_large("a single key needs more than the budget"));
         }
         let columns = self.operator.aggregates();
         let headroom_bytes = self.operator.headroom_bytes(bytes)
             + self.resident.growth_bytes(0)
             + columns.map_or(0, |all| all.journals.lock().indexable_bytes()) * REPLAY_EXPANSION;
         let is_first_step = self.tier.memory.bytes() == 0;
-        let is_over = self.tier.memory.resize(bytes, headroom_bytes)?;
+        let is_over =
+            self.tier.memory.resize(bytes, headroom_bytes).map_err(|e| self.latched(e))?;
         if !self.holds_large_group {
             return Ok(is_over);
         } else if is_first_step && bytes / 4 > self.tier.budget().key_bytes_max() {
-            return Err(self.tier.memory.exceeded("a single key needs over half of the budget"));
+            return Err(self.too_large("a single key needs over half of the budget"));
         }
         Ok(is_over && !self.tier.budget().has_room_for_large_group())
     }
@@ -206,7 +233,7 @@ impl Pager {
             budget.latch(written.map(|(_, used)| sequence = sequence.max(used)));
         });
         self.operator.raise_sequence(sequence);
-        self.holds_large_group = false;
+        (self.holds_large_group, self.largest_group) = Default::default();
         self.index.lock().table.flush().and(budget.check())
     }
 
@@ -264,7 +291,7 @@ impl Pager {
     }
 
     /// Answers a query from both tiers, loading one batch at a time into the scratch instance.
-    pub fn find(&self, keys: &KeyRange, key_columns: usize) -> Result<Option<Chunk>> {
+    pub fn find(&self, keys: &KeyRange) -> Result<Option<Chunk>> {
         let in_memory = self.operator.find(keys)?;
         if !self.tier.spilled || in_memory.is_none() {
             return Ok(in_memory);
@@ -274,7 +301,8 @@ impl Pager {
         let (mut loaded, mut bytes, mut found) = (KeyIndex::default(), 0, 0);
         let (tag, mut previous) = (scratch.header_bytes() as u8, Vec::new());
         scratch.reset_to(self.clock());
-        self.tier.entries.scan(&[&[tag], keys.start(key_columns)].concat(), &mut |at, _| {
+        let start = [&[tag], keys.start(self.input.key_len())].concat();
+        self.tier.entries.scan(&start, &mut |at, _| {
             let (key, group) = (split(at).0, group_of(scratch, at));
             // The windows of one key are not in time order, so a page ends only between keys.
             if keys.ends_before(key) || found >= keys.limit && key != previous {
@@ -284,7 +312,7 @@ impl Pager {
                 return Ok(true);
             }
             key.clone_into(&mut previous);
-            bytes += load(&self.tier, scratch, &mut loaded, group)?;
+            bytes += load(&self.tier, &self.input, scratch, &mut loaded, group)?;
             if bytes > self.tier.budget().batch_bytes() || loaded.len() > keys.limit {
                 parts.extend(
                     scratch
@@ -356,7 +384,7 @@ impl Store for Pager {
         self.operator.clear();
         self.tier.clear();
         self.index.lock().clear();
-        self.holds_large_group = false;
+        (self.holds_large_group, self.largest_group) = Default::default();
         self.deadlines.table.clear();
         (self.resident, self.deadlines.earliest) = (KeyIndex::default(), None);
     }
@@ -405,7 +433,7 @@ impl DeadlineIndex {
                 due.horizon = Some(deadline);
                 return Ok(false);
             }
-            bytes += 2 * key.len() + load(&key[8..])?;
+            bytes += 2 * key.len() + load(&key[16..])?;
             due.keys.push(key);
             Ok(true)
         })?;
@@ -429,8 +457,9 @@ fn write(
     let at = disk_key(operator, key)?;
     let info = value.map(|value| operator.describe(key, value)).transpose()?.unwrap_or_default();
     table.put(&at, value);
+    let arrival = if operator.groups_by_key() { 0 } else { info.sequence }.to_be_bytes();
     for deadline in info.deadlines {
-        let key = [&rows::sortable_time(deadline), group_of(operator, &at)].concat();
+        let key = [&rows::sortable_time(deadline), &arrival, group_of(operator, &at)].concat();
         index.table.put(&key, Some(&[]));
         index.earliest = Some(index.earliest.map_or(deadline, |earliest| earliest.min(deadline)));
     }

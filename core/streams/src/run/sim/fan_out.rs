@@ -4,6 +4,7 @@ use super::cluster::Faults;
 use super::log::SimRecord;
 use super::{ALL, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
 use crate::build::Builder;
+use crate::dead_letters::SKIP_ADVICE;
 use crate::plan::Checked;
 use crate::run::pacing::TransactionTimeout;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,6 +72,16 @@ impl SimApplication {
         let rows = self.committed("out");
         let distinct: BTreeSet<_> = rows.iter().map(|r| (&r.key, &r.value)).collect();
         assert_eq!((rows.len(), distinct.len()), (count, count));
+    }
+
+    /// Runs a process until it fails, and follows the advice in its error.
+    pub(super) fn skip_failing_record(&self, code: Code) {
+        let mut process = self.process();
+        let error = (0..1000).find_map(|_| process.turn().err()).unwrap();
+        assert_eq!(error.code, code, "{error}");
+        process.running.unwrap().close().unwrap();
+        let (_, name) = error.message().split_once(SKIP_ADVICE).expect("it names a record");
+        self.set_property("dead.letter.skip", name);
     }
 
     fn padded_table_rows(&self) -> usize {
@@ -145,6 +156,55 @@ fn a_row_that_fits_no_transaction_fails_the_application() {
     let error = (0..1000).find_map(|_| process.turn().err()).unwrap();
     assert_eq!(error.code, Code::INVALID_TRANSACTION_TIMEOUT, "{error}");
     assert!(application.world.written_bytes.get() < 300 * PADDING_BYTES);
+}
+
+#[test]
+fn a_row_that_fits_no_transaction_is_named_and_can_be_skipped() {
+    each_seed(2, |seed| {
+        let application = throttled(UNNEST, seed, NONE, TIMEOUT_MS);
+        for values in [1..4, 300..301, 4..7] {
+            application.append_values("in", values, 1000);
+        }
+        application.skip_failing_record(Code::INVALID_TRANSACTION_TIMEOUT);
+        application.assert_distinct_rows(21);
+        assert_eq!(application.committed("program-streams-dead-letters").len(), 1);
+    });
+}
+
+/// Queries that emit a row for each row of `a`, an hour after it.
+const BUFFERING: [&str; 6] = [
+    "TABLE out AS SELECT k, count(*) AS n, PAD FROM a GROUP BY k, TUMBLE('1s') GRACE '1h' EMIT FINAL",
+    "TABLE out AS SELECT v, count(*) AS n, PAD FROM a GROUP BY v, SESSION('1h') EMIT FINAL",
+    "TABLE out AS SELECT v, count(*) AS n, PAD FROM a GROUP BY v, SLIDE('1s') GRACE '1h' EMIT FINAL",
+    "STREAM out AS SELECT a.v, PAD FROM a LEFT JOIN b WITHIN 1 HOUR ON a.k = b.k",
+    "STREAM out AS SELECT a.v, PAD FROM a LEFT JOIN t GRACE '1h' ON a.k = t.k",
+    "TABLE out AS SELECT m, count(*) AS n, PAD FROM
+       (SELECT a.v % 2 AS m FROM a LEFT JOIN b WITHIN 1 HOUR ON a.k = b.k)
+     GROUP BY m, TUMBLE('1s') EMIT FINAL",
+];
+
+/// The results take several transactions. A row closes them, at once or when its hold ends.
+#[test]
+fn a_watermark_that_rises_far_closes_its_windows_in_parts() {
+    each_seed(6, |seed| {
+        let faults = if seed % 5 < 2 { NONE } else { ALL };
+        let application =
+            throttled(BUFFERING[(seed + seed / 6) as usize % 6], seed, faults, TIMEOUT_MS);
+        if application.kind.state_max_bytes.is_some() {
+            application.set_property("state.max.bytes", "40000");
+        }
+        (0..150).for_each(|v| application.append_values("in", v..v + 1, 10_000 + v * 1000));
+        application.settle();
+        application.world.clock.advance(10_000);
+        application.append_values("in", 150..151, 100_000_000);
+        for _ in 0..2 {
+            application.churn();
+            application.world.clock.advance(10_000);
+        }
+        application.settle();
+        application.world.clock.advance(10_000);
+        application.assert_distinct_rows(150);
+    });
 }
 
 #[test]

@@ -18,7 +18,7 @@ const LIMITS: [(&str, &str); 3] = [
 ];
 
 impl SimApplication {
-    fn set_property(&self, name: &str, value: &str) {
+    pub(super) fn set_property(&self, name: &str, value: &str) {
         self.config.borrow_mut().client.push((name.into(), value.into()));
     }
 
@@ -27,14 +27,14 @@ impl SimApplication {
         values.map(|value| serde_json::from_slice(&value).unwrap()).collect()
     }
 
-    fn live_records(&self, topic: &str) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    pub(super) fn live_records(&self, topic: &str) -> BTreeMap<Vec<u8>, Vec<u8>> {
         let last: BTreeMap<_, _> =
             self.committed(topic).into_iter().map(|r| (r.key, r.value)).collect();
         last.into_iter().filter_map(|(key, value)| key.zip(value)).collect()
     }
 
     /// One process replays, and may crash.
-    fn replay(&self, token: &str) {
+    pub(super) fn replay(&self, token: &str) {
         self.stop_all();
         self.set_property("processing.guarantee", "exactly_once_v2");
         self.set_property("dead.letter.replay", token);

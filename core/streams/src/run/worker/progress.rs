@@ -126,8 +126,7 @@ impl Worker {
 
     /// A program that stops may never run again, so it emits what waits only for live inputs.
     pub(super) fn release_before_stop(&mut self, r: &mut WorkerState) -> Result<()> {
-        let delays_results = r.engine.delays_results() || r.engine.is_closing();
-        if self.settings.fixed_identity || r.needs_restart || !delays_results {
+        if self.settings.fixed_identity || r.needs_restart || !r.engine.delays_results() {
             return Ok(());
         }
         r.engine.request_progress(self.clock.wall_ms());

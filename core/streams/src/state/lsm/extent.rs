@@ -100,7 +100,7 @@ impl ExtentChain {
 
     /// Returns the frame's position.
     pub fn append(&mut self, payload: &[u8]) -> io::Result<Range<u64>> {
-        let (start, checksum) = (self.end, crc32c(payload).to_be_bytes());
+        let (start, checksum) = (self.end, self.checksum(self.end, payload));
         // One system call for a small frame, and no copy of a large one.
         let (head, tail) = payload.split_at(payload.len().saturating_sub(8192));
         self.write(head)?;
@@ -119,12 +119,12 @@ impl ExtentChain {
         #[cfg(test)]
         IO_BYTES.with(|[read, _]| read.set(read.get() + done));
         #[cfg(test)]
-        if FAULT.get() == Some(Fault::BitFlip) {
+        if Fault::BitFlip.strikes() {
             FAULT.set(None);
             bytes[0] ^= 1;
         }
         let (payload, checksum) = bytes.split_at(done - CHECKSUM_BYTES);
-        if crc32c(payload).to_be_bytes() != checksum {
+        if self.checksum(frame.start, payload) != checksum {
             let text = format!("checksum mismatch at offset {}", self.locate(frame.start, 0).0);
             return Err(io::Error::new(ErrorKind::InvalidData, text));
         }
@@ -139,9 +139,15 @@ impl ExtentChain {
         self.released += count;
     }
 
+    /// It covers the frame's place, because a lost write leaves a valid frame of another chain.
+    fn checksum(&self, start: u64, payload: &[u8]) -> [u8; CHECKSUM_BYTES] {
+        let place = [self.id, start].map(u64::to_be_bytes);
+        (crc32c(payload) ^ crc32c(place.as_flattened())).to_be_bytes()
+    }
+
     fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         #[cfg(test)]
-        if FAULT.get() == Some(Fault::DiskFull) {
+        if Fault::DiskFull.strikes() {
             return Err(ErrorKind::StorageFull.into());
         }
         #[cfg(test)]
@@ -151,7 +157,10 @@ impl ExtentChain {
                 self.extents.push_back(self.file.allocate()?);
             }
             let (offset, len) = self.locate(self.end, bytes.len());
-            self.file.file.write_all_at(&bytes[..len], offset)?;
+            let part = &bytes[..len];
+            #[cfg(test)]
+            let part = if Fault::LostWrites.strikes() { &[] } else { part };
+            self.file.file.write_all_at(part, offset)?;
             (bytes, self.end) = (&bytes[len..], self.end + len as u64);
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! The LSM tree against a `BTreeMap`.
 
 use super::*;
+use crate::state::spill::{FAULT, FAULT_DELAY, Fault};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -74,4 +75,29 @@ fn a_scan_does_not_read_the_same_tombstones_again() {
         assert!(first(&tree.snapshot(), &[], 1).contains_key(&key(head)));
         assert!(IO_BYTES.with(|[read, _]| read.get()) < 100_000, "at {head}");
     }
+}
+
+#[test]
+fn a_failed_write_loses_no_earlier_entry() {
+    let ((file, mut tree), mut model) = (create(), Changes::new());
+    for key in 0..40 {
+        FAULT.set(Some(Fault::DiskFull));
+        FAULT_DELAY.set(usize::from(key % 8));
+        match tree.write(&file, &mut [(&[key][..], Some(&[key][..]))].into_iter()) {
+            Ok(()) => drop(model.insert(vec![key], Some(vec![key]))),
+            Err(e) => assert_eq!(e.kind(), std::io::ErrorKind::StorageFull),
+        }
+        assert_eq!(first(&tree.snapshot(), &[], 40), model);
+    }
+    assert!((10..30).contains(&model.len()));
+}
+
+#[test]
+fn a_stale_frame_in_a_reused_extent_fails_its_checksum() {
+    let (file, _) = create();
+    ExtentChain::new(&file).append(b"old").unwrap();
+    FAULT.set(Some(Fault::LostWrites));
+    let mut chain = ExtentChain::new(&file);
+    let frame = chain.append(b"new").unwrap();
+    assert_eq!(chain.read(frame).unwrap_err().kind(), std::io::ErrorKind::InvalidData);
 }

@@ -17,7 +17,7 @@ const MERGE_PACE: u64 = 16;
 /// A scan that passes this many tombstones in a row records a gap.
 const GAP_TOMBSTONES_MIN: usize = 16;
 
-/// An ordered map of bytes. It must not be written again after an error.
+/// An ordered map of bytes. A failed write leaves the snapshot as it was.
 #[derive(Default)]
 pub struct LsmTree {
     /// The oldest first.
@@ -54,8 +54,12 @@ impl LsmTree {
         }
         let Some(run) = writer.finish()? else { return Ok(()) };
         let bytes = run.bytes().max(BLOCK_BYTES as u64 / 4);
-        self.push(file, run, bytes)?;
-        self.advance_merges(bytes * MERGE_PACE)?;
+        let merged =
+            self.push(file, run, bytes).and_then(|()| self.advance_merges(bytes * MERGE_PACE));
+        if merged.is_err() {
+            self.tiers = self.snapshot.runs.iter().cloned().map(Tier::Run).collect();
+            return merged;
+        }
         let runs = self.tiers.iter().flat_map(|tier| match tier {
             Tier::Run(run) => std::slice::from_ref(run),
             Tier::Merging(merge) => &merge.inputs,

@@ -6,7 +6,7 @@ use super::file::{SpillFile, SpillTable};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use wellhead_base::{Code, Error, Result};
 
 /// The largest ordinary record must not fail under a small budget.
@@ -23,6 +23,7 @@ pub struct MemoryBudget {
     pub(super) spilled_stores: AtomicUsize,
     /// How often a store had to evict although it used far less than an equal share.
     starvations: AtomicUsize,
+    has_backlog: AtomicBool,
 }
 
 impl MemoryBudget {
@@ -45,6 +46,7 @@ impl MemoryBudget {
             stores: AtomicUsize::new(0),
             spilled_stores: AtomicUsize::new(0),
             starvations: AtomicUsize::new(0),
+            has_backlog: AtomicBool::new(false),
         })
     }
 
@@ -98,6 +100,15 @@ impl MemoryBudget {
         if self.has_spilled() { self.max_bytes } else { used }
     }
 
+    /// Whether the last step left a part of its input, so that the next continues the same batch.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.has_backlog.load(Relaxed)
+    }
+
+    pub(crate) fn set_backlog(&self, has_backlog: bool) {
+        self.has_backlog.store(has_backlog, Relaxed);
+    }
+
     pub(crate) fn has_spilled(&self) -> bool {
         self.spilled_stores() > 0
     }
@@ -144,6 +155,16 @@ impl MemoryBudget {
 impl fmt::Debug for MemoryBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "state.max.bytes={}", self.max_bytes)
+    }
+}
+
+/// Whether the error is that of a memory or disk budget. An expression reports a row that exceeds
+/// it alone as an invalid argument, which no caller retries in parts.
+pub(crate) fn exceeds_budget(e: &Error) -> bool {
+    match e.code {
+        Code::CRIT_SYS_RESOURCE => e.message().contains("budget"),
+        Code::INVALID_ARG => e.message().contains("the limit under this memory budget"),
+        _ => false,
     }
 }
 
@@ -213,7 +234,7 @@ impl Reservation {
             return Ok(self.must_yield());
         }
         if !budget.can_spill && used > budget.max_bytes / 4 * 3 {
-            return Err(self.exceeded("state.dir is not set"));
+            return Err(self.exceeded("state.dir is not set", "Change that, or raise the budget"));
         }
         if budget.can_spill && bytes < budget.share_bytes() / 4 {
             self.starvations_seen = budget.starvations.fetch_add(1, Relaxed) + 1;
@@ -232,10 +253,10 @@ impl Reservation {
         self.budget.used_bytes.fetch_sub(std::mem::take(&mut self.bytes), Relaxed);
     }
 
-    pub fn exceeded(&self, reason: &str) -> Error {
+    pub fn exceeded(&self, reason: &str, remedy: &str) -> Error {
         let text = format!(
             "store {} exceeds the memory budget (state.max.bytes={}) and cannot spill to disk, \
-             because {reason}. Change that, or raise the budget",
+             because {reason}. {remedy}",
             self.store, self.budget.max_bytes
         );
         Error::new(Code::CRIT_SYS_RESOURCE, text)

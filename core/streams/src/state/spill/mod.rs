@@ -21,7 +21,7 @@ mod tier;
 use super::lsm::Change;
 pub(crate) use super::lsm::OnEntry;
 pub use budget::MemoryBudget;
-pub(crate) use budget::QueueCharge;
+pub(crate) use budget::{QueueCharge, exceeds_budget};
 pub(crate) use cached::CachedTable;
 pub(crate) use disk::DiskBudget;
 pub use disk::{DiskGuard, DiskWrite};
@@ -35,11 +35,27 @@ pub(crate) enum Fault {
     /// The next block that is read from the file has a flipped bit.
     BitFlip,
     DiskFull,
+    LostWrites,
     /// A planted bug: evicted changes never reach the changelog.
     DirtyKeyEvicted,
+    /// A planted bug: a row reaches a group's index, but not its journal.
+    IndexedRowUnlogged,
 }
 
 #[cfg(test)]
 thread_local!(pub(crate) static FAULT: std::cell::Cell<Option<Fault>> = const {
     std::cell::Cell::new(None)
 });
+
+#[cfg(test)]
+thread_local! {
+    /// How many reads or writes succeed before `FAULT` strikes.
+    pub(crate) static FAULT_DELAY: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+#[cfg(test)]
+impl Fault {
+    pub(crate) fn strikes(self) -> bool {
+        FAULT.get() == Some(self) && FAULT_DELAY.replace(FAULT_DELAY.get().saturating_sub(1)) == 0
+    }
+}

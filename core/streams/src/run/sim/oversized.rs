@@ -1,0 +1,80 @@
+//! Records with a row beyond the memory budget, where no operator can leave the row out.
+
+use super::statements::{checked, record};
+use super::{ALL, Faults, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
+use std::rc::Rc;
+use wellhead_base::Code;
+
+const LETTERS: &str = "program-streams-dead-letters";
+const TOO_LONG: i64 = 300_000;
+const TOTAL: &str = "SELECT g, sum(octet_length(repeat('x', v))) AS n FROM a GROUP BY g";
+
+fn application(seed: u64, faults: Faults, source: &str, select: &str) -> Rc<SimApplication> {
+    let source = source.replace("COLUMNS", "(k string KEY, g string, v int)");
+    let plan = checked(&format!("CREATE {source}; CREATE TABLE out AS {select}"));
+    let (guarantee, state_max_bytes) = (Guarantee::ExactlyOnce, Some(1 << 20));
+    let scenario = Scenario { guarantee, faults, processes: 1, state_max_bytes, ..SCENARIO };
+    let application =
+        SimApplication::new(Rc::new(World::new(seed, faults)), plan, 0, scenario, None);
+    for (key, v) in [("a", 1), ("b", 2), ("c", 3), ("d", TOO_LONG), ("e", 4)] {
+        application.write("in", record(key, 0, v, 1000));
+    }
+    application
+}
+
+impl SimApplication {
+    #[track_caller]
+    fn assert_total(&self, total: i64, dead_letters: usize) {
+        self.settle();
+        let rows = self.sink_rows();
+        let is_total = |row: &String| row.contains(&format!(r#""n":{total}}}"#));
+        assert!(!rows.is_empty() && rows.values().all(is_total), "{rows:?}");
+        assert_eq!(self.live_records(LETTERS).len(), dead_letters);
+    }
+}
+
+#[test]
+fn the_record_becomes_a_dead_letter_and_has_no_effect() {
+    let projected = "SELECT g, sum(octet_length(w)) AS n FROM (SELECT k, g, repeat('x', v) AS w FROM a) GROUP BY g";
+    let longest =
+        "SELECT g, octet_length(max(repeat('x', v))) + 6 AS n FROM a GROUP BY g, HOP('2s', '1s')";
+    each_seed(5, |seed| {
+        let cases = [
+            ("TABLE", TOTAL),
+            ("TABLE", projected),
+            ("STREAM", TOTAL),
+            ("STREAM", longest),
+            ("STREAM", projected),
+        ];
+        let (kind, select) = cases[seed as usize % 5];
+        let application =
+            application(seed, ALL, &format!("{kind} a COLUMNS WITH (topic = 'in')"), select);
+        application.churn();
+        application.assert_total(10, 1);
+        // In a table, this must not retract the missing row.
+        application.write("in", record("d", 0, 0, 1000));
+        application.assert_total(10, 1);
+        application.stop_all();
+        application.set_property("state.version", "rebuilt");
+        application.assert_total(10, 1);
+    });
+}
+
+#[test]
+fn a_replay_succeeds_under_a_larger_budget() {
+    let application = application(0, NONE, "STREAM a COLUMNS WITH (topic = 'in')", TOTAL);
+    application.assert_total(10, 1);
+    application.replay("in vain");
+    application.assert_total(10, 1);
+    application.set_property("state.max.bytes", "64000000");
+    application.replay("again");
+    application.assert_total(10 + TOO_LONG, 0);
+}
+
+#[test]
+fn a_strict_source_names_the_record() {
+    let application =
+        application(0, NONE, "TABLE a COLUMNS WITH (topic = 'in', strict = true)", TOTAL);
+    application.skip_failing_record(Code::INVALID_ARG);
+    application.assert_total(10, 1);
+}
