@@ -51,10 +51,11 @@ impl Engine {
 
     /// Holds the operators in which input up to `time` would close more than a slice. Returns
     /// whether there are any; `update_holds` then releases them.
-    pub(super) fn defer_closings(&mut self, time: i64) -> Result<bool> {
+    pub(super) fn defer_closings(&mut self, time: i64, is_minimal: bool) -> Result<bool> {
         let (shared, mut is_held) = (self.shared.clone(), false);
         for &node in shared.holds.operators.keys() {
-            if self.holds_other_processes(node) {
+            // Such a hold lets timing decide which rows are late, which only a failure justifies.
+            if self.holds_other_processes(node) && !is_minimal {
                 continue;
             }
             for id in self.tasks_in(shared.plan.nodes[node].subtopology) {

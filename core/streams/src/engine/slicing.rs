@@ -114,8 +114,8 @@ impl Engine {
                 if is_minimal && !is_blocked && !is_over { self.first_queue() } else { None };
             let slices = self.hide_tails(if is_over { 0 } else { rows_max }, only)?;
             let has_more = slices.iter().any(|slice| slice.tail.is_some());
-            let time = self.deferrable_time(&slices, only.is_some());
-            let is_held = time.map_or(Ok(false), |time| self.defer_closings(time))?;
+            let time = self.deferrable_time(&slices, is_minimal && (is_over || only.is_some()));
+            let is_held = time.map_or(Ok(false), |time| self.defer_closings(time, is_minimal))?;
             let record = only.and_then(|(id, queue)| self.first_record(id, queue));
             self.blame(record, &mut |engine| engine.run_queued(false))?;
             // The next slice should take half of a step.
@@ -154,7 +154,8 @@ impl Engine {
     fn deferrable_time(&self, slices: &[QueueSlice], is_one_record: bool) -> Option<i64> {
         let mut items =
             slices.iter().flat_map(|s| &self.tasks[&s.task].inbox.queues[&s.queue].items);
-        items.try_fold(None, |time: Option<i64>, item| {
+        // Repartitions may advance to the hidden rows, which a minimal slice must allow for.
+        items.try_fold(is_one_record.then_some(i64::MAX), |time, item| {
             let is_timely = |rows: &QueuedRows| is_one_record && rows.first_time() == item.key();
             item.rows.as_ref().is_none_or(is_timely).then(|| time.max(Some(item.key())))
         })?

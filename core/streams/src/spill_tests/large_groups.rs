@@ -133,7 +133,8 @@ fn sessions_merge_on_disk_as_in_memory() {
     for seed in seeds() {
         let ((budget, _dir), mut rng) = (budget(100_000), Rng::seeded(seed));
         let [mut want, mut got] = [None, Some(&budget)].map(|b| Query::new("STREAM", select, b));
-        let mut rows = |count| Vec::from_iter((0..count).map(|key| (key, random_row(&mut rng))));
+        let mut rows =
+            |count| (0..count).map(|key| (key, random_row(&mut rng))).collect::<Vec<_>>();
         for hour in [3, 7] {
             want.pipe(&rows(620), hour * 3_600_000).unwrap();
             want.commit();

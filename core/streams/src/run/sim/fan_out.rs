@@ -201,8 +201,12 @@ fn a_watermark_that_rises_far_closes_its_windows_in_parts() {
             application.churn();
             application.world.clock.advance(10_000);
         }
+        // After a restart, partitions are live again for a while.
+        for _ in 0..2 {
+            application.settle();
+            application.world.clock.advance(10_000);
+        }
         application.settle();
-        application.world.clock.advance(10_000);
         application.assert_distinct_rows(150);
     });
 }
