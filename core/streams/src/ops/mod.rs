@@ -259,7 +259,7 @@ pub trait Operator: Send {
     fn advance(&mut self, _time: i64, _cx: &mut Cx<'_>) -> Result<()> {
         Ok(())
     }
-    /// The stream time by which about `results` buffered results are due, unless it exceeds `until`.
+    /// The stream time by which about `results` buffered results are due, if at most `until`.
     fn closing_time(&mut self, _results: usize, _until: i64) -> Result<Option<i64>> {
         Ok(None)
     }

@@ -173,9 +173,11 @@ fn a_row_that_fits_no_transaction_is_named_and_can_be_skipped() {
 
 /// Queries that emit a row for each row of `a`, an hour after it.
 const BUFFERING: [&str; 6] = [
-    "TABLE out AS SELECT k, count(*) AS n, PAD FROM a GROUP BY k, TUMBLE('1s') GRACE '1h' EMIT FINAL",
+    "TABLE out AS SELECT k, count(*) AS n, PAD FROM a GROUP BY k, TUMBLE('1s') GRACE '1h'
+     EMIT FINAL",
     "TABLE out AS SELECT v, count(*) AS n, PAD FROM a GROUP BY v, SESSION('1h') EMIT FINAL",
-    "TABLE out AS SELECT v, count(*) AS n, PAD FROM a GROUP BY v, SLIDE('1s') GRACE '1h' EMIT FINAL",
+    "TABLE out AS SELECT v, count(*) AS n, PAD FROM a GROUP BY v, SLIDE('1s') GRACE '1h'
+     EMIT FINAL",
     "STREAM out AS SELECT a.v, PAD FROM a LEFT JOIN b WITHIN 1 HOUR ON a.k = b.k",
     "STREAM out AS SELECT a.v, PAD FROM a LEFT JOIN t GRACE '1h' ON a.k = t.k",
     "TABLE out AS SELECT m, count(*) AS n, PAD FROM

@@ -35,7 +35,8 @@ impl SimApplication {
 
 #[test]
 fn the_record_becomes_a_dead_letter_and_has_no_effect() {
-    let projected = "SELECT g, sum(octet_length(w)) AS n FROM (SELECT k, g, repeat('x', v) AS w FROM a) GROUP BY g";
+    let projected = "SELECT g, sum(octet_length(w)) AS n
+                     FROM (SELECT k, g, repeat('x', v) AS w FROM a) GROUP BY g";
     let longest =
         "SELECT g, octet_length(max(repeat('x', v))) + 6 AS n FROM a GROUP BY g, HOP('2s', '1s')";
     each_seed(5, |seed| {
