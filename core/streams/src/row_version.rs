@@ -14,7 +14,7 @@ impl RowVersion {
     }
 
     /// Whether this record replaces one that was read before it. Within a partition the later
-    /// offset wins. Between partitions the later timestamp does, as when a query merges them.
+    /// offset wins. Between partitions the later timestamp does, and then the higher partition.
     pub fn replaces(self, old: RowVersion) -> bool {
         self.partition == old.partition
             || (self.timestamp_ms, self.partition) > (old.timestamp_ms, old.partition)

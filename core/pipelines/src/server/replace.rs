@@ -212,5 +212,11 @@ fn check_lookups(
     }
     let global = plan.sources().find(|(_, source)| source.kind == SourceKind::Global);
     let table = reordered.or(global.map(|(_, source)| source.topic.clone()));
-    Ok(table.map(|t| format!("Warning: the earlier rows of {name} may meet other versions of {t}")))
+    let warning = match table {
+        Some(table) => Some(format!("meet other versions of {table}")),
+        None => applications
+            .replay_caveat(&query.id.application(), plan)?
+            .map(|cause| format!("change, because {cause}")),
+    };
+    Ok(warning.map(|text| format!("Warning: the earlier rows of {name} may {text}")))
 }

@@ -46,6 +46,19 @@ fn a_rebuild_that_would_look_up_other_versions_must_be_accepted() {
 }
 
 #[test]
+fn a_rebuild_warns_if_rows_were_late() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(&format!("{SALES} {PRICES} {}", revenue("prices", "", "")));
+    user.write_tea("prices", r#"{"p":1}"#, 1_000);
+    for (days, column, warns) in [(5, ", max(p) AS top", false), (1, ", min(p) AS low", true)] {
+        user.write_tea("sales", "{}", days * 86_400_000);
+        let message = user.run(&revenue("prices", "", column)).message;
+        assert_eq!(message.contains("after a grace period"), warns, "{message}");
+    }
+}
+
+#[test]
 fn transaction_markers_in_a_table_do_not_prevent_a_rebuild() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);

@@ -1,14 +1,15 @@
 //! Event time at the topics between applications: what the engine learns from the writers of its
 //! sources, and what it promises to the readers of its sinks. `run::upstream` carries both.
 
-use super::Engine;
+use super::clock_skew::record_timestamp;
 use super::hold_plan::{TimeInputs, output_watermark};
 use super::holds::NO_HOLD;
 use super::inbox::NEVER;
-use super::join_audit::joined_tables;
+use super::join_audit::JoinedTable;
 use super::progress::IDLE_AFTER_MS;
-use super::queued_rows::max_time;
 use super::timing::op;
+use super::{Engine, InputBatch};
+use crate::chunk::Chunk;
 use crate::plan::{Checked, Kind, NodeOp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -29,6 +30,8 @@ pub(crate) struct WriterProgress {
     pub coalesces: bool,
     /// How many of them are known.
     pub count: i64,
+    /// See `SinkWatermark::disorder_ms`.
+    pub disorder_ms: i64,
 }
 
 impl Default for WriterProgress {
@@ -40,6 +43,7 @@ impl Default for WriterProgress {
             complete: NO_HOLD,
             coalesces: false,
             count: 0,
+            disorder_ms: 0,
         }
     }
 }
@@ -69,6 +73,9 @@ pub(crate) struct SinkWatermark {
     pub buffered: bool,
     /// Readers may advance to `time`. Otherwise it only holds them back.
     pub exact: bool,
+    /// The most by which a row has trailed the partition in which it entered the chain.
+    #[serde(default)]
+    pub disorder_ms: i64,
 }
 
 /// The state of a source across its partitions.
@@ -76,8 +83,11 @@ pub(super) struct SourceState {
     pub writers: WriterProgress,
     /// The most writers that it has had. The claims of one that is dropped are deleted with it.
     pub writers_max: i64,
-    /// See `joined_tables`.
-    pub is_joined_table: bool,
+    pub joined: Option<JoinedTable>,
+    /// The lowest event time of the rows that it had at the assignment, if SQL joins a table.
+    pub backlog_min_time: Option<i64>,
+    /// See `SinkWatermark::disorder_ms`.
+    pub disorder_ms: i64,
     pub max_time: i64,
     /// The event time that `idle_after` has reached.
     pub idle_time: i64,
@@ -87,6 +97,8 @@ pub(super) struct SourceState {
     /// When it last had a live record, and when it last ended a silence.
     pub live_ms: Option<i64>,
     pub resumed_ms: Option<i64>,
+    /// Like `live_ms`, for the records of other processes.
+    pub peer_live_ms: Option<i64>,
     /// Of a global table, by partition.
     pub next_offsets: BTreeMap<i32, i64>,
     skews_ms: [Option<i64>; 2],
@@ -95,29 +107,32 @@ pub(super) struct SourceState {
 
 impl SourceState {
     pub fn all(plan: &Checked) -> BTreeMap<usize, SourceState> {
-        let joined = joined_tables(plan);
         plan.sources()
-            .map(|(at, s)| (at, SourceState::new(s.time.is_some(), joined.contains(&at))))
+            .map(|(at, s)| (at, SourceState::new(s.time.is_some(), JoinedTable::new(plan, at))))
             .collect()
     }
 
     /// Forgets what depends on the assigned partitions.
     pub fn reset(&mut self) {
         (self.writers, self.max_time, self.live_ms) = (WriterProgress::default(), NEVER, None);
-        self.idle_time = NEVER;
+        (self.idle_time, self.backlog_min_time) = (NEVER, None);
+        self.joined.iter_mut().for_each(|table| table.compacted_until = None);
     }
 
-    fn new(has_time_column: bool, is_joined_table: bool) -> SourceState {
+    fn new(has_time_column: bool, joined: Option<JoinedTable>) -> SourceState {
         SourceState {
             writers: WriterProgress::default(),
             writers_max: 0,
-            is_joined_table,
+            joined,
+            backlog_min_time: None,
+            disorder_ms: 0,
             max_time: NEVER,
             idle_time: NEVER,
             skewed_time: None,
             skew_hold: NO_HOLD,
             live_ms: None,
             resumed_ms: None,
+            peer_live_ms: None,
             next_offsets: BTreeMap::new(),
             skews_ms: [(!has_time_column).then_some(0); 2],
             skew_period: 0,
@@ -139,11 +154,13 @@ impl SourceState {
     }
 
     /// Writers promise record timestamps, but the source may take its time from another column.
-    pub fn measure_skew(&mut self, event_times: &[i64], timestamps: &[i64], now_ms: i64) {
-        let skew_ms = if event_times.len() == timestamps.len() {
-            event_times.iter().zip(timestamps).map(|(time, of)| time.saturating_sub(*of)).min()
+    pub fn measure_skew(&mut self, rows: &Chunk, input: &InputBatch<'_>, now_ms: i64) {
+        let skew_ms = if rows.len() == input.len() {
+            rows.times.iter().zip(input.times).map(|(time, of)| time.saturating_sub(*of)).min()
         } else {
-            event_times.iter().min().map(|time| time.saturating_sub(max_time(timestamps)))
+            let skew =
+                |i: usize| Some(rows.times[i].saturating_sub(record_timestamp(rows, i, input)?));
+            (0..rows.len()).filter_map(skew).min()
         };
         let Some(skew_ms) = skew_ms else { return };
         if std::mem::replace(&mut self.skew_period, now_ms / SKEW_PERIOD_MS) != self.skew_period {
@@ -226,6 +243,7 @@ impl Engine {
         let node = self.node_by_topic[topic];
         let source = self.sources.get_mut(&node).expect("the topic is a source");
         source.writers_max = source.writers_max.max(progress.count);
+        source.disorder_ms = source.disorder_ms.max(progress.disorder_ms);
         let announced = progress.announced.max(source.writers.announced);
         source.writers = WriterProgress { announced, ..progress };
         source.max_time = source.max_time.max(announced);
@@ -256,6 +274,7 @@ impl Engine {
                 live: all.live || own.live,
                 buffered: all.buffered || own.buffered,
                 exact: all.exact && own.exact,
+                disorder_ms: all.disorder_ms.max(own.disorder_ms),
             };
         }
         watermarks
@@ -263,7 +282,13 @@ impl Engine {
 
     fn sink_watermark(&self, node: usize, inputs: &TimeInputs) -> SinkWatermark {
         if inputs.sources.is_empty() {
-            return SinkWatermark { time: NO_HOLD, live: false, buffered: false, exact: false };
+            return SinkWatermark {
+                time: NO_HOLD,
+                live: false,
+                buffered: false,
+                exact: false,
+                disorder_ms: 0,
+            };
         }
         let (shared, hold) = (&self.shared, self.hold_of(node, inputs, None));
         let latest = self.unheld_time(node, inputs);
@@ -279,6 +304,7 @@ impl Engine {
             time = time.min(output_watermark(&shared.timing.plan, buffer, watermark));
             buffered |= slowest.is_some();
         }
-        SinkWatermark { time: time.max(-1), live, buffered, exact: inputs.is_exact }
+        let disorder_ms = self.sink_disorder_ms(inputs);
+        SinkWatermark { time: time.max(-1), live, buffered, exact: inputs.is_exact, disorder_ms }
     }
 }

@@ -4,7 +4,7 @@ use super::exchange::LEGACY_SENDER;
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, ROWS_PER_RECORD};
 use super::task::Task;
-use super::{Engine, ReadRecords, short_name};
+use super::{Engine, ReadRecords, RepartitionMode, short_name};
 use crate::ops::AuditSummary;
 use crate::plan::CheckedNode;
 use std::collections::BTreeMap;
@@ -21,6 +21,8 @@ const PROCESSED: &str = "skip";
 const SEEN: &str = "seen";
 /// Of a source partition: the stream time at which its operators are held, if they are.
 const HOLD: &str = "hold";
+/// Of a repartition: see `Engine::has_held_sender`.
+const HELD: &str = "held";
 /// Of a source: `SourceState::writers_max`.
 const WRITERS: &str = "writers";
 /// Of a derived source: `SourceState::skew_ms`.
@@ -37,11 +39,24 @@ const READ: &str = "read";
 const LOOKUPS: &str = "lookups";
 /// Of its partition: the entry of `LookupAudit::applied_times`.
 const APPLIED: &str = "applied";
+/// Of a joined table: `JoinedTable::lacks_versions` and `JoinedTable::is_unaudited`.
+const COMPACTED: &str = "compacted";
+const UNAUDITED: &str = "unaudited";
+/// Of a source: `SourceState::disorder_ms`. Per temporal join: `OperatorHold::disorder_ms`.
+const DISORDER: &str = "disorder";
+const JOIN_DISORDER: &str = "disorder.";
+/// See `Checkpoint::had_late_rows`.
+const LATE: &str = "late";
+/// Of the repartition of a merged table: its `AppliedRecords`.
+const VERSIONS: &str = "versions";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint(BTreeMap<String, Vec<i64>>);
 
 impl Checkpoint {
+    /// The number of the commit.
+    pub(crate) const SEQUENCE: &str = "seq";
+
     /// Ignores malformed entries, because other tools may commit any metadata.
     pub fn parse(metadata: Option<&str>) -> Checkpoint {
         let entry = |part: &str| {
@@ -83,7 +98,29 @@ impl Checkpoint {
     }
 
     pub(crate) fn lookup_audit(&self) -> AuditSummary {
-        AuditSummary::from_values(self.list(LOOKUPS).try_into().unwrap_or_default())
+        self.list(LOOKUPS).try_into().map(AuditSummary::from_values).unwrap_or_default()
+    }
+
+    /// Of a joined table: whether `lookup_audit` is incomplete. Release 0.3 has no audit, and does
+    /// not number its commits.
+    pub(crate) fn is_unaudited(&self) -> bool {
+        self.get(UNAUDITED).is_some() || self.get(READ).or(self.get(Self::SEQUENCE)).is_none()
+    }
+
+    /// Whether rows have come after a grace period.
+    pub(crate) fn had_late_rows(&self) -> bool {
+        self.get(LATE).is_some()
+    }
+
+    pub(super) fn applied_records(&self) -> &[i64] {
+        self.list(VERSIONS)
+    }
+
+    /// What a conversion keeps of a commit. It numbers the result, and may refill the tables.
+    pub(crate) fn converted(mut self, is_joined_table: bool) -> Checkpoint {
+        let is_unaudited = is_joined_table && self.is_unaudited();
+        self.0.remove(VERSIONS);
+        self.with(UNAUDITED, is_unaudited.then_some(1))
     }
 
     /// The lowest watermark of the task.
@@ -94,7 +131,7 @@ impl Checkpoint {
 
     pub fn replace_watermarks(&mut self, from: Checkpoint) {
         self.0.retain(|name, _| {
-            ![WATERMARK, HOLD, DEFERRED, AHEAD].iter().any(|p| name.starts_with(p))
+            ![WATERMARK, HOLD, DEFERRED, AHEAD, UNAUDITED].iter().any(|p| name.starts_with(p))
         });
         self.0.extend(from.0);
     }
@@ -155,12 +192,20 @@ impl Engine {
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);
         }
-        self.with_holds(out, task, self.node_by_topic[topic])
+        let input = self.node_by_topic[topic];
+        let applied =
+            self.shared.applied_records(input, partition).filter(|_| !self.has_earlier_peers);
+        out.0.extend(applied.map(|values| (VERSIONS.to_owned(), values)));
+        out = out.with(HELD, self.has_held_sender(task, input).then_some(1));
+        let is_late = self.had_late_rows || task.counters.late > 0 || self.exceeds_grace(task);
+        self.with_holds(out.with(LATE, is_late.then_some(1)), task, input)
     }
 
     fn with_holds(&self, mut out: Checkpoint, task: &Task, input: usize) -> Checkpoint {
-        for (node, hold) in task.holds.iter().filter(|(_, hold)| hold.deferred.is_some()) {
-            out = out.with(&deferred_name(&self.shared.plan.nodes[*node]), hold.deferred);
+        for (node, hold) in &task.holds {
+            let name = |prefix| operator_entry(prefix, &self.shared.plan.nodes[*node]);
+            let disorder_ms = Some(hold.disorder_ms).filter(|ms| *ms > 0);
+            out = out.with(&name(DEFERRED), hold.deferred).with(&name(JOIN_DISORDER), disorder_ms);
         }
         let Some(partition) = task.sources.get(&input) else { return out };
         let waiting = task.inbox.queues_of(input).find_map(|(_, queue)| queue.items.front());
@@ -169,14 +214,18 @@ impl Engine {
             out.0
                 .insert(SEEN.to_owned(), vec![seen.max(-1), partition.idle_at_ms.is_some().into()]);
         }
-        if self.sources[&input].is_joined_table {
+        if let Some(table) = &self.sources[&input].joined {
             let audits = self.audited_lookups(input).map(|l| l.lookahead.lock().audit.summary);
-            let values = audits.reduce(AuditSummary::max).map(AuditSummary::values);
+            let values = audits.reduce(AuditSummary::merge).map(AuditSummary::values);
             out.0.extend(values.map(|values| (LOOKUPS.to_owned(), values.into())));
             let applied = self.audited_lookups(input).find_map(|lookup| {
                 lookup.lookahead.lock().audit.applied_times.get(&task.id.partition).copied()
             });
-            out = out.with_read_records(partition.read).with(APPLIED, applied);
+            out = out
+                .with_read_records(partition.read)
+                .with(APPLIED, applied)
+                .with(COMPACTED, self.lacks_versions(table).then_some(1))
+                .with(UNAUDITED, self.is_unaudited(input).then_some(1));
         }
         let source = &self.sources[&input];
         let ahead = source.skewed_time.map(|time| vec![time, partition.ends_skewed.into()]);
@@ -184,6 +233,7 @@ impl Engine {
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
         out.with(HOLD, self.held_stream_time(input, task.id))
             .with(WRITERS, Some(self.sources[&input].writers_max).filter(|count| *count > 0))
+            .with(DISORDER, Some(source.disorder_ms).filter(|ms| *ms > 0))
             .with(SKEW, source.skew_ms().filter(|_| source.writers_max > 0))
             .with(FIRST_TIME, lookups.find_map(|lookup| lookup.lookahead.lock().first_time))
     }
@@ -196,10 +246,22 @@ impl Engine {
 
     fn resume_holds(&mut self, input: usize, partition: i32, offset: i64, from: &Checkpoint) {
         self.resume_writers(input, from);
+        self.had_late_rows |= from.had_late_rows();
         let Some(task) = self.tasks.get_mut(&self.shared.task_of(input, partition)) else { return };
         for (node, hold) in &mut task.holds {
-            let committed = from.get(&deferred_name(&self.shared.plan.nodes[*node]));
-            hold.deferred = hold.deferred.max(committed);
+            let get = |prefix| from.get(&operator_entry(prefix, &self.shared.plan.nodes[*node]));
+            hold.deferred = hold.deferred.max(get(DEFERRED));
+            hold.disorder_ms = hold.disorder_ms.max(get(JOIN_DISORDER).unwrap_or(0));
+        }
+        if from.get(HELD).is_some() && self.shared.repartitions.contains_key(&input) {
+            let nodes = &self.shared.plan.nodes;
+            for sender in 0..self.shared.partitions[nodes[nodes[input].inputs[0].node].subtopology]
+            {
+                task.inbox
+                    .queue(QueueId::new(&self.shared.timing, input, sender))
+                    .hold
+                    .await_marker();
+            }
         }
         task.sources.entry(input).and_modify(|source| source.read = from.read_records(offset));
         if let (Some(partition), &[seen, is_live]) = (task.sources.get_mut(&input), from.list(SEEN))
@@ -213,6 +275,11 @@ impl Engine {
         if let Some((source, partition)) =
             self.sources.get_mut(&input).zip(task.sources.get_mut(&input))
         {
+            if let Some(table) = &mut source.joined {
+                table.lacks_versions |= from.get(COMPACTED).is_some();
+                table.is_unaudited |= from.is_unaudited();
+            }
+            source.disorder_ms = source.disorder_ms.max(from.get(DISORDER).unwrap_or(0));
             source.restore_skew(from.get(SKEW));
             source.skewed_time = source.skewed_time.max(from.get(AHEAD));
             partition.ends_skewed = matches!(from.list(AHEAD), [_, 1]);
@@ -305,17 +372,24 @@ impl Engine {
 
     /// Learns the greatest event times from a commit of any process.
     pub fn observe(&mut self, commit: &Checkpoint, now_ms: i64) {
-        for (id, clock) in &self.shared.timing.clocks {
+        for (id, clock) in &self.shared.clone().timing.clocks {
             let state = &mut self.clocks[*id];
             if let &[_, latest] = commit.list(&format!("{WATERMARK}{}", clock.name))
                 && latest > state.latest
             {
                 (state.latest, state.active_ms) = (latest, now_ms);
+                if clock.eager
+                    && self.repartition_mode == RepartitionMode::Topics
+                    && matches!(commit.list(SEEN), [_, 1])
+                {
+                    self.now_ms = now_ms;
+                    clock.sources.iter().for_each(|source| self.observe_live_peer(*source));
+                }
             }
         }
     }
 }
 
-fn deferred_name(operator: &CheckedNode) -> String {
-    format!("{DEFERRED}{}", short_name(operator.store.as_ref().map_or("", |store| &store.name)))
+fn operator_entry(prefix: &str, operator: &CheckedNode) -> String {
+    format!("{prefix}{}", short_name(operator.store.as_ref().map_or("", |store| &store.name)))
 }

@@ -10,14 +10,32 @@ use wellhead_expr::calendar::DAY_MS;
 
 /// A row may advance event time this far beyond the wall clock. It is the default of a broker's
 /// `message.timestamp.after.max.ms`.
-pub(crate) const CLOCK_SKEW_MAX_MS: i64 = 3_600_000;
+const CLOCK_SKEW_MAX_MS: i64 = 3_600_000;
 /// A hold follows the wall clock in steps, because each causes a commit.
 const HOLD_STEP_MS: i64 = 60_000;
 
 impl Engine {
     /// None if no row counts as skewed. A raised `max.timestamp.ahead.ms` announces larger jumps.
-    pub(super) fn skew_tolerance_ms(&self) -> Option<i64> {
-        self.shared.timestamp_ahead_ms.map(|ms| if ms > DAY_MS { ms } else { CLOCK_SKEW_MAX_MS })
+    /// A lowered one counts where it rejects no row, so that it protects the readers of the sinks.
+    pub(super) fn skew_tolerance_ms(&self, source: usize) -> Option<i64> {
+        Some(match self.shared.timestamp_ahead_ms? {
+            ms if ms > DAY_MS => ms,
+            _ if self.shared.timing.nodes[source].timed => CLOCK_SKEW_MAX_MS,
+            ms => ms.min(CLOCK_SKEW_MAX_MS),
+        })
+    }
+
+    /// How far beyond the wall clock a writer's watermark may advance event time.
+    pub(crate) fn announced_ahead_ms(&self) -> i64 {
+        self.shared.timestamp_ahead_ms.unwrap_or(i64::MAX).min(CLOCK_SKEW_MAX_MS)
+    }
+
+    /// The sources whose writers have taken their watermark from a row that is rejected here.
+    pub(crate) fn sources_with_skewed_writers(&self) -> impl Iterator<Item = &String> {
+        self.sources.iter().filter_map(|(node, source)| {
+            let watermark = Some(source.writers.watermark).filter(|time| *time != NO_HOLD)?;
+            self.outlier_bound(*node)?.may_reject(watermark).then(|| &self.topic_by_node[node])
+        })
     }
 
     /// Notes the skewed rows of a batch. If there are any, returns the times of the others.
@@ -125,7 +143,7 @@ impl Engine {
     }
 }
 
-fn record_timestamp(rows: &Chunk, row: usize, input: &InputBatch<'_>) -> Option<i64> {
+pub(super) fn record_timestamp(rows: &Chunk, row: usize, input: &InputBatch<'_>) -> Option<i64> {
     let offset = rows.origin.as_ref()?.offsets.get(row)?;
     input.times.get(input.offsets.binary_search(offset).ok()?).copied()
 }

@@ -6,7 +6,7 @@
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
 
 use super::exchange_state::{OutboundRows, RepartitionSender};
-use super::holds::Hold;
+use super::holds::{Hold, NO_HOLD};
 use super::inbox::{NEVER, QueueId, QueueItem};
 use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
 use super::task::Task;
@@ -70,6 +70,11 @@ impl Engine {
                 }
             }
         }
+    }
+
+    /// Whether a receiver of repartitioned rows may run release 0.3 or earlier.
+    pub(crate) fn set_has_earlier_peers(&mut self, has_earlier_peers: bool) {
+        self.has_earlier_peers = has_earlier_peers;
     }
 
     pub fn repartition_mode(&self) -> RepartitionMode {
@@ -154,10 +159,18 @@ impl Engine {
                 // Otherwise all committed rows were read, and this is from a fenced process.
                 let (header, rows) =
                     repartition.read(values[0].unwrap_or_default()).map_err(unreadable)?;
+                if let Some(rows) = &rows {
+                    self.check_key_versions(node, rows);
+                }
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
                 let released = &mut self.released_times[shared.holds.group_of[node]];
                 *released = header.hold.released.max(*released);
                 let port = QueueId::new(&shared.timing, node, header.sender);
+                if header.hold.live != NO_HOLD
+                    && header.watermark > self.task(id)?.inbox.queue(port).frontier
+                {
+                    self.observe_live_peer(node);
+                }
                 self.task(id)?.accept(&shared, port, &header, rows, position(start));
             }
         }

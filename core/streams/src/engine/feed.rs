@@ -91,20 +91,22 @@ impl Engine {
         input: &InputBatch<'_>,
     ) -> Result<()> {
         let batch_max = batch.max_row_time();
-        let unskewed = self.skew_tolerance_ms().and_then(|tolerance_ms| {
+        let unskewed = self.skew_tolerance_ms(node).and_then(|tolerance_ms| {
             self.note_skewed_rows((id, node), (&batch.rows, batch_max), input, tolerance_ms)
         });
         let batch_max = unskewed.as_deref().map_or(batch_max, max_time);
         let times = unskewed.as_deref().unwrap_or(&batch.rows.times);
         self.observe_batch((id, node), &batch, times, batch_max);
         self.note_stream_records(node, &batch.rows, input);
+        self.audit_backlog(id, node, &batch.rows.times, input.offsets);
         self.audit_table_records(id, node, &batch.rows, input.offsets);
         if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
-            source.measure_skew(&batch.rows.times, input.times, self.now_ms);
+            source.measure_skew(&batch.rows, input, self.now_ms);
         }
         if !self.shared.replays {
             self.preview_rows(node, &batch.rows)?;
         }
+        batch.rows = self.with_positions(node, batch.rows, input);
         let undeferred = self.undeferred_stamp(node);
         let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         let (timing, timed) = (&shared.timing, &shared.timing.nodes[node]);
@@ -161,7 +163,7 @@ impl Engine {
                 DropReason::Unreadable,
             );
         }
-        let rows = self.without_superseded(node, input, read.rows)?;
+        let rows = self.with_positions(node, read.rows, input);
         let materialized = self.shared.readers[node][0]
             .iter()
             .map(|(n, _)| *n)
@@ -170,12 +172,9 @@ impl Engine {
         let table =
             self.globals.entry(materialized).or_insert_with(|| self.shared.new_store(topic));
         let mut skipped = SkippedRows::default();
-        Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema).apply(
-            table,
-            &rows,
-            usize::MAX,
-            &mut skipped,
-        )?;
+        Materialize::new(materialized, &self.shared.plan.nodes[materialized].schema)
+            .with_versions(self.shared.key_versions(materialized, 0))
+            .apply(table, &rows, usize::MAX, &mut skipped)?;
         ops::record_dropped(
             &mut self.dropped_records,
             DropReason::Skipped,

@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 pub(super) struct TimeInputs {
     pub sources: Vec<usize>,
+    /// Those whose late rows no earlier operator drops.
+    pub unsorted_sources: BTreeSet<usize>,
     /// Those of a temporal join's table. They hold its time back, but do not advance it.
     pub table_sources: Vec<usize>,
     pub repartitions: Vec<usize>,
@@ -33,6 +35,14 @@ impl TimeInputs {
                 _ if is_repartition(plan, node) => inputs.repartitions.push(node),
                 _ if waits(plan, node) == Some(true) => inputs.buffers.push(node),
                 _ => {}
+            }
+        }
+        let mut unsorted: BTreeSet<usize> = time_inputs(plan, at).collect();
+        while let Some(node) = unsorted.pop_last() {
+            if inputs.sources.contains(&node) {
+                inputs.unsorted_sources.insert(node);
+            } else if !inputs.buffers.contains(&node) || stream_join(plan, node).is_some() {
+                unsorted.extend(time_inputs(plan, node));
             }
         }
         if stream_join(plan, at) == Some(Kind::Table) {

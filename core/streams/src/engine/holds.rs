@@ -6,11 +6,11 @@
 
 use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;
-use super::inbox::{DequeueMode, NEVER, QueueId};
+use super::inbox::{DequeueMode, InputQueue, NEVER, QueueId};
 use super::queued_rows::{QueuedRows, max_time};
 use super::task::{Task, TaskContext};
 use super::timing::stream_join;
-use super::{Engine, ExecutionPlan, TaskId};
+use super::{Engine, ExecutionPlan, RepartitionMode, TaskId};
 use crate::plan::Kind;
 use std::collections::VecDeque;
 use wellhead_base::Result;
@@ -54,6 +54,13 @@ pub(super) struct OperatorHold {
     pub deferred: Option<i64>,
     /// Its stream time, while `deferred` is set.
     pub reached: i64,
+    /// Of a temporal join of SQL: the grace period that would have covered all its input.
+    pub disorder_ms: i64,
+}
+
+impl OperatorHold {
+    pub const NONE: OperatorHold =
+        OperatorHold { time: NO_HOLD, deferred: None, reached: NEVER, disorder_ms: 0 };
 }
 
 /// The holds in the markers of one sender. A hold falls at once, but rises only when the rows
@@ -66,6 +73,11 @@ pub(super) struct SenderHold {
 }
 
 impl SenderHold {
+    /// Holds event time until the next marker is processed.
+    pub fn await_marker(&mut self) {
+        self.current.upstream = NEVER;
+    }
+
     pub fn push(&mut self, position: i64, hold: Hold) {
         if self.current.upstream == NO_HOLD && hold.upstream != NO_HOLD {
             self.current.upstream = NEVER;
@@ -82,6 +94,14 @@ impl SenderHold {
 
     fn get(&self) -> Hold {
         self.pending.iter().fold(self.current, |all, (_, hold)| all.and(*hold))
+    }
+}
+
+impl InputQueue {
+    /// Rows from the topic may still wait when the process has begun to repartition in memory.
+    fn sender_hold(&self) -> Hold {
+        let uses_topic = self.remote || self.items.iter().any(|item| item.position.is_some());
+        if uses_topic { self.hold.get() } else { Hold::default() }
     }
 }
 
@@ -102,9 +122,12 @@ impl Task {
         (node, input): (usize, usize),
         times: &[i64],
     ) {
-        if self.holds.get(&node).is_some_and(|hold| hold.time != NO_HOLD)
-            && (input == 0 || stream_join(&shared.plan, node) != Some(Kind::Table))
-        {
+        let Some(hold) = self.holds.get(&node).map(|hold| hold.time) else { return };
+        let is_temporal_join = stream_join(&shared.plan, node) == Some(Kind::Table);
+        if is_temporal_join {
+            self.measure_join_disorder(shared, (node, input), times);
+        }
+        if hold != NO_HOLD && (input == 0 || !is_temporal_join) {
             self.held_time(node, max_time(times));
         }
     }
@@ -196,10 +219,12 @@ impl Engine {
     fn update_operator(&mut self, node: usize, inputs: &TimeInputs, rises: bool) -> Result<bool> {
         let common = (!inputs.repartitions.is_empty()).then(|| self.hold_of(node, inputs, None));
         let mut risen = Vec::new();
-        // One partition cannot trail itself. And a hold in another process would decide which of
-        // its repartitioned rows are late, which must not depend on timing.
+        // Earlier releases ignore holds, so rows that were held here would be late there.
+        let is_ignored = self.has_earlier_peers && self.holds_other_processes(node);
+        // One partition cannot trail itself.
         let waits_for_live = (common.is_some() || inputs.all_sources().count() > 1)
-            && !self.holds_other_processes(node);
+            && self.source_without_live_hold(node).is_none()
+            && !is_ignored;
         for id in self.tasks_in(self.shared.plan.nodes[node].subtopology) {
             let mut hold = common.unwrap_or_else(|| self.hold_of(node, inputs, Some(id)));
             if !waits_for_live {
@@ -216,6 +241,24 @@ impl Engine {
         }
         self.progressed = true;
         self.raise_holds(node, &risen).map(|()| true)
+    }
+
+    /// A source whose disorder exceeds a grace period, if buffered rows of its group cross
+    /// processes. A live hold in another process would then decide which rows are late.
+    pub(super) fn source_without_live_hold(&self, node: usize) -> Option<usize> {
+        let is_remote = self.repartition_mode != RepartitionMode::Local;
+        let group =
+            self.shared.holds.group(node).filter(|g| is_remote && g.repartitions_buffers)?;
+        let grace_ms = group.lateness.iter().map(|lateness| lateness.grace).min()?;
+        group.sources.iter().copied().find(|at| self.sources[at].disorder_ms > grace_ms)
+    }
+
+    /// Whether a sender of a repartition may still emit rows that are behind its watermark.
+    pub(super) fn has_held_sender(&self, task: &Task, repartition: usize) -> bool {
+        let inputs = self.shared.holds.repartitions.get(&repartition);
+        let mut holds = task.inbox.queues_of(repartition).map(|(_, queue)| queue.sender_hold());
+        inputs.is_some_and(|inputs| !inputs.buffers.is_empty())
+            && (holds.any(|hold| hold.upstream != NO_HOLD) || self.delays_results())
     }
 
     /// Processes the rows that were repartitioned in memory, and no others.
@@ -280,7 +323,7 @@ impl Engine {
         }
         for &repartition in &inputs.repartitions {
             let queues = tasks(repartition).flat_map(|task| task.inbox.queues_of(repartition));
-            hold = queues.filter(|(_, q)| q.remote).fold(hold, |all, (_, q)| all.and(q.hold.get()));
+            hold = queues.fold(hold, |all, (_, queue)| all.and(queue.sender_hold()));
         }
         hold
     }

@@ -4,7 +4,9 @@
 //! caught up and silent. When a topic ends a silence, all partitions of its group become live,
 //! because their producers may be about to resume too.
 
+use super::disorder::disorder_ms;
 use super::hold_plan::SourceGroup;
+use super::holds::NO_HOLD;
 use super::inbox::NEVER;
 use super::progress::IDLE_AFTER_MS;
 use super::timing::{op, waits};
@@ -28,7 +30,10 @@ impl Engine {
         let partition = self.tasks.get_mut(&id).and_then(|task| task.sources.get_mut(&node));
         let Some((group, partition)) = shared.holds.group(node).zip(partition) else { return };
         let source = self.sources.get_mut(&node).expect("the node is a source");
-        if !source.is_derived() {
+        let is_ordered = || times.first() >= Some(&partition.max_time) && times.is_sorted();
+        if !source.is_derived() && !is_ordered() {
+            let disorder_ms = disorder_ms(partition.max_time, times, NO_HOLD);
+            source.disorder_ms = source.disorder_ms.max(disorder_ms);
             let released = &mut self.released_times[shared.holds.group_of[node]];
             *released = group.late_watermark(partition.max_time, times).max(*released);
         }
@@ -41,6 +46,18 @@ impl Engine {
         if source.live_ms.replace(now_ms).is_none_or(|last| now_ms - last >= IDLE_AFTER_MS) {
             source.resumed_ms = Some(now_ms);
             group.sources.iter().for_each(|source| self.wake(*source));
+        }
+    }
+
+    /// Another process has live records for the group of a node.
+    pub(super) fn observe_live_peer(&mut self, node: usize) {
+        let (shared, now_ms) = (self.shared.clone(), self.now_ms);
+        for at in shared.holds.group(node).iter().flat_map(|group| &group.sources) {
+            let source = self.sources.get_mut(at).expect("the node is a source");
+            let last_ms = source.peer_live_ms.replace(now_ms).max(source.live_ms);
+            if last_ms.is_none_or(|last| now_ms - last >= IDLE_AFTER_MS) {
+                self.wake(*at);
+            }
         }
     }
 

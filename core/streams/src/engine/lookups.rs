@@ -26,8 +26,8 @@ pub(super) struct Lookup {
     /// If the table is a source as it is: the node whose rows are applied to its store.
     pub table_input: Option<usize>,
     pub is_sql: bool,
-    /// An aggregate of this plan computes the table.
-    pub reads_aggregate: bool,
+    /// The table's changes pass a repartition, so another process may read their records.
+    pub repartitions_table: bool,
     /// The stream has a time column and the table has none, so record timestamps order them.
     pub uses_record_timestamps: bool,
     pub lookahead: SharedLookahead,
@@ -75,10 +75,7 @@ impl Lookup {
             tables,
             table_input,
             is_sql,
-            reads_aggregate: plan
-                .ancestors([right])
-                .into_iter()
-                .any(|at| matches!(op(plan, at), Some(NodeOp::Aggregate(_)))),
+            repartitions_table: plan.ancestors([right]).iter().any(|at| is_repartition(plan, *at)),
         }
     }
 

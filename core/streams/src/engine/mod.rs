@@ -12,6 +12,7 @@ mod boundary;
 mod checkpoint;
 mod clock_skew;
 mod closing;
+mod disorder;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
@@ -19,7 +20,6 @@ mod failed_values;
 mod feed;
 mod fork_join;
 mod future_timestamps;
-mod global_load;
 mod hold_plan;
 mod holds;
 mod inbox;
@@ -31,6 +31,7 @@ mod keying;
 mod lateness_tests;
 mod liveness;
 mod lookups;
+mod merged_tables;
 mod outputs;
 mod parallel;
 #[cfg(test)]
@@ -56,7 +57,6 @@ mod watermark;
 pub(crate) use blame::RecordCost;
 pub(crate) use boundary::{SinkWatermark, SourceDemand, WriterProgress};
 pub use checkpoint::Checkpoint;
-pub(crate) use clock_skew::CLOCK_SKEW_MAX_MS;
 #[cfg(test)]
 pub(crate) use fork_join::SPAWNED;
 pub(crate) use fork_join::STACK_BYTES;
@@ -188,6 +188,7 @@ pub(crate) struct ExecutionPlan {
     pub timing: Timing,
     holds: HoldPlan,
     lookups: Vec<Lookup>,
+    merged_tables: Vec<merged_tables::MergedTable>,
     /// The partitions of each source topic.
     pub source_partitions: BTreeMap<String, i32>,
     pub timestamp_ahead_ms: Option<i64>,
@@ -243,8 +244,8 @@ pub struct Engine {
     tasks: BTreeMap<TaskId, Task>,
     globals: HashMap<usize, TableStore>,
     global_readers: HashMap<usize, SourceReader>,
-    /// By global source with several partitions, while it loads: each key's `RowVersion`.
-    global_versions: HashMap<usize, Option<TableStore>>,
+    /// See `table_to_load`.
+    tables_to_load: BTreeSet<String>,
     /// Source and repartition topics.
     node_by_topic: HashMap<String, usize>,
     topic_by_node: HashMap<usize, String>,
@@ -268,6 +269,9 @@ pub struct Engine {
     now_ms: i64,
     suspended: bool,
     may_have_peers: bool,
+    has_earlier_peers: bool,
+    /// See `Checkpoint::had_late_rows`.
+    had_late_rows: bool,
     /// Rows were processed since `take_progress`.
     progressed: bool,
     /// Sources whose event time was reported to lie in the future.
@@ -309,7 +313,7 @@ impl Engine {
                 );
             }
         }
-        let (mut global_readers, mut global_versions) = (HashMap::new(), HashMap::new());
+        let mut global_readers = HashMap::new();
         for (at, n) in plan.nodes.iter().enumerate() {
             match &n.kind {
                 NodeKind::Plan(NodeOp::Source(s)) => {
@@ -318,8 +322,6 @@ impl Engine {
                         let mut reader = SourceReader::new(s, &n.schema)?;
                         reader.skipped = options.rejections.skipped.clone();
                         global_readers.insert(at, reader.with_dates(plan.date_columns(at)));
-                        global_versions
-                            .extend((counts.get(&s.topic) > Some(&1)).then_some((at, None)));
                     }
                 }
                 NodeKind::Move { topic, .. } => {
@@ -350,7 +352,7 @@ impl Engine {
         let longest = plan.subtopologies.iter().map(|s| s.nodes.len()).fold(1, usize::max);
         let step_bytes =
             options.budget.as_ref().map_or(usize::MAX, |b| b.step_bytes() / longest.div_ceil(8));
-        let shared = Arc::new(ExecutionPlan {
+        let mut shared = ExecutionPlan {
             failure_policies: (0..nodes).map(|at| FailurePolicy::of(&plan, at)).collect(),
             plan,
             functions,
@@ -361,6 +363,7 @@ impl Engine {
             repartitions,
             holds: HoldPlan::new(&timing),
             lookups,
+            merged_tables: Vec::new(),
             timing,
             source_partitions: counts.clone(),
             timestamp_ahead_ms: options.timestamp_ahead_ms,
@@ -371,17 +374,18 @@ impl Engine {
             step_bytes,
             replays: options.replays,
             closed_results_max,
-        });
+        };
+        shared.merged_tables = merged_tables::MergedTable::all(&shared);
         Ok(Engine {
             sources: SourceState::all(&shared.plan),
             released_times: vec![NEVER; nodes],
-            shared,
+            shared: Arc::new(shared),
             repartition_mode,
             threads: 1,
             tasks: BTreeMap::new(),
             globals: HashMap::new(),
             global_readers,
-            global_versions,
+            tables_to_load: BTreeSet::new(),
             topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
             node_by_topic,
             outputs: Outputs::new(options.budget),
@@ -396,6 +400,8 @@ impl Engine {
             now_ms: 0,
             suspended: false,
             may_have_peers: false,
+            has_earlier_peers: false,
+            had_late_rows: false,
             progressed: false,
             in_future: BTreeSet::new(),
             needs_flush: BTreeSet::new(),
@@ -458,6 +464,7 @@ impl Engine {
         self.queued.clear();
         self.shared.lookups.iter().for_each(|lookup| lookup.lookahead.lock().clear());
         self.sources.values_mut().for_each(SourceState::reset);
+        self.clear_key_versions();
         self.released_times.fill(NEVER);
         self.lagging.clear();
         self.max_watermarks.fill(NEVER);

@@ -91,7 +91,10 @@ impl Engine {
         let node = self.node_by_topic.get(topic).filter(|at| self.global_readers.contains_key(at));
         match node.and_then(|at| self.sources.get_mut(at)) {
             Some(global) => drop(global.next_offsets.insert(partition, offset)),
-            None => self.update_source(topic, partition, |source| source.next_offset = offset),
+            None => {
+                self.audit_skipped_offsets(topic, partition, offset);
+                self.update_source(topic, partition, |source| source.next_offset = offset);
+            }
         }
     }
 

@@ -83,6 +83,11 @@ impl SourceProgress {
         self.unreached.pop_front().map(|probe| (probe.last, probe.frontier))
     }
 
+    /// Of a joined table: the first offset of its backlog that no record or position has passed.
+    pub fn unread_backlog(&self) -> Option<i64> {
+        Some(self.next_offset.max(self.read.end)).filter(|next| Some(*next) < self.backlog_end)
+    }
+
     pub fn has_unread(&self) -> bool {
         !self.unreached.is_empty()
     }

@@ -5,7 +5,7 @@ use super::blame::StepDeadline;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::failed_values::ArgumentGuard;
 use super::future_timestamps::FutureBound;
-use super::holds::{NO_HOLD, OperatorHold};
+use super::holds::OperatorHold;
 use super::inbox::{Inbox, NEVER, QueueId};
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
@@ -149,7 +149,9 @@ impl Task {
                     t.sinks.insert(at, SinkWriter::new(s, &shared.plan, at, id.partition)?);
                 }
                 NodeKind::Materialize => {
-                    t.operators.insert(at, Box::new(Materialize::of(&shared.plan, at)));
+                    let versions = shared.key_versions(at, id.partition);
+                    let table = Materialize::of(&shared.plan, at).with_versions(versions);
+                    t.operators.insert(at, Box::new(table));
                     t.tables.insert(at, shared.new_store(store));
                 }
                 NodeKind::ForeignLeft { .. } => {
@@ -197,7 +199,7 @@ impl Task {
                 )
             );
         if shared.holds.operators.contains_key(&at) {
-            self.holds.insert(at, OperatorHold { time: NO_HOLD, deferred: None, reached: NEVER });
+            self.holds.insert(at, OperatorHold::NONE);
         }
         if let Some(lookup) = shared.lookups.iter().find(|lookup| lookup.join == at) {
             operator.set_lookahead(&lookup.lookahead);

@@ -33,7 +33,7 @@ impl DisjointSets {
 pub(super) struct Lateness {
     size: i64,
     advance: i64,
-    grace: i64,
+    pub grace: i64,
 }
 
 impl Lateness {

@@ -14,6 +14,7 @@ mod headers_tests;
 mod join;
 #[cfg(test)]
 mod join_tests;
+mod key_versions;
 pub(crate) mod paging;
 #[cfg(test)]
 mod plan_tests;
@@ -38,6 +39,7 @@ mod window_tests;
 pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub(crate) use join::{AuditSummary, Lookahead, LookupInputs, SharedLookahead};
+pub(crate) use key_versions::{AppliedRecords, KeyVersions, SharedKeyVersions, SourcePosition};
 pub use process::{Clock, ProcessFn, Processor, State};
 #[doc(hidden)]
 pub use table::{Materialize, TableCodec};

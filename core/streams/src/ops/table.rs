@@ -1,5 +1,6 @@
 //! Table materialization: stores the latest row per key and adds the old value to each change.
 
+use super::key_versions::{Resolution, SharedKeyVersions, SourcePosition};
 use super::{Cx, NO_KEY, Operator, SkippedRows};
 use crate::chunk::{Chunk, Op};
 use crate::plan::Rules;
@@ -71,6 +72,7 @@ pub struct Materialize {
     node: usize,
     codec: TableCodec,
     rules: Rules,
+    versions: Option<SharedKeyVersions>,
     /// Emit-on-change (KIP-557): a record with the stored row and timestamp is no update. An edit
     /// upstream writes such records, if it changes only columns that this plan does not read.
     drops_idempotent_updates: bool,
@@ -78,7 +80,12 @@ pub struct Materialize {
 impl Materialize {
     pub fn new(node: usize, schema: &Arc<Schema>) -> Materialize {
         let (codec, rules) = (TableCodec::new(schema), Rules::KafkaStreams);
-        Materialize { node, codec, rules, drops_idempotent_updates: false }
+        Materialize { node, codec, rules, drops_idempotent_updates: false, versions: None }
+    }
+
+    /// For a table that merges several partitions of its source.
+    pub(crate) fn with_versions(self, versions: Option<SharedKeyVersions>) -> Materialize {
+        Materialize { versions, ..self }
     }
 
     pub(crate) fn of(plan: &crate::plan::Checked, node: usize) -> Materialize {
@@ -123,6 +130,7 @@ impl Materialize {
         let mut picks: Vec<(usize, usize)> = Vec::with_capacity(chunk.len() * 2);
         let mut ops: Vec<Op> = Vec::with_capacity(chunk.len() * 2);
         let mut used = chunk.len();
+        let mut versions = self.versions.as_ref().map(|versions| versions.lock());
         for i in 0..chunk.len() {
             if olds.bytes.len() > bytes_max {
                 used = i;
@@ -151,24 +159,43 @@ impl Materialize {
                 olds.push(e.row);
                 olds.len() - 1
             });
-            if op == Op::Delete {
+            let (mut new, mut pick) = ((op != Op::Delete).then(|| values.get(i)), (0, i));
+            if let Some(versions) = &mut versions
+                && let Some(position) = SourcePosition::of(chunk, i)
+            {
+                match versions.resolve(key, position, new, old.map(|old| olds.get(old)))? {
+                    Resolution::Replace => {}
+                    Resolution::Keep => continue,
+                    Resolution::Restore(None) => new = None,
+                    Resolution::Restore(Some(row)) => {
+                        (pick, is_idempotent) = ((1, olds.len()), false);
+                        olds.push(&row);
+                        new = Some(olds.get(pick.1));
+                    }
+                }
+            }
+            let Some(new) = new else {
                 if let Some(old) = old {
                     table.remove(key);
                     emit((1, old), Op::Delete);
                 }
                 continue;
-            }
-            table.put(key, values.get(i), chunk.times[i]);
+            };
+            table.put(key, new, chunk.times[i]);
             match old {
-                None => emit((0, i), Op::Insert),
+                None => emit(pick, Op::Insert),
                 Some(_) if is_idempotent => {}
                 Some(old) => {
                     emit((1, old), Op::Before);
-                    emit((0, i), Op::After);
+                    emit(pick, Op::After);
                 }
             }
         }
-        let key_part = chunk.take(&out_rows)?;
+        let mut key_part = chunk.take(&out_rows)?;
+        if let Some(versions) = &mut versions {
+            versions.end_batch();
+            key_part = SourcePosition::detach(key_part);
+        }
         let old_columns = self.codec.decode_values(olds.iter().map(Some))?;
         let mut columns: Vec<ArrayRef> = key_part.key_columns().to_vec();
         for (new, old) in chunk.value_columns().iter().zip(&old_columns) {

@@ -2,7 +2,9 @@
 
 use super::client_config::ClientConfig;
 use super::commit_log::{self, CommitLog, latest_versions, version_of};
-use super::deploy::{has_lost_records, missing_records, needs_history, reordered_table};
+use super::deploy::{
+    has_lost_records, missing_records, needs_history, reordered_table, replay_caveat,
+};
 use super::lookup::endpoints_topic;
 use super::manifest::{
     self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
@@ -265,6 +267,12 @@ impl Applications {
             plan,
             &self.replayed_offsets(application, state_version)?,
         )
+    }
+
+    /// Another cause for which a rebuild may differ from the first run.
+    #[doc(hidden)]
+    pub fn replay_caveat(&self, application: &str, plan: &Checked) -> Result<Option<String>> {
+        Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
     }
 
     /// Whether a table lacks a key that another has. Compares hashes of the other's first million.

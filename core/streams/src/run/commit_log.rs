@@ -39,7 +39,7 @@ const HISTORY_SLOTS: i64 = 32;
 pub type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// In a commit's metadata: see [`CommitSequence`].
-const SEQUENCE: &str = "seq";
+const SEQUENCE: &str = Checkpoint::SEQUENCE;
 const EPOCH: &str = "epoch";
 /// A hash of the topic's id, and one of the commit topic's id and the generation. The first says
 /// nothing unless the second matches: the offset may be a copy from another cluster or changelog.

@@ -8,6 +8,7 @@ mod exactly_once;
 mod global_tables;
 mod idle_member;
 mod inputs;
+mod key_versions;
 mod open_windows;
 mod outage;
 mod poll_timeout;

@@ -12,6 +12,7 @@ const SOURCES: &str = "
     CREATE STREAM u (k string KEY, n int, at timestamp, clock AS PROCTIME())
         WITH (timestamp = 'at');
     CREATE TABLE t (k string, n int, tags list<string>, PRIMARY KEY (k) NOT ENFORCED);
+    CREATE TABLE minutes (window_start timestamp KEY, n int);
     CREATE VIEW ranked AS SELECT k, n, row_number() OVER (PARTITION BY k ORDER BY n) AS r FROM s;";
 
 /// Lines of `statement | result`: its stateful operators, or `!` and a part of its refusal. `^`

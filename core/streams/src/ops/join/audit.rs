@@ -25,29 +25,24 @@ pub(super) enum Outcome {
     /// A version in the lookahead.
     Queued,
     Missing,
-    /// The key has only later versions, and the table's topic has offsets without records.
-    MissingAtGap,
 }
 
 /// What a commit keeps of an audit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AuditSummary {
     /// Above every lookup time, and the greatest time of `add_change`.
     joined_until: i64,
     changed_time: i64,
     /// Rows that met a later version, and versions that came after a row that should meet them.
     pub reordered: i64,
-    /// Rows that are older than the table, and were read together with it.
-    pub backdated: i64,
-    /// See `Outcome::MissingAtGap`.
-    pub compacted: i64,
+    /// The lowest lookup time, and the greatest time of any change of the table.
+    first_lookup: i64,
+    last_change: i64,
 }
 
 #[derive(Default)]
 pub(crate) struct LookupAudit {
     pub summary: AuditSummary,
-    /// The table's topic has offsets without records.
-    pub has_offset_gaps: bool,
     /// The lowest timestamp of the table.
     pub first_time: Option<i64>,
     /// The greatest event time of the stream. The merge takes a row that is out of order then.
@@ -68,7 +63,7 @@ struct MaxSketch {
 
 impl LookupAudit {
     pub fn restore(&mut self, committed: AuditSummary) {
-        self.summary = self.summary.max(committed);
+        self.summary = self.summary.merge(committed);
         self.joined_until.floor = self.summary.joined_until;
         self.changed_times.floor = self.summary.changed_time;
     }
@@ -81,11 +76,9 @@ impl LookupAudit {
                     summary.reordered +=
                         i64::from(version.max(self.changed_times.get(bucket)) > time);
                 }
-                Outcome::Queued => summary.backdated += i64::from(time == LATEST),
-                Outcome::MissingAtGap => summary.compacted += 1,
+                Outcome::Queued => {}
                 Outcome::Missing => {
                     summary.reordered += i64::from(self.changed_times.get(bucket) > time);
-                    summary.backdated += i64::from(Some(time) < self.first_time);
                 }
             }
             // A replay may find that a row is older than a table that is still empty.
@@ -116,18 +109,40 @@ impl LookupAudit {
     }
 }
 
+impl Default for AuditSummary {
+    fn default() -> AuditSummary {
+        AuditSummary::from_values([0, 0, 0, i64::MAX, -1])
+    }
+}
+
 impl AuditSummary {
     pub fn from_values(values: [i64; 5]) -> AuditSummary {
-        let [joined_until, changed_time, reordered, backdated, compacted] = values;
-        AuditSummary { joined_until, changed_time, reordered, backdated, compacted }
+        let [joined_until, changed_time, reordered, first_lookup, last_change] = values;
+        AuditSummary { joined_until, changed_time, reordered, first_lookup, last_change }
     }
 
     pub fn values(self) -> [i64; 5] {
-        [self.joined_until, self.changed_time, self.reordered, self.backdated, self.compacted]
+        [self.joined_until, self.changed_time, self.reordered, self.first_lookup, self.last_change]
     }
 
-    pub fn max(self, other: AuditSummary) -> AuditSummary {
-        AuditSummary::from_values(std::array::from_fn(|i| self.values()[i].max(other.values()[i])))
+    pub fn merge(self, other: AuditSummary) -> AuditSummary {
+        let maxima = std::array::from_fn(|i| self.values()[i].max(other.values()[i]));
+        let first_lookup = self.first_lookup.min(other.first_lookup);
+        AuditSummary { first_lookup, ..AuditSummary::from_values(maxima) }
+    }
+
+    pub(super) fn add_lookup_times(&mut self, times: &[i64]) {
+        let times = times.iter().map(|time| if *time == LATEST { 0 } else { *time });
+        self.first_lookup = times.fold(self.first_lookup, i64::min);
+    }
+
+    pub(super) fn add_change_times(&mut self, times: &[i64]) {
+        self.last_change = times.iter().copied().fold(self.last_change, i64::max);
+    }
+
+    /// Whether a row may have met another version than the last one of its key.
+    pub fn is_interleaved(self) -> bool {
+        self.first_lookup <= self.last_change
     }
 
     /// Whether a replay may join a processed row with a new version of this time.

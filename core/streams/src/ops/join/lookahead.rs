@@ -229,15 +229,6 @@ impl Lookahead {
         if time == event_time && !self.inputs.is_derived {
             return Ok(Version::Applied);
         }
-        self.as_of(key, time)
-    }
-
-    /// Whether compaction may have removed the version that a row without a match should meet.
-    pub(super) fn may_lack_version(&self, key: &[u8]) -> Result<bool> {
-        Ok(self.audit.has_offset_gaps && !matches!(self.as_of(key, LATEST)?, Version::Applied))
-    }
-
-    fn as_of(&self, key: &[u8], time: i64) -> Result<Version> {
         let mut found = Version::Applied;
         if self.periods.first_key_value().is_some_and(|(oldest, _)| *oldest <= time / PERIOD_MS) {
             self.versions.scan_from(key, &version_key(key, time), &mut |_, value| {

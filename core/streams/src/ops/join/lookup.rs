@@ -57,11 +57,13 @@ impl LookupJoin {
         self.lookahead.as_ref().filter(|_| self.rules == Rules::Standard && !self.global)
     }
 
-    fn audit_tombstones(&self, changes: &Chunk) {
+    fn audit_changes(&self, changes: &Chunk) {
+        let Some(lookahead) = self.audited() else { return };
+        let audit = &mut lookahead.lock().audit;
+        audit.summary.add_change_times(&changes.times);
         let mut deleted = (0..changes.len()).filter(|i| changes.op(*i) == Op::Delete).peekable();
-        if let Some(lookahead) = self.audited().filter(|_| deleted.peek().is_some()) {
+        if deleted.peek().is_some() {
             let keys = self.right.keys(changes.key_columns(), changes.len());
-            let audit = &mut lookahead.lock().audit;
             deleted.for_each(|i| audit.add_change(keys.get(i), changes.times[i]));
         }
     }
@@ -81,7 +83,7 @@ impl Operator for LookupJoin {
     ) -> Result<usize> {
         let mut used = chunk.len();
         if port == 1 {
-            self.audit_tombstones(&chunk);
+            self.audit_changes(&chunk);
             return Ok(used);
         }
         let key: Vec<ArrayRef> = match &self.on {
@@ -139,7 +141,9 @@ impl Operator for LookupJoin {
         }
         drop(lookahead);
         if let Some(lookahead) = self.audited() {
-            lookahead.lock().audit.add_probes(&probes);
+            let audit = &mut lookahead.lock().audit;
+            audit.summary.add_lookup_times(&times);
+            audit.add_probes(&probes);
         }
         let right = self.right.decode_values(found.iter())?;
         cx.skip(&chunk, no_value, NO_VALUE);
@@ -161,12 +165,9 @@ fn find_queued(
     probe: &mut Probe,
 ) -> Result<Version> {
     let mut version = lookahead.find(key, probe.time, event_time)?;
-    if matches!((&version, probe.outcome), (Version::Applied, Outcome::Missing)) {
-        if lookahead.inputs.has_gaps {
-            (version, probe.time) = (lookahead.find(key, LATEST, event_time)?, LATEST);
-        } else if lookahead.may_lack_version(key)? {
-            probe.outcome = Outcome::MissingAtGap;
-        }
+    let is_missing = matches!((&version, probe.outcome), (Version::Applied, Outcome::Missing));
+    if is_missing && lookahead.inputs.has_gaps {
+        (version, probe.time) = (lookahead.find(key, LATEST, event_time)?, LATEST);
     }
     if !matches!(version, Version::Applied) {
         probe.outcome = Outcome::Queued;

@@ -1,7 +1,7 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
 
 use super::compacted::CONVERTED;
-use super::joined_tables::{has_lost_records, reordered_table};
+use super::joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
@@ -82,14 +82,17 @@ impl Deployer<'_> {
         let internal = target.manifest.topics(application);
         let kept =
             observed.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
-        let mut offsets: Offsets =
-            kept.map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o)))).collect_btree();
+        let mut offsets: Offsets = kept
+            .map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o).converted(false))))
+            .collect_btree();
         for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
             let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
                 let first = if source.from_latest { extent.end } else { extent.start };
                 let new = (first, Checkpoint::default().with(FIRST_OFFSET, Some(first)));
-                let old = observed.committed.get(&tp).map(|o| (o.offset, checkpoint(o)));
+                let is_joined = is_joined_table(&target.plan, &source.topic);
+                let old = observed.committed.get(&tp);
+                let old = old.map(|o| (o.offset, checkpoint(o).converted(is_joined)));
                 let (offset, checkpoint) = old.unwrap_or(new);
                 let is_table = source.kind == SourceKind::Table;
                 offsets.insert(tp, (offset, checkpoint.with(CONVERTED, is_table.then_some(1))));
@@ -466,6 +469,13 @@ impl Deployer<'_> {
                 "{}: the rebuild may have joined rows with other versions of {table} than the \
                  first run, because they came out of timestamp order",
                 self.config.application
+            );
+        }
+        if let Some(cause) = replay_caveat(plan, &observed.committed).filter(|_| !nodes.is_empty())
+        {
+            let application = &self.config.application;
+            tracing::warn!(
+                "{application}: the rebuild may differ from the first run, because {cause}"
             );
         }
         for entry in engine.dropped_records().lost() {

@@ -23,6 +23,18 @@ pub fn has_lost_records(connection: Connection<'_>, commit: &TopicPartitionOffse
         && connection.count(&commit.tp(), first..read.end)? < expected)
 }
 
+/// Why a replay may differ from the first run, although `reordered_table` finds nothing.
+pub fn replay_caveat(plan: &Checked, committed: &CommittedOffsets) -> Option<String> {
+    committed.values().find_map(|commit| {
+        let (topic, checkpoint) = (&commit.topic, checkpoint(commit));
+        if checkpoint.is_unaudited() && is_joined_table(plan, topic) {
+            Some(format!("several processes or an earlier release have joined {topic}"))
+        } else {
+            checkpoint.had_late_rows().then(|| "rows have come after a grace period".to_owned())
+        }
+    })
+}
+
 /// A table whose records were not written in the order of their timestamps and the stream's.
 pub fn reordered_table(
     connection: Connection<'_>,

@@ -19,7 +19,7 @@ mod version;
 
 pub use compacted::CONVERTED;
 pub use discover::sample;
-pub use joined_tables::{has_lost_records, is_joined_table, reordered_table};
+pub use joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
 use super::dead_letters::DeadLetterQueue;

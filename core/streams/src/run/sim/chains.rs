@@ -11,6 +11,8 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 
+mod replays;
+mod split_keys;
 mod wall_clock;
 
 const RELATIONS: &str = "
@@ -409,7 +411,7 @@ fn a_live_lookup_equals_its_backlog_or_warns() {
         let (input, sql) = ((0..6).map(draw).collect(), [LOOKUP, &timed][seed as usize % 2]);
         let live = run_live(sql, &input, world.below(12) as usize);
         let (output, warnings) = (live.settle(&[0]), live.warnings(0));
-        assert!(!is_ordered || warnings.is_empty(), "{warnings}");
+        assert!(!is_ordered || !warnings.contains("out of timestamp order"), "{warnings}");
         if !warnings.contains("out of timestamp order") {
             assert_eq!(output, over_backlog(sql, &input), "{input:?}");
         }
@@ -449,7 +451,7 @@ fn a_backlog_warns_where_timestamps_do_not_give_the_version() {
     chain.world.roll_segments("other");
     chain.world.topics.borrow_mut().get_mut(&row("other", "x", 0, 0).0).unwrap().clean(40_000);
     chain.run(&[0], 500);
-    for cause in ["older than the table's first record", "compaction may have removed"] {
+    for cause in ["no newer than the table's last change", "compaction may have removed"] {
         assert!(chain.warnings(0).contains(cause), "{}", chain.warnings(0));
     }
 }
@@ -465,5 +467,7 @@ fn a_lookup_stops_waiting_for_a_source_that_its_writer_no_longer_reads() {
     chain.append(&vec![row("other", "x", 1, 1)]);
     assert!(chain.settle(&[1, 2]).is_empty());
     assert_eq!(chain.settle(&[0, 1, 2]).len(), 1);
-    assert!(chain.warnings(2).contains("intermediate values of an aggregate"));
+    chain.append(&vec![row("in", "x", 1, 2)]);
+    chain.settle(&[0, 1, 2]);
+    assert!(chain.warnings(2).contains("the lookup in d may give other rows"));
 }

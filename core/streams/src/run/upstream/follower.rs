@@ -6,7 +6,7 @@ use super::discovery::WriterGraph;
 use super::gate::LookupGate;
 use super::log_reader::{RecordBuffer, application_of, log_of};
 use super::writer::{Writer, event_time};
-use crate::engine::{CLOCK_SKEW_MAX_MS, Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
+use crate::engine::{Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
 use crate::run::port::Consumer;
 use crate::run::ranges::Connection;
 use crate::run::settings::Settings;
@@ -39,6 +39,8 @@ pub struct Upstream {
     catalog: Option<StoredWriters>,
     timeout_ms: i64,
     is_bounded: bool,
+    /// ACLs may hide commit topics from it.
+    has_credentials: bool,
     pub gate: LookupGate,
     /// By application and topic.
     checks: BTreeMap<(String, String), IdleCheck>,
@@ -73,6 +75,9 @@ impl Upstream {
         let sinks = sink_ownership::sinks(engine.plan()).into_iter().map(str::to_owned).collect();
         let graph = WriterGraph::new(&config.application, topics, sinks);
         let mut upstream = Upstream { graph, catalog, timeout_ms, ..Upstream::default() };
+        let protocol = config.client.iter().rfind(|(name, _)| name == "security.protocol");
+        upstream.has_credentials =
+            protocol.is_some_and(|(_, value)| !value.eq_ignore_ascii_case("plaintext"));
         upstream.gate.topics = engine.lookup_topics();
         upstream
     }
@@ -236,7 +241,7 @@ impl Upstream {
     }
 
     pub fn warnings(&self, engine: &Engine) -> Warnings {
-        super::warnings::collect(&self.graph, engine, self.catalog.is_some())
+        super::warnings::collect(&self.graph, engine, self.catalog.is_some(), self.has_credentials)
     }
 
     /// The reader's name, if it is a stored query.
@@ -325,7 +330,7 @@ impl Upstream {
             // A writer may have discarded its latest rows, which still close windows.
             let times =
                 applications.iter().filter_map(|a| self.graph.writers[a].exact_time(&topic));
-            let plausible = 0..=now_ms + CLOCK_SKEW_MAX_MS;
+            let plausible = 0..=now_ms + engine.announced_ahead_ms();
             let announced = times.filter(|t| demand.skew_ms == Some(0) && plausible.contains(t));
             let announced = announced.filter(|_| !self.is_bounded).fold(i64::MIN, i64::max);
             demand.watermark = demand.watermark.max(announced);
@@ -389,6 +394,8 @@ impl Upstream {
         }
         progress.watermark = progress.watermark.min(watermark);
         progress.complete = progress.complete.min(complete);
+        let disorder_ms = self.graph.writers[application].disorder_ms(topic);
+        progress.disorder_ms = progress.disorder_ms.max(disorder_ms);
         progress.count += 1;
         progress.coalesces |= self.graph.coalesces(application);
     }

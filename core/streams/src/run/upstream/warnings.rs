@@ -17,8 +17,8 @@ impl WarningLog {
     }
 
     pub fn lines(&self) -> Vec<String> {
-        let lines = self.0.iter().map(|(text, count)| match count {
-            Some(count) => format!("{text} (records: {count})"),
+        let lines = self.0.iter().map(|(text, detail)| match detail {
+            Some(detail) => format!("{text} ({detail})"),
             None => text.clone(),
         });
         lines.collect()
@@ -26,20 +26,30 @@ impl WarningLog {
 }
 
 /// `is_stored`: the reader sees all commit topics, whose names its owner must not learn.
-pub(super) fn collect(graph: &WriterGraph, engine: &Engine, is_stored: bool) -> Warnings {
-    let mut warnings = engine.lookup_warnings();
+pub(super) fn collect(
+    graph: &WriterGraph,
+    engine: &Engine,
+    is_stored: bool,
+    has_credentials: bool,
+) -> Warnings {
+    let mut warnings = engine.join_warnings();
+    warnings.append(&mut engine.disorder_warnings());
     let mut causes = unfollowed_writers(graph);
-    if let Some(application) = graph.forbidden().next().filter(|_| engine.waits_for_writers()) {
-        if !is_stored {
-            causes.push(format!(
-                "{application}, in case it writes a source: allow Read on \
-                 {application}{TOPIC_SUFFIX}"
-            ));
-        } else if !warnings.is_empty() || engine.counters().late > 0 {
-            causes.push(format!(
-                "a program, in case it writes a source: allow Read on its topic APP{TOPIC_SUFFIX}"
-            ));
-        }
+    let bound = if is_stored { "max_ahead" } else { "max.timestamp.ahead.ms" };
+    causes.extend(engine.sources_with_skewed_writers().map(|topic| {
+        format!("{topic}, which is in the future: set {bound} on the upstream queries too")
+    }));
+    let forbidden = graph.forbidden().next().filter(|_| engine.waits_for_writers());
+    // Metadata omits the topics that a program may not describe.
+    let may_miss_writer = forbidden.is_some() || has_credentials && !is_stored;
+    if let Some(application) = forbidden.filter(|_| !is_stored) {
+        causes.push(format!(
+            "{application}, in case it writes a source: allow Read on {application}{TOPIC_SUFFIX}"
+        ));
+    } else if may_miss_writer && (!warnings.is_empty() || engine.counters().late > 0) {
+        causes.push(format!(
+            "a program, in case it writes a source: allow Read on its topic APP{TOPIC_SUFFIX}"
+        ));
     }
     let texts = causes.iter().map(|c| format!("rows may be late without the watermark of {c}"));
     warnings.extend(texts.map(|text| (text, None)));

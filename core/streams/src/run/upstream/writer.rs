@@ -147,6 +147,10 @@ impl Writer {
         self.watermarks(topic).flatten().filter(|w| w.exact).map(|w| w.time).max()
     }
 
+    pub fn disorder_ms(&self, topic: &str) -> i64 {
+        self.watermarks(topic).flatten().map(|w| w.disorder_ms).fold(0, i64::max)
+    }
+
     pub fn sources(&self) -> impl Iterator<Item = &String> {
         let recorded: Option<&BTreeSet<String>> = self.progress.as_ref().map(|p| &p.sources);
         recorded.or(self.stored.as_ref().map(|stored| &stored.reads)).into_iter().flatten()

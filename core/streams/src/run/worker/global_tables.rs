@@ -62,7 +62,6 @@ impl Worker {
             }
             self.feed_global_tables(r, events)?;
         }
-        r.engine.end_global_load();
         Ok(())
     }
 

@@ -132,7 +132,7 @@ impl Worker {
         r.engine.set_position(&tp.topic, tp.partition, next);
         r.positions.insert(tp, next);
         (r.fed_ms, r.dirty) = (self.clock.mono_ms(), true);
-        Ok(())
+        self.load_key_versions(r)
     }
 
     /// Advances past trailing transaction markers and aborted records. The position is committed,

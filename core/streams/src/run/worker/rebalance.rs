@@ -4,7 +4,7 @@ use super::progress::ProgressState;
 use super::{AuditState, Worker, WorkerState};
 use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::run::State;
-use crate::run::client_config::MARKER_PROTOCOL_TAG;
+use crate::run::client_config::{HOLD_PROTOCOL_TAG, MARKER_PROTOCOL_TAG};
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, recover_positions, version_of};
 use crate::run::deploy::Deployment;
 use crate::run::manifest::{
@@ -148,6 +148,7 @@ impl Worker {
         r.metrics.restored_changelog = restored.from_changelog + replayed;
         self.check_restored_empty_keys(r)?;
         self.resume(r, &committed)?;
+        Self::resume_key_versions(r, &committed);
         let needs_conversion = self.open_repartitioned_tables(r, &committed)?
             || restored.is_trimmed
             || r.deployment.manifest.sinks.values().any(|sink| sink == OUTDATED);
@@ -292,6 +293,7 @@ impl Worker {
         let alone = r.assigned == r.all_partitions;
 
         r.draining = None;
+        r.engine.set_has_earlier_peers(false);
         if r.repartition_topics.is_empty()
             || r.assigned.is_empty()
             || alone && self.unread(r)?.is_empty()
@@ -299,13 +301,10 @@ impl Worker {
             r.engine.set_repartition_mode(RepartitionMode::Local);
             return Ok(());
         }
-        if !alone
-            && self
-                .cluster
-                .members(&self.config.application)?
-                .iter()
-                .any(|id| !id.contains(MARKER_PROTOCOL_TAG))
-        {
+        let members =
+            if alone { Vec::new() } else { self.cluster.members(&self.config.application)? };
+        r.engine.set_has_earlier_peers(members.iter().any(|id| !id.contains(HOLD_PROTOCOL_TAG)));
+        if members.iter().any(|id| !id.contains(MARKER_PROTOCOL_TAG)) {
             tracing::warn!(
                 "{}: a member runs an earlier release, so watermarks do not cross processes yet",
                 self.config.application

@@ -199,6 +199,12 @@ fn add_table_windows(
     if col(time).ty(&table.schema)? != Type::Timestamp {
         return Err(needs_time_column());
     }
+    if table.schema.key_fields().iter().any(|key| BOUNDS[..2].contains(&key.name.as_str())) {
+        return Err(Error::invalid_arg(
+            "a window over a table with window bounds in its key is not supported: GROUP BY \
+             time_bucket(INTERVAL '1' HOUR, window_start), or window a subquery",
+        ));
+    }
     table.node = plan.push_table_windows(table.node, time, window, by)?;
     (table.schema, table.derived) = (super::output(plan, table.node)?.0, true);
     Ok(())

@@ -97,6 +97,36 @@ fn a_rebuild_keeps_the_window_that_a_discarded_row_has_closed() {
 }
 
 #[test]
+fn a_rejected_row_does_not_stop_idle_after() {
+    Counts::each(", idle_after = '3s'", &|counts| {
+        counts.write("a", [0, 365 * 86_400, 0, 1]);
+        assert_eq!(counts.after(25), [3]);
+    });
+}
+
+#[test]
+fn a_lowered_bound_protects_a_chain_or_its_reader_warns() {
+    for bounded_links in [1, 3] {
+        Counts::each("", &|counts| {
+            for link in counts.chain.links.iter().rev().take(bounded_links) {
+                link.config.borrow_mut().timestamp_ahead_ms = 60_000;
+            }
+            counts.write("a", (0..15).chain([1800]));
+            assert_eq!(counts.after(12), [10]);
+            counts.write("a", 15..25);
+            counts.write("discarded", [35]);
+            let (output, last) = (counts.after(15), counts.links.len() - 1);
+            if bounded_links > last {
+                assert_eq!(output, [5, 10, 10]);
+            } else {
+                assert_eq!(output, [10, 10]);
+                assert!(counts.chain.warnings(last).contains("on the upstream queries too"));
+            }
+        });
+    }
+}
+
+#[test]
 fn a_row_two_hours_ahead_makes_no_row_late() {
     for (key, before) in [("a", 0), ("a", 5), ("discarded", 5)] {
         Counts::each("", &|counts| {
