@@ -14,6 +14,7 @@ mod extension;
 mod features;
 mod groups;
 mod log_dirs;
+mod log_pages;
 mod members;
 mod queues;
 mod quotas;
@@ -35,6 +36,8 @@ use crate::types::{BrokerMetadata, Metadata, TopicMetadata, TopicPartition, Topi
 use call::AdminCall;
 pub use describe_groups::{GroupDetails, GroupType, MemberDetails};
 pub use log_dirs::LogDirDescription;
+#[doc(hidden)]
+pub use log_pages::LogPage;
 pub use queues::{DELIVER_AT_HEADER, NewQueue};
 pub use quotas::Quota;
 #[doc(hidden)]

@@ -189,6 +189,32 @@ impl RecordSet {
         let (from, to) = (range.start.min(self.len()), range.end.min(self.len()));
         RecordSet { first: self.first + from, end: self.first + to.max(from), ..self.clone() }
     }
+    /// Copies records of this set's partition, which are in offset order, into new sets.
+    #[doc(hidden)]
+    pub fn gather(&self, records: &[RecordRef<'_>]) -> Vec<RecordSet> {
+        const SET_BYTES: usize = 1 << 20;
+        let (mut sets, mut records) = (Vec::new(), records.iter().peekable());
+        while let Some(timestamp_type) = records.peek().map(|first| first.timestamp_type) {
+            let (mut bytes, mut rows) = (Vec::new(), Rows::default());
+            while bytes.len() < SET_BYTES
+                && let Some(r) = records.next_if(|r| r.timestamp_type == timestamp_type)
+            {
+                let [(key_at, key_len), (value_at, value_len), (at, len)] =
+                    [r.key, r.value, Some(r.header_bytes)].map(|part| {
+                        let at = bytes.len() as u32;
+                        bytes.extend_from_slice(part.unwrap_or_default());
+                        (at, part.map_or(-1, |part| part.len() as i32))
+                    });
+                let span = Span { key_at, key_len, value_at, value_len };
+                let headers = HeaderSpan { at, len: len as u32, count: r.header_count };
+                rows.push(r.offset, r.timestamp, span, headers);
+            }
+            let end = rows.offsets.len();
+            let buffer = Arc::new(Buffer { bytes: bytes.into(), rows, timestamp_type });
+            sets.push(RecordSet { buffer, first: 0, end, ..self.clone() });
+        }
+        sets
+    }
     /// Cuts the first `n` records off into a set of their own.
     pub(crate) fn split_to(&mut self, n: usize) -> RecordSet {
         let mut head = self.clone();
