@@ -29,7 +29,7 @@ def call(url, route, **args):
 @pytest.mark.parametrize("has_datafusion", [True, False])
 def test_sql_with_and_without_datafusion(tmp_path, monkeypatch, has_datafusion):
     if not has_datafusion:
-        monkeypatch.setitem(sys.modules, "wellhead._engine", None)
+        monkeypatch.setitem(sys.modules, "wellhead._executor", None)
     with wellhead.Broker(tmp_path) as broker:
         url = broker.console(write=True).url
         call(url, "sql/apply", sql=SCRIPT)
