@@ -75,11 +75,17 @@ impl QueryClient {
         py: Python<'_>,
         table: String,
         key: &str,
+        as_of_ms: Option<i64>,
         timeout: Option<f64>,
     ) -> PyResult<(String, Option<Frame>)> {
         let key: Vec<serde_json::Value> = serde_json::from_str(key)
             .map_err(|e| PyValueError::new_err(format!("invalid key {key}: {e}")))?;
-        self.run(py, move |c| convert(c.get(&table, &key, seconds(timeout))?))
+        self.run(py, move |c| {
+            convert(match as_of_ms {
+                Some(time_ms) => c.get_as_of(&table, &key, time_ms, seconds(timeout))?,
+                None => c.get(&table, &key, seconds(timeout))?,
+            })
+        })
     }
     fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
         self.run(py, move |c| c.catch_up(seconds(timeout)))

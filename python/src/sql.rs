@@ -24,6 +24,7 @@ use wellhead_query::export::ResultSink;
 use wellhead_query::input::{InputSource, Table, file_url};
 use wellhead_query::limits::MemoryLimit;
 use wellhead_query::output::SqlType;
+use wellhead_query::scan::Cluster;
 use wellhead_query::{Program, Request};
 
 const ENGINE_MODULE: &str = "wellhead._executor";
@@ -71,24 +72,24 @@ impl SqlProgram {
 
 #[pymethods]
 impl SqlProgram {
-    /// `topics` are (name, source as JSON, columns), and `frames` are (name, schema, the unsigned
-    /// columns that exceed an int).
+    /// `topics` are (name, source as JSON, columns, as of), and `frames` are (name, schema, the
+    /// unsigned columns that exceed an int).
     #[new]
     fn new(
         py: Python<'_>,
         statement: &str,
         catalog: Option<&SqlCatalog>,
-        topics: Vec<(String, String, Pairs)>,
+        topics: Vec<(String, String, Pairs, Option<i64>)>,
         frames: Vec<(String, PyArrowType<Schema>, Vec<String>)>,
         memory_limit: Option<&str>,
     ) -> PyResult<SqlProgram> {
         let (query, mut tables) = (&parse_query(statement)?, Vec::new());
-        for (name, source, columns) in topics {
+        for (name, source, columns, as_of_ms) in topics {
             let source =
                 serde_json::from_str(&source).map_err(|e| PyValueError::new_err(e.to_string()))?;
             let columns = columns.into_iter().map(|(name, ty)| Ok((name, SqlType::parse(&ty)?)));
             let columns = columns.collect::<Result<_>>().map_err(|e| raise(&e))?;
-            tables.push((name, Table::topic(source, columns)));
+            tables.push((name, Table::topic(source, columns).as_of(as_of_ms)));
         }
         for (name, schema, beyond_int) in frames {
             tables.push((name, Table::frame(Arc::new(schema.0), &beyond_int)));
@@ -119,6 +120,21 @@ impl SqlProgram {
     }
     fn explain(&self, plan: &str) -> String {
         self.program.explain(plan)
+    }
+    /// The line of EXPLAIN that says how an input is read. It may be empty.
+    fn explain_input(
+        &self,
+        py: Python<'_>,
+        index: usize,
+        client: Pairs,
+        timeout: f64,
+    ) -> PyResult<String> {
+        let InputSource::Topic(scan) = &self.program.inputs[index].source else {
+            return Ok(String::new());
+        };
+        let timeout = wait::seconds(Some(timeout));
+        py.detach(|| Cluster::new(&client, timeout).map(|cluster| scan.topic.explain(&cluster)))
+            .map_err(|e| raise(&e))
     }
 
     /// Each as (table, name, kind, schema, the URLs of Parquet files).

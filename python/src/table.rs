@@ -23,6 +23,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wellhead::streams::chunk::kernel;
 use wellhead::streams::logical::SqlType;
+use wellhead::streams::run::selection::{PastTable, SelectionQuery, SourceSelections};
 use wellhead::streams::run::{Query, Until};
 use wellhead::streams::{Chunk, Plan};
 use wellhead_base::Code;
@@ -31,6 +32,7 @@ use wellhead_base::Code;
 #[pyclass(name = "_Table", module = "wellhead._wellhead", frozen)]
 pub struct Table {
     plan: Plan,
+    past: Option<PastTable>,
     client: Vec<(String, String)>,
     timeout: Duration,
     /// The indexes of the columns in the node's output.
@@ -62,13 +64,13 @@ impl Table {
 
 #[pymethods]
 impl Table {
-    /// `source` is a plan source as JSON. `columns` may include `_timestamp`, `_partition`,
-    /// `_offset` and `_topic`; each has its SQL type and time zone, which is empty for naive times.
-    /// `pandas` is schema metadata.
+    /// `source` is a plan source as JSON, with the time as of which it is read. `columns` may
+    /// include `_timestamp`, `_partition`, `_offset` and `_topic`; each has its SQL type and time
+    /// zone, which is empty for naive times. `pandas` is schema metadata.
     /// With `has_null_keys`, a record without a key is a row of the table, as in SQL.
     #[new]
     fn new(
-        source: &str,
+        source: (String, Option<i64>),
         columns: Vec<(String, String, Option<String>)>,
         pandas: Option<String>,
         client: Vec<(String, String)>,
@@ -77,7 +79,10 @@ impl Table {
         has_null_keys: bool,
     ) -> PyResult<Self> {
         let wrong = |e: &dyn std::fmt::Display| PyValueError::new_err(e.to_string());
-        let source: Value = serde_json::from_str(source).map_err(|e| wrong(&e))?;
+        let (source, as_of_ms) = source;
+        let past = as_of_ms.map(|ms| serde_json::from_str(&source).map(|s| PastTable::new(s, ms)));
+        let past = past.transpose().map_err(|e| wrong(&e))?;
+        let source: Value = serde_json::from_str(&source).map_err(|e| wrong(&e))?;
         let mut nodes = vec![json!({ "op": { "source": source }, "inputs": [] })];
         let plan = |nodes: &[Value]| {
             Plan::from_json(&json!({ "nodes": nodes }).to_string()).map_err(|e| raise(&e))
@@ -122,6 +127,7 @@ impl Table {
         let (columns, schema) = (typed, Arc::new(Schema::new_with_metadata(fields, metadata)));
         Ok(Self {
             plan,
+            past,
             client,
             timeout: wait::seconds(Some(timeout)),
             columns,
@@ -148,6 +154,7 @@ impl Table {
         };
         let rows = TopicBatchReader {
             open: Some((self.plan.clone(), self.client.clone(), self.timeout)),
+            past: self.past.clone(),
             query: ForkGuard::new(Mutex::new(None)),
             ready: VecDeque::new(),
             columns,
@@ -184,6 +191,7 @@ fn project_and_cast(
 struct TopicBatchReader {
     /// The query's arguments, until the first batch opens it.
     open: Option<(Plan, Vec<(String, String)>, Duration)>,
+    past: Option<PastTable>,
     query: ForkGuard<Mutex<Option<Query>>>,
     ready: VecDeque<RecordBatch>,
     columns: Vec<(usize, SqlType)>,
@@ -195,6 +203,11 @@ struct TopicBatchReader {
 }
 
 impl TopicBatchReader {
+    fn export(&self, rows: &Chunk) -> wellhead_base::Result<RecordBatch> {
+        let rows = Frame::new(&rows.to_record_batch()?);
+        project_and_cast(rows.batch(), &self.columns, &self.schema).map_err(kernel)
+    }
+
     fn fill(&mut self) -> wellhead_base::Result<bool> {
         if !self.query.in_owning_process() {
             return Err(wellhead_base::Error::new(
@@ -205,6 +218,16 @@ impl TopicBatchReader {
         let mut query = lock(self.query.get());
         if let Some((plan, client, timeout)) = self.open.take() {
             let node = plan.nodes.len().saturating_sub(1);
+            if let Some(past) = self.past.take() {
+                let admin = wellhead::Admin::new(client.iter().cloned())?;
+                let sources = SourceSelections::of(&plan, &[past])?;
+                let mut query =
+                    SelectionQuery::open(&admin, &plan, node, sources, &client, timeout)?;
+                let rows = query.read(true, &mut || !exit::is_finalizing())?;
+                self.dropped.get().store(query.dropped_records());
+                self.ready.extend(rows.map(|rows| self.export(&rows)).transpose()?);
+                return Ok(true);
+            }
             *query = Some(Query::open(&plan, node, &client, Until::Now, timeout)?);
         }
         while let Some(q) = &mut *query {
@@ -228,10 +251,7 @@ impl TopicBatchReader {
             }
             let Some(chunks) = chunks else { break };
             for c in chunks.iter().filter(|c| !c.is_empty()) {
-                let rows = Frame::new(&c.to_record_batch()?);
-                self.ready.push_back(
-                    project_and_cast(rows.batch(), &self.columns, &self.schema).map_err(kernel)?,
-                );
+                self.ready.push_back(self.export(c)?);
             }
             if !self.ready.is_empty() {
                 return Ok(true);

@@ -432,6 +432,9 @@ pub struct Consume {
     /// Only this partition; may be repeated
     #[arg(short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
+    /// Only the records with this key; uses the topic's key index if it has one
+    #[arg(long, value_name = "KEY", conflicts_with = "group")]
+    pub key: Option<std::ffi::OsString>,
     /// How to print a record: %t topic, %p partition, %o offset, %k key, %s value, %T timestamp, %h
     /// headers, %K %S their lengths, %% percent, \n \r \t \0 \xNN [default: %s\n]
     #[arg(short = 'f', value_name = "FORMAT", conflicts_with = "json")]

@@ -3,6 +3,7 @@
 //! An unreadable partition is reported and sets the exit code, while the others continue. A bounded
 //! read (-e, -c, e@TIME) terminates even if the broker is gone.
 
+mod key;
 mod share;
 
 use crate::args::Consume;
@@ -40,6 +41,7 @@ pub fn run(global: &Global, args: &Consume) -> CommandResult {
     let printer = Printer {
         out: Out::stdout(global.json),
         format,
+        key: args.key.clone().map(std::ffi::OsString::into_encoded_bytes),
         schemas,
         buf: Vec::new(),
         left: args.count.unwrap_or(u64::MAX),
@@ -61,6 +63,8 @@ struct Printer {
     format: Format,
     /// Decodes records that begin with a schema id.
     schemas: Option<Schemas>,
+    /// Records with another key are skipped.
+    key: Option<Vec<u8>>,
     buf: Vec<u8>,
     left: u64,
 }
@@ -68,7 +72,8 @@ impl Printer {
     /// Prints the records from `begin` up to `end`; they are flushed, since the next poll may wait.
     fn records(&mut self, set: &RecordSet, begin: i64, end: i64) -> CommandResult {
         self.buf.clear();
-        for r in set.iter().filter(|r| r.offset >= begin) {
+        let key = self.key.as_deref();
+        for r in set.iter().filter(|r| r.offset >= begin && (key.is_none() || r.key == key)) {
             if self.left == 0 || r.offset >= end {
                 break;
             }
@@ -95,7 +100,8 @@ impl Printer {
         self.out.raw(&self.buf)
     }
     fn poll_max(&self) -> usize {
-        usize::try_from(self.left).unwrap_or(usize::MAX).min(RECORDS_PER_POLL)
+        let left = usize::try_from(self.left).ok().filter(|_| self.key.is_none());
+        left.unwrap_or(usize::MAX).min(RECORDS_PER_POLL)
     }
 }
 
@@ -333,7 +339,10 @@ fn by_assignment(
 ) -> CommandResult {
     let mut open: HashMap<TopicPartition, Span> = HashMap::new();
     let mut assignment = Vec::new();
-    for (tp, from, span) in plan(cluster, args, range)? {
+    let mut partitions = plan(cluster, args, range)?;
+    let stop = stop::listen(|_| {})?;
+    key::print_indexed(cluster, &mut partitions, &mut printer, &|| !stop.requested())?;
+    for (tp, from, span) in partitions {
         if from < span.end {
             assignment.push(tp.at(from));
             open.insert(tp, span);
@@ -347,7 +356,6 @@ fn by_assignment(
         ("enable.auto.commit", "false"),
         ("auto.offset.reset", "error"),
     ]))?;
-    let stop = stop::listen(|_| {})?;
     let mut watch = ErrorTracker::new(cluster, args);
     consumer.assign(&assignment)?;
     while !open.is_empty() && printer.left > 0 && !stop.requested() {

@@ -124,9 +124,14 @@ impl Engine {
     /// The physical plan as text.
     pub fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
         let (program, context) = self.prepare(q, catalog)?;
+        let reads = program.inputs.iter().filter_map(|input| match &input.source {
+            InputSource::Topic(scan) => Some(scan.topic.explain(&self.cluster)),
+            _ => None,
+        });
+        let reads: String = reads.collect();
         self.run(q, async move {
             let plan = physical_plan(&context, &program.sql, program.memory).await?;
-            Ok(program.explain(&displayable(plan.as_ref()).indent(false).to_string()))
+            Ok(program.explain(&displayable(plan.as_ref()).indent(false).to_string()) + &reads)
         })
     }
 

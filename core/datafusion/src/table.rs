@@ -26,7 +26,7 @@ use wellhead_query::decode::{EarlyFilter, RecordDecoder};
 use wellhead_query::input::TopicScan;
 use wellhead_query::latest::LatestByKey;
 use wellhead_query::limits::MemoryLimit;
-use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, Topic};
+use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, RecordReader, Topic};
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_streams::plan::SourceKind;
 
@@ -170,7 +170,9 @@ fn sample_row_bytes(
     topic: &Arc<Topic>,
     parts: &[PartitionRange],
 ) -> Option<usize> {
-    if parts.iter().map(|p| p.end - p.from).sum::<i64>() < SAMPLED_RECORDS_MIN {
+    if parts.iter().map(|p| p.end - p.from).sum::<i64>() < SAMPLED_RECORDS_MIN
+        || topic.selection.keys.is_some() && topic.is_selective(cluster, parts)
+    {
         return None;
     }
     let longest = parts.iter().max_by_key(|p| p.end - p.from)?;
@@ -204,7 +206,7 @@ impl std::fmt::Debug for Shared {
 enum Source {
     #[default]
     New,
-    Open(Box<Reader>),
+    Open(RecordReader),
     Ended,
 }
 impl Source {
@@ -213,14 +215,10 @@ impl Source {
         cluster: &Cluster,
         topic: &Arc<Topic>,
         parts: &[PartitionRange],
-        keep_waiting: impl FnMut() -> bool,
+        keep_waiting: &dyn Fn() -> bool,
     ) -> Result<Option<RecordSet>> {
         if let Source::New = self {
-            *self = if parts.is_empty() {
-                Source::Ended
-            } else {
-                Source::Open(Box::new(Reader::open(cluster, topic, parts).map_err(external)?))
-            };
+            *self = Source::Open(RecordReader::open(cluster, topic, parts).map_err(external)?);
         }
         let Source::Open(reader) = self else { return Ok(None) };
         let next = reader.next(keep_waiting).map_err(external)?;
@@ -281,7 +279,7 @@ impl PartitionStream for TopicPartitionStream {
             let mut decoding = decoding.map_err(external)?;
             let next = || {
                 let mut source = source.lock().unwrap_or_else(PoisonError::into_inner);
-                source.next(&cluster, &topic, &parts, || !tx.is_closed())
+                source.next(&cluster, &topic, &parts, &|| !tx.is_closed())
             };
             let send = |batch| {
                 split(batch, schema.clone(), batch_rows).all(|part| tx.blocking_send(part).is_ok())

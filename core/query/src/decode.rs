@@ -19,6 +19,7 @@ use wellhead_streams::arrow::arrow_select;
 use wellhead_streams::chunk::{Chunk, kernel};
 use wellhead_streams::expr::{Bound, Expr, PSEUDO};
 use wellhead_streams::format::{Decoder, Format, SourceDecoder};
+use wellhead_streams::run::selection::matches_by_name;
 use wellhead_streams::{Field, Schema};
 
 /// Where a wanted column comes from.
@@ -91,15 +92,7 @@ impl FilterEvaluator {
 
 /// The fields that a decoder is made for when these are wanted.
 fn parsed(format: &Format, all: &[Field], wanted: &[usize]) -> Vec<usize> {
-    match format {
-        // Fields are matched by name, so the others can be skipped.
-        Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => {
-            wanted.to_vec()
-        }
-        Format::Debezium(of) | Format::TimeUnits { of, .. } => parsed(of, all, wanted),
-        // Fields are matched by position, and their count and types reveal a malformed line.
-        _ => (0..all.len()).collect(),
-    }
+    if matches_by_name(format) { wanted.to_vec() } else { (0..all.len()).collect() }
 }
 
 /// Some of all; None: all of them.

@@ -3,7 +3,7 @@
 
 use crate::warnings::QueryWarnings;
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_client::admin::{OffsetSpec, RangeDigest};
@@ -15,6 +15,7 @@ use wellhead_streams::arrow::arrow_array::types::Float64Type;
 use wellhead_streams::arrow::arrow_schema::{self, SchemaRef};
 use wellhead_streams::expr::PSEUDO;
 use wellhead_streams::plan::{Source, SourceKind};
+use wellhead_streams::run::selection::{Selection, SelectionReader, partition_ranges};
 use wellhead_streams::{Field, Type};
 
 /// Properties that the user cannot override: no commits, and only committed transactions.
@@ -32,9 +33,11 @@ const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ROWS_MAX: usize = 16_384;
 
 /// A topic and its columns: the declared key and value columns, then the metadata columns.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Topic {
     pub source: Source,
+    pub selection: Selection,
+    is_selective: OnceLock<bool>,
     fields: Vec<Field>,
     declared: usize,
 }
@@ -49,7 +52,19 @@ impl Topic {
             .map(|(n, t)| Field::new(n, t))
             .collect();
         fields.extend(more);
-        Topic { source, fields, declared }
+        let (selection, is_selective) = Default::default();
+        Topic { source, selection, is_selective, fields, declared }
+    }
+    /// Whether it is read as of a time or through its key index. Blocks on a broker once.
+    pub fn is_selective(&self, cluster: &Cluster, parts: &[PartitionRange]) -> bool {
+        let tp = TopicPartition::new(&*self.source.topic, parts.first().map_or(0, |p| p.partition));
+        *self
+            .is_selective
+            .get_or_init(|| self.selection.needs_reader(&cluster.admin, &tp, cluster.timeout))
+    }
+    /// Its line in EXPLAIN, which may be empty. Blocks on a broker.
+    pub fn explain(&self, cluster: &Cluster) -> String {
+        self.selection.explain(&cluster.admin, &self.source.topic, cluster.timeout)
     }
     pub fn fields(&self) -> &[Field] {
         &self.fields
@@ -185,6 +200,51 @@ impl Cluster {
         };
         let parts = partitions.into_iter().enumerate().map(part);
         Ok((t.id, parts.filter(|p| p.from < p.end).collect()))
+    }
+}
+
+/// Reads the selected records of a topic.
+pub enum RecordReader {
+    Empty,
+    Scan(Box<Reader>),
+    Selection(Box<SelectionReader>, VecDeque<RecordSet>),
+}
+impl RecordReader {
+    pub fn open(
+        cluster: &Cluster,
+        topic: &Arc<Topic>,
+        parts: &[PartitionRange],
+    ) -> Result<RecordReader> {
+        let (Cluster { admin, timeout, .. }, name) = (cluster, topic.source.topic.as_str());
+        let ranges = if topic.selection.as_of_ms.is_some() {
+            // `parts` lacks the partitions that retention has emptied.
+            partition_ranges(admin, name, *timeout)?
+        } else if parts.is_empty() {
+            return Ok(RecordReader::Empty);
+        } else if topic.is_selective(cluster, parts) {
+            parts.iter().map(|p| (TopicPartition::new(name, p.partition), p.from..p.end)).collect()
+        } else {
+            return Ok(RecordReader::Scan(Reader::open(cluster, topic, parts)?.into()));
+        };
+        let reader =
+            SelectionReader::new(admin, &topic.source, &topic.selection, ranges, *timeout)?;
+        Ok(RecordReader::Selection(reader.into(), VecDeque::new()))
+    }
+    /// See [`Reader::next`].
+    pub fn next(&mut self, keep_waiting: &dyn Fn() -> bool) -> Result<Option<RecordSet>> {
+        match self {
+            RecordReader::Empty => Ok(None),
+            RecordReader::Scan(reader) => reader.next(keep_waiting),
+            RecordReader::Selection(reader, ready) => {
+                while ready.is_empty()
+                    && keep_waiting()
+                    && let Some((_, sets, _)) = reader.next_page()?
+                {
+                    ready.extend(sets);
+                }
+                Ok(ready.pop_front())
+            }
+        }
     }
 }
 

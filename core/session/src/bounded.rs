@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::Admin;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
 use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
 use wellhead_streams::arrow::arrow_select::take::take_arrays;
@@ -15,6 +16,7 @@ use wellhead_streams::dropped::{DropReason, DroppedRecords, Entry};
 use wellhead_streams::expr::{Bound, call, col, lit};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::ops::Functions;
+use wellhead_streams::run::selection::{SelectionQuery, SourceSelections};
 use wellhead_streams::run::{Query, Until};
 use wellhead_streams::sql::{BoundedPlan, Catalog, OneOffQuery};
 use wellhead_streams::{Chunk, Field, Schema, TestDriver, Type};
@@ -23,6 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const INSTALL: &str = "DataFusion: `pip install wellhead[sql]`, or Rust's feature `sql`";
 
 pub struct StreamsEngine {
+    pub admin: Admin,
     pub properties: Vec<(String, String)>,
     pub timeout: Duration,
     pub has_memory_limit: bool,
@@ -30,7 +33,9 @@ pub struct StreamsEngine {
 
 impl Engine for StreamsEngine {
     fn explain(&self, query: &OneOffQuery, catalog: &Catalog) -> Result<String> {
-        Ok(plan(query, catalog)?.plan.check()?.explain())
+        let BoundedPlan { plan, past_tables, .. } = plan(query, catalog)?;
+        let reads = SourceSelections::of(&plan, &past_tables)?.explain(&self.admin, self.timeout);
+        Ok(plan.check()?.explain() + &reads)
     }
 
     fn execute<'a>(
@@ -41,20 +46,35 @@ impl Engine for StreamsEngine {
         let plan = plan(query, catalog)?;
         let fields = plan.columns.iter().map(|(name, ty, _)| Field::new(name, ty.physical()));
         let schema = Schema::new(fields.collect(), 0)?;
-        let open =
-            || Query::open(&plan.plan, plan.node, &self.properties, Until::Now, self.timeout);
-        let mut query = plan.reads_topics.then(open).transpose()?;
-        query.iter_mut().try_for_each(|query| query.filter_before_parsing(&plan.plan))?;
+        let input = self.open(&plan)?;
         let has_budget = self.properties.iter().any(|(name, _)| name == "state.max.bytes");
         let warning = (self.has_memory_limit && !has_budget)
             .then(|| format!("--memory-limit has no effect without {INSTALL}"));
         Ok(Box::new(BoundedRows {
             plan,
             schema,
-            query,
+            input,
             dropped: DroppedRecords::default(),
             warning,
         }))
+    }
+}
+
+impl StreamsEngine {
+    fn open(&self, bounded: &BoundedPlan) -> Result<Input> {
+        let BoundedPlan { plan, node, past_tables, .. } = bounded;
+        let StreamsEngine { admin, properties, timeout, .. } = self;
+        if !bounded.reads_topics {
+            return Ok(Input::Constants);
+        }
+        let sources = SourceSelections::of(plan, past_tables)?;
+        if sources.needs_reader(admin, *timeout) {
+            let query = SelectionQuery::open(admin, plan, *node, sources, properties, *timeout)?;
+            return Ok(Input::Selection(query.into()));
+        }
+        let mut query = Query::open(plan, *node, properties, Until::Now, *timeout)?;
+        query.filter_before_parsing(plan)?;
+        Ok(Input::Scan(query.into()))
     }
 }
 
@@ -75,12 +95,17 @@ fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
     })
 }
 
+enum Input {
+    Constants,
+    Scan(Box<Query>),
+    Selection(Box<SelectionQuery>),
+}
+
 struct BoundedRows {
     /// Its offset and limit count down.
     plan: BoundedPlan,
     schema: Arc<Schema>,
-    /// None for a query of constants.
-    query: Option<Query>,
+    input: Input,
     dropped: DroppedRecords,
     warning: Option<String>,
 }
@@ -88,22 +113,28 @@ struct BoundedRows {
 impl BoundedRows {
     /// The next rows of the plan's node, and whether they are the last.
     fn read(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<(Chunk, bool)>> {
-        let Some(query) = &mut self.query else {
-            let mut driver = TestDriver::new(&self.plan.plan, Functions::default())?;
-            driver.advance_wall(0)?;
-            let rows = driver.table(self.plan.node)?;
-            self.dropped = driver.dropped_records();
-            return Ok(Some((rows, true)));
+        let mut is_whole = !self.plan.order_by.is_empty();
+        let rows;
+        (rows, self.dropped) = match &mut self.input {
+            Input::Constants => {
+                let mut driver = TestDriver::new(&self.plan.plan, Functions::default())?;
+                driver.advance_wall(0)?;
+                is_whole = true;
+                (Some(driver.table(self.plan.node)?), driver.dropped_records())
+            }
+            Input::Selection(query) => {
+                (query.read(is_whole, keep_waiting)?, query.dropped_records())
+            }
+            Input::Scan(query) if is_whole || query.is_table() => {
+                is_whole = true;
+                (query.finish(usize::MAX, keep_waiting)?, query.dropped_records())
+            }
+            Input::Scan(query) => {
+                let rows = query.next(POLL_INTERVAL)?.map(|all| Chunk::concat(&all)).transpose()?;
+                let rows = rows.map(|rows| rows.unwrap_or_else(|| Chunk::empty(query.schema())));
+                (rows, query.dropped_records())
+            }
         };
-        let is_whole = query.is_table() || !self.plan.order_by.is_empty();
-        let rows = if is_whole {
-            query.finish(usize::MAX, keep_waiting)?
-        } else {
-            let rows =
-                query.next(POLL_INTERVAL)?.map(|chunks| Chunk::concat(&chunks)).transpose()?;
-            rows.map(|rows| rows.unwrap_or_else(|| Chunk::empty(query.schema())))
-        };
-        self.dropped = query.dropped_records();
         // DataFusion keeps the rows whose event time is null or before 1970.
         let by_time =
             |e: &&Entry| e.fate == DropReason::Late || e.first.reason.contains(" event time ");

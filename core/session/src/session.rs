@@ -189,6 +189,7 @@ impl Session {
                 .unwrap_or_else(|| {
                     let properties = self.streams_properties();
                     Box::new(StreamsEngine {
+                        admin: topics.admin.clone(),
                         properties,
                         timeout: topics.timeout,
                         has_memory_limit: memory_limit.is_some(),

@@ -68,7 +68,8 @@ def ask(
     topics, frames = [], {}
     for name, rows in found.items():
         if isinstance(rows, TopicTable):
-            topics.append((name, json.dumps(rows._topic.source), list(rows.schema.items())))
+            source, columns = json.dumps(rows._topic.source), list(rows.schema.items())
+            topics.append((name, source, columns, rows._topic.as_of_ms))
         elif not isinstance(rows, FileTable):
             frames[name] = _data_frame(rows)
     schemas = [(name, frame.schema(), _beyond_int(frame)) for name, frame in frames.items()]
@@ -89,7 +90,7 @@ def ask(
     if program.kind == "describe":
         rows = session.from_pylist([{"column": c, "type": t} for c, t in program.columns()])
     elif program.kind == "explain":
-        rows = session.from_pydict(plan_of(program, session))
+        rows = session.from_pydict(plan_of(program, session, lambda n: source_of(n).connection))
     else:
         rows = program.plan(session.sql)
     return SqlResult(rows, program, found.values())

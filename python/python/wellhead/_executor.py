@@ -54,17 +54,25 @@ def session_for(
     return session
 
 
-def plan_of(program: _Program, session: datafusion.SessionContext) -> Dict[str, List[str]]:
+def plan_of(
+    program: _Program,
+    session: datafusion.SessionContext,
+    connection_of: Callable[[str], Connection],
+) -> Dict[str, List[str]]:
     """The rows of an EXPLAIN. The last is the physical plan."""
     plans: Dict[str, List[str]] = program.plan(lambda q: session.sql(f"EXPLAIN {q}")).to_pydict()
-    return {**plans, "plan": [program.explain(plan) for plan in plans["plan"]]}
+    texts = [program.explain(plan) for plan in plans["plan"]]
+    for index, (_, name, kind, *_) in enumerate(program.inputs()):
+        if kind == "topic":
+            texts[-1] += program.explain_input(index, *connection_of(name)[:2])
+    return {**plans, "plan": texts}
 
 
 def run_for_command(program: _Program, connection: Connection) -> Any:
     """Returns the query's DataFrame, or the text of an EXPLAIN."""
     session = session_for(program, lambda _: Source(_Told(False), connection), {})
     if program.kind == "explain":
-        return plan_of(program, session)["plan"][-1]
+        return plan_of(program, session, lambda _: connection)["plan"][-1]
     rows = program.plan(session.sql)
     return rows.limit(0) if program.kind == "describe" else rows
 

@@ -13,6 +13,21 @@ from .streams._times import is_moment, is_span, moment_ms
 
 #: The values of `?` and `$1` in order, or those of `$name`.
 Parameters = Sequence[Any] | Mapping[str, Any] | None
+#: A datetime (UTC if naive), a date, ISO 8601 text, or epoch milliseconds.
+AsOf = datetime.date | str | int | None
+
+
+def as_of_ms(as_of: AsOf) -> int | None:
+    if as_of is None:
+        return None
+    time: Any = as_of
+    if isinstance(time, str):
+        time = datetime.datetime.fromisoformat(time.replace("Z", "+00:00"))
+    if is_moment(time):
+        time = moment_ms(time)
+    if isinstance(time, bool) or not isinstance(time, numbers.Integral):
+        raise TypeError(f"as_of must be a datetime, ISO 8601 text or milliseconds, not {as_of!r}")
+    return int(time)
 
 
 def encode(params: Parameters) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
-from ._parameters import Parameters, encode
+from ._parameters import AsOf, Parameters, as_of_ms, encode
 from ._wellhead import _QueryClient
 from .admin import AdminClient
 from .streams._frame import Frame
@@ -56,17 +56,25 @@ class QueryClient:
             warnings.warn(message, RuntimeWarning, stacklevel=2)
         return message if rows is None else Frame(rows)
 
-    def find(self, table: str, *key: Any, timeout: float | None = 10.0) -> list[dict[str, Any]]:
-        """Returns the committed rows whose key starts with `key`, such as a key's windows."""
+    def find(
+        self, table: str, *key: Any, timeout: float | None = 10.0, as_of: AsOf = None
+    ) -> list[dict[str, Any]]:
+        """Returns the committed rows whose key starts with `key`, such as a key's windows.
+
+        `as_of` is as in `wellhead.table`. It reads the table's topic.
+        """
         self._admin._check("QueryClient")
-        message, rows = self._client.get(table, json.dumps(key, default=_key_value), timeout)
+        encoded = json.dumps(key, default=_key_value)
+        message, rows = self._client.get(table, encoded, as_of_ms(as_of), timeout)
         if message:
             warnings.warn(message, RuntimeWarning, stacklevel=2)
         return [] if rows is None else Frame(rows).to_pylist()
 
-    def get(self, table: str, *key: Any, timeout: float | None = 10.0) -> dict[str, Any] | None:
+    def get(
+        self, table: str, *key: Any, timeout: float | None = 10.0, as_of: AsOf = None
+    ) -> dict[str, Any] | None:
         """Returns the committed row of a key, or None. Raises ValueError if several rows match."""
-        rows = self.find(table, *key, timeout=timeout)
+        rows = self.find(table, *key, timeout=timeout, as_of=as_of)
         if len(rows) > 1:
             raise ValueError(f"{len(rows)} rows of {table} match: pass a whole key, or use find()")
         return rows[0] if rows else None

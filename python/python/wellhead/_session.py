@@ -38,6 +38,8 @@ class Session:
             if not isinstance(table, TopicTable):
                 raise ValueError(f"{name} is not a topic: a continuous query can only read topics")
             topic, cluster = table._topic, table._topic.cluster
+            if topic.as_of_ms is not None and script.is_continuous():
+                raise ValueError(f"{name} has as_of, which needs a query without EMIT")
             topics.append((name, json.dumps(topic.source), list(topic.columns.items())))
         client = cluster.properties()
         executed = script.execute(client, self.timeout, self.declared, list(self.tables), topics)

@@ -5,6 +5,7 @@ import logging
 from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
 
 from ._broker import Bootstrap
+from ._parameters import AsOf, as_of_ms
 from ._sql import sql
 from ._topic_table import TopicTable, _Cluster, _Topic, quoted
 from ._wellhead import KafkaError, KafkaException, _Script
@@ -26,6 +27,7 @@ def table(
     key_format: "Optional[FormatLike]" = None,
     time: Optional[str] = None,
     latest: bool = False,
+    as_of: AsOf = None,
     strict: bool = False,
     timeout: float = 30.0,
     config: Optional[Mapping[str, Any]] = None,
@@ -44,6 +46,8 @@ def table(
         the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
     `latest`: keep only the latest record per key, like `streams.App.table`. A name that resolves to
         a table is always read so; pass a `schema` to read all its updates.
+    `as_of`: the latest row per key as of a time: a datetime (UTC if naive), ISO 8601 text or epoch
+        milliseconds. Reading fails if compaction or retention may have removed those rows.
     `strict`: fail on an unreadable record. By default it is skipped, logged, and reported by
         `dropped_records()`. Also fail, instead of warning, if an open transaction hides records.
     `timeout`: seconds to wait for the cluster.
@@ -60,7 +64,7 @@ def table(
         if schema is not None or format not in (None, "json"):
             relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
         else:
-            relation = _resolve(cluster, topic, timeout)
+            relation = _resolve(cluster, topic, timeout, time_ms)
         source = relation["source"]
         if source is None:
             if key or key_format or time or latest or strict:
@@ -71,7 +75,10 @@ def table(
             keys = key or (None if key_format == "registry" else old)
             _replace_key(relation, declare(source["topic"], {**old, **values}, keys, "json"))
         relation["is_sql_table"] = source["kind"] != "stream"
-        if latest or source["kind"] == "global":
+        relation["as_of_ms"] = time_ms
+        if time_ms is not None and source["kind"] == "stream" and not source.get("key"):
+            raise ValueError(f"as_of needs a table, but {topic} has no key: pass key=")
+        if latest or time_ms is not None or source["kind"] == "global":
             source["kind"] = "table"
         if time is not None:
             source["time"] = time
@@ -79,6 +86,7 @@ def table(
             source["strict"] = True
         return relation
 
+    time_ms = as_of_ms(as_of)
     given = dict(config or {})
     for name, value in properties.items():
         given[name if "." in name else name.replace("_", ".")] = value
@@ -86,7 +94,7 @@ def table(
     return TopicTable(_Topic(cluster, resolve), ["*"], timeout)
 
 
-def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
+def _resolve(cluster: _Cluster, name: str, timeout: float, time_ms: int | None) -> Dict[str, Any]:
     script = _Script(f"SELECT * FROM {quoted(name)}", "null")
     executed = script.execute(cluster.properties(), timeout, None, None, [])
     for warning in executed["warnings"]:
@@ -100,6 +108,8 @@ def _resolve(cluster: _Cluster, name: str, timeout: float) -> Dict[str, Any]:
     def select(columns: List[str]) -> Any:
         (_, bootstrap), *config = cluster.properties()
         query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
+        if time_ms is not None:
+            query += f" FOR SYSTEM_TIME AS OF {time_ms}"
         return sql(query, bootstrap=bootstrap, config=dict(config), timeout=timeout)
 
     return {**json.loads(executed["relations"])[0], "select": select}

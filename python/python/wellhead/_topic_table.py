@@ -101,6 +101,10 @@ class _Topic:
     def is_view(self) -> bool:
         return self.relation["source"] is None
 
+    @property
+    def as_of_ms(self) -> Optional[int]:
+        return self.relation.get("as_of_ms")
+
     @cached_property
     def _stored(self) -> Dict[str, str]:
         if self.is_view:
@@ -276,7 +280,7 @@ class TopicTable:
 
     def _native(self) -> _Table:
         client = self._topic.cluster.client()
-        source = json.dumps(self._topic.source)
+        source = json.dumps(self._topic.source), self._topic.as_of_ms
         relation = self._topic.relation
         columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in self.schema.items()]
         pandas = relation.get("pandas") if "*" in self._wanted else None

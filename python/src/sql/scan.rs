@@ -88,9 +88,9 @@ impl ScanSpec {
         let (columns, warnings) = (self.columns.clone(), self.run.warnings.for_scan());
         Ok(match &self.input().source {
             InputSource::Topic(scan) => {
-                let mut source = scan.topic.source.clone();
-                source.strict |= self.strict;
-                let scan = TopicScan { topic: Arc::new(Topic::new(source)), ..scan.clone() };
+                let mut topic = Topic::clone(&scan.topic);
+                topic.source.strict |= self.strict;
+                let scan = TopicScan { topic: Arc::new(topic), ..scan.clone() };
                 let cluster = Cluster::new(&self.client, self.timeout)?;
                 let cache = ScanCache::detect(self.cache, &self.client)?;
                 let Program { in_order, memory, .. } = *self.program;

@@ -17,7 +17,7 @@ use std::time::Duration;
 use wellhead::admin::NewTopic;
 use wellhead::pipelines::{self, ScriptStatement};
 use wellhead::streams::plan::{Plan, SourceKind};
-use wellhead::streams::run::{ExistingOutput, default_topic_config};
+use wellhead::streams::run::{ExistingOutput, default_topic_config, history};
 use wellhead::streams::sql::{self, Catalog, Kind, Position, QueryResult, Show, Statement};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
@@ -231,7 +231,10 @@ impl Session {
             relation.schema.is_none() && columns.iter().all(|(_, ty)| ty.is_physical())
         });
         let is_show = matches!(statement.standard(), Some(Statement::Show(_)));
-        let forwards = self.uses_server && (is_show || is_one_off && is_stored);
+        // A past table is scanned here, without the timeout of a pull query.
+        let is_as_of = matches!(statement.standard(), Some(Statement::Ask(query))
+            if query.mentions("SYSTEM_TIME") > 0);
+        let forwards = self.uses_server && (is_show || is_one_off && is_stored && !is_as_of);
         let mut forward = || self.sql.forward(statement, &mut terminal);
         let outcome = match forwards.then(|| retry_while_loading(&mut forward, &keep_waiting)) {
             Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
@@ -373,7 +376,7 @@ impl Session {
         let QueryResult::Done(line) = catalog.execute(&mut Plan::default(), s)? else {
             return Ok(());
         };
-        if new && let Err(e) = self.topic_of(catalog, name) {
+        if new && let Err(e) = self.topic_of(catalog, name, s.declared_history_ms()) {
             match before {
                 Some(before) => *catalog = before,
                 None => catalog.forget(name),
@@ -384,12 +387,13 @@ impl Session {
         self.say(&line);
         Ok(())
     }
-    fn topic_of(&self, catalog: &Catalog, name: &str) -> Outcome {
+    fn topic_of(&self, catalog: &Catalog, name: &str, history_ms: Option<i64>) -> Outcome {
         let (entry, _, _) = catalog.find(name)?;
         // A view has no topic.
         let Some(sink) = &entry.sink else { return Ok(()) };
         if self.partitions(&sink.topic)?.is_some() {
-            return Ok(());
+            let apply = |ms| history::apply(&self.admin, &sink.topic, ms, self.cluster.timeout);
+            return Ok(history_ms.map_or(Ok(()), apply)?);
         }
         let Some(partitions) = sink.partitions else {
             let topics = self
@@ -407,7 +411,9 @@ impl Session {
             .into());
         };
         let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
-        Ok(self.make_topic(&sink.topic, partitions, default_topic_config(table))?)
+        let mut configs = default_topic_config(table);
+        configs.extend(history_ms.map(history::topic_config));
+        Ok(self.make_topic(&sink.topic, partitions, configs)?)
     }
     /// The partition count, or None if the topic does not exist.
     fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {

@@ -58,6 +58,14 @@ impl Decoder {
         }
     }
 
+    /// The payloads that may be displayed as this text. None if they cannot be listed.
+    pub fn encodings(&self, text: &str) -> Option<Vec<Vec<u8>>> {
+        let may_have_schema = self.renderer.is_some() && check_json(text).is_ok();
+        let binary = HEXLOWER.decode(text.as_bytes()).ok();
+        (!may_have_schema && !text.contains(char::REPLACEMENT_CHARACTER))
+            .then(|| binary.into_iter().chain([text.into()]).collect())
+    }
+
     /// The columns of a schema that decoded a payload.
     pub fn columns(&self, schema_id: u32) -> Result<Vec<(String, SqlType)>> {
         self.renderer.as_ref().map_or(Ok(Vec::new()), |r| r.columns(&self.subject, schema_id))

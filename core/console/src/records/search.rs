@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Consumer, Event, RecordSet, TopicPartition};
+use wellhead_streams::run::selection::KeyLookup;
 
 const PREVIEW_CHARS: usize = 400;
 const POLL_RECORDS: usize = 4_096;
@@ -54,10 +55,13 @@ pub fn search(request: &Request<'_>) -> Result<()> {
     properties.extend(args.live.then_some(("fetch.wait.max.ms", "500")));
     let decoder =
         |part| Decoder::new(&request.session, format!("{}-{part}", args.topic), args.format);
+    let keys = decoder("key")?;
+    let committed_key = args.key.as_ref().filter(|_| !args.uncommitted);
     let mut search = Search {
         request,
         consumer: request.session.consumer(&properties)?,
-        keys: decoder("key")?,
+        indexed_keys: committed_key.and_then(|key| keys.encodings(key)),
+        keys,
         values: decoder("value")?,
         filter,
         page: Page::new(args.is_newest_first()),
@@ -103,6 +107,8 @@ struct Search<'a> {
     keys: Decoder,
     values: Decoder,
     filter: Option<Filter>,
+    /// The record keys to look up, until a partition turns out to have no key index.
+    indexed_keys: Option<Vec<Vec<u8>>>,
     page: Page<Value>,
     unread: Ranges,
     /// `total` and `scanned` count offsets, including those without a record.
@@ -126,7 +132,9 @@ impl Search<'_> {
                     (*partition, unread.start - size..unread.start)
                 }
             });
-            let windows = windows.filter(|(_, window)| !window.is_empty()).collect();
+            let mut windows = windows.collect();
+            self.look_up(&mut windows)?;
+            windows.retain(|_, window| !window.is_empty());
             self.read(windows)?;
             size = size.saturating_mul(4);
         }
@@ -149,6 +157,22 @@ impl Search<'_> {
         self.unread.retain(|_, range| !range.is_empty());
         result["cursor"] = json!(Some(&self.unread).filter(|unread| !unread.is_empty()));
         self.request.send(result)
+    }
+
+    /// Removes from the windows what the key index answers.
+    fn look_up(&mut self, windows: &mut Ranges) -> Result<()> {
+        for (partition, window) in windows {
+            let Some(keys) = self.indexed_keys.clone() else { break };
+            let tp = TopicPartition::new(&*self.args.topic, *partition);
+            let (mut lookup, start) = (KeyLookup::new(tp, keys), window.start);
+            while let Some(sets) = lookup.next(self.request.admin(), window, TIMEOUT) {
+                self.request.check_active()?;
+                sets.iter().try_for_each(|set| self.examine(set))?;
+            }
+            self.scanned += window.start - start;
+            self.indexed_keys.take_if(|_| !window.is_empty());
+        }
+        Ok(())
     }
 
     /// Shows the last records, then new ones until the request is cancelled.

@@ -18,6 +18,7 @@ use wellhead_broker::extension::Operation;
 use wellhead_session::is_read;
 use wellhead_session::stored::script;
 use wellhead_streams::LimitScope;
+use wellhead_streams::run::history;
 use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
 use wellhead_streams::sql::{Kind, Show, Statement};
 
@@ -208,9 +209,15 @@ impl<'a> Execution<'a> {
             None if replaces_inferred_schema => self.plan_edit(None, &object)?,
             None => (vec![object], format!("Created {kind} {name}")),
         };
-        if let Some(topic) = missing.filter(|_| !session.is_dry_run) {
+        let history_ms = self.statement.standard().and_then(Statement::declared_history_ms);
+        if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
+            topic.configs.extend(history_ms.map(history::topic_config));
             let created = client.admin.create_topics(&[topic], REQUEST_TIMEOUT, false)?;
             check_outcomes(created, Code::TOPIC_ALREADY_EXISTS)?;
+        } else if let Some((topic, ms)) = objects[0].topic().zip(history_ms)
+            && !session.is_dry_run
+        {
+            history::apply(&client.admin, topic, ms, REQUEST_TIMEOUT)?;
         }
         self.commit_all(objects, message + &warning)
     }

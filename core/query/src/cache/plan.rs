@@ -65,6 +65,7 @@ impl CachedScan {
             || computed_time.is_some_and(|i| projection.contains(&i))
             // A follower compacts independently, so the leader's digest does not describe it.
             || cluster.may_fetch_from_followers()
+            || topic.is_selective(cluster, parts)
         {
             return None;
         }

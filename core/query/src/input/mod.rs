@@ -65,6 +65,14 @@ impl Table {
         Table::new(columns, plain_schema(topic.fields()), InputSource::Topic(TopicScan::all(topic)))
     }
 
+    /// Reads a topic's table as of this time, if there is one.
+    pub fn as_of(mut self, time_ms: Option<i64>) -> Table {
+        if let (InputSource::Topic(scan), Some(_)) = (&mut self.source, time_ms) {
+            Arc::make_mut(&mut scan.topic).selection.as_of_ms = time_ms;
+        }
+        self
+    }
+
     /// `beyond_int` names the unsigned columns that have a value of 2^63 or more.
     pub fn frame(schema: SchemaRef, beyond_int: &[String]) -> Table {
         let column = |f: &ArrowField| (f.name().clone(), column_type(f, beyond_int));

@@ -4,7 +4,7 @@ use crate::cache::{CachedScan, ChunkReader, ScanCache};
 use crate::decode::{EarlyFilter, RecordDecoder};
 use crate::latest::LatestByKey;
 use crate::limits::MemoryLimit;
-use crate::scan::{Cluster, Range, Reader, Topic};
+use crate::scan::{Cluster, Range, RecordReader, Topic};
 use crate::warnings::QueryWarnings;
 use arrow_array::RecordBatch;
 use arrow_array::cast::AsArray;
@@ -47,9 +47,9 @@ impl TopicScan {
         let (id, parts) = cluster.parts(&topic.source, &self.range, &warnings)?;
         let offsets = parts.iter().map(|part| (part.end - part.from) as f64).sum();
         let plan = |cache| CachedScan::plan(cache, cluster, topic, (id, &parts), columns);
-        let state = if parts.is_empty() {
-            State::Ready(Vec::new().into_iter())
-        } else if let Some(scan) = cache.filter(|_| !in_order).and_then(plan) {
+        let state = if let Some(scan) =
+            cache.filter(|_| !in_order && !parts.is_empty()).and_then(plan)
+        {
             let chunks = 0..scan.chunk_count();
             State::Cached(ChunkReader::new(&scan, chunks, filter, warnings, memory.bytes())?.into())
         } else {
@@ -59,7 +59,7 @@ impl TopicScan {
             let columns = [columns, time.as_slice()].concat();
             let records = Box::new(Records {
                 decoder: RecordDecoder::new(topic, &columns, filter, warnings)?,
-                reader: Reader::open(cluster, topic, &parts)?,
+                reader: RecordReader::open(cluster, topic, &parts)?,
             });
             match time {
                 _ if !is_stream => State::Table(records),
@@ -112,7 +112,7 @@ impl TopicReader {
 }
 
 struct Records {
-    reader: Reader,
+    reader: RecordReader,
     decoder: RecordDecoder,
 }
 

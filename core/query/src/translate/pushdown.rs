@@ -17,6 +17,7 @@ use wellhead_sql::plan::{
     ColumnId, Distinct, ForeignCall, FromItem, JoinKind, Query, Select, WindowTableKind, arguments,
     conjunction, conjuncts, rewrite,
 };
+use wellhead_streams::run::selection::KeySet;
 
 /// A condition that grows beyond this many nodes by substitution is not pushed further.
 const NODES_MAX: usize = 100_000;
@@ -130,6 +131,10 @@ impl Translator<'_> {
             }
         }
         let Some(all) = conjunction(conditions) else { return Ok(()) };
+        if let Some((key, _)) = fields.iter().find(|(_, at)| *at == 0) {
+            Arc::make_mut(&mut scan.topic).selection.keys =
+                KeySet::of(&topic.source, &key.expr(), &all);
+        }
         let columns = ColumnId::all_in(&all).into_iter().filter_map(early).collect();
         let test = self.compile(&all.cast(Type::Bool))?;
         let wanted = move |rows: &RecordBatch| {

@@ -18,7 +18,7 @@ pub const ROW_NUMBER: &str = "_row";
 
 impl Translator<'_> {
     pub fn scan(&mut self, item: &FromItem, scan: &Scan, pushed: Vec<Expr>) -> Result<Rows> {
-        let mut table = self.catalog.table(scan)?;
+        let mut table = self.catalog.table(scan)?.as_of(scan.as_of_ms()?);
         self.row_bytes = self.row_bytes.max(table.row_bytes);
         if let Some(window) = &item.window {
             self.read.extend(window.partition_by.iter().chain([&window.time]));

@@ -82,7 +82,7 @@ impl Parameter {
         }
     }
 
-    pub(super) fn literal(&self) -> String {
+    pub(crate) fn literal(&self) -> String {
         let quoted = |text: &String| Scalar::String(text.clone());
         match &self.0 {
             // Without an exponent, it could be read as a decimal.

@@ -29,7 +29,7 @@ const REGISTRY_URL: &str = "schema.registry.url";
 /// Calls block, and retry during a failover. Threads may share a client, but its requests are
 /// answered in order. After `TIMED_OUT`, a statement may or may not have taken effect.
 pub struct Client {
-    admin: Admin,
+    pub(super) admin: Admin,
     registry_properties: Vec<(String, String)>,
     /// The tables that were looked up since this client's last other call. The first lookup of any
     /// other table is fresh, so a client reads its own writes.
@@ -113,8 +113,9 @@ impl Client {
             return self.dry_run(&explained, timeout);
         }
         let result = match statement.standard() {
-            Some(Statement::Ask(_)) => match pull::parse(&statement.text) {
+            Some(Statement::Ask(query)) => match pull::parse(&statement.text) {
                 Some(lookup) => self.lookup(lookup, deadline),
+                None if pull::is_as_of(&statement.text) => self.pull_as_of(query, timeout),
                 None => Err(needs_local_engine(
                     "a pull query selects columns of one table by comparing its key with literals",
                 )),

@@ -1,5 +1,6 @@
 //! The client side of stored queries. `wellhead-pipelines` is their server.
 
+mod as_of;
 mod client;
 pub mod definitions;
 pub mod protocol;

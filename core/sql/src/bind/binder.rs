@@ -36,6 +36,10 @@ pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<
 
 /// Binds a value of INSERT.
 pub(crate) fn constant(e: &ast::Expr, text: &Annotations) -> Result<Expr> {
+    Ok(typed_constant(e, text)?.expr)
+}
+
+pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed> {
     struct NoRelations;
     impl Catalog for NoRelations {
         fn relation(&self, name: &str, _: &TableOptions) -> Result<Relation> {
@@ -44,7 +48,7 @@ pub(crate) fn constant(e: &ast::Expr, text: &Annotations) -> Result<Expr> {
     }
     let mut binder = Binder::new(text, &NoRelations, Mode::Continuous);
     binder.blocks.push(Block::default());
-    Ok(binder.expr(e)?.expr)
+    binder.expr(e)
 }
 
 /// Rewords an error in the query of a view, whose positions are not those of the statement.
@@ -88,6 +92,7 @@ impl<'a> Binder<'a> {
     }
 
     fn statement(&mut self, tree: &ast::Query) -> Result<Query> {
+        self.check_versions()?;
         let (emit, state_ttl_ms) = (self.text.emit, self.text.state_ttl_ms);
         Ok(Query { emit, state_ttl_ms, ..self.query(tree)? })
     }

@@ -63,6 +63,7 @@ impl Binder<'_> {
             }
             other => return Err(Error::invalid_arg(format!("{other} is not supported"))),
         };
+        self.apply_version(factor, &mut input.item)?;
         if let Some(alias) = alias {
             self.apply_alias(&mut input, alias)?;
         }
@@ -153,7 +154,7 @@ impl Binder<'_> {
             None => {
                 let (is_table, key_len) = (relation.kind == RelationKind::Table, relation.key_len);
                 let columns = relation.columns.into_iter().map(|(n, ty)| self.columns.add(&n, ty));
-                let scan = Scan { name, options: options.clone(), is_table, key_len };
+                let scan = Scan { name, options: options.clone(), is_table, key_len, as_of: None };
                 (Source::Scan(scan), columns.collect())
             }
         };

@@ -218,12 +218,19 @@ impl Binder<'_> {
         sides: &Sides,
     ) -> Result<()> {
         (join.within, join.grace_ms, join.ttl_ms) = (more.within, more.grace_ms, more.ttl_ms);
-        if let Some(time) = &more.as_of {
+        if let Some(time) = more.as_of.as_ref().filter(|time| self.is_temporal_join(time)) {
+            let subqueries = self.block().select.subqueries.len();
             join.as_of = Some(self.among(time, &sides.left)?.expr);
+            if self.block().select.subqueries.len() > subqueries {
+                return Err(Error::invalid_arg(
+                    "FOR SYSTEM_TIME AS OF needs a constant timestamp, a parameter or the left \
+                     row's time, not a subquery",
+                ));
+            }
         }
         let is_timed = more.within.is_some()
             || more.grace_ms.or(more.ttl_ms).is_some()
-            || more.as_of.is_some();
+            || join.as_of.is_some();
         if is_timed && matches!(join.right.source, Source::Unnest { .. } | Source::Function(_)) {
             let why = "WITHIN, GRACE, TTL and FOR SYSTEM_TIME need a name or a SELECT after JOIN";
             return Err(error(more.position, why));

@@ -21,6 +21,7 @@ mod sets;
 mod standalone;
 mod subquery;
 mod sugar;
+mod system_time;
 #[cfg(test)]
 mod tests;
 mod unnest;

@@ -7,7 +7,9 @@
 
 use super::cursor::{TokenCursor, is_word};
 use crate::plan::{Emit, TimeWindow};
-use crate::syntax::{Annotations, JoinClauses, Part, Query, WindowClause, to_position};
+use crate::syntax::{
+    Annotations, JoinClauses, Part, Query, TableVersion, WindowClause, to_position,
+};
 use crate::{Position, with_large_stack};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
@@ -81,7 +83,9 @@ impl TokenCursor<'_> {
         }
         let Pass { mut standard, mut found, level, .. } = pass;
         found.escape_formulas = take_copy_flag(&mut standard, "ESCAPE_FORMULAS");
-        let may_be_deep = standard.len().min(depth_max) > SHALLOW_DEPTH || !found.joins.is_empty();
+        let may_be_deep = standard.len().min(depth_max) > SHALLOW_DEPTH
+            || !found.joins.is_empty()
+            || !found.versions.is_empty();
         let (source, script, text) =
             (self.source, self.script.clone(), self.text_since(start).to_owned());
         let parse = move || {
@@ -350,16 +354,10 @@ impl Pass<'_, '_> {
             self.outline(Part::Other, position);
             return Ok(true);
         }
-        let as_of = ["FOR", "SYSTEM_TIME", "AS", "OF"];
         match self.level.clause {
-            Part::Join(join) if t.accept_all(&as_of) => {
-                self.found.joins[join].as_of = Some(Arc::new(t.parse_expr()?.e));
-                Ok(true)
+            _ if t.accept_all(&["FOR", "SYSTEM_TIME"]) => {
+                self.table_version(position).map(|()| true)
             }
-            _ if t.at_words(&as_of[..2]) => Err(t.unexpected(
-                "FOR SYSTEM_TIME outside a join is not supported: write FROM orders o JOIN rates \
-                 FOR SYSTEM_TIME AS OF o.time r ON ...",
-            )),
             Part::Join(join) if t.at_duration_after(&["TTL"]) => {
                 t.accept("TTL");
                 self.found.joins[join].ttl_ms = Some(positive(t, "TTL")?);
@@ -378,6 +376,28 @@ impl Pass<'_, '_> {
             }
             _ => Ok(false),
         }
+    }
+
+    /// Consumes what follows FOR SYSTEM_TIME.
+    fn table_version(&mut self, position: Position) -> Result<()> {
+        if !self.text.accept_all(&["AS", "OF"]) {
+            return Err(self.text.unexpected(
+                "FOR SYSTEM_TIME must be followed by AS OF: for all versions of a table's rows, \
+                 declare its topic as a stream",
+            ));
+        }
+        let time = Arc::new(self.text.parse_expr()?.e);
+        if let Part::Join(join) = self.level.clause {
+            self.found.joins[join].as_of = Some(time.clone());
+        }
+        self.found.versions.push(TableVersion {
+            time,
+            position,
+            previous: self.standard.last().map_or(position, |t| to_position(t.span.start)),
+            is_joined: matches!(self.level.clause, Part::Join(_)),
+            follows_table: false,
+        });
+        Ok(())
     }
 
     /// Copies the keywords that open a standard clause, if they are next.

@@ -95,7 +95,10 @@ impl Printer<'_> {
 
     fn input(&mut self, keyword: &str, item: &FromItem) {
         let source = match &item.source {
-            Source::Scan(scan) => scan.name.clone(),
+            Source::Scan(scan) => match &scan.as_of {
+                Some(time) => format!("{} as of {}", scan.name, self.expr(time)),
+                None => scan.name.clone(),
+            },
             Source::Query(_) => "query".to_owned(),
             Source::Definition { name, .. } => format!("definition of {name}"),
             Source::Unnest { lists, .. } => format!("unnest({})", self.list(lists)),

@@ -2,7 +2,12 @@
 
 use super::{ColumnId, ForeignCall, Query};
 use crate::Position;
-use wellhead_expr::expr::Expr;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
+use wellhead_base::{Error, Result};
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::expr::{Bound, Expr};
+use wellhead_expr::types::{Schema, Type};
 
 /// The columns of a record's metadata, which `*` omits.
 pub const METADATA: [&str; 5] = ["_timestamp", "_topic", "_partition", "_offset", "_headers"];
@@ -60,6 +65,20 @@ pub struct Scan {
     pub is_table: bool,
     /// How many of the first columns are the record key.
     pub key_len: usize,
+    /// The constant of FOR SYSTEM_TIME AS OF.
+    pub as_of: Option<Expr>,
+}
+
+impl Scan {
+    /// Evaluates `as_of`, in which the back end has replaced `now()`.
+    pub fn as_of_ms(&self) -> Result<Option<i64>> {
+        let Some(time) = &self.as_of else { return Ok(None) };
+        let row = Chunk::new(Schema::new(Vec::new(), 0)?, Vec::new(), vec![0]);
+        let value = Bound::new(&time.clone().cast(Type::Int), &row.schema)?.eval(&row)?;
+        let invalid = || format!("FOR SYSTEM_TIME AS OF needs a timestamp, but {time} is null");
+        let time_ms = value.as_primitive::<Int64Type>().iter().next();
+        time_ms.filter(Option::is_some).ok_or_else(|| Error::invalid_arg(invalid()))
+    }
 }
 
 /// A window table function (Flink's windowing TVF) around an item of FROM.
@@ -101,7 +120,7 @@ pub struct Join {
     pub within: Option<(i64, i64)>,
     pub grace_ms: Option<i64>,
     pub ttl_ms: Option<i64>,
-    /// The time of FOR SYSTEM_TIME AS OF.
+    /// The time of a temporal join.
     pub as_of: Option<Expr>,
 }
 

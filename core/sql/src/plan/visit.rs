@@ -3,6 +3,7 @@
 use super::{
     AggregateCall, Body, FromItem, Query, Select, Source, SubqueryKind, WindowCall, WindowFunction,
 };
+use wellhead_base::Result;
 use wellhead_expr::expr::{Expr, call};
 
 impl Query {
@@ -21,6 +22,18 @@ impl Query {
             Body::SetOperation(set) => set.inputs.iter_mut().map(|(query, _)| query).collect(),
             Body::Values(_) => Vec::new(),
         }
+    }
+
+    /// Visits its items of FROM, and those of all queries inside it.
+    pub fn visit_inputs(
+        &mut self,
+        visit: &mut dyn FnMut(&mut FromItem) -> Result<()>,
+    ) -> Result<()> {
+        if let Body::Select(select) = &mut self.body {
+            let joined = select.joins.iter_mut().map(|join| &mut join.right);
+            select.from.iter_mut().chain(joined).try_for_each(&mut *visit)?;
+        }
+        self.children_mut().into_iter().try_for_each(|child| child.visit_inputs(visit))
     }
 
     /// Visits its expressions, and those of all queries inside it.
@@ -72,6 +85,7 @@ impl Select {
 impl FromItem {
     fn expressions_mut(&mut self) -> Vec<&mut Expr> {
         match &mut self.source {
+            Source::Scan(scan) => scan.as_of.iter_mut().collect(),
             Source::Unnest { lists, .. } => lists.iter_mut().collect(),
             Source::Function(call) => call.args.iter_mut().map(|(e, _)| e).collect(),
             _ => Vec::new(),

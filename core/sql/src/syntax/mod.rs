@@ -12,7 +12,7 @@ pub(crate) use nodes::{
     body_position, error, name_position, not_a_file, plain_arguments, query_position, sort_key,
     to_position,
 };
-pub use query::{Annotations, JoinClauses, Part, Query, WindowClause};
+pub use query::{Annotations, JoinClauses, Part, Query, TableVersion, WindowClause};
 pub use relations::READERS;
 pub use relations::RelationName;
 pub(crate) use relations::relations;

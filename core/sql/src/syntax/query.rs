@@ -1,6 +1,6 @@
 //! A parsed query: sqlparser's tree, and what that tree cannot hold.
 
-use super::{RelationName, name_position};
+use super::{RelationName, name_position, to_position};
 use crate::Position;
 use crate::parse::{offset, parse_query};
 use crate::plan::{Emit, TimeWindow};
@@ -46,8 +46,10 @@ impl Query {
     }
 
     /// Finds the names in FROM, also after an edit of the tree.
-    pub fn with_relations(self) -> Result<Query> {
-        let relations = super::relations(&*self.rows()?, &self.annotations.joins);
+    pub fn with_relations(mut self) -> Result<Query> {
+        let mut versions = std::mem::take(&mut self.annotations.versions);
+        let relations = super::relations(&*self.rows()?, &self.annotations.joins, &mut versions);
+        self.annotations.versions = versions;
         Ok(Query { relations, ..self })
     }
 
@@ -79,6 +81,8 @@ pub struct Annotations {
     pub constant_groups: bool,
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinClauses>,
+    /// Every FOR SYSTEM_TIME AS OF, also those of `joins`.
+    pub versions: Vec<TableVersion>,
     pub(crate) windows: Vec<WindowClause>,
     /// The names in FROM that were written in apostrophes.
     pub(crate) files: Vec<Position>,
@@ -137,6 +141,29 @@ pub struct JoinClauses {
     /// ASOF JOIN, whose inequality is in ON or in MATCH_CONDITION.
     pub is_asof: bool,
     pub match_condition: Option<Arc<ast::Expr>>,
+}
+
+/// A clause FOR SYSTEM_TIME AS OF.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableVersion {
+    pub(crate) time: Arc<ast::Expr>,
+    pub(crate) position: Position,
+    /// The position of the token before it.
+    pub(crate) previous: Position,
+    /// It is between JOIN and ON.
+    pub(crate) is_joined: bool,
+    /// It is the first one of a name in FROM.
+    pub(crate) follows_table: bool,
+}
+
+impl TableVersion {
+    /// Whether it follows this table's name or alias.
+    pub(crate) fn follows(&self, table: &ast::TableFactor) -> bool {
+        let ast::TableFactor::Table { name, alias, args: None, .. } = table else { return false };
+        let parts = name.0.iter().filter_map(|part| part.as_ident());
+        let mut words = parts.chain(alias.iter().map(|alias| &alias.name));
+        words.any(|word| to_position(word.span.start) == self.previous)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

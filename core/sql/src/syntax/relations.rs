@@ -1,6 +1,6 @@
 //! The names of the streams, tables, views and files that a query reads.
 
-use super::{JoinClauses, dotted, plain_arguments, table_position, unnested};
+use super::{JoinClauses, TableVersion, dotted, plain_arguments, table_position, unnested};
 use crate::Position;
 use crate::plan::TableOptions;
 use sqlparser::ast::{self, TableFactor, Visit, Visitor};
@@ -72,9 +72,13 @@ fn option(hint: &ast::Expr) -> Result<(String, String)> {
 }
 
 /// Every name for which the binder may ask the catalog, each once with its options.
-/// `joins` has expressions that are not in the tree.
-pub(crate) fn relations(query: &ast::Query, joins: &[JoinClauses]) -> Vec<RelationName> {
-    let mut collector = Collector::default();
+/// `joins` has expressions that are not in the tree. Marks the `versions` that follow a name.
+pub(crate) fn relations(
+    query: &ast::Query,
+    joins: &[JoinClauses],
+    versions: &mut [TableVersion],
+) -> Vec<RelationName> {
+    let mut collector = Collector { versions, ..Collector::default() };
     let _ = query.visit(&mut collector);
     for e in joins.iter().flat_map(|join| join.as_of.iter().chain(&join.match_condition)) {
         let _ = (**e).visit(&mut collector);
@@ -83,7 +87,8 @@ pub(crate) fn relations(query: &ast::Query, joins: &[JoinClauses]) -> Vec<Relati
 }
 
 #[derive(Default)]
-struct Collector {
+struct Collector<'a> {
+    versions: &'a mut [TableVersion],
     /// The WITH clause of each enclosing query.
     scopes: Vec<WithScope>,
     found: Vec<RelationName>,
@@ -95,7 +100,7 @@ struct WithScope {
     visible: usize,
 }
 
-impl Visitor for Collector {
+impl Visitor for Collector<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
@@ -113,6 +118,9 @@ impl Visitor for Collector {
     }
 
     fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        if let Some(version) = self.versions.iter_mut().find(|version| version.follows(table)) {
+            version.follows_table = true;
+        }
         if let Ok(Some(new)) = RelationName::of(table) {
             let mut ctes = self.scopes.iter().flat_map(|s| s.names.iter().take(s.visible));
             let is_same = |old: &RelationName| old.name == new.name && old.options == new.options;

@@ -30,6 +30,8 @@ pub(super) enum Extension {
     /// The plan is wrong without it.
     Required,
     Join(JoinRules),
+    /// The topic of a sink keeps replaced rows for this long.
+    HistoryMs(i64),
 }
 
 /// How an operator treats null keys and empty input.
@@ -141,6 +143,25 @@ impl Plan {
     /// Like `push_standard`, for a lookup that asks for processing time.
     pub(crate) fn push_proctime(&mut self, op: NodeOp, inputs: Vec<NodeId>) -> NodeId {
         self.push_tagged(op, inputs, PROCTIME_TAG)
+    }
+
+    pub(crate) fn push_sink(&mut self, sink: super::Sink, input: NodeId, history_ms: Option<i64>) {
+        let (op, inputs) = (NodeOp::Sink(sink), vec![input]);
+        match history_ms {
+            Some(ms) => self.push_extended(op, inputs, &Extension::HistoryMs(ms)),
+            None => self.push_standard(op, inputs),
+        };
+    }
+
+    /// See [`Extension::HistoryMs`].
+    pub(crate) fn history_ms(&self, topic: &str) -> Option<i64> {
+        let writes = |node: &&Node| matches!(&node.op, NodeOp::Sink(sink) if sink.topic == topic);
+        self.nodes.iter().filter(writes).find_map(|sink| {
+            match self.first_input(sink)?.as_extension() {
+                Ok(Some(Extension::HistoryMs(ms))) => Some(ms),
+                _ => None,
+            }
+        })
     }
 
     pub(crate) fn push_join(

@@ -18,6 +18,8 @@ mod dead_members;
 mod deploy;
 mod fragments;
 mod handle;
+#[doc(hidden)]
+pub mod history;
 mod input;
 mod lookup;
 mod manifest;
@@ -28,6 +30,8 @@ mod query;
 mod ranges;
 mod record_filter;
 mod restore;
+#[doc(hidden)]
+pub mod selection;
 mod settings;
 mod shutdown;
 #[cfg(test)]

@@ -38,6 +38,30 @@ pub fn is_fatal(e: &Error) -> bool {
     e.fatal || e.code == Code::BAD_MSG
 }
 
+pub fn topic_configs(
+    admin: &Admin,
+    topic: &str,
+    timeout: Duration,
+) -> Result<Vec<(String, String)>> {
+    let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+    let found = admin.describe_configs(&[topic], timeout)?.pop();
+    let entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
+    Ok(entries.filter_map(|e| Some((e.name, e.value?))).collect())
+}
+
+pub fn set_topic_config(
+    admin: &Admin,
+    topic: &str,
+    name: &str,
+    value: &str,
+    timeout: Duration,
+) -> Result<()> {
+    let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+    let change = ConfigChange { name: name.into(), op: AlterOp::Set, value: Some(value.into()) };
+    let outcomes = admin.incremental_alter_configs(&[(topic, vec![change])], timeout, false)?;
+    outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
+}
+
 /// Topic metadata.
 pub struct TopicInfo {
     pub name: String,
@@ -493,21 +517,14 @@ impl Cluster for KafkaCluster {
         done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)
     }
     fn topic_configs(&self, topic: &str) -> Result<Vec<(String, String)>> {
-        let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
-        let found = self
-            .admin_request(move |admin, timeout| admin.describe_configs(&[topic], timeout))?
-            .pop();
-        let entries = found.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
-        Ok(entries.filter_map(|e| Some((e.name, e.value?))).collect())
+        let topic = topic.to_owned();
+        self.admin_request(move |admin, timeout| topic_configs(admin, &topic, timeout))
     }
     fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()> {
-        let topic = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
-        let change =
-            ConfigChange { name: name.into(), op: AlterOp::Set, value: Some(value.into()) };
-        let outcomes = self.admin_request(move |admin, timeout| {
-            admin.incremental_alter_configs(&[(topic, vec![change])], timeout, false)
-        })?;
-        outcomes.into_iter().try_for_each(|(_, outcome)| outcome)
+        let [topic, name, value] = [topic, name, value].map(str::to_owned);
+        self.admin_request(move |admin, timeout| {
+            set_topic_config(admin, &topic, &name, &value, timeout)
+        })
     }
     fn store_schema(&self, topic: &str, schema: TopicSchema) -> Result<Vec<String>> {
         let topic = topic.to_owned();

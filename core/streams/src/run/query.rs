@@ -75,7 +75,7 @@ pub struct Query {
 }
 
 /// Attaches `OUTPUT_FUNCTION` to a node. Returns the plan, and the node's kind and schema.
-fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Schema>)> {
+pub(super) fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Kind, Arc<Schema>)> {
     let mut plan = plan.clone();
     let (shape, schema) = {
         let checked = plan.check()?;
@@ -139,18 +139,18 @@ fn copartitioned(
 
 /// The rows since the last poll, and their size if there is a memory budget.
 #[derive(Default)]
-struct Results {
-    chunks: Vec<Chunk>,
+pub(super) struct Results {
+    pub chunks: Vec<Chunk>,
     bytes: usize,
 }
 
 /// An engine with all tasks, whose output goes to `out`.
-fn engine(
+pub(super) fn engine(
     checked: &Arc<Checked>,
     counts: &BTreeMap<String, i32>,
     out: Arc<Mutex<Results>>,
     budget_bytes: Option<usize>,
-    timestamp_ahead_ms: i64,
+    timestamp_ahead_ms: Option<i64>,
 ) -> Result<Engine> {
     let mut functions = Functions::default();
     functions.chunks.insert(
@@ -168,7 +168,7 @@ fn engine(
         EngineOptions {
             closed_results_max: 0,
             budget: budget_bytes.map(|bytes| MemoryBudget::new(bytes, None)),
-            timestamp_ahead_ms: Some(timestamp_ahead_ms),
+            timestamp_ahead_ms,
             ..EngineOptions::new("query")
         },
         counts,
@@ -205,7 +205,7 @@ impl Query {
         let checked = Arc::new(copartitioned(connection, &checked, &counts)?);
         let rows: Arc<Mutex<Results>> = Arc::default();
         let mut engine =
-            engine(&checked, &counts, rows.clone(), budget_bytes, config.timestamp_ahead_ms)?;
+            engine(&checked, &counts, rows.clone(), budget_bytes, Some(config.timestamp_ahead_ms))?;
         let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
         for (at, s) in checked.sources() {
             for p in 0..counts[&s.topic] {
@@ -425,34 +425,49 @@ impl Query {
         limit: usize,
         mut should_continue: impl FnMut() -> bool,
     ) -> Result<Option<Chunk>> {
-        let mut latest = LatestRows::new(&self.schema);
-        let mut parts: Vec<Chunk> = Vec::new();
-        let (mut n, mut bytes) = (0, 0);
+        let mut result = ResultBuilder::new(&self.schema, self.table);
         let _limits = LimitScope::enter(self.budget_bytes.map(|bytes| bytes / 4), None);
         while let Some(chunks) = self.next(Duration::from_millis(100))? {
             if !should_continue() {
                 return Ok(None);
             }
-            for c in chunks {
-                if self.table {
-                    latest.apply(c)?;
-                    continue;
-                }
-                n += c.len();
-                bytes += chunk_bytes(&c);
-                check_result("the result", bytes)?;
-                parts.push(c);
-            }
-            if !self.table && n >= limit {
+            result.add(chunks)?;
+            if !self.table && result.rows >= limit {
                 break;
             }
         }
-        let all = if self.table {
-            latest.finish()?
-        } else {
-            Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema))
-        };
+        let all = result.finish()?;
         Ok(Some(if all.len() > limit { all.slice(0, limit) } else { all }))
+    }
+}
+
+/// Collects a stream's rows in order, or a table's final rows.
+pub(super) struct ResultBuilder {
+    schema: Arc<Schema>,
+    table: Option<LatestRows>,
+    stream: Vec<Chunk>,
+    rows: usize,
+    bytes: usize,
+}
+impl ResultBuilder {
+    pub fn new(schema: &Arc<Schema>, is_table: bool) -> ResultBuilder {
+        let table = is_table.then(|| LatestRows::new(schema));
+        ResultBuilder { schema: schema.clone(), table, stream: Vec::new(), rows: 0, bytes: 0 }
+    }
+    pub fn add(&mut self, chunks: Vec<Chunk>) -> Result<()> {
+        if let Some(table) = &mut self.table {
+            return chunks.into_iter().try_for_each(|chunk| table.apply(chunk));
+        }
+        self.rows += chunks.iter().map(Chunk::len).sum::<usize>();
+        self.bytes += chunks.iter().map(chunk_bytes).sum::<usize>();
+        self.stream.extend(chunks);
+        check_result("the result", self.bytes)
+    }
+    pub fn finish(self) -> Result<Chunk> {
+        match self.table {
+            Some(table) => table.finish(),
+            None => Ok(Chunk::concat(&self.stream)?.unwrap_or_else(|| Chunk::empty(&self.schema))),
+        }
     }
 }
 

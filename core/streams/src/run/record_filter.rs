@@ -32,7 +32,7 @@ impl RecordFilters {
     pub fn new(plan: &Plan) -> Result<RecordFilters> {
         let (plan, mut filters) = (plan.check()?, HashMap::new());
         for (at, source) in plan.sources() {
-            let Some(condition) = condition_after(&plan, at, early_fields(source)) else {
+            let Some(condition) = source_condition(&plan, at, source) else {
                 continue;
             };
             let key = Schema::new(source.key.clone(), source.key.len())?;
@@ -94,6 +94,11 @@ impl RecordFilter {
     }
 }
 
+/// A condition on the key and position that every record of the result meets.
+pub(super) fn source_condition(plan: &Checked, at: usize, source: &Source) -> Option<Expr> {
+    condition_after(plan, at, early_fields(source))
+}
+
 /// A table's position is not among them: a later record replaces the row.
 fn early_fields(source: &Source) -> EarlyFields {
     let time = source.time.is_none().then_some("_timestamp");
@@ -110,7 +115,11 @@ fn condition_after(plan: &Checked, at: usize, mut early: EarlyFields) -> Option<
         |e: &Expr| if let Expr::Col(name) = e { early.get(name).cloned() } else { None };
     let mut parts = Vec::new();
     match &plan.nodes[at].kind {
-        NodeKind::Plan(NodeOp::Source(_)) | NodeKind::Materialize => {}
+        NodeKind::Plan(NodeOp::Source(_) | NodeOp::ToStream) | NodeKind::Materialize => {}
+        NodeKind::Plan(NodeOp::ToTable) => {
+            let key = plan.nodes[at].schema.key_fields();
+            early.retain(|name, _| key.iter().any(|field| field.name == *name));
+        }
         NodeKind::Plan(NodeOp::Filter { when }) => {
             parts.extend(conjuncts(when).into_iter().cloned());
             parts.retain(|part| part.columns().iter().all(|name| early.contains_key(*name)));

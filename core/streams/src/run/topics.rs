@@ -1,9 +1,9 @@
 //! Looks up source topics, and creates internal topics and sinks (Kafka Streams'
 //! `InternalTopicManager`).
 
-use super::Config;
 use super::port::Cluster;
 use super::settings::Settings;
+use super::{Config, history};
 use crate::engine::{Engine, EngineOptions};
 use crate::plan::{Checked, NodeKind, NodeOp, SourceKind};
 use crate::types::nearest;
@@ -307,7 +307,13 @@ pub fn create_missing(
     let mut topics = required_topics(engine.effective_plan(), options, engine.partitions(), config);
     topics.extend(records.then(|| (plan_topic(config), false)));
     let have = existing_among(cluster, topics.iter().map(|(t, _)| &t.name))?;
-    for (t, exact) in topics {
+    for (mut t, exact) in topics {
+        if let Some(history_ms) = engine.effective_plan().plan.history_ms(&t.name) {
+            t.configs = with_overrides(t.configs, &[history::topic_config(history_ms)]);
+            if have.contains_key(&t.name) {
+                history::apply_to_sink(cluster, &t.name, history_ms)?;
+            }
+        }
         match have.get(&t.name) {
             Some(n) if exact && *n != t.partitions => {
                 return Err(Error::new(

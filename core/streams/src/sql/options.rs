@@ -4,7 +4,7 @@
 //! A format's schema is given inline or in a file. Otherwise it comes from the option `registry`,
 //! or from the catalog's default registry.
 
-use super::Options;
+use super::{Kind, Options, Statement};
 use crate::expr::{Scalar, parse_duration};
 use crate::format::{AvroHeader, AvroOptions, Format, Registered, WriterSchema, from_base64};
 use crate::registry::SchemaKind;
@@ -125,6 +125,16 @@ impl<'a> OptionReader<'a> {
             None => Ok(None),
             Some(Scalar::String(s)) => parse_duration(s).map(Some),
             Some(other) => Self::type_error(name, "a duration such as '10 seconds'", other),
+        }
+    }
+    /// How long the topic of a table keeps replaced rows.
+    pub fn history_ms(&mut self, kind: Kind) -> Result<Option<i64>> {
+        if kind == Kind::Stream {
+            return Ok(None);
+        }
+        match self.duration("history")? {
+            Some(..0) => Err(Error::invalid_arg("the option history cannot be negative")),
+            history_ms => Ok(history_ms),
         }
     }
     /// The format of a topic's values.
@@ -344,6 +354,20 @@ impl<'a> OptionReader<'a> {
                     known.join(", ")
                 )))
             }
+        }
+    }
+}
+
+impl Statement {
+    /// The option `history` of a valid declaration. That of a query is in its plan.
+    #[doc(hidden)]
+    pub fn declared_history_ms(&self) -> Option<i64> {
+        match self {
+            Statement::Replace(inner) => inner.declared_history_ms(),
+            Statement::Create { kind, with, .. } => {
+                OptionReader::new(with, None).history_ms(*kind).ok()?
+            }
+            _ => None,
         }
     }
 }

@@ -44,6 +44,8 @@ pub(super) struct Context {
     pub grace_ms: Option<i64>,
     /// The input ends, and only the last result counts. No operator may depend on arrival order.
     pub bounded: bool,
+    /// The plan only gives the columns of a view, and does not run.
+    pub describes: bool,
     /// Another query reads the result, so fields need not have the names of their columns.
     pub nested: bool,
     /// The result reaches the target through a join, an aggregate or a union.

@@ -100,6 +100,13 @@ impl<'a> QueryPlanner<'a> {
             )));
         }
         let mut rows = match &item.source {
+            Source::Scan(scan) if scan.as_of.is_some() && !cx.describes => {
+                return Err(Error::invalid_arg(
+                    "FOR SYSTEM_TIME AS OF a constant is not supported in a continuous query: use \
+                     a SELECT without EMIT, or a temporal join, as in FROM orders o JOIN rates FOR \
+                     SYSTEM_TIME AS OF o.time r ON ...",
+                ));
+            }
             Source::Scan(scan) => {
                 let mut rows = self.catalog.relation(self.plan, &scan.name)?;
                 // The source of a CSV result also has copies of its key.

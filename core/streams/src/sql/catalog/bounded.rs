@@ -1,18 +1,22 @@
 //! Plans a one-off query for the streams engine, where DataFusion is not installed.
 
 use super::{Catalog, CatalogObject};
-use crate::expr::{Expr, PROCTIME, Scalar, col};
+use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
 use crate::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
+use crate::run::selection::PastTable;
 use crate::sql::backend::{self, Context, NO_INPUT};
 use crate::sql::{Kind, OneOffQuery, parse_one};
 use crate::{Format, Schema, Type};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::plan::{
-    Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, arguments, rewrite,
+    Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, Source, arguments, rewrite,
 };
 use wellhead_sql::{Mode, SqlType, bind, rules, with_large_stack};
+
+/// Separates the name of a table or topic from the number of its past version.
+const AS_OF: &str = "__as_of_";
 
 /// A plan whose final rows, once sorted, sliced and projected, are a one-off query's result.
 #[non_exhaustive]
@@ -21,6 +25,7 @@ pub struct BoundedPlan {
     pub node: NodeId,
     /// False if its only source is a placeholder without records.
     pub reads_topics: bool,
+    pub past_tables: Vec<PastTable>,
     /// The name, type and field of each result column.
     pub columns: Vec<(String, SqlType, String)>,
     pub order_by: Vec<SortKey>,
@@ -38,12 +43,41 @@ impl Catalog {
                 |e: &Expr| arguments(e, PROCTIME).map(|_| Expr::Lit(Scalar::Timestamp(now_ms)));
             bound.query.visit_expressions(&mut |e| rewrite(e, &mut |part| now(part)));
             rules::choose_order(&mut bound);
-            let mut catalog = self.for_bounded_reads(rules::bounded(&mut bound))?;
+            let mut catalog = self.clone();
+            let past_tables = catalog.add_past_tables(&mut bound)?;
+            let mut catalog = catalog.for_bounded_reads(rules::bounded(&mut bound))?;
             catalog.accept_unread_values(&bound);
-            catalog.plan_unordered(&mut bound).map_err(|e| {
+            catalog.plan_unordered(&mut bound, past_tables).map_err(|e| {
                 Error::new(Code::NOT_IMPLEMENTED, bound.columns.name_in_error(&e).message())
             })
         })
+    }
+
+    /// Gives each scan as of a time a table and a topic name of its own.
+    fn add_past_tables(&mut self, bound: &mut BoundQuery) -> Result<Vec<PastTable>> {
+        let (mut tables, mut topic_columns) = (Vec::new(), Vec::new());
+        bound.query.visit_inputs(&mut |item| {
+            topic_columns.extend(item.metadata.iter().filter(|m| m.0 == "_topic").map(|m| m.1));
+            let Source::Scan(scan) = &mut item.source else { return Ok(()) };
+            let Some(time_ms) = scan.as_of_ms()? else { return Ok(()) };
+            let mut copy = CatalogObject::clone(&self.objects[self.object(&scan.name)?]);
+            let Some(source) = &mut copy.entry.source else { return Ok(()) };
+            let mut table = PastTable::new(source.clone(), time_ms);
+            let suffix = format!("{AS_OF}{}", tables.len());
+            let names = [&mut scan.name, &mut copy.entry.name, &mut source.topic, &mut table.alias];
+            let sink = copy.entry.sink.as_mut().map(|sink| &mut sink.topic);
+            names.into_iter().chain(sink).for_each(|name| name.push_str(&suffix));
+            scan.as_of = None;
+            tables.push(table);
+            self.add(copy);
+            Ok(())
+        })?;
+        let real_topic = &mut |e: &Expr| {
+            ColumnId::of(e).filter(|id| !tables.is_empty() && topic_columns.contains(id))?;
+            Some(call("split_part", [e.clone(), lit(AS_OF), lit(1)]))
+        };
+        bound.query.visit_expressions(&mut |e| rewrite(e, real_topic));
+        Ok(tables)
     }
 
     /// A copy that can plan a query of constants.
@@ -87,7 +121,11 @@ impl Catalog {
         Ok(catalog)
     }
 
-    fn plan_unordered(&mut self, bound: &mut BoundQuery) -> Result<BoundedPlan> {
+    fn plan_unordered(
+        &mut self,
+        bound: &mut BoundQuery,
+        past_tables: Vec<PastTable>,
+    ) -> Result<BoundedPlan> {
         let query = &mut bound.query;
         let (visible, mut order_by) = (query.output.clone(), query.order_by.clone());
         let (offset, limit) = (std::mem::take(&mut query.offset), query.limit.take());
@@ -126,6 +164,6 @@ impl Catalog {
                 node = plan.push_standard(op, vec![node]);
             }
         }
-        Ok(BoundedPlan { plan, node, reads_topics, columns, order_by, offset, limit })
+        Ok(BoundedPlan { plan, node, reads_topics, past_tables, columns, order_by, offset, limit })
     }
 }

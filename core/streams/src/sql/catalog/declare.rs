@@ -45,6 +45,7 @@ pub(super) fn source(
         }
     };
     let strict = o.bool("strict")?.unwrap_or(false);
+    o.history_ms(kind)?;
     o.finish()?;
     let part = |key: bool| {
         columns

@@ -31,6 +31,7 @@ impl Catalog {
         let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
         let grace_ms = o.duration("grace")?;
         let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
+        let history_ms = o.history_ms(kind)?;
         o.finish()?;
         let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
         let (mut r, types) = self.plan_query(plan, q, cx)?;
@@ -45,7 +46,7 @@ impl Catalog {
             _ => {}
         }
         let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
-        plan.push_standard(NodeOp::Sink(sink.clone()), vec![r.node]);
+        plan.push_sink(sink.clone(), r.node, history_ms);
         plan.check()?;
         let entry = Entry {
             name: name.to_owned(),

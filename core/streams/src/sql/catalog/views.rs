@@ -86,7 +86,7 @@ impl Catalog {
 
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
-        let cx = Context { nested: true, ..Context::default() };
+        let cx = Context { nested: true, describes: true, ..Context::default() };
         Ok(self
             .with_placeholder_source()?
             .plan_query(&mut plan.clone(), &Query::select_all(name), cx)?

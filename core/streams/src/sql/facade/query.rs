@@ -84,7 +84,8 @@ impl<'a> FieldReader<'a> {
     pub fn new(syntax: &'a syntax::Query) -> FieldReader<'a> {
         let (qualifiers, expressions) = Default::default();
         let is_basic = syntax.annotations.state_ttl_ms.is_none();
-        FieldReader { syntax, qualifiers, expressions, has_plain_inputs: true, is_basic }
+        let has_plain_inputs = syntax.annotations.versions.is_empty();
+        FieldReader { syntax, qualifiers, expressions, has_plain_inputs, is_basic }
     }
 
     pub fn query(&mut self) -> Query {
@@ -221,8 +222,7 @@ impl<'a> FieldReader<'a> {
         let more = self.syntax.annotations.join_at(syntax::table_position(&written.relation));
         let more = more.cloned().unwrap_or_default();
         (join.how, join.within, join.grace_ms) = (how, more.within, more.grace_ms);
-        self.has_plain_inputs &=
-            is_plain && more.ttl_ms.is_none() && more.as_of.is_none() && !more.is_asof;
+        self.has_plain_inputs &= is_plain && more.ttl_ms.is_none() && !more.is_asof;
         let right = join.with.qualifier();
         if let JoinConstraint::Using(names) = constraint {
             let names = names.iter().map(syntax::dotted);

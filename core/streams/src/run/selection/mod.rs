@@ -1,0 +1,23 @@
+//! One-off reads of a part of a topic: the records of some keys, or a table as of a time. Both SQL
+//! engines use them. See docs/internals/one-off-queries.md. Not a stable interface.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `keys` | the record keys that a condition allows |
+//! | `key_lookup` | reading those keys through the key index |
+//! | `as_of`, `horizon` | the records up to a time; whether the log still has them |
+//! | `reader` | reading the partitions of a topic |
+//! | `query` | running a plan on such reads |
+
+mod as_of;
+mod horizon;
+mod key_lookup;
+mod keys;
+mod query;
+mod reader;
+
+pub use as_of::matches_by_name;
+pub use key_lookup::{KeyLookup, has_key_index};
+pub use keys::KeySet;
+pub use query::{PastTable, SelectionQuery, SourceSelections};
+pub use reader::{Selection, SelectionReader, partition_ranges};
