@@ -72,8 +72,9 @@ def test_explain(node: Node, engine: str) -> None:
 def test_interleaved_keys_keep_their_order_across_pages(node: Node, topic: str) -> None:
     node.create(topic, wellhead_key_index="true")
     node.write(topic, [("aaabc"[n % 5], {"n": n, "x": "x" * 100_000}, 1) for n in range(60)])
-    sql = f"""CREATE STREAM t (k string KEY, n int) WITH (topic = '{topic}');
+    sql = f"""CREATE STREAM t (k string KEY, n int) WITH (topic = '{topic}', strict = true);
         SELECT n FROM t WHERE k IN ('a', 'b')"""
+    assert "key index lookup" in str(node.run("streams", sql.replace("SELECT", "EXPLAIN SELECT")))
     assert node.rows("streams", sql) == [[str(n)] for n in range(60) if n % 5 != 4]
 
 

@@ -28,8 +28,7 @@ impl KeySet {
             Format::Text => field.ty == Type::String && !is_debezium(source.format.declared()),
             other => matches!(other, Format::Raw | Format::Int64 | Format::Int32),
         };
-        // A strict source has to see every unreadable key.
-        if !is_canonical || source.strict {
+        if !is_canonical {
             return None;
         }
         let keys = allowed_keys(condition, column, &|value| encode(source, value))?;
