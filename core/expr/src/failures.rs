@@ -16,6 +16,8 @@ const PENDING_MAX: usize = 1024;
 #[non_exhaustive]
 pub enum FailureKind {
     Overflow,
+    DatetimeOverflow,
+    StringTooLong,
     DivisionByZero,
     Conversion,
     InvalidArgument,
@@ -29,6 +31,8 @@ impl FailureKind {
     pub fn name(self) -> &'static str {
         match self {
             FailureKind::Overflow => "overflow",
+            FailureKind::DatetimeOverflow => "datetime overflow",
+            FailureKind::StringTooLong => "string overflow",
             FailureKind::DivisionByZero => "division by zero",
             FailureKind::Conversion => "failed conversion",
             FailureKind::InvalidArgument => "invalid argument",
@@ -40,6 +44,8 @@ impl FailureKind {
     pub fn advice(self) -> &'static str {
         match self {
             FailureKind::Overflow => "cast an operand to a wider decimal or to float",
+            FailureKind::DatetimeOverflow => "check the units of the operands",
+            FailureKind::StringTooLong => "ask for a result of at most 1,000,000 bytes",
             FailureKind::DivisionByZero => "divide by nullif(x, 0) if null is intended",
             FailureKind::Conversion => "use TRY_CAST if null is intended",
             FailureKind::InvalidArgument => "use try(...) if null is intended",

@@ -28,9 +28,12 @@ impl Fallible {
             "_single_row" => FailureKind::Cardinality,
             "/" | "%" | "div" | "_divide" => FailureKind::DivisionByZero,
             "+" | "-" | "*" | "neg" | "abs" | "round" | "floor" | "ceil" | "gcd" | "lcm"
-            | "add_months" | "timestampadd" | "timestampdiff" | "repeat" | "lpad" | "rpad"
-            | "_multiply" | "_add_interval" | "_scale_interval" | "_interval_text"
-            | "_interval_part" | "_age" => FailureKind::Overflow,
+            | "_multiply" => FailureKind::Overflow,
+            "add_months" | "timestampadd" | "timestampdiff" | "_add_interval"
+            | "_scale_interval" | "_interval_text" | "_interval_part" | "_age" => {
+                FailureKind::DatetimeOverflow
+            }
+            "repeat" | "lpad" | "rpad" => FailureKind::StringTooLong,
             "sqrt"
             | "ln"
             | "log"

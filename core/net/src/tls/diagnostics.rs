@@ -51,8 +51,8 @@ pub(crate) fn https_error(e: &io::Error) -> String {
     match inner(e) {
         Some(Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature)) => {
             "its certificate is not signed by a trusted CA: set SSL_CERT_FILE, or \
-             https.ca.location for tokens, or schema.registry.ssl.ca.location for a schema \
-             registry"
+             https.ca.location for tokens, schema.registry.ssl.ca.location for a schema \
+             registry, or wellhead.connection.NAME.ssl.ca.location for a sink"
                 .into()
         }
         Some(Error::InvalidCertificate(
