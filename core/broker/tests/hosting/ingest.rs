@@ -248,7 +248,15 @@ fn json_is_any_sequence_of_objects_and_arrays() {
             &br#" [ {"k":1} , {"k":"]},{\""} ] "#[..],
             &[r#"1={"k":1}"#, r#"]},{"={"k":"]},{\""}"#][..],
         ),
-        (br#"{"k":2}{"k":3}[][{"k":4}]"#, &[r#"2={"k":2}"#, r#"3={"k":3}"#, r#"4={"k":4}"#]),
+        (
+            br#"{"k":2}{"k":3}[][{"k":4}]"#,
+            &[
+                concat!("\u{fffd}=", r#"{"k":"\ufffd","\ufffd":"\ufffd\ud83d\ude00\\ud83d"}"#),
+                r#"2={"k":2}"#,
+                r#"3={"k":3}"#,
+                r#"4={"k":4}"#,
+            ],
+        ),
         (b"\xef\xbb\xbf{\r\n  \"k\": 5,\n  \"v\": [\n1.0 ]\n}\n", &[r#"5={"k": 5,"v": [1.0 ]}"#]),
         (b"[]", &[]),
     ] {
@@ -297,6 +305,8 @@ fn one_bad_record_need_not_cost_its_batch() {
         let post = |query, body| server.post(&format!("t?partition=0&{query}"), media_type, body).1;
         let response = post("key=k", b"{\"k\":1,\"\xff\":\"caf\xe9\"}");
         assert_eq!(response["warning"], "replaced invalid UTF-8 with U+FFFD in 1 record(s)");
+        let cut = post("key=k", br#"{"k":"\ud83d","\uDE00":"\ud83d\ud83d\ude00\\ud83d"}"#);
+        assert_eq!(cut["warning"], response["warning"]);
         let response = post("key=k&on_error=skip", invalid.as_bytes());
         assert_eq!(response["rejected"], 3);
         assert!(response["warning"].as_str().unwrap().contains("line 2: expected"), "{response}");

@@ -111,6 +111,7 @@ impl Splitter<'_, '_> {
     fn append(&mut self, bytes: &[u8]) -> IngestResult<()> {
         let mut text =
             str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from);
+        replace_unpaired_surrogates(&mut text);
         let is_repaired = matches!(text, Cow::Owned(_));
         let key = self.key_of(&text).map_err(|e| IngestError::new(Code::INVALID_RECORD, e))?;
         // Tools print one record per line. Valid JSON has line breaks only between its tokens.
@@ -158,6 +159,26 @@ impl Splitter<'_, '_> {
     fn position(&self, offset: usize) -> (usize, usize) {
         let lines = self.body[..offset.min(self.body.len())].split(|byte| *byte == b'\n');
         lines.fold((0, 0), |(number, _), line| (number + 1, line.len() + 1))
+    }
+}
+
+/// JavaScript writes such an escape for a truncated emoji. No query could read its string.
+fn replace_unpaired_surrogates(json: &mut Cow<'_, str>) {
+    const ESCAPE_BYTES: usize = r"\ufffd".len();
+    let mut from = 0;
+    while let Some(at) = json.get(from..).and_then(|rest| Some(from + rest.find('\\')?)) {
+        let unit = |at: usize| {
+            u16::from_str_radix(json.get(at..at + ESCAPE_BYTES)?.strip_prefix(r"\u")?, 16).ok()
+        };
+        // The escaped character may be a backslash.
+        from = at + 2;
+        match unit(at) {
+            Some(0xd800..0xdc00) if matches!(unit(at + ESCAPE_BYTES), Some(0xdc00..0xe000)) => {
+                from += ESCAPE_BYTES;
+            }
+            Some(0xd800..0xe000) => json.to_mut().replace_range(at..at + ESCAPE_BYTES, r"\ufffd"),
+            _ => {}
+        }
     }
 }
 
