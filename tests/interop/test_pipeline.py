@@ -71,7 +71,8 @@ class Pipeline:
 
     def outputs(self) -> tuple[Ranking, Ranking]:
         in_postgres = self.postgres.rows(f"{self.schema}.top_pages")
-        return ranking(folder_rows(self.lake / "top_pages")), ranking(in_postgres)
+        days = sorted(self.lake.glob("top_pages/dt=*"))
+        return ranking([row for day in days for row in folder_rows(day)]), ranking(in_postgres)
 
     def catch_up(self) -> None:
         """Waits until both targets have exactly the closed windows."""

@@ -176,6 +176,15 @@ def test_rejected_and_unreadable_records_are_reported(s: Setup) -> None:
     s.expect_status("codes_db", "running", "offset 6: its value is unreadable", dropped=4)
 
 
+def test_a_table_without_a_key_is_one_row(s: Setup) -> None:
+    s.create("STREAM parts (n int)")
+    s.sql("CREATE TABLE whole AS SELECT sum(n) AS n FROM parts HAVING sum(n) < 9")
+    s.sinks("whole", "db")
+    for n, rows in [(1, [{"n": 1, "_row": 1}]), (2, [{"n": 3, "_row": 1}]), (9, [])]:
+        s.produce_numbers("parts", [n])
+        eventually(lambda: s.rows("db", "whole"), rows)
+
+
 def test_wrong_certificates_and_credentials_are_reported(s: Setup) -> None:
     errors = {
         "db_ca": "certificate",

@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 import socket
+import ssl
 import struct
 import threading
 import time
@@ -16,7 +17,7 @@ from urllib.request import urlopen
 
 import pytest
 from sink_node import SinkNode
-from sink_targets import PASSWORD, connection, eventually, free_port, parquet_rows
+from sink_targets import PASSWORD, connection, eventually, free_port, parquet_rows, self_signed
 from standardwebhooks import Webhook
 
 SECRETS = [f"whsec_{base64.b64encode(bytes([n]) * 32).decode()}" for n in (1, 2)]
@@ -24,9 +25,11 @@ PROVIDERS = ("instance", "web_identity", "ecs", "eks")
 
 
 class Mock(ThreadingHTTPServer):
-    def __init__(self) -> None:
+    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         self.objects: dict[str, bytes] = {}
         #: Only credentials of this generation are valid.
         self.generation = 0
@@ -148,6 +151,7 @@ class Handler(BaseHTTPRequestHandler):
 
 class Setup(SinkNode):
     mock: Mock
+    https: Mock
     metrics: str
 
 
@@ -157,6 +161,13 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Setup]:
     (home / "token").write_text("token")
     hook = {"url": f"{mock.url}/hook/{PASSWORD}", "header.Authorization": "Bearer a"}
     args = connection("hook", hook | {"secret": ";".join(SECRETS)})
+    self_signed(home / "key.pem", home / "ca.pem")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(home / "ca.pem", home / "key.pem")
+    https = Mock(tls)
+    hook |= {"url": f"{https.url}/hook/{PASSWORD}", "secret": ";".join(SECRETS)}
+    args += connection("untrusted", hook)
+    args += connection("https", hook | {"ssl.ca.location": str(home / "ca.pem")})
     bucket = {"url": "s3://lake", "endpoint": mock.url}
     keys = {"access.key.id": "a", "secret.access.key": "b", "sse.kms.key.id": "k"}
     args += connection("s3", bucket | keys)
@@ -172,10 +183,11 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Setup]:
         args += connection(name, bucket | provider | {"url": f"s3://lake/{name}"})
     admin = f"127.0.0.1:{free_port()}"
     setup = Setup(home, [*args, "--admin", admin])
-    setup.mock, setup.metrics = mock, f"http://{admin}/metrics"
+    setup.mock, setup.https, setup.metrics = mock, https, f"http://{admin}/metrics"
     yield setup
     setup.node.stop()
     mock.shutdown()
+    https.shutdown()
     assert PASSWORD not in setup.node.all[0].log_path.read_text()
 
 
@@ -235,6 +247,23 @@ def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
     eventually(lambda: "unsent" in s.node.run("sql", "-e", "SELECT * FROM high"), True)
     s.sql(script.format(", max(n) AS unused", "renamed") + "; RESUME high_hook")
     eventually(lambda: sorted(row["renamed"] or 0 for _, row in s.mock.accepted[3:]), [2, 3, 4])
+
+
+def test_a_webhook_over_https_needs_a_trusted_certificate(s: Setup) -> None:
+    s.create("STREAM secure (n int)")
+    s.sinks("secure", "https", "untrusted")
+    s.https.faults = [200, "reset"]
+    s.produce_numbers("secure", range(3))
+    s.expect_status("secure_untrusted", "waiting", "wellhead.connection.NAME.ssl.ca.location")
+    s.expect_shown("secure_https", written=3, lag=0)
+    assert s.https.received() == [0, 1, 2]
+
+
+def test_a_record_that_breaks_an_inferred_schema_is_a_dead_letter(s: Setup) -> None:
+    s.produce_numbers("guessed", [1])
+    s.sinks("guessed", "hook")
+    s.produce_rows("guessed", {"n": 1.5}, {"n": 2})
+    s.expect_shown("guessed_hook", written=1, dead_letters=1)
 
 
 def test_pause_interrupts_a_request_and_a_wait(s: Setup) -> None:

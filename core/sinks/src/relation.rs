@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use wellhead_base::Result;
-use wellhead_expr::expr::Expr;
+use wellhead_expr::expr::{Expr, lit};
 use wellhead_expr::logical::SqlType;
 use wellhead_expr::{Field, Schema};
 use wellhead_formats::format::SourceSchema;
@@ -45,6 +45,15 @@ impl Relation {
     /// The key columns, then the value columns.
     pub(crate) fn stored_fields(&self) -> Vec<Field> {
         [&self.schema.key[..], &self.schema.fields].concat()
+    }
+
+    /// Gives a table without a key a last column, by which its only row can be upserted.
+    pub(crate) fn with_constant_key(&self) -> Relation {
+        let mut relation = self.clone();
+        if !self.schema.is_stream && self.schema.key.is_empty() {
+            relation.details.metadata_columns.push(("_row".to_owned(), lit(1)));
+        }
+        relation
     }
 
     /// The stored columns, then the METADATA columns.

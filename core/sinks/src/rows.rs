@@ -82,7 +82,8 @@ impl RowDecoder {
         let check = InputCheck::logged(source.clone());
         let key = (!source.key.is_empty())
             .then(|| SourceDecoder::key(source.clone(), &source.key, &check))
-            .transpose()?;
+            .transpose()?
+            .map(SourceDecoder::passing_misfits);
         let schema = Schema::new(relation.stored_fields(), source.key.len())?;
         let bind_time = |text: &str| {
             let time = if schema.index(text).is_some() { col(text) } else { Expr::parse(text)? };
@@ -91,7 +92,7 @@ impl RowDecoder {
         let metadata = relation.details.metadata_columns.iter();
         Ok(RowDecoder {
             key,
-            value: SourceDecoder::value(source.clone(), &source.fields, &check)?,
+            value: SourceDecoder::value(source.clone(), &source.fields, &check)?.passing_misfits(),
             topic: source.topic.as_str().into(),
             is_table: !source.is_stream,
             event_time: source.time.as_deref().map(bind_time).transpose()?,

@@ -18,6 +18,11 @@ use wellhead_base::{Code, Error, Result};
 
 /// A folder, bucket, database or URL that the operator configured.
 pub trait Connection: Send + Sync {
+    /// Whether a table's rows are written by their key.
+    fn upserts(&self) -> bool {
+        false
+    }
+
     /// Validates a statement's options, which must not be able to leave the connection.
     fn destination(
         &self,

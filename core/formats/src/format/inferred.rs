@@ -1,5 +1,5 @@
 //! Decoding by an inferred or stored schema. A well-formed record that does not fit proves the
-//! schema wrong, so it fails the query instead of being skipped.
+//! schema wrong, so it fails the query unless the caller can keep it as a dead letter.
 
 use super::json::{self, JsonDecoder};
 use super::{Decoded, Format, InputCheck, SourceSchema, strip_bom};
@@ -65,11 +65,15 @@ pub(super) fn json_decoder(
     }))
 }
 
-/// Turns the first misfit of a batch into `Decoded::stop`.
+/// Finds the records that do not fit.
 pub(super) struct MisfitGuard {
     topic: String,
     is_json: bool,
     fields: Vec<Field>,
+    /// The first misfit of a batch becomes `Decoded::stop`.
+    pub stops: bool,
+    /// The rows of the last batch, in order.
+    pub misfits: Vec<usize>,
 }
 
 impl MisfitGuard {
@@ -79,34 +83,50 @@ impl MisfitGuard {
             topic: source.topic.clone(),
             is_json: *format.declared() == Format::Json,
             fields: fields.to_vec(),
+            stops: true,
+            misfits: Vec::new(),
         })
     }
 
-    /// After a misfit, `bad` has only its row, for callers that know the offsets.
-    pub fn check(&self, payloads: &[Option<&[u8]>], decoded: &mut Decoded) {
-        let misfit = decoded.bad.iter().find(|(_, why)| !why.starts_with(json::MALFORMED)).cloned();
-        let Some((row, why)) = misfit.or_else(|| self.rounded_int(payloads, decoded)) else {
-            return;
-        };
-        let record = String::from_utf8_lossy(payloads[row].unwrap_or_default());
+    /// After a stop, `bad` has only the misfit's row, for callers that know the offsets.
+    pub fn check(&mut self, payloads: &[Option<&[u8]>], decoded: &mut Decoded) {
+        let mut bad = self.rounded_ints(payloads, decoded);
+        bad.extend(std::mem::take(&mut decoded.bad));
+        self.misfits.clear();
+        for (row, mut why) in bad {
+            if !why.starts_with(json::MALFORMED) {
+                let text = self.describe(payloads[row].unwrap_or_default(), &why);
+                if self.stops {
+                    let stop = Some(Error::new(Code::BAD_MSG, text));
+                    *decoded = Decoded { columns: Vec::new(), bad: vec![(row, why)], stop };
+                    return;
+                }
+                self.misfits.push(row);
+                why = text;
+            }
+            decoded.bad.push((row, why));
+        }
+    }
+
+    fn describe(&self, record: &[u8], why: &str) -> String {
+        let record = String::from_utf8_lossy(record);
         let excerpt: String =
             record.chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect();
-        let text = format!(
+        format!(
             "the record {excerpt} does not fit the inferred schema of topic {}: {}. Declare the \
              schema",
             self.topic,
             why.replace("was declared", "was expected")
-        );
-        let stop = Some(Error::new(Code::BAD_MSG, text));
-        *decoded = Decoded { columns: Vec::new(), bad: vec![(row, why)], stop };
+        )
     }
 
-    /// Finds a 64-bit integer that was read as a float.
-    fn rounded_int(
+    /// Finds the 64-bit integers that were read as floats, by row.
+    fn rounded_ints(
         &self,
         payloads: &[Option<&[u8]>],
         decoded: &Decoded,
-    ) -> Option<(usize, String)> {
+    ) -> BTreeMap<usize, String> {
+        let mut found = BTreeMap::new();
         for (field, column) in self.fields.iter().zip(&decoded.columns).filter(|_| self.is_json) {
             let Some(floats) = column.as_primitive_opt::<Float64Type>() else { continue };
             let is_wide = |x: &f64| x.abs() >= EXACT_INT_MAX as f64;
@@ -118,11 +138,11 @@ impl MisfitGuard {
                     }
                 });
                 if let Some(n) = int.filter(|n| i128::from(*n) != *n as f64 as i128) {
-                    return Some((row, format!("field {:?}: a float would round {n}", field.name)));
+                    found.insert(row, format!("field {:?}: a float would round {n}", field.name));
                 }
             }
         }
-        None
+        found
     }
 }
 

@@ -165,6 +165,7 @@ pub(super) struct Probe {
     declared: Vec<String>,
     open: Vec<PendingCheck>,
     sampled: usize,
+    pub is_paused: bool,
 }
 
 struct PendingCheck {
@@ -211,6 +212,7 @@ impl Probe {
             declared,
             open,
             sampled: 0,
+            is_paused: false,
         }
     }
 
@@ -273,7 +275,8 @@ impl Probe {
             };
             // A missing struct is reported without its fields.
             let inherited = watch.indices.len() > 1 && rest.contains('.');
-            if parent.is_null() || inherited || matches!(evidence, Evidence::Strong(_)) {
+            let is_empty = parent.is_null() || parent.as_object().is_some_and(|o| o.is_empty());
+            if is_empty || inherited || matches!(evidence, Evidence::Strong(_)) {
                 continue;
             }
             let names: Vec<&str> =

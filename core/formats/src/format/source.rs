@@ -93,6 +93,25 @@ impl SourceDecoder {
         })
     }
 
+    /// Reports the records that do not fit an inferred schema as unreadable, instead of stopping.
+    #[doc(hidden)]
+    pub fn passing_misfits(mut self) -> SourceDecoder {
+        self.guard.iter_mut().for_each(|guard| guard.stops = false);
+        self
+    }
+
+    /// The rows of those records in the last batch, in order.
+    #[doc(hidden)]
+    pub fn misfits(&self) -> &[usize] {
+        self.guard.as_ref().map_or(&[], |guard| &guard.misfits)
+    }
+
+    /// Pauses the [`InputCheck`], for records that are not typical of their topic.
+    #[doc(hidden)]
+    pub fn pause_check(&mut self, is_paused: bool) {
+        self.probe.is_paused = is_paused;
+    }
+
     /// Adopts what an earlier decoder of this source found out about this decoder's columns.
     #[doc(hidden)]
     pub fn replay_findings(&self, findings: &[(String, u8, Option<String>)]) {
@@ -108,10 +127,10 @@ impl Decoder for SourceDecoder {
             return self.decode(&keys);
         }
         let mut decoded = self.inner.decode(payloads);
-        if let Some(guard) = &self.guard {
+        if let Some(guard) = &mut self.guard {
             guard.check(payloads, &mut decoded);
         }
-        if decoded.stop.is_none() {
+        if decoded.stop.is_none() && !self.probe.is_paused {
             self.probe.observe(payloads, &decoded);
         }
         decoded

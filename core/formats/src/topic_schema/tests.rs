@@ -185,4 +185,9 @@ fn an_unseen_misfit_fails_and_an_unseen_field_is_reported() {
     assert!(malformed.stop.is_none() && malformed.bad.len() == 1 && check.warnings().is_empty());
     assert!(decode(r#"{"late":1}"#).stop.is_none());
     assert!(check.warnings()[0].contains("\"late\" is not in the inferred schema"));
+
+    let records = [r#"{"x":9007199254740993}"#, "{", r#"{"n":9.5}"#, "{}"];
+    let mut decoder = decoder.passing_misfits();
+    let decoded = decoder.decode(&records.map(|record| Some(record.as_bytes())));
+    assert_eq!((decoded.stop, decoded.bad.len(), decoder.misfits()), (None, 3, &[0, 2][..]));
 }

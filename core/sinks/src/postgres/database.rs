@@ -27,6 +27,10 @@ impl Database {
 }
 
 impl Connection for Database {
+    fn upserts(&self) -> bool {
+        true
+    }
+
     fn destination(
         &self,
         options: &mut Options<'_>,

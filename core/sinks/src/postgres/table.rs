@@ -10,6 +10,9 @@ use wellhead_formats::format::SourceSchema;
 
 /// PostgreSQL silently truncates longer identifiers.
 const NAME_BYTES_MAX: usize = 63;
+const COLUMNS_MAX: usize = 1_600;
+const KEY_COLUMNS_MAX: usize = 32;
+const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
 /// The prefix of the sinks' own tables.
 const RESERVED_PREFIX: &str = "wellhead_sink_";
 pub const HIDDEN_RANK: &str = "_window0";
@@ -55,17 +58,13 @@ impl Table {
             )));
         }
         let columns = relation.columns()?;
-        if let Some(Column { name, .. }) = columns.iter().find(|f| f.name.len() > NAME_BYTES_MAX) {
-            return Err(Error::invalid_arg(format!(
-                "the column name {name} exceeds PostgreSQL's {NAME_BYTES_MAX} bytes: rename it in \
-                 a query"
-            )));
-        }
+        let key = primary_key(options.get("key"), &columns, source)?;
+        check_columns(&columns, &key)?;
         Ok(Table {
             name: name.to_owned(),
             topic: source.topic.clone(),
             is_stream: source.is_stream,
-            key: primary_key(options.get("key"), &columns, source)?,
+            key,
             hidden_rank: (source.key.iter().position(|field| field.name == HIDDEN_RANK))
                 .filter(|_| columns.iter().all(|column| column.name != RANK)),
             columns,
@@ -171,6 +170,30 @@ impl Table {
     }
 }
 
+/// Refuses what no table can have.
+fn check_columns(columns: &[Column], key: &[usize]) -> Result<()> {
+    if columns.len() > COLUMNS_MAX || key.len() > KEY_COLUMNS_MAX {
+        return Err(Error::invalid_arg(format!(
+            "a PostgreSQL table has at most {COLUMNS_MAX} columns, and {KEY_COLUMNS_MAX} in its \
+             key: select fewer in a query"
+        )));
+    }
+    for Column { name, .. } in columns {
+        let problem = if name.len() > NAME_BYTES_MAX {
+            &format!("exceeds PostgreSQL's {NAME_BYTES_MAX} bytes")
+        } else if SYSTEM_COLUMNS.contains(&name.as_str()) {
+            "belongs to a system column of PostgreSQL"
+        } else if name.is_empty() || name.contains('\0') {
+            "is not valid in PostgreSQL"
+        } else {
+            continue;
+        };
+        let text = format!("the column name {name:?} {problem}: rename it in a query");
+        return Err(Error::invalid_arg(text));
+    }
+    Ok(())
+}
+
 fn primary_key(
     option: Option<&str>,
     fields: &[Column],
@@ -188,7 +211,8 @@ fn primary_key(
     }
     match (source.is_stream, option, source.key.len()) {
         (true, ..) => Ok(key),
-        (false, _, 0) => Err(Error::invalid_arg("the table has no key to upsert by: add GROUP BY")),
+        // See `Relation::with_constant_key`.
+        (false, None, 0) => Ok(vec![fields.len() - 1]),
         (false, None, columns) => Ok((0..columns).collect()),
         (false, Some(_), _) => {
             Err(Error::invalid_arg("a table is upserted by its own key: remove the option key"))
@@ -223,4 +247,24 @@ pub fn quote(identifier: &str) -> String {
 
 fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_that_no_table_can_have_are_refused() {
+        let check = |name: &str, columns, keys| {
+            let column = Column { name: name.to_owned(), ty: SqlType::Int };
+            check_columns(&vec![column; columns], &vec![0; keys]).map_err(|e| e.to_string())
+        };
+        for name in ["xmin", "ctid", "a\0", &"x".repeat(64)] {
+            assert!(check(name, 1, 0).unwrap_err().ends_with("rename it in a query"));
+        }
+        for (columns, keys) in [(1_601, 0), (33, 33)] {
+            assert!(check("a", columns, keys).unwrap_err().contains("select fewer"));
+        }
+        assert_eq!(check("xMin", 1_600, 32), Ok(()));
+    }
 }

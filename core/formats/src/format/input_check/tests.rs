@@ -58,3 +58,9 @@ fn optional_columns_and_milliseconds_give_no_warning() {
     let columns = "never int, rare int, s struct<a int>, at timestamp";
     assert_eq!(warnings(&Format::Json, columns, &records), [""; 0]);
 }
+
+#[test]
+fn an_empty_object_is_no_sign_of_a_missing_column() {
+    let records = [json!({}), json!({"p": {}})];
+    assert_eq!(warnings(&Format::Json, "p struct<a int>", &records), [""; 0]);
+}
