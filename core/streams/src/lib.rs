@@ -15,6 +15,7 @@
 //! Hidden modules are public for the bindings and benchmarks, and are not a stable API.
 
 #[doc(hidden)]
+mod advice;
 pub mod agg;
 pub mod build;
 mod dead_letters;

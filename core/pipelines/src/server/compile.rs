@@ -21,6 +21,7 @@ use wellhead_streams::{Format, Scalar, Type};
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
 const MEMORY_BYTES_MIN: u64 = 8 << 20;
 const NAME_BYTES_MAX: usize = 249;
+const QUERY_OPTIONS: &[&str] = &["memory", "disk", "dead_letter_topic", "backfill", "max_ahead"];
 
 pub enum Compiled {
     /// With the partition count for a declared topic that does not exist.
@@ -233,6 +234,7 @@ impl Compiler<'_> {
         if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
             self.catalog.plan_once();
         }
+        self.catalog.set_query_options(QUERY_OPTIONS);
         self.catalog.execute(&mut plan, statement).map_err(|e| {
             // That message recommends the option `registry`, which the server refuses.
             let needs_registry = e.message().contains("registry = '");

@@ -11,11 +11,12 @@ use wellhead_client::admin::{ConfigResource, ResourceType};
 use wellhead_streams::Format;
 use wellhead_streams::format::InputCheck;
 use wellhead_streams::plan::{NodeOp, Plan, Sink, SourceKind};
-use wellhead_streams::run::{App, EXCLUSION_PREFIX, SKIP_ADVICE};
+use wellhead_streams::run::{App, EXCLUSION_PREFIX};
 use wellhead_streams::sql::stored::RecoveryAction;
 
-/// Errors and warnings travel in every heartbeat. This leaves room for the SKIP statement.
+/// Warnings travel in every heartbeat.
 const TEXT_CHARS_MAX: usize = 700;
+const NAME_BYTES_MAX: usize = 512;
 const SKIPPED_MAX: usize = 1_000;
 
 /// Stores the topic as a sink for each source's unreadable records, which release 0.3 can run.
@@ -128,7 +129,7 @@ pub fn apply(
     Ok(message)
 }
 
-/// `TOPIC-PARTITION@OFFSET`, or `NAME/DIGEST`.
+/// `TOPIC-PARTITION@OFFSET`, or `SCOPE/CONTENT`.
 fn is_record_name(name: &str) -> bool {
     let by_offset = || {
         let (partition, offset) = name.split_once('@')?;
@@ -136,20 +137,9 @@ fn is_record_name(name: &str) -> bool {
         let (partition, offset): (u32, u64) = (partition.parse().ok()?, offset.parse().ok()?);
         (format!("{topic}-{partition}@{offset}") == name).then_some(topic)
     };
-    let is_digest = |text: &str| text.len() == 32 && u128::from_str_radix(text, 16).is_ok();
-    let by_digest = name.split_once('/').filter(|(_, digest)| is_digest(digest));
-    by_digest.map(|(of, _)| of).or_else(by_offset).is_some_and(topic_name_valid)
-}
-
-/// Replaces the advice for programs in the error of a strict query.
-pub fn with_skip_statement(e: Error, query: &str) -> Error {
-    let Some((problem, record)) = e.message().rsplit_once(SKIP_ADVICE) else { return e };
-    let problem: String = problem.chars().take(TEXT_CHARS_MAX).collect();
-    let is_plain = query.starts_with(char::is_alphabetic)
-        && query.chars().all(|c| c.is_alphanumeric() || c == '_');
-    let query =
-        if is_plain { query.to_owned() } else { format!("\"{}\"", query.replace('"', "\"\"")) };
-    Error::new(e.code, format!("{problem}. To skip the record, run SKIP '{record}' IN {query}"))
+    let by_content =
+        name.split_once('/').filter(|_| name.len() <= NAME_BYTES_MAX && !name.contains([',', '@']));
+    by_content.map(|(of, _)| of).or_else(by_offset).is_some_and(topic_name_valid)
 }
 
 /// Only committed work counts, because a restart repeats the rest.

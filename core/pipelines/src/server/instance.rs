@@ -1,7 +1,6 @@
 //! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
 //! and cleaning up after the last run.
 
-use super::advice::for_stored_query;
 use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
 use super::resources::QueryResources;
@@ -111,8 +110,10 @@ impl Instance {
                     if (is_first || now_ms - *probed_ms >= PROBE_INTERVAL_MS)
                         && let Ok(report) = app.dropped_records(PROBE_TIMEOUT)
                     {
+                        let stored =
+                            || Some(format!("dead letter: {}", app.dead_letter_counts().cause?));
                         self.warning =
-                            report.lost().next().map(|lost| for_stored_query(&lost.to_string()));
+                            report.lost().next().map(ToString::to_string).or_else(stored);
                         (*probed_ms, has_started) = (now_ms, true);
                     }
                     if self.resources.supervision.has_written.swap(false, Relaxed) {

@@ -135,7 +135,6 @@ impl Driver {
             let Some(assignment) = self.shared.assignment.lock().clone() else { break };
             let action = self.supervisor.next(self.node.now_ms(), &assignment);
             if let Err(e) = catch_panic(|| self.perform(action, &assignment.object)) {
-                let e = dead_letters::with_skip_statement(e, &assignment.object.name);
                 tracing::warn!("the query {} failed and will retry: {e}", assignment.object.name);
                 self.stop();
                 self.supervisor.fail(self.node.now_ms(), e.message());

@@ -15,7 +15,6 @@
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 
-mod advice;
 mod cascade;
 mod checks;
 mod compile;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Host;
-use wellhead_streams::run::{SKIP_ADVICE, Supervision};
+use wellhead_streams::run::Supervision;
 
 #[derive(Default)]
 pub struct NodeResources(Mutex<BTreeMap<ObjectId, Arc<QueryResources>>>);
@@ -54,7 +54,11 @@ impl QueryResources {
         QueryResources {
             revision: object.revision,
             name: object.name.clone(),
-            supervision: Arc::new(Supervision::new(disk.clone())),
+            supervision: Arc::new(Supervision::new(
+                &object.name,
+                object.edit.refill.is_some(),
+                disk.clone(),
+            )),
             disk,
             exceeded: Mutex::default(),
         }
@@ -66,15 +70,14 @@ impl QueryResources {
         self.disk.begin_run(self.disk.has_refused_spill() && self.shrink_steps())
     }
 
-    /// Records the error that ended a run. Returns it in the terms of a stored query.
+    /// Records the error that ended a run. Returns it, and says if no retry will follow.
     pub fn end_run(&self, e: &Error) -> Error {
-        let text = super::advice::for_stored_query(e.message());
+        let text = e.message();
         if self.supervision.prepare_retry(e) {
             return Error::new(e.code, text);
         }
-        let (text, skip) = text.split_at(text.rfind(SKIP_ADVICE).unwrap_or(text.len()));
-        let text =
-            format!("{text}. It runs again after a replacement or RESUME {}{skip}", self.name);
+        // The text may end with a statement to copy.
+        let text = format!("stopped until a replacement or RESUME {}: {text}", self.name);
         self.exceeded.lock().insert(Error::new(e.code, text)).clone()
     }
 

@@ -73,7 +73,8 @@ fn no_single_record_stops_a_query_for_good() {
          SELECT item, sum(octet_length(replace(repeat(item, n), 'x', repeat('y', 9000)))) AS n
          FROM orders GROUP BY item",
     );
-    user.await_state("hog", "failed", "RESUME hog. To skip the record, run SKIP 'input/orders-");
+    user.await_state("hog", "failed", "RESUME hog");
+    user.await_state("hog", "failed", "To skip the record, run SKIP 'input/orders-");
     user.run(user.query("hog")["error"].as_str().unwrap().rsplit_once("run ").unwrap().1);
     for name in ["hog", "sizes"] {
         until("the dead letter", || user.query(name)["dead_letters"] == 1);

@@ -144,4 +144,14 @@ fn a_reader_reports_hidden_writers_without_their_names() {
     root.run("PAUSE secret");
     ann.await_state("counts", "waiting", "upstream query of another user");
     assert!(!ann.query("counts").to_string().contains("secret"));
+
+    // The query's clients may read this topic, but not as a source of their owner.
+    let is_log = |t: &String| t.starts_with("wellhead-query-") && t.ends_with("-streams-commits");
+    let log = root.topics().into_iter().find(is_log).unwrap();
+    let declare = format!("CREATE STREAM commits (progress json) WITH (topic = '{log}')");
+    ann.refused(&declare, "allows DESCRIBE");
+    allow(&root, "ann", Operation::Describe, &log);
+    allow(&root, "ann", Operation::Write, "copy");
+    ann.run(&declare);
+    ann.refused("CREATE STREAM copy AS SELECT * FROM commits", "allows READ");
 }

@@ -157,3 +157,63 @@ fn a_row_without_values_is_not_a_deletion() {
     assert_eq!(user.column("SELECT * FROM ids", "k"), [1, 2]);
     user.refused("INSERT INTO plain VALUES (1, NULL)", "cannot hold NULL");
 }
+
+#[test]
+fn a_record_that_breaks_an_inferred_schema_waits_for_a_declaration() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let write = |n: &str| {
+        user.produce(&ProducerRecord::to("a").value(format!(r#"{{"n":{n}}}"#).as_bytes()));
+    };
+    write("1");
+    user.run("CREATE TABLE t AS SELECT sum(n) AS n FROM a");
+    ["0.5", "0.25", "[]", "2"].into_iter().for_each(write);
+    let expect = |sum: f64, letters: usize| {
+        until("the dead letters", || user.query("t")["dead_letters"] == letters);
+        user.client.catch_up(TIMEOUT).unwrap();
+        assert_eq!(user.column("SELECT n FROM t", "n"), [sum]);
+    };
+    expect(3.0, 3);
+    user.run("CREATE STREAM a (n float)");
+    expect(3.75, 1);
+    user.await_state("t", "running", r#"{"n":[]} does not fit"#);
+}
+
+#[test]
+fn a_letter_shows_its_cause_and_is_copied_once_through_refills() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("CREATE STREAM a (id int, name string) WITH (partitions = 1)");
+    user.run("INSERT INTO a VALUES (1, 'x')");
+    user.refused("CREATE STREAM b WITH (backfil = true) AS SELECT * FROM a", "mean backfill?");
+    for edit in 1..=2 {
+        user.produce(&ProducerRecord::to("a").value(br#"{"id":"x"}"#));
+        user.run(&format!(
+            "CREATE OR REPLACE STREAM b WITH (dead_letter_topic = 'bad', backfill = true) AS
+             SELECT id + {edit} AS id, name FROM a"
+        ));
+        user.client.catch_up(TIMEOUT).unwrap();
+        assert_eq!(user.select("SELECT id FROM b"), serde_json::json!([{ "id": 1 + edit }]));
+        until("the dead letters", || user.query("b")["dead_letters"] == edit);
+        until("the copies", || user.values("bad").len() == edit);
+    }
+    user.run("REPLAY b");
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.await_state("b", "running", "dead letter: a-0 at offset 1: ");
+    assert_eq!(user.query("b")["warnings"], Value::Null);
+}
+
+#[test]
+fn a_strict_error_names_a_row_of_a_table_by_its_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE STREAM a (k string, n int) WITH (partitions = 1, strict = true);
+         CREATE TABLE t WITH (format = 'int32') AS SELECT k, sum(n) AS n FROM a GROUP BY k;
+         INSERT INTO a VALUES ('tea, green', 9000000000)",
+    );
+    let skip = "SKIP 't/tea%2C green' IN t";
+    user.await_state("t", "failed", skip);
+    user.run(skip);
+    until("the dead letter", || user.query("t")["dead_letters"] == 1);
+}

@@ -211,14 +211,14 @@ fn a_corrected_type_rebuilds_the_readers_of_a_declaration() {
 }
 
 #[test]
-fn a_declaration_replaces_the_inferred_schema_of_a_failed_query() {
+fn a_declaration_replaces_the_inferred_schema_of_a_query() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.produce(&ProducerRecord::to("orders").value(br#"{"item":"tea","n":1}"#));
     user.run(TOTALS);
     user.client.catch_up(TIMEOUT).unwrap();
     user.produce(&ProducerRecord::to("orders").value(br#"{"item":"tea","n":1.5}"#));
-    user.await_state("totals", "failed", "Declare the schema");
+    user.await_state("totals", "running", "Declare the schema");
     user.says("CREATE STREAM orders (item string, n float)", &["totals: rebuilt"]);
     assert_eq!(user.order("tea", 1)["n"], 3.5);
 }

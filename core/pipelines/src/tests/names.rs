@@ -62,7 +62,7 @@ fn a_declaration_hides_the_catalog_which_hides_a_topic() {
 }
 
 #[test]
-fn a_stored_query_fails_at_a_record_that_its_inferred_schema_cannot_hold() {
+fn a_stored_query_replays_a_record_that_its_inferred_schema_cannot_hold() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     let create = "CREATE OR REPLACE STREAM dear AS SELECT price > 9 AS is_dear FROM prices";
@@ -70,8 +70,11 @@ fn a_stored_query_fails_at_a_record_that_its_inferred_schema_cannot_hold() {
     user.run(create);
     user.client.catch_up(TIMEOUT).unwrap();
     user.write("prices", &json!({ "price": 9.5 }));
-    user.await_state("dear", "failed", "offset 1");
+    user.await_state("dear", "running", "offset 1");
+    until("the dead letter", || user.query("dear")["dead_letters"] == 1);
     user.run(create);
+    user.run("REPLAY dear");
+    until("the replay", || user.values("dear").len() == 2);
     assert_eq!(
         user.select("SELECT * FROM dear"),
         json!([{ "is_dear": false }, { "is_dear": true }])

@@ -292,7 +292,16 @@ impl Client {
             // The deadline cuts the last attempt short, so the previous error says more.
             let error = cause.take().filter(|_| error.code == Code::TIMED_OUT).unwrap_or(error);
             if deadline.remaining() <= backoff {
-                return Err(Error::new(Code::TIMED_OUT, format!("timed out: {}", error.message())));
+                let outcome = match &request {
+                    ClientRequest::Execute(execute) if execute.is_retry => {
+                        ". The statement may still take effect: see SHOW QUERIES. CREATE OR \
+                         REPLACE is safe to run again"
+                    }
+                    ClientRequest::Execute(_) => ". Run the statement again",
+                    _ => "",
+                };
+                let text = format!("timed out: {}{outcome}", error.message());
+                return Err(Error::new(Code::TIMED_OUT, text));
             }
             std::thread::sleep(backoff);
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));

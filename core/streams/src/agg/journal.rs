@@ -14,6 +14,7 @@ mod accumulator;
 pub use accumulator::{JournaledAccumulator, JournaledColumn};
 
 use super::index::{JournalIndex, ReadSegment, RewrittenJournal, SEGMENT_BYTES};
+use crate::advice;
 use crate::state::OnKey;
 use crate::state::rows::{corrupt_row, put_bytes, put_len, take, take_bytes, take_len, take_u64};
 use crate::state::spill::SpillQueue;
@@ -284,9 +285,9 @@ pub(super) fn restore_error(store: &str, column: &str, cause: Error) -> Error {
         return cause;
     }
     let text = format!(
-        "store {store}: cannot restore a group of \"{column}\": {}. Run `wellhead streams reset` \
-         to compute the state again",
-        cause.message()
+        "store {store}: cannot restore a group of \"{column}\": {}. {}",
+        cause.message(),
+        advice::start_over("Run `wellhead streams reset` to compute the state again")
     );
     Error::new(cause.code, text)
 }

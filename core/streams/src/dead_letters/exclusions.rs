@@ -1,7 +1,8 @@
 //! Records that become dead letters before any operator sees them, because their effects exceed a
 //! limit. `engine::blame` finds them.
 
-use super::{RecordPosition, SKIP_ADVICE, SkipList};
+use super::{RecordPosition, SkipList};
+use crate::advice;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -77,5 +78,5 @@ impl SkipList {
 pub fn with_exclusion_advice(e: &Error, record: &RecordPosition) -> Error {
     let RecordPosition { topic, partition, offset } = record;
     let problem = format!("{topic}-{partition} at offset {offset}: {}", e.message());
-    Error::new(e.code, format!("{problem}{SKIP_ADVICE}{EXCLUSION_PREFIX}{record}"))
+    advice::skippable(e.code, &problem, &format!("{EXCLUSION_PREFIX}{record}"))
 }

@@ -1,6 +1,6 @@
 //! A dead letter and its JSON form.
 
-use super::SkipList;
+use super::{SkipList, content_name};
 use crate::chunk::{Chunk, Origin};
 use crate::format::{Format, from_base64};
 use crate::types::Field;
@@ -27,6 +27,13 @@ pub struct RecordPosition {
 }
 
 impl RecordPosition {
+    pub fn parse(name: &str) -> Option<RecordPosition> {
+        let (partition, offset) = name.split_once('@')?;
+        let (topic, partition) = partition.rsplit_once('-')?;
+        let (partition, offset) = (partition.parse().ok()?, offset.parse().ok()?);
+        Some(RecordPosition { topic: topic.into(), partition, offset })
+    }
+
     pub fn of(origin: Option<&Origin>, row: usize) -> Option<RecordPosition> {
         let Origin { topic, partition, offsets } = origin?;
         let offset = *offsets.get(row)?;
@@ -98,12 +105,22 @@ impl DeadLetter {
         Some(RecordPosition { topic, partition: self.partition?, offset: self.offset? })
     }
 
-    /// Fails unless the row is skipped. One without an input record is named by key and time.
-    pub fn check_skipped(&self, skipped: &SkipList) -> Result<()> {
-        let content = format!("{:?}", (&self.sink, &self.key, self.timestamp));
-        let name = format!("row/{}", digest(content.as_bytes()));
+    /// Fails unless the row is skipped. One without an input record is named by its key, and unless
+    /// it belongs to a table by its time.
+    pub fn check_skipped(&self, skipped: &SkipList, is_table: bool) -> Result<()> {
+        let key = self.key.as_deref().and_then(|key| from_base64(key).ok()).unwrap_or_default();
+        let mut name = content_name(self.sink.as_deref().unwrap_or("row"), &key);
+        if !is_table {
+            name = format!("{name}/{}", self.timestamp);
+        }
         let position = self.position().filter(|_| !skipped.contains(&name));
         skipped.check(&position.map_or(name, |at| at.to_string()), format_args!("{self}"))
+    }
+
+    /// Equal for the letters of one input record with one cause, also if they are truncated.
+    pub fn fingerprint(&self) -> Option<String> {
+        let parts = (self.position()?, self.timestamp, &self.sink, &self.reason);
+        Some(digest(format!("{parts:?}").as_bytes()))
     }
 
     pub fn to_json(&self) -> Vec<u8> {

@@ -11,4 +11,4 @@ mod tests;
 pub use exclusions::{EXCLUSION_PREFIX, OversizedRecords, with_exclusion_advice};
 pub use letter::{DeadLetter, RecordPosition, digest, key_excerpt};
 pub use sink_rules::{SinkRules, TopicLimits};
-pub use skip_list::{SKIP_ADVICE, SkipList};
+pub use skip_list::{SkipList, content_name};

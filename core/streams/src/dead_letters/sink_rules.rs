@@ -18,6 +18,8 @@ const AGE_MARGIN_MS: i64 = 60_000;
 pub struct SinkRules {
     /// Each record replaces the row of its key.
     pub is_table: bool,
+    /// The table has no key. In a compacted topic, which requires one, its row gets the empty key.
+    pub is_single_row: bool,
     /// A timestamp is only the time of a row's last change, so the nearest valid one will do.
     pub clamps_timestamps: bool,
     pub is_strict: bool,
@@ -31,9 +33,11 @@ impl SinkRules {
             let is_single_row =
                 node.shape == Kind::Table && node.schema.key_len() == 0 && sink.key.is_none();
             let is_table = node.writes_table(sink) || is_single_row;
-            let first = SinkRules { is_table, clamps_timestamps: true, is_strict: false };
+            let first =
+                SinkRules { is_table, is_single_row, clamps_timestamps: true, is_strict: false };
             let rules = all.entry(sink.topic.clone()).or_insert(first);
             rules.is_table &= is_table;
+            rules.is_single_row &= is_single_row;
             rules.clamps_timestamps &=
                 is_table && !is_append_only(&plan.nodes, plan.sink_input(at));
             rules.is_strict |= plan.has_strict_source(at);

@@ -1,12 +1,12 @@
 //! The records that `strict` lets pass, and those that are not processed (`dead.letter.skip`).
 
-use super::OversizedRecords;
+use super::{OversizedRecords, digest};
+use crate::advice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Result};
 
-/// Ends the error of a strict application, and is followed by the record's name.
-pub const SKIP_ADVICE: &str = ". To skip it, set dead.letter.skip=";
+const NAME_EXCERPT_BYTES: usize = 60;
 
 #[derive(Clone, Debug, Default)]
 pub struct SkipList {
@@ -35,6 +35,21 @@ impl SkipList {
         if self.contains(name) {
             return Ok(());
         }
-        Err(Error::new(Code::BAD_MSG, format!("{problem}{SKIP_ADVICE}{name}")))
+        Err(advice::skippable(Code::BAD_MSG, &problem.to_string(), name))
     }
+}
+
+/// Names what has no offset, such as a table's row by its key. The content is percent-encoded, to
+/// fit into a SQL literal and a list. A digest stands for the end of a long one.
+pub fn content_name(scope: &str, content: &[u8]) -> String {
+    let mut name = format!("{scope}/");
+    for (at, &byte) in content.iter().enumerate().take(NAME_EXCERPT_BYTES) {
+        let is_inner_space = byte == b' ' && at + 1 < content.len();
+        if is_inner_space || byte.is_ascii_graphic() && !br",'%@~\".contains(&byte) {
+            name.push(byte.into());
+        } else {
+            name = format!("{name}%{byte:02X}");
+        }
+    }
+    if content.len() > NAME_EXCERPT_BYTES { format!("{name}~{}", digest(content)) } else { name }
 }

@@ -1,7 +1,8 @@
 //! Odd records in the test driver.
 
-use super::{SKIP_ADVICE, SkipList};
+use super::{SkipList, content_name};
 use crate::TestDriver;
+use crate::advice::SKIP_ADVICE;
 use crate::build::Builder;
 use crate::engine::EngineOptions;
 use crate::ops::Functions;
@@ -78,4 +79,32 @@ fn the_name_in_a_strict_error_skips_that_failure() {
         let mut driver = run(true, &query, skipped, &values).unwrap();
         assert_eq!((driver.read_all("out").len(), driver.dropped_records().total()), (rows, 1));
     }
+}
+
+#[test]
+fn a_strict_error_names_the_row_of_a_table() {
+    let latest = "(SELECT k, min(v) AS v FROM a GROUP BY k)";
+    for (select, odd) in [
+        ("k, sum(v) AS x FROM a GROUP BY k", "9223372036854775807"),
+        (&format!("k, 6 / v AS x FROM {latest}"), "0"),
+        (&format!("k, v FROM {latest} WHERE 6 / v > 1"), "0"),
+        (&format!("k, sum(6 / v) AS x FROM {latest} GROUP BY k"), "0"),
+    ] {
+        let query = format!("CREATE TABLE out AS SELECT {select}");
+        let error = run(true, &query, "", &["1", odd]).err().expect(select);
+        let (problem, name) = error.message().split_once(SKIP_ADVICE).unwrap();
+        assert!(
+            problem.starts_with("the row with the key") && problem.contains(r#":"k"}"#),
+            "{error}"
+        );
+        run(true, &query, name, &["1", odd]).expect(select);
+    }
+}
+
+#[test]
+fn a_name_shows_its_key_and_survives_a_list() {
+    let name = content_name("t", b"it's a,\xff@ ");
+    assert_eq!(name, "t/it%27s a%2C%FF%40%20");
+    assert!(SkipList::parse(&format!("a-0@1, {name}")).contains(&name));
+    assert_ne!(content_name("t", &[b'x'; 900]), content_name("t", &[b'x'; 901]));
 }

@@ -1,10 +1,11 @@
 //! Reports the values that SQL's expressions and aggregates could not compute.
 
 use super::ExecutionPlan;
+use super::failed_row::OperatorCall;
 use super::rejections::RowRejector;
 use crate::agg::Argument;
 use crate::chunk::Chunk;
-use crate::dead_letters::digest;
+use crate::dead_letters::content_name;
 use crate::dropped::DroppedRecords;
 use crate::plan::{Checked, NodeKind, NodeOp};
 use wellhead_base::Result;
@@ -40,15 +41,20 @@ impl FailurePolicy {
         self,
         scope: Option<FailureScope>,
         shared: &ExecutionPlan,
+        call: OperatorCall<'_>,
         report: &mut DroppedRecords,
     ) -> Result<()> {
         let Some(scope) = scope else { return Ok(()) };
         for failure in scope.take().iter() {
             if self == FailurePolicy::Fail {
-                // State has no single input record. A value that is skipped becomes null.
-                let name = format!("value/{}", digest(failure.example.as_bytes()));
-                let problem = format_args!("{failure} (a source is strict)");
-                shared.rejections.policy.skipped.check(&name, problem)?;
+                // A skipped value becomes null. Its name also covers the retraction of its row.
+                let name = content_name("value", failure.example.as_bytes());
+                let skipped = &shared.rejections.policy.skipped;
+                if !skipped.contains(&name) {
+                    let row = call.failed_row(&shared.plan, failure);
+                    let row = row.map_or(String::new(), |row| row + ": ");
+                    skipped.check(&name, format_args!("{row}{failure} (a source is strict)"))?;
+                }
             }
             report.add_failure(failure);
         }

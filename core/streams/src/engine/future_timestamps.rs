@@ -1,11 +1,11 @@
 //! Event times far ahead of the wall clock. One of them would make all later rows late.
 
 use super::inbox::NEVER;
+use crate::advice;
 use crate::dropped::format_duration;
 
-/// Ends the reason of each rejected row.
-pub(super) const FUTURE_ADVICE: &str = "check the producer's clock and the time unit, or raise \
-                                        the grace period or max.timestamp.ahead.ms";
+/// Part of the reason of each rejected row.
+pub(super) const FUTURE_CAUSE: &str = "in the future and would make later rows late";
 
 #[derive(Clone, Copy)]
 pub(crate) struct FutureBound {
@@ -40,9 +40,10 @@ impl FutureBound {
         for (row, &time) in times.iter().enumerate() {
             if time > latest.saturating_add(self.ahead_ms) && time >= self.deadline {
                 let reason = format!(
-                    "its timestamp {time} is {} in the future and would make later rows late; \
-                     {FUTURE_ADVICE}",
-                    format_duration(time.saturating_sub(self.now_ms))
+                    "its timestamp {time} is {} {FUTURE_CAUSE}; check the producer's clock and the \
+                     time unit, or raise the grace period or {}",
+                    format_duration(time.saturating_sub(self.now_ms)),
+                    advice::choose("max.timestamp.ahead.ms", "the query's option max_ahead")
                 );
                 out.push((row, reason));
             } else {

@@ -1,13 +1,14 @@
 //! Sources decode records into chunks, and sinks encode chunks into records.
 
+use super::RejectionPolicy;
 use super::future_timestamps::FutureBound;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
-use crate::dead_letters::{DeadLetter, RecordPosition, SkipList};
+use crate::dead_letters::{DeadLetter, RecordPosition};
 use crate::expr::Bound;
-use crate::format::{Decoded, Decoder, Encoder, InputCheck, SourceDecoder};
+use crate::format::{Decoder, Encoder, InputCheck, SourceDecoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, Checked};
 use crate::state::rows;
@@ -15,7 +16,6 @@ use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, StringArray};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Result};
@@ -44,7 +44,10 @@ impl InputBatch<'_> {
 pub(crate) struct DecodedBatch {
     pub rows: Chunk,
     pub dead_letters: Chunk,
-    /// The offsets of the records that were skipped for lack of a key.
+    /// The sorted offsets of those that do not fit an inferred schema.
+    pub(super) misfits: Vec<i64>,
+    /// The offsets of the records that were skipped for lack of a key or, in a table without a key,
+    /// for having one.
     pub(super) keyless: Vec<i64>,
     /// The last offset and the greatest event time, including dead letters.
     pub(super) last_offset: Option<i64>,
@@ -67,7 +70,7 @@ pub(crate) struct SourceReader {
     pub(super) future: Option<FutureBound>,
     /// The table has the null key, which a record without a key must not change.
     pub(super) skips_keyless: bool,
-    pub(super) skipped: Arc<SkipList>,
+    pub(super) policy: RejectionPolicy,
     /// The DATE columns, for which a producer may have written a time of day.
     dates: Vec<usize>,
     source: plan::Source,
@@ -84,18 +87,18 @@ impl SourceReader {
         let key = if source.key.is_empty() {
             None
         } else {
-            Some(SourceDecoder::key(source, &source.key, &check)?)
+            Some(SourceDecoder::key(source, &source.key, &check)?.passing_misfits())
         };
         let dead_schema = Schema::new(plan::dead_letter_fields(), 1)?;
         Ok(SourceReader {
             key,
-            value: SourceDecoder::value(source, &source.fields, &check)?,
+            value: SourceDecoder::value(source, &source.fields, &check)?.passing_misfits(),
             time: source.time_expr(schema).map(|e| Bound::new(&e, schema)).transpose()?,
             source: source.clone(),
             schema: schema.clone(),
             dead_schema,
             future: None,
-            skipped: Arc::default(),
+            policy: RejectionPolicy::default(),
             skips_keyless: false,
             dates: Vec::new(),
         })
@@ -103,6 +106,10 @@ impl SourceReader {
 
     pub(super) fn with_dates(self, dates: Vec<usize>) -> SourceReader {
         SourceReader { dates, ..self }
+    }
+
+    pub(super) fn pause_checks(&mut self, is_paused: bool) {
+        self.key.iter_mut().chain([&mut self.value]).for_each(|d| d.pause_check(is_paused));
     }
 
     pub fn read(
@@ -118,18 +125,29 @@ impl SourceReader {
             let offset = input.offsets[i];
             let name = RecordPosition { topic: topic.into(), partition, offset }.to_string();
             let problem = format_args!("{topic}-{partition} at offset {offset}: {reason}");
-            self.skipped.check(&name, problem)
+            self.policy.skipped.check(&name, problem)
         };
         if let Some(d) = &mut self.key {
-            let decoded = decode(d, input.keys, &check_skipped)?;
+            let decoded = d.decode(input.keys);
+            decoded.stop.map_or(Ok(()), Err)?;
             columns.extend(decoded.columns);
             bad.extend(decoded.bad.into_iter().map(|(i, reason)| (i, format!("key: {reason}"))));
         }
-        let decoded = decode(&mut self.value, input.values, &check_skipped)?;
+        let decoded = self.value.decode(input.values);
+        decoded.stop.map_or(Ok(()), Err)?;
         columns.extend(decoded.columns);
         for (i, reason) in decoded.bad {
             bad.entry(i).or_insert(reason);
         }
+        let mut misfits = Vec::new();
+        for &i in self.key.iter().chain([&self.value]).flat_map(SourceDecoder::misfits) {
+            // The record is not at fault, so it must not be lost.
+            if !self.policy.has_queue {
+                check_skipped(i, &bad[&i])?;
+            }
+            misfits.push(input.offsets[i]);
+        }
+        misfits.sort_unstable();
         let deleted = self.value.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
         let mut times: Vec<i64> = input.times.to_vec();
@@ -166,7 +184,7 @@ impl SourceReader {
         if self.source.strict {
             bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
-        bad.extend(self.skipped.excluded(topic, partition, input.offsets));
+        bad.extend(self.policy.skipped.excluded(topic, partition, input.offsets));
         self.dates.iter().for_each(|at| truncate_to_days(&mut columns[*at]));
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
@@ -179,14 +197,19 @@ impl SourceReader {
             partition,
             offsets: input.offsets.to_vec().into(),
         }));
-        let is_keyless =
-            |i: &usize| self.skips_keyless && input.keys[*i].is_none() && !bad.contains_key(i);
+        // An edit that removes a table's key leaves the rows and tombstones of the old keys.
+        let is_single_row = self.source.is_single_row();
+        let is_keyless = |i: &usize| {
+            input.keys[*i].map_or(self.skips_keyless, |key| is_single_row && !key.is_empty())
+                && !bad.contains_key(i)
+        };
         let keyless: Vec<i64> = (0..n).filter(is_keyless).map(|i| input.offsets[i]).collect();
         if bad.is_empty() && keyless.is_empty() {
             let dead_letters = Chunk::empty(&self.dead_schema);
             return Ok(DecodedBatch {
                 rows,
                 dead_letters,
+                misfits,
                 keyless,
                 last_offset,
                 max_record_time,
@@ -212,31 +235,11 @@ impl SourceReader {
             dead_letters: Chunk::new(self.dead_schema.clone(), columns, times)
                 .with_headers(headers),
             keyless,
+            misfits,
             last_offset,
             max_record_time,
             prefiltered: None,
         })
-    }
-}
-
-/// A decoder stops at a record that does not fit an inferred schema, unless that is skipped.
-fn decode(
-    decoder: &mut SourceDecoder,
-    payloads: &[Option<&[u8]>],
-    check_skipped: &dyn Fn(usize, &str) -> Result<()>,
-) -> Result<Decoded> {
-    let (mut payloads, mut skipped) = (Cow::Borrowed(payloads), Vec::new());
-    loop {
-        let mut decoded = decoder.decode(&payloads);
-        let Some(e) = decoded.stop.take() else {
-            decoded.bad.extend(skipped);
-            return Ok(decoded);
-        };
-        let cause = decoded.bad.into_iter().next().filter(|(i, _)| payloads[*i].is_some());
-        let Some((i, reason)) = cause else { return Err(e) };
-        check_skipped(i, e.message())?;
-        payloads.to_mut()[i] = None;
-        skipped.push((i, reason));
     }
 }
 

@@ -133,7 +133,7 @@ impl Engine {
         let mut reader = SourceReader::new(source, &shared.plan.nodes[node].schema)?
             .with_dates(shared.plan.date_columns(node));
         reader.skips_keyless = !source.is_single_row();
-        reader.skipped = shared.rejections.policy.skipped.clone();
+        reader.policy = shared.rejections.policy.clone();
         read(&mut |partition, input| {
             max_timestamp_ms = input.times.iter().copied().fold(max_timestamp_ms, i64::max);
             let rows = reader.read(topic, partition, input)?.rows;

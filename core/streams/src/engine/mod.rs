@@ -16,6 +16,7 @@ mod disorder;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
+mod failed_row;
 mod failed_values;
 mod feed;
 mod fork_join;
@@ -88,8 +89,8 @@ pub(crate) use io::{DecodedBatch, SourceReader};
 use lookups::Lookup;
 use progress::HybridClock;
 use queued_rows::QueuedRows;
-pub(crate) use rejections::RejectionPolicy;
 use rejections::Rejections;
+pub(crate) use rejections::{RebuildRejections, RejectionPolicy};
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -320,7 +321,7 @@ impl Engine {
                     node_by_topic.insert(s.topic.clone(), at);
                     if n.shape == Kind::Global {
                         let mut reader = SourceReader::new(s, &n.schema)?;
-                        reader.skipped = options.rejections.skipped.clone();
+                        reader.policy = options.rejections.clone();
                         global_readers.insert(at, reader.with_dates(plan.date_columns(at)));
                     }
                 }

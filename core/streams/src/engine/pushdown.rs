@@ -3,6 +3,7 @@
 //! `timing` decides where this applies.
 
 use super::ExecutionPlan;
+use super::failed_row::OperatorCall;
 use super::queued_rows::QueuedRows;
 use super::task::Task;
 use crate::chunk::Chunk;
@@ -59,7 +60,8 @@ impl Task {
                 (from, rows_max) = (from + used, 2 * used);
             }
             unfinished = operator.resume(&mut cx)?;
-            policy.finish(failures, shared, cx.told)?;
+            let call = OperatorCall { node: *node, input: Some(&rows), output: &cx.out };
+            policy.finish(failures, shared, call, cx.told)?;
             for (_, out) in cx.out {
                 self.run_pushed_down(shared, later, out, passed)?;
             }

@@ -4,9 +4,9 @@
 //! processed. It is held until then: a restart would fetch and reject it again.
 
 use super::failed_values::FailurePolicy;
-use super::future_timestamps::FUTURE_ADVICE;
+use super::future_timestamps::FUTURE_CAUSE;
 use super::inbox::{NEVER, QueueId, QueueItem};
-use super::io::SinkWriter;
+use super::io::{DecodedBatch, SinkWriter};
 use super::{Engine, ExecutionPlan, InputBatch, OutputBatch};
 use crate::chunk::Chunk;
 use crate::dead_letters::{DeadLetter, RecordPosition, SkipList};
@@ -14,6 +14,8 @@ use crate::dropped::{DropReason, DroppedRecords};
 use crate::format::Format;
 use crate::ops::{self, Cx, Operator, SkippedRows};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp};
+use crate::state::Store;
+use crate::state::sorted::SortedStore;
 use crate::state::spill::exceeds_budget;
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -28,7 +30,8 @@ use wellhead_expr::failures::FailureScope;
 #[derive(Clone, Debug, Default)]
 pub struct RejectionPolicy {
     pub skipped: Arc<SkipList>,
-    /// The caller stores dead letters. Otherwise a row beyond the memory budget is an error.
+    /// The caller stores dead letters. Otherwise a row beyond the memory budget is an error, and so
+    /// is a record that does not fit an inferred schema.
     pub has_queue: bool,
     /// Every undecodable record becomes a dead letter, and not only a skipped one.
     pub keeps_unreadable: bool,
@@ -44,32 +47,60 @@ pub(crate) struct Rejected {
     pub rows: Vec<DeadLetter>,
 }
 
+/// What a rebuild has rejected.
+pub(crate) struct RebuildRejections {
+    /// By record name: the letter of one that does not fit an inferred schema, or else nothing.
+    pub records: SortedStore,
+    /// Otherwise it lacks some of the records without a letter.
+    pub is_complete: bool,
+    error: Option<Error>,
+}
+
 pub(crate) struct Rejections {
     pub policy: RejectionPolicy,
     /// None if nothing takes them, as in a rebuild.
     held: Option<Mutex<Rejected>>,
+    of_rebuild: Mutex<Option<RebuildRejections>>,
 }
 
 impl Rejections {
     pub fn new(policy: RejectionPolicy, is_rebuild: bool) -> Arc<Rejections> {
         let held = (policy.has_queue && !is_rebuild).then(Mutex::default);
-        Arc::new(Rejections { policy, held })
+        Arc::new(Rejections { policy, held, of_rebuild: Mutex::default() })
     }
 
-    /// `dead` has the columns of `plan::dead_letter_fields`.
-    pub fn add_unreadable(&self, topic: &str, partition: i32, dead: &Chunk) {
-        let Some(held) = &self.held else { return };
+    fn add_to_rebuild(&self, at: Option<&RecordPosition>, letter: Option<DeadLetter>) {
+        let Some(all) = &mut *self.of_rebuild.lock() else { return };
+        all.is_complete &= at.is_some();
+        if let Some(at) = at.filter(|_| all.is_complete || letter.is_some()) {
+            let json = letter.map(|letter| letter.to_json()).unwrap_or_default();
+            if let Err(e) = all.records.apply(at.to_string().as_bytes(), Some(&json)) {
+                all.error = Some(e);
+            }
+        }
+    }
+
+    pub fn add_unreadable(&self, topic: &str, partition: i32, read: &DecodedBatch) {
+        // It has the columns of `plan::dead_letter_fields`.
+        let dead = &read.dead_letters;
         let topic: Arc<str> = topic.into();
         for (row, &offset) in
             dead.columns[5].as_primitive::<Int64Type>().values().iter().enumerate()
         {
             let at = RecordPosition { topic: topic.clone(), partition, offset };
-            let is_future = dead.columns[1].as_string::<i32>().value(row).ends_with(FUTURE_ADVICE);
+            let is_misfit = read.misfits.binary_search(&offset).is_ok();
+            let letter = || unreadable(dead, row).at(Some(at.clone()));
+            let Some(held) = &self.held else {
+                self.add_to_rebuild(Some(&at), is_misfit.then(letter));
+                continue;
+            };
+            let is_future = dead.columns[1].as_string::<i32>().value(row).contains(FUTURE_CAUSE);
             let keeps = self.policy.keeps_unreadable
+                || is_misfit
                 || self.policy.keeps_future && is_future
                 || !self.policy.skipped.excluded(&topic, partition, &[offset]).is_empty()
                 || self.policy.skipped.contains(&at.to_string());
-            let letter = keeps.then(|| Box::new(unreadable(dead, row).at(Some(at.clone()))));
+            let letter = keeps.then(|| Box::new(letter()));
             held.lock().records.insert(at, letter);
         }
     }
@@ -115,7 +146,7 @@ impl RowRejector {
         let position = RecordPosition::of(row.origin.as_deref(), 0);
         let letter = DeadLetter::of_row(row, None, reason)?.at(position.clone());
         if self.is_strict {
-            letter.check_skipped(&self.rejections.policy.skipped)?;
+            letter.check_skipped(&self.rejections.policy.skipped, false)?;
         }
         let (mut rows, reason) = (SkippedRows::default(), || letter.reason.clone());
         rows.add(0);
@@ -123,7 +154,7 @@ impl RowRejector {
         match (&self.rejections.held, position.filter(|_| self.is_only_result)) {
             (Some(held), Some(at)) => drop(held.lock().records.insert(at, Some(letter.into()))),
             (Some(held), None) => held.lock().rows.push(letter),
-            (None, _) => {}
+            (None, _) => self.rejections.add_to_rebuild(letter.position().as_ref(), None),
         }
         Ok(())
     }
@@ -219,6 +250,18 @@ impl Engine {
         taken
     }
 
+    /// Call it before a rebuild. `is_complete`: also for the records that need no letter.
+    pub(crate) fn track_rebuild_rejections(&mut self, is_complete: bool) {
+        let records = self.scratch_store("of the rejected records");
+        *self.shared.rejections.of_rebuild.lock() =
+            Some(RebuildRejections { records, is_complete, error: None });
+    }
+
+    pub(crate) fn take_rebuild_rejections(&mut self) -> Result<RebuildRejections> {
+        let mut all = self.shared.rejections.of_rebuild.lock().take().expect("they are tracked");
+        all.error.take().map_or(Ok(all), Err)
+    }
+
     /// Returns whether the record was rejected.
     pub(crate) fn forget_rejection(&mut self, at: &RecordPosition) -> bool {
         let held = self.shared.rejections.held.as_ref();
@@ -294,7 +337,11 @@ impl Engine {
             bound.latest = bound.latest.max(0);
             bound
         });
-        let rows = match self.task(id)?.decode(node, &at.topic, input, bound) {
+        let task = self.task(id)?;
+        task.readers.values_mut().for_each(|reader| reader.pause_checks(true));
+        let decoded = task.decode(node, &at.topic, input, bound);
+        task.readers.values_mut().for_each(|reader| reader.pause_checks(false));
+        let rows = match decoded {
             Ok(batch) if !batch.rows.is_empty() => batch.rows,
             Err(e) if e.code != Code::BAD_MSG => return Err(e),
             _ => return Ok(false),

@@ -6,6 +6,7 @@ use super::holds::Hold;
 use super::inbox::NEVER;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
+use crate::advice;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::Encoder;
 use crate::headers::SparseHeaders;
@@ -297,9 +298,11 @@ impl Repartition {
     pub(super) fn unreadable(&self, offset: i64) -> Error {
         let text = format!(
             "the record at offset {offset} of {} is corrupt, or another version of the \
-             application wrote it. Run that version until it has caught up, or run `wellhead \
-             streams reset`",
-            self.topic
+             application wrote it. {}",
+            self.topic,
+            advice::start_over(
+                "Run that version until it has caught up, or run `wellhead streams reset`"
+            )
         );
         Error::new(Code::BAD_MSG, text)
     }

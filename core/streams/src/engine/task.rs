@@ -3,7 +3,8 @@
 use super::ExecutionPlan;
 use super::blame::StepDeadline;
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
-use super::failed_values::ArgumentGuard;
+use super::failed_row::OperatorCall;
+use super::failed_values::{ArgumentGuard, FailurePolicy};
 use super::future_timestamps::FutureBound;
 use super::holds::OperatorHold;
 use super::inbox::{Inbox, NEVER, QueueId};
@@ -141,7 +142,7 @@ impl Task {
                         SourceReader::new(s, &n.schema)?.with_dates(shared.plan.date_columns(at));
                     reader.skips_keyless =
                         !s.is_single_row() && shared.plan.rules(at) == Rules::Standard;
-                    reader.skipped = shared.rejections.policy.skipped.clone();
+                    reader.policy = shared.rejections.policy.clone();
                     t.readers.insert(at, reader);
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}
@@ -268,7 +269,11 @@ impl Task {
                 partition,
                 offset: Some(first),
                 line: None,
-                reason: ops::NO_KEY.to_owned(),
+                reason: match read.rows.schema.key_len() {
+                    0 => "it has a key, and the table has none",
+                    _ => ops::NO_KEY,
+                }
+                .to_owned(),
             });
         }
         if !read.dead_letters.is_empty() {
@@ -281,7 +286,7 @@ impl Task {
                 &read.dead_letters,
                 if taken { DropReason::DeadLetter } else { DropReason::Unreadable },
             );
-            shared.rejections.add_unreadable(topic, self.id.partition, &read.dead_letters);
+            shared.rejections.add_unreadable(topic, self.id.partition, &read);
         }
         read.rows
     }
@@ -372,9 +377,16 @@ impl Task {
                 let entries = entries_per_row(&shared.plan, reader);
                 let columns = rows.columns.iter().take_while(|_| entries > 0);
                 let row_bytes = columns.map(|c| value_bytes(c)).sum::<usize>() / used.max(1);
-                self.with_operator(env, reader, |op, cx| {
-                    op.process_some(input, rows, shared.step_bytes, cx).map(|count| used = count)
-                })?;
+                let is_strict = shared.failure_policies[reader] == FailurePolicy::Fail;
+                self.call_operator(
+                    env,
+                    reader,
+                    is_strict.then(|| rows.clone()).as_ref(),
+                    |op, cx| {
+                        op.process_some(input, rows, shared.step_bytes, cx)
+                            .map(|count| used = count)
+                    },
+                )?;
                 env.outputs.cost.write_bytes += used * entries * (row_bytes + CHANGE_BYTES);
             }
         }
@@ -386,6 +398,17 @@ impl Task {
         &mut self,
         env: &mut TaskContext<'_>,
         node: usize,
+        act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
+    ) -> Result<()> {
+        self.call_operator(env, node, None, act)
+    }
+
+    /// `input` has the rows among which an error looks for a failed value.
+    fn call_operator(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        input: Option<&Chunk>,
         act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
         let mut act = Some(act);
@@ -407,7 +430,8 @@ impl Task {
             let unfinished = acted.and_then(|()| op.resume(&mut cx)).inspect_err(|_| {
                 env.outputs.failed_row_at = env.shared.fails_by_row(node).then_some(node);
             })?;
-            policy.finish(failures, env.shared, cx.told)?;
+            let call = OperatorCall { node, input, output: &cx.out };
+            policy.finish(failures, env.shared, call, cx.told)?;
             for (port, chunk) in cx.out {
                 if port == 0 && env.shared.timing.nodes[node].restamps {
                     self.emit_timed(env, node, chunk, NEVER, &[])?;

@@ -3,6 +3,7 @@
 
 use super::layout::{AggregateLayout, StoreKind, StoreLayout};
 use super::lineage::Column;
+use crate::advice;
 use crate::agg::journal::{JOURNAL_PREFIX, SegmentKey};
 use crate::agg::migrate::StateConverter;
 use crate::chunk::kernel;
@@ -45,11 +46,17 @@ impl Migration {
                 .collect()
         });
         converted.map_err(|e| {
-            Error::new(e.code, format!(
-                "store {} cannot be migrated: {}. Undo the edit, or run `wellhead streams reset` \
-                 to compute the state again",
-                self.old.name, e.message()
-            ))
+            Error::new(
+                e.code,
+                format!(
+                    "store {} cannot be migrated: {}. {}",
+                    self.old.name,
+                    e.message(),
+                    advice::start_over(
+                        "Undo the edit, or run `wellhead streams reset` to compute the state again"
+                    )
+                ),
+            )
         })
     }
 

@@ -17,6 +17,7 @@ use super::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_met
 use super::topics::{self, TopicIds};
 use super::writer::RecordWriter;
 use super::{Config, deploy};
+use crate::advice;
 use crate::engine::{Checkpoint, EngineOptions, SinkWatermark};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -375,9 +376,12 @@ impl CommitLog {
         for (key, value) in values {
             let record = CommitRecord::parse(&value).ok_or_else(|| {
                 let text = format!(
-                    "{} has a record that is corrupt or from a later version of Wellhead. Use that \
-                     version, or run `wellhead streams reset {}`",
-                    self.partition.topic, self.application
+                    "{} has a record that is corrupt or from a later version of Wellhead. {}",
+                    self.partition.topic,
+                    advice::start_over(&format!(
+                        "Use that version, or run `wellhead streams reset {}`",
+                        self.application
+                    ))
                 );
                 Error::new(Code::BAD_MSG, text)
             })?;

@@ -5,6 +5,7 @@
 //! Later records amend it with what needs no agreement, each naming the record that it replaces.
 
 use super::ranges::Connection;
+use crate::advice;
 use crate::engine::{Checkpoint, EngineOptions};
 use crate::evolve::StoreLayout;
 use serde::{Deserialize, Serialize};
@@ -210,9 +211,12 @@ impl ManifestHistory {
                     serde_json::from_slice::<ManifestEntry>(record.value.unwrap_or_default());
                 let mut entry = entry.ok().filter(|e| e.version == VERSION).ok_or_else(|| {
                     let text = format!(
-                        "offset {} of {} is corrupt or from a later version of Wellhead. Use \
-                         that version, or run `wellhead streams reset {application}`",
-                        record.offset, set.topic
+                        "offset {} of {} is corrupt or from a later version of Wellhead. {}",
+                        record.offset,
+                        set.topic,
+                        advice::start_over(&format!(
+                            "Use that version, or run `wellhead streams reset {application}`"
+                        ))
                     );
                     Error::new(Code::BAD_MSG, text)
                 })?;
@@ -251,8 +255,10 @@ impl ManifestHistory {
             None => Err(Error::new(
                 Code::STATE,
                 format!(
-                    "{application}{TOPIC_SUFFIX} has lost the plan of the application's state. \
-                     Run `wellhead streams reset {application}` to start again"
+                    "{application}{TOPIC_SUFFIX} has lost the plan of the application's state. {}",
+                    advice::start_over(&format!(
+                        "Run `wellhead streams reset {application}` to start again"
+                    ))
                 ),
             )),
         }

@@ -62,10 +62,7 @@ pub use topics::default_topic_config;
 #[doc(hidden)]
 pub use upstream::{StoredWriter, StoredWriters};
 #[doc(hidden)]
-pub use {
-    crate::dead_letters::{EXCLUSION_PREFIX, SKIP_ADVICE},
-    dead_letters::DeadLetterCounts,
-};
+pub use {crate::dead_letters::EXCLUSION_PREFIX, dead_letters::DeadLetterCounts};
 #[doc(hidden)]
 pub use {
     crate::state::spill::{DiskGuard, DiskWrite},
@@ -479,6 +476,9 @@ impl App {
             .stack_size(STACK_BYTES)
             .spawn(move || {
                 let _exit_guard = exit_guard;
+                if let Some(node) = &supervision {
+                    crate::advice::set_stored_query(&node.query);
+                }
                 let run = || {
                     let mut cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
                     cluster.supervision = supervision;
@@ -666,7 +666,7 @@ impl App {
     }
     #[doc(hidden)]
     pub fn dead_letter_counts(&self) -> DeadLetterCounts {
-        *self.status.dead_letter_counts.lock()
+        self.status.dead_letter_counts.lock().clone()
     }
     /// A counter that stands still while the application only waits for records.
     #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Sizes commits to the rate at which the cluster accepts records, like a congestion window.
 
+use crate::advice;
 use crate::engine::RecordCost;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use wellhead_base::{Code, Error};
@@ -150,9 +151,14 @@ impl TransactionTimeout {
 
     pub fn exceeded_by(&self, what: &str) -> Error {
         let text = format!(
-            "{what} must be written in one transaction, which takes more than {} ms. Raise the \
-             producer_byte_rate quota, or transaction.timeout.ms and max.poll.interval.ms",
-            self.ms()
+            "{what} must be written in one transaction, which takes more than {} ms. {}",
+            self.ms(),
+            advice::choose(
+                "Raise the producer_byte_rate quota, or transaction.timeout.ms and \
+                 max.poll.interval.ms",
+                "Raise the owner's producer_byte_rate quota, or the nodes' \
+                 transaction.max.timeout.ms"
+            )
         );
         Error::new(Code::INVALID_TRANSACTION_TIMEOUT, text)
     }

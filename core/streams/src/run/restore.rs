@@ -12,6 +12,7 @@ use super::ranges::Connection;
 use super::shutdown::stopped;
 use super::snapshot;
 use super::source_table::SourceTable;
+use crate::advice;
 use crate::engine::{Checkpoint, Engine, EngineOptions, TaskId};
 use crate::plan::StoreSpec;
 use crate::state::Store;
@@ -46,10 +47,12 @@ pub fn restore_error(
         return cause.clone();
     }
     let text = format!(
-        "the store {store} cannot be restored from {changelog}: {}. Run the topology that \
-         wrote it, delete that topic to rebuild the store, or run `wellhead streams reset \
-         {application}`",
-        cause.message()
+        "the store {store} cannot be restored from {changelog}: {}. {}",
+        cause.message(),
+        advice::start_over(&format!(
+            "Run the topology that wrote it, delete that topic to rebuild the store, or run \
+             `wellhead streams reset {application}`"
+        ))
     );
     Error::new(cause.code, text)
 }

@@ -257,7 +257,9 @@ fn repair_from_state(
             for i in 0..batch.len() {
                 let (key, time) = (batch.key(i).map(<[u8]>::to_vec), batch.times[i]);
                 for (tp, rows) in stale.iter_mut().filter(|(tp, _)| tp.topic == batch.topic) {
-                    if let Some(row) = rows.remove(&key) {
+                    // See `SinkRules::is_single_row`.
+                    let empty = if key.is_none() { rows.remove(&Some(Vec::new())) } else { None };
+                    if let Some(row) = rows.remove(&key).or(empty) {
                         let row = StaleRow { task, time, ..row };
                         rewrite(writer, tp, row, batch.key(i), batch.value(i))?;
                     }

@@ -15,6 +15,9 @@ const RECORD_OVERHEAD_BYTES: usize = 12;
 
 #[non_exhaustive]
 pub struct Supervision {
+    pub(super) query: String,
+    /// The query succeeds one that has read the same input.
+    pub(super) is_refill: bool,
     pub disk: Arc<dyn DiskGuard>,
     /// Set after a step was too large: the next run starts with the smallest steps. It clears the
     /// flag when it returns to larger ones.
@@ -27,8 +30,10 @@ pub struct Supervision {
 }
 
 impl Supervision {
-    pub fn new(disk: Arc<dyn DiskGuard>) -> Supervision {
+    pub fn new(query: &str, is_refill: bool, disk: Arc<dyn DiskGuard>) -> Supervision {
         Supervision {
+            query: query.to_owned(),
+            is_refill,
             disk,
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),

@@ -4,6 +4,7 @@
 use super::port::Cluster;
 use super::settings::Settings;
 use super::{Config, history};
+use crate::advice;
 use crate::engine::{Engine, EngineOptions};
 use crate::plan::{Checked, NodeKind, NodeOp, SourceKind};
 use crate::types::nearest;
@@ -115,9 +116,9 @@ pub fn sources(
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
                 format!(
-                    "the source topic {} does not exist{suggestion} (create.sources=true \
-                     creates it)",
-                    missing.join(", ")
+                    "the source topic {} does not exist{suggestion}{}",
+                    missing.join(", "),
+                    advice::choose(" (create.sources=true creates it)", "")
                 ),
             ));
         }
@@ -319,9 +320,13 @@ pub fn create_missing(
                 return Err(Error::new(
                     Code::INVALID_PARTITIONS,
                     format!(
-                        "the internal topic {} has {n} partitions and must have {}. Delete it, or \
-                         run `wellhead streams reset {}`",
-                        t.name, t.partitions, config.application
+                        "the internal topic {} has {n} partitions and must have {}. {}",
+                        t.name,
+                        t.partitions,
+                        advice::start_over(&format!(
+                            "Delete it, or run `wellhead streams reset {}`",
+                            config.application
+                        ))
                     ),
                 ));
             }

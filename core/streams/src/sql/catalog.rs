@@ -95,6 +95,8 @@ pub struct Catalog {
     last_select_list: Option<Vec<String>>,
     pub(super) rule_version: RuleVersion,
     pub(super) plans_once: bool,
+    /// The options of a query that the front end has taken from its statement.
+    query_options: &'static [&'static str],
     /// The user-defined scalar functions.
     pub(super) functions: Vec<crate::expr::Signature>,
     /// The default schema registry URL, for formats without an inline schema.
@@ -245,6 +247,12 @@ impl Catalog {
     #[doc(hidden)]
     pub fn plan_once(&mut self) {
         self.plans_once = true;
+    }
+
+    /// Lists these options too in the error for an unknown option of a query.
+    #[doc(hidden)]
+    pub fn set_query_options(&mut self, names: &'static [&'static str]) {
+        self.query_options = names;
     }
 
     /// The version of the rules that planned the last query.

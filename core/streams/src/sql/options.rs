@@ -336,6 +336,10 @@ impl<'a> OptionReader<'a> {
         })?;
         Ok(Some(OptionContent::File(path, bytes)))
     }
+    /// Adds options that the caller has removed.
+    pub fn suggest(&mut self, names: &[&'static str]) {
+        self.known.extend(names);
+    }
     pub fn finish(self) -> Result<()> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
             None => Ok(()),

@@ -76,7 +76,10 @@ impl Compiler<'_> {
         let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
-            return Err(Error::invalid_arg(format!("CREATE QUERY has no option {option}")));
+            let known = super::QUERY_OPTIONS.join(", ");
+            return Err(Error::invalid_arg(format!(
+                "CREATE QUERY has no option {option}: use {known}"
+            )));
         }
         let mut plan = self.plan(statement, object)?;
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;

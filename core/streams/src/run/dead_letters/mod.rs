@@ -1,5 +1,6 @@
 //! An application's dead-letter queue (like KIP-1034). See docs/internals/queries.md.
 
+mod copies;
 mod limits;
 mod queue;
 mod store;

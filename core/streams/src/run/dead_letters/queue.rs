@@ -3,9 +3,9 @@
 //! A rejected row of a table is deleted from the sink, so that its old value does not stay. Its
 //! letter is removed by the next record with that key, so that a replay cannot bring it back.
 
-use super::Produce;
 use super::limits::LimitCache;
 use super::store::{Entry, LetterStore};
+use super::{Produce, copies};
 use crate::dead_letters::{DeadLetter, RecordPosition, SinkRules, TopicLimits, digest};
 use crate::dropped::DroppedRecords;
 use crate::plan::Checked;
@@ -14,6 +14,7 @@ use crate::run::ranges::Connection;
 use crate::run::settings::{DeadLetterSettings, Settings};
 use crate::run::shutdown::ShutdownSignal;
 use crate::run::{Config, table_sinks, topics};
+use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -28,7 +29,7 @@ const LIMITS_AGE_MS: i64 = 1_000;
 
 /// The counts as of the last commit.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct DeadLetterCounts {
     /// The dropped records since the start that a restart does not count again.
@@ -37,6 +38,8 @@ pub struct DeadLetterCounts {
     pub dropped_at_start: u64,
     /// The dead letters that are stored. None before they are loaded.
     pub stored: Option<u64>,
+    /// The record and the cause of one of them.
+    pub cause: Option<String>,
 }
 
 /// All writers of a worker share it.
@@ -52,6 +55,8 @@ pub struct DeadLetterQueue {
     pub limits: RefCell<LimitCache>,
     store: RefCell<Option<LetterStore>>,
     budget: RefCell<Option<Arc<MemoryBudget>>>,
+    /// See `copies`. The first letter loads them.
+    copies: RefCell<Option<SortedStore>>,
     sequence: Cell<u64>,
     /// The worker moves it into the engine's report.
     pub dropped: RefCell<DroppedRecords>,
@@ -77,6 +82,7 @@ impl DeadLetterQueue {
             limits: RefCell::new(LimitCache::new(config, settings.sink_configs.clone())),
             store: RefCell::default(),
             budget: RefCell::default(),
+            copies: RefCell::default(),
             sequence: Cell::default(),
             dropped: RefCell::default(),
         })
@@ -91,10 +97,16 @@ impl DeadLetterQueue {
         self.store.take();
     }
 
+    /// The next use loads the letters again, under this budget.
+    pub fn reload(&self, budget: Option<Arc<MemoryBudget>>) {
+        self.budget.replace(budget);
+        self.copies.take();
+        self.invalidate();
+    }
+
     /// Loads the limits, and the letters of the tasks' previous owners.
     pub fn open(&self, budget: Option<Arc<MemoryBudget>>) -> Result<()> {
-        self.budget.replace(budget);
-        self.invalidate();
+        self.reload(budget);
         self.sinks.keys().try_for_each(|topic| self.limits_of(topic, 0).map(drop))?;
         self.store().map(drop)
     }
@@ -165,6 +177,9 @@ impl DeadLetterQueue {
     ) -> Result<Option<DeadLetter>> {
         let (limits, now_ms) = (self.limits_of(record.topic, i64::MAX)?, self.clock.wall_ms());
         let rules = self.sinks.get(record.topic).copied().unwrap_or_default();
+        if rules.is_single_row && limits.is_compacted {
+            record.key.get_or_insert_default();
+        }
         let is_deletion = record.value.is_none() && (rules.is_table || limits.is_compacted);
         if rules.clamps_timestamps || is_deletion {
             record.timestamp_ms = limits.clamp(record.timestamp_ms, now_ms);
@@ -186,12 +201,10 @@ impl DeadLetterQueue {
             // The sink cannot have the key that is to be deleted.
             return row_id.map_or(Ok(()), |id| self.store()?.remove(&id, out));
         }
-        match (self.sinks[record.topic].is_strict, &row_id) {
-            (true, Some(id)) => self.settings.skipped.check(id, format_args!("{letter}"))?,
-            (true, None) => letter.check_skipped(&self.settings.skipped)?,
-            (false, _) => {}
-        }
         let deletes = row_id.is_some();
+        if self.sinks[record.topic].is_strict {
+            letter.check_skipped(&self.settings.skipped, deletes)?;
+        }
         self.dropped.borrow_mut().add_unwritable(&letter);
         let (id, version) = (row_id.unwrap_or_default(), self.sink_version(record.topic));
         self.add(
@@ -213,7 +226,9 @@ impl DeadLetterQueue {
             let content = digest(&entry.letter.to_json());
             entry.id = format!("{}-{sequence}-{content}", self.clock.wall_ms());
         }
-        if let Some(topic) = &self.settings.topic {
+        if let Some(topic) = &self.settings.topic
+            && !self.was_copied(topic, &entry.letter)?
+        {
             if !self.copy(topic, &entry.id, &entry.letter, out)? {
                 self.copy(topic, &entry.id, &entry.letter.truncated(), out)?;
             } else if entry.letter.sink.is_none() {
@@ -222,6 +237,21 @@ impl DeadLetterQueue {
             }
         }
         self.store()?.put(self.connection(), entry, out)
+    }
+
+    fn was_copied(&self, topic: &String, letter: &DeadLetter) -> Result<bool> {
+        let is_refill = self.cluster.supervision().is_some_and(|node| node.is_refill);
+        let Some(fingerprint) = letter.fingerprint().filter(|_| is_refill) else {
+            return Ok(false);
+        };
+        let mut loaded = self.copies.borrow_mut();
+        let copies = match &mut *loaded {
+            Some(copies) => copies,
+            none => {
+                none.insert(copies::load(self.connection(), topic, self.budget.borrow().as_ref())?)
+            }
+        };
+        Ok(copies.get(fingerprint.as_bytes())?.is_some())
     }
 
     /// Returns false if the topic does not accept the letter.

@@ -17,6 +17,7 @@ use wellhead_base::{Error, Result};
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{ProducerRecord, TopicPartition};
 
+const REMOVAL_BATCH_IDS: usize = if cfg!(test) { 2 } else { 1_000 };
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 512 << 10 };
 
 pub fn topic_name(application: &str) -> String {
@@ -41,8 +42,10 @@ pub struct Entry {
 pub struct LetterStore {
     topic: NewTopic,
     exists: bool,
-    /// By id: the offset, or -1 if it was written since the load, and the number of parts.
+    /// By id: the offset, or -1 if it was written since the load, the number of parts, the cause.
     index: SortedStore,
+    /// Only under a memory budget, where the index can spill.
+    keeps_causes: bool,
     pub len: u64,
     /// What was loaded, if an entry has another value of `dead.letter.replay`.
     pub due: Option<OffsetRanges>,
@@ -61,15 +64,22 @@ impl LetterStore {
         let ranges = connection.log_extents(found.keys().map(|t| TopicPartition::new(&**t, 0)))?;
         let (mut index, exists) = (SortedStore::default(), !found.is_empty());
         budget.inspect(|budget| _ = index.set_budget(budget, "of the dead letters"));
-        let mut store =
-            LetterStore { topic, exists, index, len: 0, due: None, replay: replay.into() };
+        let mut store = LetterStore {
+            topic,
+            exists,
+            index,
+            keeps_causes: budget.is_some(),
+            len: 0,
+            due: None,
+            replay: replay.into(),
+        };
         let mut is_due = false;
         connection.read(ranges.clone(), |set| {
             for record in set.iter() {
                 let Some(id) = record.key.filter(|key| !key.contains(&b'#')) else { continue };
                 let entry = record.value.and_then(|v| serde_json::from_slice::<Entry>(v).ok());
                 is_due |= entry.as_ref().is_some_and(|entry| entry.replay != replay);
-                store.set(id, entry.map(|entry| (record.offset, entry.parts)))?;
+                store.set(id, entry.as_ref().map(|entry| (record.offset, entry)))?;
             }
             Ok(())
         })?;
@@ -84,9 +94,29 @@ impl LetterStore {
         Ok(Some((rows::take_u64(from)? as i64, rows::take_u64(from)? as usize)))
     }
 
-    fn set(&mut self, id: &[u8], to: Option<(i64, usize)>) -> Result<()> {
+    /// The record and the cause of one letter.
+    pub fn cause(&self) -> Result<Option<String>> {
+        let mut cause = None;
+        if self.keeps_causes && self.len > 0 {
+            self.index.scan_from(&[], &[], &mut |_, value| {
+                cause = value
+                    .get(2 * size_of::<i64>()..)
+                    .map(|text| String::from_utf8_lossy(text).into());
+                Ok(false)
+            })?;
+        }
+        Ok(cause)
+    }
+
+    fn set(&mut self, id: &[u8], to: Option<(i64, &Entry)>) -> Result<()> {
         self.len = self.len + u64::from(to.is_some()) - u64::from(self.get(id)?.is_some());
-        let value = to.map(|(offset, parts)| [offset, parts as i64].map(i64::to_be_bytes).concat());
+        let value = to.map(|(offset, entry)| {
+            let mut value = [offset, entry.parts as i64].map(i64::to_be_bytes).concat();
+            if self.keeps_causes {
+                value.extend(entry.letter.to_string().bytes());
+            }
+            value
+        });
         self.index.apply(id, value.as_deref())
     }
 
@@ -114,7 +144,7 @@ impl LetterStore {
         entry.replay.clone_from(&self.replay);
         let value = serde_json::to_vec(&entry).expect("an entry is plain data");
         self.write(&entry.id, Some(&value), out)?;
-        self.set(entry.id.as_bytes(), Some((-1, entry.parts)))
+        self.set(entry.id.as_bytes(), Some((-1, &entry)))
     }
 
     pub fn remove(&mut self, id: &str, out: &mut Produce<'_>) -> Result<()> {
@@ -124,6 +154,28 @@ impl LetterStore {
         self.write_parts(id, &[], out)?;
         self.write(id, None, out)?;
         self.set(id.as_bytes(), None)
+    }
+
+    pub fn remove_if(
+        &mut self,
+        test: &dyn Fn(&str) -> Result<bool>,
+        out: &mut Produce<'_>,
+    ) -> Result<()> {
+        let mut from = Vec::new();
+        loop {
+            let mut ids = Vec::new();
+            self.index.scan_from(&[], &from, &mut |id, _| {
+                ids.push(id.to_vec());
+                Ok(ids.len() < REMOVAL_BATCH_IDS)
+            })?;
+            let Some(last) = ids.last() else { return Ok(()) };
+            from = [&last[..], &[0]].concat();
+            for id in ids.iter().filter_map(|id| str::from_utf8(id).ok()) {
+                if test(id)? {
+                    self.remove(id, out)?;
+                }
+            }
+        }
     }
 
     /// Deletes the parts that no entry followed, because a process without transactions crashed.

@@ -106,7 +106,10 @@ impl Deployer<'_> {
         let replay =
             Replay { nodes, repeats, tables: sinks.replayed_topics(), result: &mut result };
         let replayed_ms = self.connection.clock.wall_ms();
+        self.dead_letters.reload(options.budget.clone());
+        engine.track_rebuild_rejections(self.dead_letters.store()?.len > 0);
         self.replay(&mut engine, writer, observed, target, replay, &mut offsets)?;
+        let rejected = engine.take_rebuild_rejections()?;
         if self.was_compacted_during_replay(observed, target)? {
             return Ok(false);
         }
@@ -180,10 +183,12 @@ impl Deployer<'_> {
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
         let committed = if self.config.is_exactly_once() {
             self.transact(&|writer| {
+                self.update_letters(writer, observed, target, &rejected)?;
                 changes.write(writer)?;
                 self.commit_transaction(writer, observed, &offsets)
             })
         } else {
+            self.update_letters(writer, observed, target, &rejected)?;
             let written = changes.write(writer)?;
             let committed = cluster.commit_idle(application, &offsets);
             if committed.is_err() && !written.is_empty() {

@@ -5,6 +5,7 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, history_sources};
+use crate::advice;
 use crate::plan::properties::is_append_only;
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::table_sinks::sink_nodes;
@@ -49,6 +50,7 @@ impl Deployer<'_> {
                 return Err(self.expired_error(
                     &format!("it would repeat its output in {sink}"),
                     "start once with processing.guarantee=at_least_once to accept duplicates",
+                    advice::start_over,
                 ));
             }
         }
@@ -86,18 +88,27 @@ impl Deployer<'_> {
                 return Err(self.expired_error(
                     &format!("its state cannot be computed again from {}", source.topic),
                     "set state.rebuild=partial to start from the remaining records",
+                    advice::rebuild_partially,
                 ));
             }
         }
         Ok(())
     }
 
-    fn expired_error(&self, consequence: &str, alternative: &str) -> Error {
+    fn expired_error(
+        &self,
+        consequence: &str,
+        alternative: &str,
+        remedy: fn(&str) -> String,
+    ) -> Error {
         let application = &self.config.application;
         let text = format!(
             "the last offsets of {application} were deleted or have expired, and {consequence}. \
-             The state is unchanged. Set the group's offsets to where it stopped, {alternative}, \
-             or run `wellhead streams reset {application}`"
+             The state is unchanged. {}",
+            remedy(&format!(
+                "Set the group's offsets to where it stopped, {alternative}, or run `wellhead \
+                 streams reset {application}`"
+            ))
         );
         Error::new(Code::STATE, text)
     }

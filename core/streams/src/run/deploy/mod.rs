@@ -11,6 +11,7 @@ mod convert;
 mod discover;
 mod expired;
 mod joined_tables;
+mod letters;
 mod partial;
 mod reconcile;
 mod sink_diff;
@@ -33,6 +34,7 @@ use super::source_table::SourceTable;
 use super::table_sinks::{has_dead_letters, sink_nodes};
 use super::writer::RecordWriter;
 use super::{Config, Rebuild, topics};
+use crate::advice;
 use crate::engine::{Engine, EngineOptions, RepartitionMode};
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
@@ -181,10 +183,12 @@ impl Deployer<'_> {
         }
         let text = format!(
             "the state of {} must be rebuilt, which would repeat output because {cause}. The \
-             state is unchanged. After an edit, run one process of the previous topology until it \
-             has caught up. To accept duplicates, start once with \
-             processing.guarantee=at_least_once",
-            self.config.application
+             state is unchanged. {}",
+            self.config.application,
+            advice::start_over(
+                "After an edit, run one process of the previous topology until it has caught up. \
+                 To accept duplicates, start once with processing.guarantee=at_least_once"
+            )
         );
         Err(Error::new(Code::STATE, text))
     }
@@ -534,9 +538,12 @@ impl Deployer<'_> {
         let application = &self.config.application;
         let text = format!(
             "the store {store} of {application} must be rebuilt from its source topics: \
-             {reason}. But {obstacle}. The state is unchanged. Run the previous topology, set \
-             state.rebuild=partial to rebuild from the remaining records, run `wellhead \
-             streams reset {application}`, or use another application.id"
+             {reason}. But {obstacle}. The state is unchanged. {}",
+            advice::rebuild_partially(&format!(
+                "Run the previous topology, set state.rebuild=partial to rebuild from the \
+                 remaining records, run `wellhead streams reset {application}`, or use another \
+                 application.id"
+            ))
         );
         Error::new(Code::STATE, text)
     }
@@ -602,9 +609,11 @@ impl Deployer<'_> {
             repeats = above.iter().any(|at| matches!(plan.nodes[*at].kind, NodeKind::Move { .. }));
             if repeats && edited {
                 let text = format!(
-                    "{topic} holds rows of the previous topology that this one cannot \
-                     process. Run one process of the previous topology until it has caught \
-                     up, or run `wellhead streams reset {application}`"
+                    "{topic} holds rows of the previous topology that this one cannot process. {}",
+                    advice::start_over(&format!(
+                        "Run one process of the previous topology until it has caught up, or run \
+                         `wellhead streams reset {application}`"
+                    ))
                 );
                 return Err(Error::new(Code::STATE, text));
             }

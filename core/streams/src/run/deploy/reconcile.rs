@@ -6,6 +6,7 @@
 use super::sink_diff::{Changes, SinkDiff, SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, store_node};
+use crate::dead_letters::SinkRules;
 use crate::engine::{Engine, RepartitionMode};
 use crate::plan::properties::is_final;
 use crate::plan::{NodeKind, NodeOp, Window};
@@ -257,7 +258,8 @@ impl<'a> Reconciler<'a> {
 
     fn read_sink(&self, engine: &Engine, topic: &String) -> Result<Option<SinkRows>> {
         let mut contents = SinkRows::new(engine);
-        match contents.read(self.deployer.connection, topic) {
+        let rules = SinkRules::by_topic(&self.target.plan).remove(topic).unwrap_or_default();
+        match contents.read(self.deployer.connection, topic, rules.is_single_row) {
             Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
                 tracing::warn!(
                     "{}: {topic} may keep rows that its table no longer has. Allow READ on it",

@@ -124,13 +124,19 @@ impl SinkRows {
     }
 
     /// Adds a topic's committed records. Waits for its open transactions.
-    pub fn read(&mut self, connection: Connection<'_>, topic: &String) -> Result<()> {
+    pub fn read(
+        &mut self,
+        connection: Connection<'_>,
+        topic: &String,
+        is_single_row: bool,
+    ) -> Result<()> {
         let counts = topics::existing_among(connection.cluster, std::iter::once(topic))?;
         let partitions = partitions_of(topic, counts.get(topic).copied().unwrap_or(0));
         connection.read(connection.log_extents(partitions)?, |set| {
             set.iter().try_for_each(|r| {
                 let (partition, time, tag) = (set.partition, r.timestamp, commit_tag(&r));
-                self.put(SinkRow { topic, key: r.key, partition, time, value: r.value, tag })
+                let key = r.key.filter(|key| !is_single_row || !key.is_empty());
+                self.put(SinkRow { topic, key, partition, time, value: r.value, tag })
             })
         })
     }

@@ -3,8 +3,8 @@
 use super::cluster::Faults;
 use super::log::SimRecord;
 use super::{ALL, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
+use crate::advice::SKIP_ADVICE;
 use crate::build::Builder;
-use crate::dead_letters::SKIP_ADVICE;
 use crate::plan::Checked;
 use crate::run::pacing::TransactionTimeout;
 use std::collections::{BTreeMap, BTreeSet};

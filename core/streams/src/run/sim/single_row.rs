@@ -68,6 +68,10 @@ fn a_query_follows_the_updates_and_the_deletion_of_a_single_row() {
             let mut row = SimRecord { key: None, ..record("", v as u64, v, time) };
             row.value.take_if(|_| v == 3);
             application.append(&vec![(TopicPartition::new("in", i32::from(time == 1)), row)]);
+            if time == 2 {
+                application
+                    .write("in", SimRecord { value: None, ..record("former key", 0, 0, time) });
+            }
             application.churn();
             assert_eq!(result(&application), results[v as usize - 1], "{select} at {time}");
             application.stop_all();
@@ -75,9 +79,6 @@ fn a_query_follows_the_updates_and_the_deletion_of_a_single_row() {
                 application.idle(31);
             }
         }
-        // The next result has no key, which a broker rejects on a compacted topic.
-        application.world.set_config("out", "cleanup.policy", "delete");
-        application.world.set_config("out", "retention.ms", "-1");
         application.plan.replace(reader(kind, "sum(v + 10) AS n FROM total"));
         assert_eq!(result(&application), [11], "after {select}");
     });
@@ -85,7 +86,20 @@ fn a_query_follows_the_updates_and_the_deletion_of_a_single_row() {
 
 #[test]
 fn a_single_row_outlasts_a_crash_a_silence_and_edits() {
+    outlasts_a_crash_a_silence_and_edits(false);
+}
+
+#[test]
+fn a_single_row_has_the_empty_key_in_a_compacted_topic() {
+    outlasts_a_crash_a_silence_and_edits(true);
+}
+
+fn outlasts_a_crash_a_silence_and_edits(is_compacted: bool) {
     let application = program(0, &writer("sum(v) AS n FROM a HAVING sum(v) < 9"), 1, NONE);
+    if is_compacted {
+        application.settle();
+        application.world.set_config("out", "cleanup.policy", "compact");
+    }
     let set = |v| application.write("in", record("k", 0, v, 1));
     for (v, expected) in [(9, &[][..]), (5, &[5])] {
         application.settle();
@@ -110,5 +124,7 @@ fn a_single_row_outlasts_a_crash_a_silence_and_edits() {
         application.plan.replace(checked(&writer(select)));
         assert_eq!(result(&application), expected, "{select}");
     }
-    assert!(application.committed("out").iter().all(|record| record.key.is_none()));
+    assert!(
+        application.committed("out").iter().all(|record| record.key == is_compacted.then(Vec::new))
+    );
 }

@@ -29,6 +29,7 @@ pub struct DropState {
     /// Those of global tables.
     pub at_start: u64,
     stored: u64,
+    cause: Option<String>,
 }
 
 impl Worker {
@@ -61,18 +62,20 @@ impl Worker {
     /// Call it when all output of a commit has been written.
     pub(super) fn commit_dead_letters(&self, r: &mut WorkerState) -> Result<()> {
         self.write_dead_letters(r)?;
+        r.drops.cause = self.dead_letters.store()?.cause()?;
         (r.drops.committing, r.drops.stored) =
             (r.engine.settled_drops(), self.dead_letters.store()?.len);
         Ok(())
     }
 
     pub(super) fn publish_drops(&self, r: &mut WorkerState) {
-        let DropState { committing, committed, at_start, stored } = &mut r.drops;
+        let DropState { committing, committed, at_start, stored, cause } = &mut r.drops;
         committed.clone_from(committing);
         *self.status.dead_letter_counts.lock() = DeadLetterCounts {
             dropped: committed.total().saturating_sub(*at_start),
             dropped_at_start: *at_start,
             stored: Some(*stored),
+            cause: cause.clone(),
         };
     }
 

@@ -6,6 +6,7 @@
 
 use super::outage::is_outage;
 use super::{Worker, WorkerState};
+use crate::advice;
 use crate::engine::OutputBatch;
 use crate::run::commit_log::CommitRecord;
 use crate::run::transactions::is_group_error;
@@ -110,8 +111,11 @@ impl Worker {
         r.transaction.failures += 1;
         if r.transaction.failures >= FAILURES_MAX {
             let text = format!(
-                "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. If they \
-                 time out, raise transaction.timeout.ms"
+                "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. {}",
+                advice::choose(
+                    "If they time out, raise transaction.timeout.ms",
+                    "Check the owner's quotas and the load of the nodes"
+                )
             );
             return Err(Error::new(e.code, text));
         }

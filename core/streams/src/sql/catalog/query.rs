@@ -32,6 +32,7 @@ impl Catalog {
         let grace_ms = o.duration("grace")?;
         let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
         let history_ms = o.history_ms(kind)?;
+        o.suggest(self.query_options);
         o.finish()?;
         let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
         let (mut r, types) = self.plan_query(plan, q, cx)?;

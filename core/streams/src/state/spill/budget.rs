@@ -3,6 +3,7 @@
 
 use super::disk::DiskBudget;
 use super::file::{SpillFile, SpillTable};
+use crate::advice;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -82,9 +83,10 @@ impl MemoryBudget {
             return Ok(());
         }
         let remedy = if self.can_spill { "lower poll.records" } else { "set state.dir" };
+        let budget = advice::choose(&format!("budget, {remedy}"), "query's option memory");
         let text = format!(
             "the rows that wait for {topic} exceed the memory budget ({self:?}). Raise the \
-             budget, {remedy}, or use more selective keys or shorter windows"
+             {budget}, or use more selective keys or shorter windows"
         );
         Err(Error::new(Code::CRIT_SYS_RESOURCE, text))
     }

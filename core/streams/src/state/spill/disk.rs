@@ -1,5 +1,6 @@
 //! The disk budget of a spill file (`state.disk.max.bytes`).
 
+use crate::advice;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 
@@ -30,9 +31,10 @@ impl DiskBudget {
     /// Checks that a file of `len` bytes may grow by `bytes`.
     pub fn check_growth(&self, len: u64, bytes: u64) -> Result<()> {
         if let Some(max_bytes) = self.max_bytes.filter(|max_bytes| len + bytes > *max_bytes) {
+            let limit = advice::choose("state.disk.max.bytes", "the query's option disk or memory");
             let text = format!(
                 "spilled state and output exceed the disk budget of {max_bytes} bytes. Raise \
-                 state.disk.max.bytes, or use more selective keys or shorter windows"
+                 {limit}, or use more selective keys or shorter windows"
             );
             return Err(Error::new(Code::CRIT_SYS_RESOURCE, text));
         }

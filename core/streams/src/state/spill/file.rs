@@ -6,6 +6,7 @@
 use super::disk::DiskBudget;
 use super::filter::KeyFilter;
 use super::{Change, MemoryBudget, OnEntry};
+use crate::advice;
 use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree};
 use crate::state::rows::{self, Rows};
 use parking_lot::Mutex;
@@ -92,10 +93,16 @@ impl SpillFile {
         let text = match e.kind() {
             _ if damaged => format!("the spill file in {dir} is damaged: {e}. Check the disk"),
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => format!(
-                "cannot spill state to {dir}: the disk is full. Free some space, move state.dir \
-                 or raise state.max.bytes; the committed state is intact"
+                "cannot spill state to {dir}: the disk is full. {}",
+                advice::check_disk(
+                    "Free some space, move state.dir or raise state.max.bytes; the committed \
+                     state is intact"
+                )
             ),
-            _ => format!("cannot spill state to {dir}: {e}. Check state.dir"),
+            _ => format!(
+                "cannot spill state to {dir}: {e}. {}",
+                advice::check_disk("Check state.dir")
+            ),
         };
         self.failure.get_or_init(|| (Error::new(Code::FS, text), damaged)).0.clone()
     }

@@ -1,0 +1,58 @@
+//! The remedies in errors. A program has properties and commands; a stored query has statements.
+//!
+//! The front end is a property of the worker thread. A stored query has a memory budget, so all its
+//! processing is on that thread.
+
+use std::cell::RefCell;
+use wellhead_base::{Code, Error};
+
+/// A stored query's status has room for an error of this length, and for one more sentence.
+const STORED_ERROR_CHARS_MAX: usize = 900;
+/// In a program's error, it precedes the name of the record.
+pub const SKIP_ADVICE: &str = ". To skip it, set dead.letter.skip=";
+
+thread_local! {
+    /// Its name as a SQL identifier.
+    static STORED_QUERY: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Declares that this thread runs a stored query.
+pub fn set_stored_query(name: &str) {
+    let is_plain = name.starts_with(char::is_alphabetic)
+        && name.chars().all(|c| c.is_alphanumeric() || c == '_');
+    let quoted = || format!("\"{}\"", name.replace('"', "\"\""));
+    STORED_QUERY.set(Some(if is_plain { name.to_owned() } else { quoted() }));
+}
+
+pub fn choose(for_program: &str, for_stored_query: &str) -> String {
+    let is_stored = STORED_QUERY.with_borrow(Option::is_some);
+    if is_stored { for_stored_query } else { for_program }.to_owned()
+}
+
+/// The remedy for state that cannot be used.
+pub fn start_over(for_program: &str) -> String {
+    choose(
+        for_program,
+        "Restore the previous statement if it was replaced, or start over: DROP it with DELETE \
+         TOPIC, and create it again",
+    )
+}
+
+/// The remedy for state that cannot be rebuilt from all of its input.
+pub fn rebuild_partially(for_program: &str) -> String {
+    choose(for_program, "Replace it WITH (backfill = false), or DROP it with DELETE TOPIC")
+}
+
+pub fn check_disk(for_program: &str) -> String {
+    choose(for_program, "Check the disk of the node's data directory, and its free space")
+}
+
+/// An error that says how to skip the record with this name.
+pub fn skippable(code: Code, problem: &str, record: &str) -> Error {
+    let Some(query) = STORED_QUERY.with_borrow(Clone::clone) else {
+        return Error::new(code, format!("{problem}{SKIP_ADVICE}{record}"));
+    };
+    let remedy = format!(". To skip the record, run SKIP '{record}' IN {query}");
+    let problem = problem.chars().take(STORED_ERROR_CHARS_MAX.saturating_sub(remedy.len()));
+    Error::new(code, problem.collect::<String>() + &remedy)
+}

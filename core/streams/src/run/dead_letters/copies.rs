@@ -1,0 +1,32 @@
+//! The letters that `dead.letter.topic` already has. A refill reads all input again, and must not
+//! copy its predecessor's letters a second time.
+
+use crate::dead_letters::DeadLetter;
+use crate::run::ranges::{Connection, partitions_of};
+use crate::run::topics;
+use crate::state::Store;
+use crate::state::sorted::SortedStore;
+use crate::state::spill::MemoryBudget;
+use std::sync::Arc;
+use wellhead_base::{Code, Result};
+
+/// The fingerprints of the committed copies. It is empty if the topic may not be read.
+pub fn load(
+    connection: Connection<'_>,
+    topic: &String,
+    budget: Option<&Arc<MemoryBudget>>,
+) -> Result<SortedStore> {
+    let mut copies = SortedStore::default();
+    budget.inspect(|budget| _ = copies.set_budget(budget, "of the dead letters' copies"));
+    let counts = topics::existing_among(connection.cluster, std::iter::once(topic))?;
+    let partitions = partitions_of(topic, counts.get(topic).copied().unwrap_or(0));
+    let read = connection.read(connection.extents(partitions)?, |set| {
+        let fingerprint = |json| serde_json::from_slice::<DeadLetter>(json).ok()?.fingerprint();
+        let mut found = set.values().flatten().filter_map(fingerprint);
+        found.try_for_each(|fingerprint| copies.apply(fingerprint.as_bytes(), Some(&[])))
+    });
+    match read {
+        Err(e) if e.code != Code::TOPIC_AUTHORIZATION_FAILED => Err(e),
+        _ => Ok(copies),
+    }
+}
