@@ -349,6 +349,7 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 	cd python && WELLHEAD_FRONT_END_SEEDS=1000:300 $(PY) -m pytest -q tests/test_sql_differential.py
 	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
 		$(PY) -m pytest -q tests/interop/test_faults.py tests/interop/test_kill.py
+	WELLHEAD_EVENT_STORE_ROUNDS=20 $(PY) -m pytest -q tests/interop/test_event_store_faults.py
 
 soak-border: lib venv-test wheel asan ## Go's checkers, and 10,000 opens and closes of everything
 	cd go && WELLHEAD_LEAK_ROUNDS=10000 \

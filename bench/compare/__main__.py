@@ -17,6 +17,7 @@ import clients
 import cluster
 import common
 import engines
+import event_store
 import groups
 import growth
 import idle
@@ -57,6 +58,7 @@ PARTS: dict[str, dict[str, Figure]] = {
         transactions.transaction_failover,
     ),
     "groups": by_name(groups.rebalances, groups.queues),
+    "event-store": by_name(event_store.conditional_appends, event_store.key_reads),
     "clients": of_module(clients.measure, *clients.FIGURES),
     "package": of_module(package.measure, "import"),
     "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark)

@@ -34,7 +34,7 @@ fn producer(bootstrap: &str) -> Result<Producer> {
     ])
 }
 
-fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
+pub fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
     loop {
         match p.send(r) {
             Ok(()) => return Ok(()),
@@ -46,7 +46,7 @@ fn send(p: &Producer, r: &ProducerRecord<'_>) -> Result<()> {
     }
 }
 
-fn delivered(p: &Producer) -> Result<()> {
+pub fn delivered(p: &Producer) -> Result<()> {
     let left = p.flush(Duration::from_secs(120));
     if left > 0 {
         Err(Error::invalid_arg(format!("{left} records were not delivered")))

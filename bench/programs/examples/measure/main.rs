@@ -1,4 +1,4 @@
-//! Benchmarks streams applications; `make compare ONLY=streams` runs it beside other engines. Each
+//! Benchmarks streams applications and the event store; `make compare` runs it beside rivals. Each
 //! measurement prints one JSON line.
 //!
 //! - `generate BOOTSTRAP TOPIC RECORDS PARTITIONS [KEYS]` writes 66-byte JSON records.
@@ -13,7 +13,11 @@
 //! - `restore BOOTSTRAP TOPIC RECORDS` measures the restore of a count by key.
 //! - `app WORKLOAD BOOTSTRAP TOPIC` runs until it is killed.
 //! - `latency SIDE BOOTSTRAP FROM TO RATE SECONDS` measures the latency from topic FROM to TO.
+//! - `append BOOTSTRAP RUN WRITERS EVENTS_PER_KEY SECONDS` measures conditional appends.
+//! - `fill BOOTSTRAP TOPIC EVENTS BATCH_BYTES CODEC` writes 20 events for each key.
+//! - `read BOOTSTRAP TOPIC EVENTS ROUND` measures reads of those keys.
 
+mod event_store;
 mod generate;
 mod latency;
 mod work;
@@ -43,9 +47,16 @@ fn main() {
         ["latency", side, bootstrap, from, to, rate, seconds] => {
             latency::latency(side, bootstrap, from, to, rate, seconds)
         }
-        _ => Err(Error::invalid_arg(
-            "generate | topic | run | member | restore | app | latency: see the head of main.rs",
-        )),
+        ["append", bootstrap, run, writers, per_key, seconds] => {
+            event_store::append(bootstrap, run, writers, per_key, seconds)
+        }
+        ["fill", bootstrap, topic, events, batch, codec] => {
+            event_store::fill(bootstrap, topic, events, batch, codec)
+        }
+        ["read", bootstrap, topic, events, round] => {
+            event_store::read(bootstrap, topic, events, round)
+        }
+        _ => Err(Error::invalid_arg("unknown arguments: see the head of main.rs")),
     };
     if let Err(e) = done {
         eprintln!("{e}");
