@@ -5,6 +5,7 @@ use super::commit_log::{self, CommitLog, latest_versions, version_of};
 use super::deploy::{
     has_lost_records, missing_records, needs_history, reordered_table, replay_caveat,
 };
+use super::key_comparison::{self, KEYS_PER_PASS, PASSES_MAX};
 use super::lookup::endpoints_topic;
 use super::manifest::{
     self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
@@ -275,29 +276,28 @@ impl Applications {
         Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
     }
 
-    /// Whether a table lacks a key that another has. Compares hashes of the other's first million.
+    /// Whether a table lacks a key that another has. Fails if the other has too many keys.
     #[doc(hidden)]
     pub fn lacks_keys(&self, table: &str, other: &str) -> Result<bool> {
-        const KEYS_MAX: usize = 1_000_000;
-        let (connection, mut is_missing) = (self.connection(), BTreeMap::new());
+        let connection = self.connection();
         let counts = topics::existing(connection.cluster)?;
-        for topic in [other, table] {
+        let found = key_comparison::lacks_keys(table, other, KEYS_PER_PASS, &|topic, each| {
             let partitions = partitions_of(topic, counts.get(topic).copied().unwrap_or(0));
             connection.read(connection.extents(partitions)?, |set| {
                 for record in set.iter() {
-                    let key = wellhead_base::fnv::hash(&[record.key.unwrap_or_default()]);
-                    if topic == table {
-                        is_missing.entry(key).and_modify(|m| *m = record.value.is_none());
-                    } else if record.value.is_none() {
-                        is_missing.remove(&key);
-                    } else if is_missing.len() < KEYS_MAX {
-                        is_missing.insert(key, true);
-                    }
+                    let hash = wellhead_base::fnv::hash(&[record.key.unwrap_or_default()]);
+                    each(hash, record.value.is_none());
                 }
                 Ok(())
-            })?;
-        }
-        Ok(is_missing.into_values().any(|is_missing| is_missing))
+            })
+        })?;
+        found.ok_or_else(|| {
+            Error::invalid_arg(format!(
+                "{other} has over {} keys, too many to check that {table} replaces all of its \
+                 rows. Give the sink another table, or drop the sink and create it again",
+                KEYS_PER_PASS * PASSES_MAX
+            ))
+        })
     }
 
     /// The committed offsets, without those of the sources that this `state.version` replaces.

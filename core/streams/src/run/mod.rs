@@ -21,6 +21,7 @@ mod handle;
 #[doc(hidden)]
 pub mod history;
 mod input;
+mod key_comparison;
 mod lookup;
 mod manifest;
 mod pacing;
