@@ -572,6 +572,17 @@ def test_a_sink_keeps_the_rows_and_columns_of_others(s: Setup) -> None:
         s.expect_rows("mixed", *rows)
 
 
+def test_an_edit_warns_of_a_stale_column_in_a_users_table(s: Setup) -> None:
+    table = "CREATE OR REPLACE TABLE owned AS SELECT item, count(*) n {} FROM tabs GROUP BY item"
+    s.postgres.execute("CREATE TABLE owned (item text PRIMARY KEY, n int, total int, note text)")
+    s.create("STREAM tabs (item string, cents int)")
+    s.sql(f"INSERT INTO tabs VALUES ('tea', 2); {table.format(', sum(cents) total')}")
+    s.sinks("owned", "db")
+    s.expect_rows("owned", ("tea", 1, 2, None))
+    s.sql(table.format(""))
+    s.expect_status("owned_db", "running", "column(s) total, whose values in owned are now stale")
+
+
 def test_a_timestamp_that_readers_cannot_convert_is_a_dead_letter(s: Setup) -> None:
     s.create("STREAM nanos (t timestamp, o struct<l list<timestamp>>)")
     far = 1798736870 * 10**9

@@ -144,8 +144,7 @@ pub fn is_created_by_sink(session: &mut Session, table: &Table) -> Result<bool> 
     )
 }
 
-/// Follows a change from the `old` columns, in a table that a sink has created. Returns whether it
-/// has added a column.
+/// Follows a change from the `old` columns, or warns. Returns whether it has added a column.
 pub fn migrate(
     session: &mut Session,
     table: &Table,
@@ -153,9 +152,48 @@ pub fn migrate(
     is_shared: bool,
     next: &mut Checkpoint,
 ) -> Result<bool> {
-    if !is_created_by_sink(session, table)? {
-        return Ok(false);
+    let mut warnings = Vec::new();
+    let has_added = is_created_by_sink(session, table)?
+        && alter_columns(session, table, old, is_shared, &mut warnings)?;
+    let stale = stale_columns(&describe(session, table)?, table, old).join(", ");
+    if !stale.is_empty() {
+        warnings.insert(
+            0,
+            format!(
+                "the source no longer has the column(s) {stale}, whose values in {} are now stale: \
+             drop them there, or restore them in the source",
+                table.name
+            ),
+        );
     }
+    if !warnings.is_empty() {
+        next.warn(&warnings.join("; "));
+    }
+    Ok(has_added)
+}
+
+/// The columns that the sink has written, and that its upserts no longer update.
+fn stale_columns<'a>(
+    existing: &Attributes,
+    table: &Table,
+    old: &'a BTreeMap<String, String>,
+) -> Vec<&'a str> {
+    let is_stale = |name: &&str| {
+        !table.key.is_empty()
+            && existing.get(*name).is_some_and(|a| !a.is_generated && !a.is_identity)
+            && table.columns.iter().all(|column| column.name != *name)
+    };
+    old.keys().map(String::as_str).filter(is_stale).collect()
+}
+
+/// Alters a table that a sink has created. Returns whether it has added a column.
+fn alter_columns(
+    session: &mut Session,
+    table: &Table,
+    old: &BTreeMap<String, String>,
+    is_shared: bool,
+    warnings: &mut Vec<String>,
+) -> Result<bool> {
     let (existing, qualified) = (describe(session, table)?, &table.qualified);
     let mut added = table.columns.iter().filter(|column| !existing.contains_key(&column.name));
     for column in added.clone() {
@@ -185,7 +223,7 @@ pub fn migrate(
         })?;
         match outcome {
             Err(e) if [ROW_REJECTED, NOT_ALTERABLE].contains(&e.code) => {
-                next.warn(&format!("the column {name} stays as it was: {}", e.message()));
+                warnings.push(format!("the column {name} stays as it was: {}", e.message()));
             }
             outcome => outcome?,
         }
