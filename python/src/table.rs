@@ -224,6 +224,9 @@ impl TopicBatchReader {
                 let mut query =
                     SelectionQuery::open(&admin, &plan, node, sources, &client, timeout)?;
                 let rows = query.read(true, &mut || !exit::is_finalizing())?;
+                for warning in query.take_warnings() {
+                    tracing::warn!("{warning}");
+                }
                 self.dropped.get().store(query.dropped_records());
                 self.ready.extend(rows.map(|rows| self.export(&rows)).transpose()?);
                 return Ok(true);

@@ -2,6 +2,7 @@
 
 import datetime
 import random
+import subprocess
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -224,6 +225,65 @@ def test_stored_tables(node: Node) -> None:
         assert queries.get("totals", "ann", as_of=ago(4)) == {"k": "ann", "n": 3}
         with pytest.raises(ValueError, match="edited or rebuilt"):
             queries.get("totals", "ann", as_of=ago(6))
+
+        # A new type refills the topic, which writes the history again.
+        queries.execute(define.format("60 days", "sum").replace("(n)", "(n)::text"))
+        assert queries.get("totals", "ann", as_of=ago(6)) == {"k": "ann", "n": "16"}
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("group", ["k", "shop"])
+def test_an_aggregate_of_a_backlog_is_exact_or_refused(node: Node, group: str) -> None:
+    source, table, rng = f"sales_{group}", f"by_{group}", random.Random(71)
+    events = [
+        (rng.choice("abcdef"), {"shop": rng.choice("abc"), "n": rng.randrange(99)}, ago(20) + i)
+        for i in range(200)
+    ]
+    select = f"SELECT {group} AS g, sum(n) + 1 AS n, max(n) AS top FROM {source}"
+    with wellhead.QueryClient(node.broker) as queries:
+        queries.execute(
+            f"CREATE STREAM {source} (k string KEY, shop string, n int) WITH (partitions = 3)"
+        )
+        node.write(source, events[:100])
+        queries.execute(f"CREATE TABLE {table} WITH (history = '30 days') AS {select} GROUP BY 1")
+        queries.catch_up()
+        queries.execute(f"PAUSE {table}")
+        node.write(source, [*events[100:], ("a", {"shop": "a", "n": 0}, ago(20) + 160)])
+        queries.execute(f"RESUME {table}")
+        for time_ms in (ago(20) + i for i in (0, 50, 159, 199)):
+            found = text_rows(row.values() for row in queries.find(table, as_of=time_ms))
+            exact = f"{select} WHERE _timestamp <= to_timestamp_millis({time_ms}) GROUP BY 1"
+            assert sorted(found) == sorted(node.rows("streams", exact))
+        assert queries.get(table, "b", as_of=ago(20) + 160)
+        with pytest.raises(ValueError, match=r"no version for the times.*WHERE _timestamp"):
+            queries.find(table, as_of=ago(20) + 160)
+
+
+@pytest.mark.filterwarnings("error")
+def test_merged_versions_cause_a_warning(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+    warning, history = "may have missing or stale rows", "WITH (history = '30 days')"
+    counts = "AS SELECT page, count(*) AS n FROM hits GROUP BY page"
+    with wellhead.QueryClient(node.broker) as queries:
+        queries.execute("CREATE STREAM hits (page string) WITH (partitions = 2)")
+        node.write("hits", [("k", {"page": "a"}, NOW_MS - ms) for ms in (9, 7)])
+        queries.execute(f"""CREATE TABLE plain {counts};
+            CREATE TABLE filtered {history} {counts} HAVING count(*) > 1""")
+        queries.catch_up()
+        queries.execute(f"""CREATE OR REPLACE TABLE plain {history} {counts};
+            CREATE TABLE chained {history} AS SELECT page, n FROM plain""")
+        node.write("hits", [("k", {"page": "a"}, NOW_MS - ms) for ms in (5, 3)])
+        assert queries.get("plain", "a", as_of=NOW_MS - 4) == {"page": "a", "n": 3}
+        for table, ms in [("plain", 8), ("filtered", 4), ("chained", 4)]:
+            with pytest.warns(RuntimeWarning, match=warning):
+                queries.find(table, as_of=NOW_MS - ms)
+    sql = f"SELECT sum(n) FROM plain {AS_OF} {NOW_MS - 8}"
+    for engine in ("package", "streams"):
+        assert warning in str(node.run(engine, sql))
+    command = node.command_line("sql", "-e", sql)
+    assert warning in subprocess.run(command, capture_output=True, text=True, timeout=120).stderr
+    caplog.clear()
+    wellhead.table("plain", bootstrap=node.broker, as_of=NOW_MS - 8).to_arrow()
+    wait_until(lambda: warning in caplog.text)
 
 
 @pytest.mark.parametrize("flags", [[], ["--server"]])

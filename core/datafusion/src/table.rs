@@ -215,10 +215,13 @@ impl Source {
         cluster: &Cluster,
         topic: &Arc<Topic>,
         parts: &[PartitionRange],
+        warnings: &QueryWarnings,
         keep_waiting: &dyn Fn() -> bool,
     ) -> Result<Option<RecordSet>> {
         if let Source::New = self {
-            *self = Source::Open(RecordReader::open(cluster, topic, parts).map_err(external)?);
+            *self = Source::Open(
+                RecordReader::open(cluster, topic, parts, warnings).map_err(external)?,
+            );
         }
         let Source::Open(reader) = self else { return Ok(None) };
         let next = reader.next(keep_waiting).map_err(external)?;
@@ -269,6 +272,7 @@ impl PartitionStream for TopicPartitionStream {
         let batch_rows = ctx.session_config().batch_size();
         let (cluster, topic, limit) = (self.cluster.clone(), self.topic.clone(), self.limit);
         let (parts, source) = self.source();
+        let warnings = self.warnings.clone();
         let decoding = RecordDecoder::new(
             &self.topic,
             &self.columns,
@@ -279,7 +283,7 @@ impl PartitionStream for TopicPartitionStream {
             let mut decoding = decoding.map_err(external)?;
             let next = || {
                 let mut source = source.lock().unwrap_or_else(PoisonError::into_inner);
-                source.next(&cluster, &topic, &parts, &|| !tx.is_closed())
+                source.next(&cluster, &topic, &parts, &warnings, &|| !tx.is_closed())
             };
             let send = |batch| {
                 split(batch, schema.clone(), batch_rows).all(|part| tx.blocking_send(part).is_ok())

@@ -207,13 +207,14 @@ impl Cluster {
 pub enum RecordReader {
     Empty,
     Scan(Box<Reader>),
-    Selection(Box<SelectionReader>, VecDeque<RecordSet>),
+    Selection(Box<SelectionReader>, VecDeque<RecordSet>, QueryWarnings),
 }
 impl RecordReader {
     pub fn open(
         cluster: &Cluster,
         topic: &Arc<Topic>,
         parts: &[PartitionRange],
+        warnings: &QueryWarnings,
     ) -> Result<RecordReader> {
         let (Cluster { admin, timeout, .. }, name) = (cluster, topic.source.topic.as_str());
         let ranges = if topic.selection.as_of_ms.is_some() {
@@ -228,19 +229,22 @@ impl RecordReader {
         };
         let reader =
             SelectionReader::new(admin, &topic.source, &topic.selection, ranges, *timeout)?;
-        Ok(RecordReader::Selection(reader.into(), VecDeque::new()))
+        Ok(RecordReader::Selection(reader.into(), VecDeque::new(), warnings.clone()))
     }
     /// See [`Reader::next`].
     pub fn next(&mut self, keep_waiting: &dyn Fn() -> bool) -> Result<Option<RecordSet>> {
         match self {
             RecordReader::Empty => Ok(None),
             RecordReader::Scan(reader) => reader.next(keep_waiting),
-            RecordReader::Selection(reader, ready) => {
+            RecordReader::Selection(reader, ready, warnings) => {
                 while ready.is_empty()
                     && keep_waiting()
                     && let Some((_, sets, _)) = reader.next_page()?
                 {
                     ready.extend(sets);
+                }
+                if let Some(warning) = reader.take_warning() {
+                    warnings.note(warning);
                 }
                 Ok(ready.pop_front())
             }

@@ -55,7 +55,7 @@ impl Engine for StreamsEngine {
             schema,
             input,
             dropped: DroppedRecords::default(),
-            warning,
+            warnings: warning.into_iter().collect(),
         }))
     }
 }
@@ -107,7 +107,7 @@ struct BoundedRows {
     schema: Arc<Schema>,
     input: Input,
     dropped: DroppedRecords,
-    warning: Option<String>,
+    warnings: Vec<String>,
 }
 
 impl BoundedRows {
@@ -123,7 +123,9 @@ impl BoundedRows {
                 (Some(driver.table(self.plan.node)?), driver.dropped_records())
             }
             Input::Selection(query) => {
-                (query.read(is_whole, keep_waiting)?, query.dropped_records())
+                let rows = query.read(is_whole, keep_waiting)?;
+                self.warnings.extend(query.take_warnings());
+                (rows, query.dropped_records())
             }
             Input::Scan(query) if is_whole || query.is_table() => {
                 is_whole = true;
@@ -201,6 +203,11 @@ impl ResultStream for BoundedRows {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.dropped.entries().iter().map(ToString::to_string).chain(self.warning.clone()).collect()
+        self.dropped
+            .entries()
+            .iter()
+            .map(ToString::to_string)
+            .chain(self.warnings.clone())
+            .collect()
     }
 }

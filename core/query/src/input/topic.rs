@@ -58,8 +58,8 @@ impl TopicScan {
             let time = topic.find("_timestamp").filter(|at| merges && *at >= topic.declared());
             let columns = [columns, time.as_slice()].concat();
             let records = Box::new(Records {
-                decoder: RecordDecoder::new(topic, &columns, filter, warnings)?,
-                reader: RecordReader::open(cluster, topic, &parts)?,
+                decoder: RecordDecoder::new(topic, &columns, filter, warnings.clone())?,
+                reader: RecordReader::open(cluster, topic, &parts, &warnings)?,
             });
             match time {
                 _ if !is_stream => State::Table(records),

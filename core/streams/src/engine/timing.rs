@@ -199,6 +199,7 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
     let n = &plan.nodes[at];
     waits(plan, at).is_some()
         || depends_on_arrival(plan, at)
+        || plan.is_versioned_aggregate(at)
         || stream_join(plan, at) == Some(Kind::Table)
         || match &n.kind {
             NodeKind::Plan(NodeOp::Aggregate(a)) => {

@@ -14,8 +14,9 @@ use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, nth_deadline};
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
+use crate::headers::Headers;
 use crate::keys::{KeyRange, Smallest};
-use crate::plan::{Aggregate, CheckedNode, Emit, Rules, Window};
+use crate::plan::{Aggregate, CheckedNode, Emit, INPUT_TIME_HEADER, Rules, Window};
 use crate::state::rows::{self, Layout, Rows};
 use crate::state::{DirtySlots, KeyIndex, Store};
 use crate::types::{Schema, Type};
@@ -59,6 +60,8 @@ pub struct GroupBy {
     stream_time: i64,
     hold: i64,
     emit_old_values: bool,
+    /// Each result gets `INPUT_TIME_HEADER`.
+    emit_input_times: bool,
     /// The keys of deleted groups, for the changelog.
     tombstones: Vec<Vec<u8>>,
     old_values: BTreeMap<(i64, u32), Vec<u8>>,
@@ -107,6 +110,7 @@ impl GroupBy {
             stream_time: NEVER,
             hold: i64::MAX,
             emit_old_values: readers.before,
+            emit_input_times: false,
             tombstones: Vec::new(),
             old_values: BTreeMap::new(),
             keys: Rows::default(),
@@ -115,6 +119,10 @@ impl GroupBy {
 
     pub(crate) fn with_rules(self, rules: Rules) -> GroupBy {
         GroupBy { columns: self.columns.with_rules(rules), ..self }
+    }
+
+    pub(crate) fn with_input_times(self, emit_input_times: bool) -> GroupBy {
+        GroupBy { emit_input_times, ..self }
     }
 
     /// Whether its only group has a result even without rows.
@@ -458,6 +466,15 @@ impl GroupBy {
     }
 }
 
+fn add_time_headers(chunk: Chunk) -> Chunk {
+    let times: Vec<String> = chunk.times.iter().map(i64::to_string).collect();
+    let headers = Headers::of(times.iter().enumerate().map(|(row, time)| {
+        let own = chunk.headers.iter().flat_map(move |headers| headers.get(row));
+        own.chain([(INPUT_TIME_HEADER, Some(time.as_bytes()))])
+    }));
+    chunk.with_headers(headers)
+}
+
 impl WindowState {
     fn get_or_create<'a>(
         windows: &'a mut WindowStates,
@@ -529,6 +546,7 @@ impl Operator for GroupBy {
             return self.table_changes(&chunk, &args, cx);
         }
         if self.spec.window.is_none() {
+            let chunk = if self.emit_input_times { add_time_headers(chunk) } else { chunk };
             return self.add_to_window(0, &chunk, &args, None, None, cx);
         }
         // Assign rows to windows. Input is mostly in time order, so runs of rows share a pane.

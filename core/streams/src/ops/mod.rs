@@ -49,7 +49,7 @@ use crate::chunk::{Chunk, Op};
 use crate::dropped::{self, DropReason, DroppedRecords, Example};
 use crate::keys::KeyRange;
 use crate::plan::{
-    Aggregate, Checked, CheckedNode, Edge, Kind, Matches, NodeKind, NodeOp, Rules, Window,
+    Aggregate, Checked, CheckedNode, Edge, Emit, Kind, Matches, NodeKind, NodeOp, Rules, Window,
 };
 use crate::state::{Store, TableStore};
 use std::collections::HashMap;
@@ -351,7 +351,7 @@ pub(crate) fn build_operator(
 
     match &node.kind {
         NodeKind::Plan(NodeOp::Aggregate(a)) => {
-            build_aggregate(node, a.clone(), input, readers, rules)
+            build_aggregate(node, a.clone(), input, readers, rules, plan.is_versioned_aggregate(at))
         }
         NodeKind::Plan(NodeOp::Process { function, .. }) => {
             let make = functions
@@ -409,7 +409,11 @@ fn build_aggregate(
     input: &CheckedNode,
     readers: Readers,
     rules: Rules,
+    is_versioned: bool,
 ) -> Result<Box<dyn Operator>> {
+    if is_versioned {
+        spec.emit = Emit::Every;
+    }
     for (_, agg) in &mut spec.columns {
         // It interpolates in SQL, as over a table. Both functions have the same state.
         if rules == Rules::Standard && agg.function == "approx_quantile" {
@@ -419,7 +423,9 @@ fn build_aggregate(
     let (schema, table) = (&input.schema, input.shape == Kind::Table);
     Ok(match spec.window {
         None | Some(Window::Tumbling { .. } | Window::Hopping { .. }) => Box::new(
-            aggregate::GroupBy::new(node, &spec, schema, table, readers)?.with_rules(rules),
+            aggregate::GroupBy::new(node, &spec, schema, table, readers)?
+                .with_rules(rules)
+                .with_input_times(is_versioned),
         ),
         Some(Window::Session { .. }) => {
             Box::new(sessions::SessionWindows::new(node, &spec, schema, readers, rules)?)

@@ -15,6 +15,7 @@ mod json;
 mod names;
 pub(crate) mod properties;
 mod relational;
+mod versioning;
 mod warnings;
 
 #[doc(inline)]
@@ -32,6 +33,7 @@ pub use properties::TimeAttribute;
 pub use relational::{
     Frame, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction, UnboundedJoin, Unnest,
 };
+pub(crate) use versioning::INPUT_TIME_HEADER;
 
 use crate::expr::Expr;
 use crate::format::Format;

@@ -4,6 +4,7 @@ use super::port::Consumer;
 use super::sink_audit::COMMIT_HEADER;
 use crate::engine::{DecodedBatch, Engine, InputBatch};
 use crate::headers::Headers;
+use crate::plan::INPUT_TIME_HEADER;
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_client::{Event, RecordSet, TopicPartition};
@@ -61,7 +62,8 @@ pub(super) fn with_input_batch<R>(
 ) -> R {
     let set = set.slice(0..n);
     let (keys, values): (Vec<_>, Vec<_>) = (set.keys().collect(), set.values().collect());
-    let headers = set.iter().map(|r| r.headers().filter(|(name, _)| *name != COMMIT_HEADER));
+    let is_internal = |name: &str| matches!(name, COMMIT_HEADER | INPUT_TIME_HEADER);
+    let headers = set.iter().map(|r| r.headers().filter(|(name, _)| !is_internal(name)));
     let headers = if set.has_headers() { Headers::of(headers) } else { None };
     f(&InputBatch {
         keys: &keys,

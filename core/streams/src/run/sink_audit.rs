@@ -22,7 +22,7 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_client::{ProducerRecord, RecordRef, TopicPartition};
 
 /// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit. A
-/// reconciliation writes `WRITER.rebuilt=MS`.
+/// reconciliation writes `WRITER.rebuilt=MS`. A null value only marks the topic as computed.
 pub const COMMIT_HEADER: &str = "wh.commit";
 
 /// How far the sinks are free of one partition number's stale rows.

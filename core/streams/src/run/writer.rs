@@ -14,7 +14,7 @@ use super::sink_audit::COMMIT_HEADER;
 use super::transactions::{Transactions, is_group_error, is_permanent};
 use crate::dead_letters::RecordPosition;
 use crate::engine::{Engine, OutputBatch, TaskId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +40,9 @@ pub struct RecordWriter {
     pub sequence: CommitSequence,
     /// See `sink_audit::writer_ids`. Empty if output is not tagged.
     writer_ids: BTreeMap<String, String>,
+    /// Without tags, the last record of each batch marks these topics as computed, for reads as of
+    /// a time. Compaction keeps the latest of them.
+    pub exclusive_tables: BTreeSet<String>,
     outputs: BTreeMap<TopicPartition, OutputEnd>,
     dead_letters: Option<Rc<DeadLetterQueue>>,
 }
@@ -95,6 +98,7 @@ impl RecordWriter {
             phase: TransactionPhase::Idle,
             markers_pending: false,
             sequence: CommitSequence::default(),
+            exclusive_tables: BTreeSet::new(),
             writer_ids: BTreeMap::new(),
             outputs: BTreeMap::new(),
             dead_letters: None,
@@ -168,13 +172,16 @@ impl RecordWriter {
     pub fn write(&mut self, batch: &OutputBatch) -> Result<()> {
         let tag = batch.table_task.and_then(|task| self.commit_tag(&batch.topic, task));
         let tag = tag.as_ref().map(|tag| (COMMIT_HEADER, Some(tag.as_bytes())));
+        let mark = self.exclusive_tables.contains(&*batch.topic).then_some((COMMIT_HEADER, None));
+        let last_tag = tag.or(mark);
+        let tag_of = |i: usize| if i + 1 == batch.len() { &last_tag } else { &tag };
         let token = self.output_token();
         for first in (0..batch.len()).step_by(RECORDS_PER_SEND) {
             let rows = first..batch.len().min(first + RECORDS_PER_SEND);
             let (mut headers, mut ends) = (Vec::new(), vec![0; rows.len() + 1]);
             if let Some(all) = &batch.headers {
                 for (i, end) in rows.clone().zip(&mut ends[1..]) {
-                    headers.extend(all.get(i).chain(tag));
+                    headers.extend(all.get(i).chain(*tag_of(i)));
                     *end = headers.len();
                 }
             }
@@ -185,7 +192,7 @@ impl RecordWriter {
                 value: batch.value(i),
                 headers: match batch.headers {
                     Some(_) => &headers[ends[i - first]..ends[i - first + 1]],
-                    None => tag.as_slice(),
+                    None => tag_of(i).as_slice(),
                 },
                 // The producer treats 0 as the current time, so timestamp 0 is written as 1.
                 timestamp_ms: batch.times[i].max(1),

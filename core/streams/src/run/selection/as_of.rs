@@ -2,6 +2,7 @@
 
 use super::horizon::PartitionHistory;
 use super::keys::KeySet;
+use super::versions::VersionCheck;
 use crate::expr::{Bound, Scalar};
 use crate::format::{Decoder, InputCheck, SourceDecoder};
 use crate::plan::Source;
@@ -27,9 +28,12 @@ pub struct AsOfFilter {
     event_time: Option<EventTime>,
     /// The encodings of each key that the query needs. None: all keys.
     keys: Option<Vec<Vec<Vec<u8>>>>,
+    /// All of those encodings.
+    wanted: Option<HashSet<Vec<u8>>>,
     is_single_row: bool,
     partitions: BTreeMap<TopicPartition, (Range<i64>, PartitionHistory)>,
     rebuilt_ms: Option<i64>,
+    versions: VersionCheck,
 }
 
 impl AsOfFilter {
@@ -57,9 +61,11 @@ impl AsOfFilter {
             time_ms,
             event_time: EventTime::of(source)?,
             keys: keys.map(KeySet::encodings).or(is_single_row.then(|| vec![vec![Vec::new()]])),
+            wanted: keys.map(|keys| keys.encodings().into_iter().flatten().collect()),
             is_single_row,
             partitions: partitions.collect(),
             rebuilt_ms: None,
+            versions: VersionCheck::default(),
         })
     }
 
@@ -73,6 +79,8 @@ impl AsOfFilter {
             for (record, time_ms) in set.iter().zip(times.as_deref().unwrap_or(set.timestamps())) {
                 if let Some(key) = if self.is_single_row { Some(&[][..]) } else { record.key } {
                     history.add_record(key, record.offset, record.timestamp, *time_ms);
+                    let is_wanted = || self.wanted.as_ref().is_none_or(|keys| keys.contains(key));
+                    self.versions.add(&record, self.time_ms, &is_wanted);
                 }
                 self.rebuilt_ms = self.rebuilt_ms.max(rebuilt_ms(&record));
                 kept.extend((*time_ms <= self.time_ms).then_some(record));
@@ -81,13 +89,11 @@ impl AsOfFilter {
         Ok(page.records.first().map(|set| set.gather(&kept)).unwrap_or_default())
     }
 
-    /// Call it after the last page, and before any row is shown.
-    pub fn verify(&self, admin: &Admin, timeout: Duration) -> Result<()> {
+    /// Call it after the last page, and before any row is shown. May return a warning.
+    pub fn verify(&self, admin: &Admin, timeout: Duration) -> Result<Option<String>> {
         let finds_all_keys =
             self.keys.as_ref().is_some_and(|keys| keys.iter().all(|key| self.has_record(key)));
-        let wanted: Option<HashSet<&[u8]>> =
-            self.keys.as_ref().map(|keys| keys.iter().flatten().map(Vec::as_slice).collect());
-        let is_wanted = |key: &[u8]| wanted.as_ref().is_none_or(|keys| keys.contains(key));
+        let is_wanted = |key: &[u8]| self.wanted.as_ref().is_none_or(|keys| keys.contains(key));
         let mut horizon_ms = None;
         for (tp, (log, history)) in &self.partitions {
             if log.start > 0 && !finds_all_keys {
@@ -110,7 +116,7 @@ impl AsOfFilter {
                 .max(history.tombstone_horizon_ms().filter(|_| !finds_all_keys));
         }
         match horizon_ms.max(self.rebuilt_ms).filter(|ms| self.time_ms < *ms) {
-            None => Ok(()),
+            None => self.verify_versions(),
             Some(ms) if self.rebuilt_ms == Some(ms) => Err(self.refusal(&format!(
                 "its query was edited or rebuilt, which corrected only the latest rows. Its \
                  history is complete from {}. For earlier times, query its input",
@@ -123,6 +129,27 @@ impl AsOfFilter {
                 Scalar::Timestamp(ms)
             ))),
         }
+    }
+
+    fn verify_versions(&self) -> Result<Option<String>> {
+        let (topic, time) = (&self.topic, Scalar::Timestamp(self.time_ms));
+        let alternative = "For the exact rows, run its SELECT on the input up to that time: \
+                           WHERE _timestamp <= ... for a stream";
+        if let Some((input_ms, version_ms)) = self.versions.out_of_order {
+            return Err(self.refusal(&format!(
+                "its query got a row of {} after one of {} with the same key, so it has no \
+                 version for the times between them. {alternative}",
+                Scalar::Timestamp(input_ms),
+                Scalar::Timestamp(version_ms)
+            )));
+        }
+        Ok(self.versions.may_lack_versions(self.time_ms).then(|| {
+            format!(
+                "{topic} as of {time} may have missing or stale rows, because its query can merge \
+                 the changes of a batch or backlog. {alternative}. A plain GROUP BY of a stream \
+                 writes every version if it has WITH (history = ...)"
+            )
+        }))
     }
 
     /// Whether a key has a record that is not after the time.

@@ -6,6 +6,7 @@
 //! | `keys` | the record keys that a condition allows |
 //! | `key_lookup` | reading those keys through the key index |
 //! | `as_of`, `horizon` | the records up to a time; whether the log still has them |
+//! | `versions` | whether the query that computes a table has written them |
 //! | `reader` | reading the partitions of a topic |
 //! | `query` | running a plan on such reads |
 
@@ -15,6 +16,7 @@ mod key_lookup;
 mod keys;
 mod query;
 mod reader;
+mod versions;
 
 pub use as_of::matches_by_name;
 pub use key_lookup::{KeyLookup, has_key_index};

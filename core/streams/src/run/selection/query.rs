@@ -78,6 +78,7 @@ pub struct SelectionQuery {
     results: Arc<Mutex<Results>>,
     budget_bytes: Option<usize>,
     now_ms: i64,
+    warnings: Vec<String>,
 }
 
 impl SelectionQuery {
@@ -123,6 +124,7 @@ impl SelectionQuery {
             results,
             budget_bytes,
             now_ms,
+            warnings: Vec::new(),
         })
     }
 
@@ -138,6 +140,8 @@ impl SelectionQuery {
         while let Some((name, mut reader)) = self.readers.pop_front() {
             if self.feed(&name, &mut reader)? {
                 self.readers.push_back((name, reader));
+            } else {
+                self.warnings.extend(reader.take_warning());
             }
             self.engine.step(self.readers.is_empty(), None)?;
             if self.readers.is_empty() {
@@ -153,6 +157,11 @@ impl SelectionQuery {
             }
         }
         Ok(None)
+    }
+
+    /// They precede the first row.
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.warnings)
     }
 
     pub fn dropped_records(&self) -> DroppedRecords {

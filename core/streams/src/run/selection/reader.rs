@@ -46,6 +46,7 @@ pub struct SelectionReader {
     timeout: Duration,
     partitions: VecDeque<PartitionCursor>,
     as_of: Option<AsOfFilter>,
+    warning: Option<String>,
 }
 
 struct PartitionCursor {
@@ -72,14 +73,22 @@ impl SelectionReader {
             let lookup = keys.clone().map(|keys| KeyLookup::new(tp.clone(), keys));
             PartitionCursor { tp, unread, lookup }
         });
-        Ok(SelectionReader { admin: admin.clone(), timeout, partitions: cursors.collect(), as_of })
+        Ok(SelectionReader {
+            admin: admin.clone(),
+            timeout,
+            partitions: cursors.collect(),
+            as_of,
+            warning: None,
+        })
     }
 
     /// A partition, its next records, and its offset after them. The records as of a time are valid
     /// only once this has returned None.
     pub fn next_page(&mut self) -> Result<Option<(i32, Vec<RecordSet>, i64)>> {
         let Some(mut cursor) = self.partitions.pop_front() else {
-            self.as_of.iter().try_for_each(|as_of| as_of.verify(&self.admin, self.timeout))?;
+            if let Some(as_of) = &self.as_of {
+                self.warning = as_of.verify(&self.admin, self.timeout)?;
+            }
             self.as_of = None;
             return Ok(None);
         };
@@ -89,6 +98,11 @@ impl SelectionReader {
         let page = (cursor.tp.partition, records, cursor.unread.start);
         self.partitions.extend((!cursor.unread.is_empty()).then_some(cursor));
         Ok(Some(page))
+    }
+
+    /// What the user must see beside the rows. It is known after the last page.
+    pub fn take_warning(&mut self) -> Option<String> {
+        self.warning.take()
     }
 
     pub(super) fn is_verified(&self) -> bool {

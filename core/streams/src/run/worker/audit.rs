@@ -44,6 +44,9 @@ impl Worker {
         tagged.retain(|topic, _| {
             tags || names_writer && table_sinks(&self.plan).any(|(_, sink)| sink.topic == *topic)
         });
+        let owned = table_sinks(&self.plan).map(|(_, sink)| sink.topic.clone());
+        let owned = owned.filter(|t| self.config.has_exclusive_sinks() && writers.contains_key(t));
+        r.writer.exclusive_tables = owned.collect_btree();
         r.writer.start_epoch(sequence, tagged);
         let due_ms = self.clock.mono_ms() + AUDIT_INTERVAL_MS;
         r.audit = AuditState { due_ms, ..AuditState::default() };
