@@ -104,6 +104,19 @@ def test_the_argument_of_table(
         wellhead.table("log", bootstrap=node.broker, as_of=True)
 
 
+def test_local_times_and_seconds_cause_a_warning(node: Node, oracle: Any) -> None:
+    with pytest.warns(RuntimeWarning, match="multiply seconds"):
+        wellhead.table("log", bootstrap=node.broker, as_of=NOW_MS // 1000)
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", "EST5")
+            time.tzset()
+            with pytest.warns(RuntimeWarning, match="read as UTC"):
+                wellhead.table("log", bootstrap=node.broker, as_of=datetime.datetime(2026, 1, 1))
+    finally:
+        time.tzset()
+
+
 @pytest.mark.parametrize(
     ("rest", "error"),
     [

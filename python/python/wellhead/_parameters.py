@@ -5,6 +5,7 @@ import datetime
 import decimal
 import json
 import numbers
+import warnings
 import uuid
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -20,6 +21,7 @@ AsOf = datetime.date | str | int | None
 def as_of_ms(as_of: AsOf) -> int | None:
     if as_of is None:
         return None
+    _warn_if_ambiguous(as_of)
     time: Any = as_of
     if isinstance(time, str):
         time = datetime.datetime.fromisoformat(time.replace("Z", "+00:00"))
@@ -28,6 +30,18 @@ def as_of_ms(as_of: AsOf) -> int | None:
     if isinstance(time, bool) or not isinstance(time, numbers.Integral):
         raise TypeError(f"as_of must be a datetime, ISO 8601 text or milliseconds, not {as_of!r}")
     return int(time)
+
+
+def _warn_if_ambiguous(as_of: AsOf) -> None:
+    """`datetime.now()` and `int(time.time())` are valid, but do not mean the current time."""
+    is_naive = isinstance(as_of, datetime.datetime) and as_of.tzinfo is None
+    if is_naive and datetime.datetime.now().astimezone().utcoffset():
+        advice = "has no time zone and is read as UTC: for local time, call astimezone()"
+    elif isinstance(as_of, int) and 10**9 <= as_of < 2**32:
+        advice = "is read as milliseconds, which is in 1970: multiply seconds by 1000"
+    else:
+        return
+    warnings.warn(f"as_of={as_of} {advice}", RuntimeWarning, stacklevel=4)
 
 
 def encode(params: Parameters) -> str:
