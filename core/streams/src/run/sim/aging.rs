@@ -475,6 +475,10 @@ fn a_recreated_source_is_no_complete_history() {
     for _ in 0..2 {
         program.produce(10);
         program.check_counts();
+        let warnings: String = (program.processes.borrow().values().flatten())
+            .flat_map(|process| process.worker.timing_warnings())
+            .collect();
+        assert!(warnings.contains("still include its former records"), "{warnings}");
         program.stop_all();
     }
     let changelogs = program.delete_topics("-changelog");

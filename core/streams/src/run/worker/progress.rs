@@ -4,7 +4,7 @@
 use super::inputs::IDLE_INTERVAL_MS;
 use super::{Worker, WorkerState};
 use crate::engine::SinkWatermark;
-use crate::plan::{Kind, NodeOp};
+use crate::plan::{Kind, NodeKind, NodeOp};
 use crate::run::commit_log::{Offsets, Progress};
 use crate::run::manifest::CommittedOffsets;
 use crate::run::port::Consumer;
@@ -106,8 +106,29 @@ impl Worker {
     }
 
     pub(super) fn update_warnings(&self, r: &WorkerState) {
-        let (warnings, name) = (r.progress.upstream.warnings(&r.engine), &self.config.application);
+        let (mut warnings, name) =
+            (r.progress.upstream.warnings(&r.engine), &self.config.application);
+        let recreated = self.plan.sources().filter(|(at, source)| {
+            r.lost_histories.iter().any(|tp| *tp.topic == source.topic) && self.feeds_totals(*at)
+        });
+        for (_, source) in recreated {
+            let text = format!(
+                "{} was deleted and created again, and the totals still include its former \
+                 records. To start over, drop the stored query with DELETE TOPIC and create it \
+                 again, or run `wellhead streams reset` for a program",
+                source.topic
+            );
+            warnings.insert(text, None);
+        }
         self.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
+    }
+
+    /// Whether a source is a stream that an aggregate without windows remembers for ever.
+    fn feeds_totals(&self, source: usize) -> bool {
+        let nodes = &self.plan.nodes;
+        let is_total = |at: &usize| matches!(&nodes[*at].kind, NodeKind::Plan(NodeOp::Aggregate(a)) if a.window.is_none());
+        nodes[source].shape == Kind::Stream
+            && self.plan.ancestors((0..nodes.len()).filter(is_total)).contains(&source)
     }
 
     #[cfg(test)]
