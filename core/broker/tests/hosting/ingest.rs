@@ -248,15 +248,7 @@ fn json_is_any_sequence_of_objects_and_arrays() {
             &br#" [ {"k":1} , {"k":"]},{\""} ] "#[..],
             &[r#"1={"k":1}"#, r#"]},{"={"k":"]},{\""}"#][..],
         ),
-        (
-            br#"{"k":2}{"k":3}[][{"k":4}]"#,
-            &[
-                concat!("\u{fffd}=", r#"{"k":"\ufffd","\ufffd":"\ufffd\ud83d\ude00\\ud83d"}"#),
-                r#"2={"k":2}"#,
-                r#"3={"k":3}"#,
-                r#"4={"k":4}"#,
-            ],
-        ),
+        (br#"{"k":2}{"k":3}[][{"k":4}]"#, &[r#"2={"k":2}"#, r#"3={"k":3}"#, r#"4={"k":4}"#]),
         (b"\xef\xbb\xbf{\r\n  \"k\": 5,\n  \"v\": [\n1.0 ]\n}\n", &[r#"5={"k": 5,"v": [1.0 ]}"#]),
         (b"[]", &[]),
     ] {
@@ -312,6 +304,7 @@ fn one_bad_record_need_not_cost_its_batch() {
         assert!(response["warning"].as_str().unwrap().contains("line 2: expected"), "{response}");
         expected.extend([
             "1={\"k\":1,\"\u{fffd}\":\"caf\u{fffd}\"}",
+            concat!("\u{fffd}=", r#"{"k":"\ufffd","\ufffd":"\ufffd\ud83d\ude00\\ud83d"}"#),
             r#"2={"k":2}"#,
             r#"3={"k":3}"#,
         ]);
