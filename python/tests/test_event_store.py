@@ -9,11 +9,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from conftest import read
+from test_streams_app import until
 
 import wellhead
 from wellhead import ANY, NEW, AsyncEventStore, EventStore, KafkaError, KafkaException, Version
 from wellhead.admin import (
     AclBinding,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
     ScramCredentialInfo,
     ScramMechanism,
     UserScramCredentialUpsertion,
@@ -50,6 +54,27 @@ def test_versions_and_conditions(store, admin):
     assert store.read("ann").partial
     with pytest.raises(wellhead.StaleVersion):
         store.read("ann", after=first)
+
+
+def test_compaction_hides_no_change(tmp_path):
+    config = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0}
+    config |= {"segment.ms": 1, "delete.retention.ms": 0}
+    with (
+        wellhead.Broker(tmp_path, {"log.cleaner.backoff.ms": 10}) as broker,
+        EventStore("t", broker, topic_config=config) as store,
+        wellhead.admin.AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin,
+    ):
+        idle, deleted = (store.append(key, [{}, {}], expected=NEW) for key in ("idle", "deleted"))
+        store.append("deleted", [None], expected=deleted)
+        until(lambda: store.append("roll", [{}], expected=ANY) and not store.read("deleted").events)
+        with pytest.raises(wellhead.StaleVersion, match="tombstone"):
+            store.append("deleted", [{}], expected=deleted)
+        store.append("idle", [{}], expected=idle)
+
+        entry = ConfigEntry("cleanup.policy", "delete", incremental_operation=AlterConfigOpType.SET)
+        resource = ConfigResource("topic", "t", incremental_configs=[entry])
+        admin.incremental_alter_configs([resource])[resource].result()
+        assert store.read("idle").partial
 
 
 def test_bad_arguments_append_nothing(store):

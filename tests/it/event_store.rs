@@ -242,9 +242,10 @@ fn a_restore_invalidates_later_versions_and_producer_ids() {
     });
     let f = f.restart("rm -r data; mv backup data");
     // New clients get the same producer ids, and use the sequences that the old ones would.
-    for store in KINDS.map(|topic| f.store(topic)) {
-        append(&store, "k", "a", Expected::Any).unwrap();
-        append(&store, "k", "b", Expected::Any).unwrap();
+    for (store, lost) in KINDS.map(|topic| f.store(topic)).iter().zip(&lost) {
+        let reused = append(store, "k", "a", Expected::Any).unwrap();
+        assert!(reused.offset() == lost.offset() && reused != *lost);
+        append(store, "k", "b", Expected::Any).unwrap();
     }
     for (store, lost) in stores.iter().zip(&lost) {
         assert_eq!(code(store.read_with("k", after(lost))), Code::STALE_VERSION);
@@ -256,7 +257,7 @@ fn a_restore_invalidates_later_versions_and_producer_ids() {
 
 #[test]
 fn stored_versions_parse_and_damaged_ones_do_not() {
-    let text = "v1.AAECAwQFBgcICQoLDA0ODwAAAAIAAAAHAAAAAAAAADIAAAADAAAACQAAAAAAAAApF1GrZQ";
+    let text = "v1.AAECAwQFBgcICQoLDA0ODwAAAAIAAAAHAAAAAAAAADIAAAADAAAACQAAAAAAAAApAAAABQiK8Ws";
     let version: Version = text.parse().unwrap();
     assert_eq!((version.partition(), version.offset()), (Some(2), Some(41)));
     assert_eq!(version.to_string(), text);

@@ -72,6 +72,9 @@ class History(_EventsAndVersion):
     #: The same events, with their metadata.
     records: list[RecordedEvent]
 
+    def __repr__(self) -> str:
+        return f"History(events={self.events!r}, version={self.version!r}, partial={self.partial})"
+
 
 class BaseEventStore:
     """What the blocking and the asyncio store share. They differ in `_wait`."""

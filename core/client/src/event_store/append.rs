@@ -8,7 +8,7 @@
 use super::Shared;
 use super::producers::IdempotentProducer;
 use super::routing::{Call, KeyIndex, Layout, Leader, check_status};
-use super::version::{Position, Version};
+use super::version::{EventId, Position, Version};
 use crate::cluster::{RequestClass, check_response};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -70,6 +70,8 @@ pub(super) struct Append {
     expected: Expected,
     batch: Bytes,
     event_count: i32,
+    /// Its offset is assigned at the commit.
+    last_event: EventId,
     /// The producer and partition of the attempts in doubt. Unless one succeeds, the producer is
     /// retired: its next batch could be taken for a duplicate of this one.
     in_doubt: Option<(IdempotentProducer, i32)>,
@@ -91,7 +93,8 @@ impl Append {
     ) -> Result<Self> {
         let batch = encode(&store, key, events)?;
         let (key, event_count) = (Bytes::copy_from_slice(key), events.len() as i32);
-        Ok(Self { store, key, expected, batch, event_count, in_doubt: None })
+        let last_event = EventId::new(-1, events.last().and_then(|event| event.value));
+        Ok(Self { store, key, expected, batch, event_count, last_event, in_doubt: None })
     }
 
     pub async fn run(mut self, mut call: Call) -> Result<Version> {
@@ -99,7 +102,8 @@ impl Append {
         let _slot = call.acquire(&store.appends).await?;
         match self.retry(&mut call).await {
             Ok(searched) => {
-                let last_event = Some(searched.offset.saturating_sub(1));
+                let offset = searched.offset.saturating_sub(1);
+                let last_event = Some(EventId { offset, ..self.last_event });
                 Ok(Version::new([Position { searched, last_event }].into()))
             }
             Err(e) if self.in_doubt.is_some() && e.code != Code::VERSION_CONFLICT => {
@@ -153,7 +157,9 @@ impl Append {
             (_, KeyIndex::Unsupported) => {
                 (Code::UNSUPPORTED_FEATURE, "the broker is Apache Kafka or an earlier Wellhead")
             }
-            (_, KeyIndex::Disabled) => (Code::KEY_INDEX_DISABLED, "it has no key index"),
+            (_, KeyIndex::Disabled) => {
+                (Code::KEY_INDEX_DISABLED, "it has no key index (wellhead.key.index=false)")
+            }
             (_, KeyIndex::Unpartitioned) => {
                 (Code::KEY_PARTITIONER_REQUIRED, "a key may be in any of its partitions")
             }

@@ -99,6 +99,14 @@ async fn create(call: &Call, options: &StoreOptions) -> Result<()> {
                 replicas -= 1;
             }
             Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => return Ok(()),
+            Ok(()) if !indexed => {
+                let topic = &call.router.topic;
+                tracing::warn!(
+                    "the broker has no key index, so the new topic {topic} will refuse conditional \
+                     appends, also after an upgrade"
+                );
+                return Ok(());
+            }
             result => return result,
         }
     }

@@ -1,7 +1,7 @@
 //! Reads a key's history page by page. A retry continues at the page that failed.
 
 use super::routing::{Call, Layout};
-use super::version::{Position, Version};
+use super::version::{EventId, Position, Version};
 use super::{Shared, key_page, scan};
 use crate::consumer::{RecordRef, RecordSet};
 use crate::types::TimestampType;
@@ -203,9 +203,10 @@ impl Cursor {
     }
 
     fn position(&self) -> Position {
+        let last = self.events.back().map(|e| EventId::new(e.offset, e.value.as_deref()));
         Position {
             searched: self.searched.expect("a finished cursor has read a page"),
-            last_event: self.events.back().map(|e| e.offset).or_else(|| self.after?.last_event),
+            last_event: last.or_else(|| self.after?.last_event),
         }
     }
 }

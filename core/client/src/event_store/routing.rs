@@ -273,9 +273,11 @@ impl Call {
 
     /// Prepares another attempt with a new layout, or returns the call's error.
     pub async fn retry_after(&mut self, error: Error) -> Result<()> {
+        // The cached layout may predate a rollback to a release without the key index.
+        let may_be_rolled_back = error.code == Code::UNSUPPORTED_FEATURE && self.refresh_min == 0;
         if error.code == Code::UNKNOWN_TOPIC_OR_PART && self.missing_topic_retries > 0 {
             self.missing_topic_retries -= 1;
-        } else if !is_retriable(error.code) {
+        } else if !is_retriable(error.code) && !may_be_rolled_back {
             return Err(error);
         }
         // The deadline interrupts the last attempt, so an earlier one has the cause.

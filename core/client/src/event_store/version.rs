@@ -27,7 +27,20 @@ pub struct Version {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub searched: KeyVersion,
-    pub last_event: Option<i64>,
+    pub last_event: Option<EventId>,
+}
+
+/// A restored log reuses offsets, so an offset alone does not identify an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct EventId {
+    pub offset: i64,
+    pub value_crc: u32,
+}
+
+impl EventId {
+    pub fn new(offset: i64, value: Option<&[u8]>) -> Self {
+        Self { offset, value_crc: value.map_or(0, crc32c) }
+    }
 }
 
 impl Version {
@@ -44,7 +57,7 @@ impl Version {
     /// The offset of the key's last event. A projection that has processed it reflects this
     /// version.
     pub fn offset(&self) -> Option<i64> {
-        self.positions[0].last_event
+        self.positions[0].last_event.map(|event| event.offset)
     }
 
     pub(super) fn latest(&self) -> KeyVersion {
@@ -67,7 +80,7 @@ impl Version {
         Err(Error::new(Code::FOREIGN_VERSION, reason))
     }
 
-    fn identity(&self) -> (TopicId, u32, Vec<(i32, i64)>) {
+    fn identity(&self) -> (TopicId, u32, Vec<(i32, EventId)>) {
         let last = |p: &Position| Some((p.searched.partition, p.last_event?));
         let mut last_events: Vec<_> = self.positions.iter().filter_map(last).collect();
         last_events.sort_unstable();
@@ -84,7 +97,8 @@ impl Version {
         while reader.position() < body.len() {
             let searched = KeyVersion::read(&mut reader, 0, false).ok()?;
             let last = reader.i64().ok().filter(|last| (-1..searched.offset).contains(last))?;
-            positions.push(Position { searched, last_event: (last >= 0).then_some(last) });
+            let event = EventId { offset: last, value_crc: reader.i32().ok()? as u32 };
+            positions.push(Position { searched, last_event: (last >= 0).then_some(event) });
         }
         Some(Self::new(positions.into()))
     }
@@ -109,7 +123,9 @@ impl fmt::Display for Version {
         let mut writer = Writer::new();
         for position in &*self.positions {
             position.searched.write(&mut writer, 0, false).map_err(|_| fmt::Error)?;
-            writer.i64(position.last_event.unwrap_or(-1));
+            let event = position.last_event.unwrap_or(EventId::new(-1, None));
+            writer.i64(event.offset);
+            writer.i32(event.value_crc as i32);
         }
         writer.i32(crc32c(writer.as_slice()) as i32);
         write!(f, "{FORMAT_PREFIX}{}", BASE64URL_NOPAD.encode(writer.as_slice()))

@@ -157,10 +157,29 @@ impl PartitionLog {
             Expected::Version(version) => {
                 // The search comes first, since it brings the newest batches into memory.
                 let conflict = self.find_conflict(snapshot, condition, version.offset);
-                let stale = self.staleness(&snapshot.view, version)?;
-                stale.map_or(conflict, |why| Ok(Some(AppendIfOutcome::Stale(why))))
+                match (self.staleness(&snapshot.view, version)?, conflict) {
+                    (Some(why), _) => Ok(Some(AppendIfOutcome::Stale(why))),
+                    (None, Ok(None)) => self.check_not_deleted(snapshot, condition, version),
+                    (None, conflict) => conflict,
+                }
             }
         }
+    }
+
+    /// A tombstone after the version may have expired, unless the key still has an earlier record.
+    fn check_not_deleted(
+        &self,
+        snapshot: &KeySnapshot,
+        condition: AppendCondition<'_>,
+        version: KeyVersion,
+    ) -> Result<Rejection, LogError> {
+        if !(version.offset + 1..=snapshot.view.end.offset).contains(&self.cleaner_offset()) {
+            return Ok(None);
+        }
+        Ok(match self.find_conflict(snapshot, condition, 0)? {
+            None => Some(AppendIfOutcome::Stale(StaleVersion::Compacted)),
+            found => found.filter(|outcome| *outcome == AppendIfOutcome::Incomplete),
+        })
     }
 
     /// Searches from an offset to the log end for the key's first record that is not aborted.

@@ -24,6 +24,7 @@ pub enum StaleVersion {
     BelowLogStart { log_start: i64 },
     BeyondLogEnd { log_end: i64 },
     Diverged,
+    Compacted,
 }
 
 impl fmt::Display for StaleVersion {
@@ -35,6 +36,9 @@ impl fmt::Display for StaleVersion {
             Self::BeyondLogEnd { log_end } => write!(
                 f,
                 "the log ends at {log_end}, before the version: it was restored or truncated"
+            ),
+            Self::Compacted => f.write_str(
+                "the key has no record, and compaction may have removed a later tombstone",
             ),
             Self::Diverged => f.write_str(
                 "the log has different records before the version: it was restored or truncated",

@@ -290,6 +290,11 @@ impl World {
                 return Ok(());
             }
             stale(StaleVersion::Diverged)
+        } else if known.is_some()
+            && (from + 1..=log.log_end).contains(&self.log.cleaner_offset())
+            && self.history(&key, log.log_start).is_empty()
+        {
+            stale(StaleVersion::Compacted)
         } else {
             self.history(&key, from).first().map(|&(Event { offset, .. }, in_transaction)| {
                 if in_transaction || offset >= log.high_watermark {

@@ -132,7 +132,7 @@ fn read_page(target: &KeyTarget, request: &ReadKeyRequest) -> Result<ReadKeyResp
     Ok(ReadKeyResponse {
         status: success(&target.topic),
         log_start_offset: page.log_start,
-        compacted: log.config().cleanup.compact,
+        compacted: log.config().cleanup.compact || log.cleaner_offset() > start,
         version: target.version_at(page.version),
         resume_offset: page.remaining.map(|rest| if backwards { rest.end } else { rest.start }),
         records: page.batches.into(),
