@@ -86,6 +86,9 @@ func OpenEventStore(ctx context.Context, topic string, conf *ConfigMap,
 // OpenEventStore opens a store on this client's connections and credentials. Close both separately.
 func (a *AdminClient) OpenEventStore(ctx context.Context, topic string,
 	options EventStoreOptions) (*EventStore, error) {
+	if a.closed.Load() {
+		return nil, errClosed
+	}
 	if strings.ContainsRune(topic, 0) {
 		return nil, errorf(ErrInvalidArg, "invalid topic name %q", topic)
 	}

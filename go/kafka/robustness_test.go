@@ -66,7 +66,7 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 		[]UserScramCredentialUpsertion(nil),
 		[]UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}},
 		ElectLeadersRequest{}, func() error { return nil },
-		QueueSpecification{}, RedriveOptions{}, (*Consumer)(nil),
+		QueueSpecification{}, RedriveOptions{}, (*Consumer)(nil), EventStoreOptions{},
 	} {
 		if reflect.TypeOf(v) == kind {
 			return reflect.ValueOf(v)
