@@ -22,7 +22,7 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_client::{ProducerRecord, RecordRef, TopicPartition};
 
 /// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit. A
-/// reconciliation writes `WRITER.rebuilt=MS`. A null value only marks the topic as computed.
+/// reconciliation writes `WRITER.rebuilt=MS`. An empty value only marks the topic as computed.
 pub const COMMIT_HEADER: &str = "wh.commit";
 
 /// How far the sinks are free of one partition number's stale rows.
@@ -73,7 +73,8 @@ struct StaleRow {
 type StaleRows = BTreeMap<TopicPartition, BTreeMap<Option<Vec<u8>>, StaleRow>>;
 
 pub fn commit_tag<'a>(record: &RecordRef<'a>) -> Option<&'a [u8]> {
-    record.headers().filter(|(name, _)| *name == COMMIT_HEADER).last()?.1
+    let (_, tag) = record.headers().filter(|(name, _)| *name == COMMIT_HEADER).last()?;
+    tag.filter(|tag| !tag.is_empty())
 }
 
 /// Identifies an application in each of its updating sinks. It depends on the topic, because other

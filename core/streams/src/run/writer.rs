@@ -172,8 +172,8 @@ impl RecordWriter {
     pub fn write(&mut self, batch: &OutputBatch) -> Result<()> {
         let tag = batch.table_task.and_then(|task| self.commit_tag(&batch.topic, task));
         let tag = tag.as_ref().map(|tag| (COMMIT_HEADER, Some(tag.as_bytes())));
-        let mark = self.exclusive_tables.contains(&*batch.topic).then_some((COMMIT_HEADER, None));
-        let last_tag = tag.or(mark);
+        let is_marked = self.exclusive_tables.contains(&*batch.topic);
+        let last_tag = tag.or(is_marked.then_some((COMMIT_HEADER, Some(&b""[..]))));
         let tag_of = |i: usize| if i + 1 == batch.len() { &last_tag } else { &tag };
         let token = self.output_token();
         for first in (0..batch.len()).step_by(RECORDS_PER_SEND) {

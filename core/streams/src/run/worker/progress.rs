@@ -126,7 +126,10 @@ impl Worker {
     /// Whether a source is a stream that an aggregate without windows remembers for ever.
     fn feeds_totals(&self, source: usize) -> bool {
         let nodes = &self.plan.nodes;
-        let is_total = |at: &usize| matches!(&nodes[*at].kind, NodeKind::Plan(NodeOp::Aggregate(a)) if a.window.is_none());
+        let is_total = |at: &usize| match &nodes[*at].kind {
+            NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.is_none(),
+            _ => false,
+        };
         nodes[source].shape == Kind::Stream
             && self.plan.ancestors((0..nodes.len()).filter(is_total)).contains(&source)
     }
