@@ -144,12 +144,14 @@ fn is_record_name(name: &str) -> bool {
 
 /// Only committed work counts, because a restart repeats the rest.
 pub fn report(app: &App, dropped_before: u64, status: &mut Status) {
-    let counts = app.dead_letter_counts();
+    let (counts, has_error) = (app.dead_letter_counts(), status.error.is_some());
     status.dropped = status.dropped.max(dropped_before + counts.dropped + counts.dropped_at_start);
     status.dead_letters = counts.stored.or(status.dead_letters);
     let sources = app.plan().sources().map(|(_, source)| InputCheck::logged(source));
     let warnings = sources.flat_map(|check| check.all_warnings()).chain(app.timing_warnings());
-    status.warnings = summary(&warnings.collect::<Vec<_>>());
+    // The error already has the cause of a record that this run has lost.
+    let cause = counts.cause.filter(|_| !has_error).map(|cause| format!("dead letter: {cause}"));
+    status.warnings = summary(&warnings.chain(cause).collect::<Vec<_>>());
 }
 
 pub fn summary(warnings: &[String]) -> Option<String> {

@@ -110,10 +110,7 @@ impl Instance {
                     if (is_first || now_ms - *probed_ms >= PROBE_INTERVAL_MS)
                         && let Ok(report) = app.dropped_records(PROBE_TIMEOUT)
                     {
-                        let stored =
-                            || Some(format!("dead letter: {}", app.dead_letter_counts().cause?));
-                        self.warning =
-                            report.lost().next().map(ToString::to_string).or_else(stored);
+                        self.warning = report.lost().next().map(ToString::to_string);
                         (*probed_ms, has_started) = (now_ms, true);
                     }
                     if self.resources.supervision.has_written.swap(false, Relaxed) {

@@ -176,7 +176,11 @@ fn a_record_that_breaks_an_inferred_schema_waits_for_a_declaration() {
     expect(3.0, 3);
     user.run("CREATE STREAM a (n float)");
     expect(3.75, 1);
-    user.await_state("t", "running", r#"{"n":[]} does not fit"#);
+    until("the cause", || {
+        let warnings = user.query("t")["warnings"].clone();
+        warnings.as_str().is_some_and(|text| text.contains(r#"{"n":[]} does not fit"#))
+    });
+    user.await_state("t", "running", "");
 }
 
 #[test]
@@ -199,8 +203,10 @@ fn a_letter_shows_its_cause_and_is_copied_once_through_refills() {
     }
     user.run("REPLAY b");
     user.client.catch_up(TIMEOUT).unwrap();
-    user.await_state("b", "running", "dead letter: a-0 at offset 1: ");
-    assert_eq!(user.query("b")["warnings"], Value::Null);
+    until("the cause, and no other warning", || {
+        let warnings = user.query("b")["warnings"].as_str().unwrap_or_default().to_owned();
+        warnings.starts_with("dead letter: a-0 at offset 1: ") && !warnings.contains('\n')
+    });
 }
 
 #[test]
