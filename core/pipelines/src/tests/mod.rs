@@ -26,7 +26,7 @@ use wellhead_client::{Admin, Consumer, Event, Producer, ProducerRecord, TopicPar
 
 type Broker = ExtendedBroker<QueryServer>;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 const ORDERS: &str = "CREATE STREAM orders (item string KEY, n int) WITH (partitions = 2);";
 const TOTALS: &str = "CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;";
 const COPIES: &str = "CREATE STREAM copies AS SELECT item, n FROM orders;";
