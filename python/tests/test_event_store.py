@@ -60,7 +60,7 @@ def test_compaction_hides_no_change(tmp_path):
     config = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": 0}
     config |= {"segment.ms": 1, "delete.retention.ms": 0}
     with (
-        wellhead.Broker(tmp_path, {"log.cleaner.backoff.ms": 10}) as broker,
+        wellhead.Broker(tmp_path, config={"log.cleaner.backoff.ms": 10}) as broker,
         EventStore("t", broker, topic_config=config) as store,
         wellhead.admin.AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin,
     ):
