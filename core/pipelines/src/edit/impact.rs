@@ -146,7 +146,13 @@ impl Impact {
         })
     }
 
-    fn is_table(&self) -> bool {
+    /// Whether it must read every version of a table, and not only the current rows.
+    pub fn needs_history(&self, topic: &str) -> bool {
+        self.action == Action::Refill
+            || self.plan.as_ref().is_some_and(|plan| reads_history(plan, topic))
+    }
+
+    pub fn is_table(&self) -> bool {
         self.object.kind() == "table"
     }
 
@@ -282,14 +288,11 @@ fn choose_refills(all: &mut [Impact]) {
     for at in (0..all.len()).rev() {
         let writer = &all[at];
         let Some(topic) = writer.topic.as_ref().filter(|_| writer.is_corrected()) else { continue };
-        let needs_history = |reader: &Impact| {
-            reader.action == Action::Refill
-                || reader.plan.as_ref().is_some_and(|plan| reads_history(plan, topic))
-        };
         let mut readers = all.iter().filter(|reader| reader.is_corrected() && reader.reads(writer));
         if !writer.is_table() || writer.breaks_schema {
             all[at].action = Action::Refill;
-        } else if let Some(reader) = readers.find(|r| needs_history(r)).map(Impact::obstacle) {
+        } else if let Some(reader) = readers.find(|r| r.needs_history(topic)).map(Impact::obstacle)
+        {
             (all[at].action, all[at].refilled_for) = (Action::Refill, Some(reader));
         }
     }

@@ -44,6 +44,16 @@ pub struct EditState {
     /// It starts once these run or are gone, and once those have stopped.
     pub awaits_ready: BTreeSet<ObjectId>,
     pub awaits_stop: BTreeSet<ObjectId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compaction_pause: Option<CompactionPause>,
+}
+
+/// A refilled table is not compacted while queries still have to replay its versions.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CompactionPause {
+    pub readers: BTreeSet<ObjectId>,
+    /// The topic's `min.cleanable.dirty.ratio` before the pause.
+    pub own_ratio: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -46,6 +46,13 @@ pub fn order(
             if rewrites && reader.reads(writer) {
                 reader.object.edit.awaits_ready.insert(writer.object.id);
                 writer.object.edit.awaits_stop.insert(reader.object.id);
+                if writer.action == Action::Refill
+                    && writer.is_table()
+                    && writer.topic.as_ref().is_some_and(|topic| reader.needs_history(topic))
+                {
+                    let pause = writer.object.edit.compaction_pause.get_or_insert_default();
+                    pause.readers.insert(reader.object.id);
+                }
             }
         }
     }
@@ -65,10 +72,9 @@ pub fn advance(
         };
     let awaits_ready = open(&object.edit.awaits_ready, is_ready);
     let awaits_stop = open(&object.edit.awaits_stop, has_stopped);
-    (awaits_ready != object.edit.awaits_ready || awaits_stop != object.edit.awaits_stop).then(
-        || {
-            let edit = EditState { awaits_ready, awaits_stop, ..object.edit.clone() };
-            Object { edit, ..object.clone() }
-        },
-    )
+    let mut edit = EditState { awaits_ready, awaits_stop, ..object.edit.clone() };
+    if let Some(pause) = &mut edit.compaction_pause {
+        pause.readers = open(&pause.readers, is_ready);
+    }
+    (edit != object.edit).then(|| Object { edit, ..object.clone() })
 }

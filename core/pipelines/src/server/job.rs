@@ -69,6 +69,7 @@ impl JobThread {
             checked,
             has_answered,
             dropped_before: 0,
+            is_compaction_paused: None,
         };
         Ok(JobThread { shared, thread: spawn("wellhead-query", move || driver.run())? })
     }
@@ -120,6 +121,7 @@ struct Driver {
     has_answered: bool,
     /// The records that earlier instances of this revision have dropped and committed.
     dropped_before: u64,
+    is_compaction_paused: Option<bool>,
 }
 
 impl Driver {
@@ -166,6 +168,9 @@ impl Driver {
     }
 
     fn perform(&mut self, action: Action, object: &Object) -> Result<()> {
+        if matches!(action, Action::Start | Action::Observe | Action::CleanUp) {
+            super::compaction::sync(&self.node, object, &mut self.is_compaction_paused)?;
+        }
         let (state, warning) = match action {
             Action::Wait => return Ok(()),
             Action::Stop => {

@@ -17,6 +17,7 @@
 
 mod cascade;
 mod checks;
+mod compaction;
 mod compile;
 mod dead_letters;
 mod disk_account;

@@ -169,8 +169,13 @@ fn delete_contents(
 }
 
 /// Whether readers must wait longer, so that they do not publish totals of a part of the topic.
+/// The compaction of its sources waits for the same.
 pub fn is_behind(node: &Node, object: &Object, app: &App) -> bool {
+    let awaits = |other: &Object| {
+        other.edit.awaits_ready.contains(&object.id)
+            || other.edit.compaction_pause.iter().any(|pause| pause.readers.contains(&object.id))
+    };
     object.edit.refill.is_some()
-        && node.cached_catalog().live().any(|o| o.edit.awaits_ready.contains(&object.id))
+        && node.cached_catalog().live().any(|other| awaits(other))
         && app.catch_up(CATCH_UP_TIMEOUT).is_err()
 }

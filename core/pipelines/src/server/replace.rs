@@ -146,6 +146,12 @@ fn changed_objects(
         {
             refill::set_compaction(spec, !is.key.is_empty());
         }
+        let successor = objects.iter_mut().find(|object| object.name == predecessor.name);
+        if let Some((successor, spec)) = successor.zip(spec.as_ref()) {
+            let old = cascade.before.catalog.get(predecessor.id);
+            let was_paused = old.is_some_and(|old| old.edit.compaction_pause.is_some());
+            super::compaction::remember_ratio(successor, spec, was_paused);
+        }
         predecessor.edit.topic = spec;
         objects.push(predecessor);
     }

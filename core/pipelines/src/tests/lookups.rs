@@ -1,7 +1,7 @@
 //! Edits of queries that join a stream with a table.
 
 use super::*;
-use wellhead_client::admin::NewTopic;
+use wellhead_client::admin::{ConfigResource, NewTopic, ResourceType};
 
 const SALES: &str = "CREATE STREAM sales (item string KEY, at timestamp) WITH (partitions = 1);";
 const PRICES: &str = "CREATE TABLE prices (item string KEY, p int) WITH (partitions = 1);";
@@ -13,7 +13,19 @@ fn revenue(table: &str, options: &str, columns: &str) -> String {
     )
 }
 
+fn taxed(factor: i32) -> String {
+    format!("CREATE OR REPLACE TABLE taxed AS SELECT item, p * {factor} AS p FROM prices;")
+}
+
 impl User {
+    fn sell_at_two_prices(&self) {
+        self.run(&format!("{SALES} {PRICES} {} {}", taxed(2), revenue("taxed", "", "")));
+        for price in [1, 10] {
+            self.write_tea("prices", &format!(r#"{{"p":{price}}}"#), price * 1_000);
+            self.write_tea("sales", "{}", price * 1_000 + 1);
+        }
+    }
+
     /// Writes a record of the key `tea`, and waits for the queries.
     fn write_tea(&self, topic: &str, json: &str, timestamp_ms: i64) {
         let (key, value) = (Some(&b"tea"[..]), Some(json.as_bytes()));
@@ -61,19 +73,30 @@ fn a_rebuild_warns_if_rows_were_late() {
 #[test]
 fn transaction_markers_in_a_table_do_not_prevent_a_rebuild() {
     let directory = tempfile::tempdir().unwrap();
-    let (_broker, user) = open(directory.path(), &[]);
-    let taxed =
-        |n| format!("CREATE OR REPLACE TABLE taxed AS SELECT item, p * {n} AS p FROM prices;");
-    user.run(&format!("{SALES} {PRICES} {} {}", taxed(2), revenue("taxed", "", "")));
-    for price in [1, 10] {
-        user.write_tea("prices", &format!(r#"{{"p":{price}}}"#), price * 1_000);
-        user.write_tea("sales", "{}", price * 1_000 + 1);
-    }
+    // Compaction before the first edit would rightly prevent it.
+    let (_broker, user) = open(directory.path(), &[("log.cleaner.backoff.ms", "86400000")]);
+    user.sell_at_two_prices();
     for (edit, total) in [(revenue("taxed", "", ", max(p) AS top"), 22), (taxed(3), 33)] {
         user.run(&edit);
         user.client.catch_up(TIMEOUT).unwrap();
         assert_eq!(user.column("SELECT * FROM revenue", "total"), [total]);
     }
+}
+
+#[test]
+fn a_refilled_table_is_compacted_only_after_its_readers_are_rebuilt() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("log.cleaner.backoff.ms", "20")]);
+    user.sell_at_two_prices();
+    user.run(&taxed(3));
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.column("SELECT * FROM revenue", "total"), [33]);
+    let topic = [ConfigResource { kind: ResourceType::Topic, name: "taxed".into() }];
+    until("the default ratio", || {
+        let configs = user.admin.describe_configs(&topic, TIMEOUT).unwrap().remove(0).1.unwrap();
+        let ratio = configs.into_iter().find(|entry| entry.name == "min.cleanable.dirty.ratio");
+        ratio.unwrap().value.unwrap() == "0.5"
+    });
 }
 
 #[test]
