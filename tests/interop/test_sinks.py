@@ -177,11 +177,11 @@ def test_rejected_and_unreadable_records_are_reported(s: Setup) -> None:
 
 
 def test_a_table_without_a_key_is_one_row(s: Setup) -> None:
-    s.create("STREAM parts (n int)")
-    s.sql("CREATE TABLE whole AS SELECT sum(n) AS n FROM parts HAVING sum(n) < 9")
+    s.create("STREAM addends (n int)")
+    s.sql("CREATE TABLE whole AS SELECT sum(n) AS n FROM addends HAVING sum(n) < 9")
     s.sinks("whole", "db")
     for n, rows in [(1, [{"n": 1, "_row": 1}]), (2, [{"n": 3, "_row": 1}]), (9, [])]:
-        s.produce_numbers("parts", [n])
+        s.produce_numbers("addends", [n])
         eventually(lambda: s.rows("db", "whole"), rows)
 
 
@@ -552,7 +552,8 @@ def test_another_source_does_not_inherit_the_rows_of_a_table(s: Setup) -> None:
     replace = "CREATE OR REPLACE SINK former_db FROM {} WITH (connection = 'db', table = 'former')"
     with pytest.raises(AssertionError, match="would keep the rows"):
         s.sql(replace.format("latter"))
-    s.sql(f"CREATE TABLE twice AS SELECT id, n * 2 AS n FROM former; {replace.format('twice')}")
+    doubled = "CREATE TABLE former_doubled AS SELECT id, n * 2 AS n FROM former"
+    s.sql(f"{doubled}; {replace.format('former_doubled')}")
     s.expect_rows("former", (1, 2))
 
 
