@@ -24,6 +24,7 @@ INSERT INTO events VALUES (:run || '-' || :client_id || '-' || :stream, :version
 """
 SECONDS = 5
 RUNS = itertools.count()
+TURNS = ("first", "repeated")
 
 
 def measure(*args: object) -> Result:
@@ -93,6 +94,12 @@ def conditional_appends(f: Figures) -> None:
     section("conditional-appends", "Conditional appends", [text, "", *table(head, rows)])
 
 
+def disk_read_bytes(server: Wellhead) -> int:
+    assert server.process
+    counters = Path(f"/proc/{server.process.pid}/io").read_text()
+    return int(re.findall(r"read_bytes: (\d+)", counters)[0])
+
+
 def key_reads(f: Figures) -> None:
     rows, sizes = [], {"small": scaled(1_000_000), "large": scaled(100_000_000)}
     for name, batch, codec in (("16 kB", 16_384, "none"), ("1 MB, zstd", 1_000_000, "zstd")):
@@ -100,23 +107,24 @@ def key_reads(f: Figures) -> None:
             for topic, events in sizes.items():
                 measure("fill", server.address, topic, events, batch, codec)
             await_idle(server.cpu, 0.05, 300)
-            for path in server.folder.glob("data/*/*"):
-                with path.open("rb") as file:
-                    while file.read(1 << 20):
-                        pass
-            for number, topic in itertools.product(range(f.rounds + 1), sizes):
+            for number, topic, turn in itertools.product(range(f.rounds), sizes, TURNS):
+                before = disk_read_bytes(server)
                 result = measure("read", server.address, topic, sizes[topic], number)
-                if number:
-                    f.note(name, topic, **result)
-            ratio = f.ratio(name, "p50_ms", {"side": "large"}, {"side": "small"})
-            times = [spread(f.values(name, "p50_ms", side=topic)) for topic in sizes]
-            rows.append([name, *times, spread([ratio]), round(server.rss_mb()[0])])
-            f.at_most(f"a read among 100 times the events, in batches of {name}", ratio, 2, "x")
+                disk_mb = (disk_read_bytes(server) - before) / 1e6
+                f.note(f"{name}, {turn}", topic, disk_mb=disk_mb, **result)
+            for turn in TURNS:
+                case = f"{name}, {turn}"
+                ratio = f.ratio(case, "p50_ms", {"side": "large"}, {"side": "small"})
+                times = [spread(f.values(case, "p50_ms", side=topic)) for topic in sizes]
+                disk = [spread([f.median(case, "disk_mb", side=topic)]) for topic in sizes]
+                rows.append([name, turn, *times, spread([ratio]), "; ".join(disk)])
+                f.at_most(f"a read among 100 times the events ({case})", ratio, 2, "x")
     text = (
         "The median time of `read` for a key with 20 events, in milliseconds, on one node with "
         "default settings (fsync). A producer wrote the keys in turn, so each event is in another "
-        "batch, and they span the log. The files are in the page cache, and no key is read twice. "
+        "batch, and they span the log. A run reads 100 new keys, and is then repeated with "
+        "their pages cached. The last column has what a run read from the disk, for each size. "
         f"Median and range of {f.rounds} runs."
     )
-    head = ["batches", "1 million events", "100 million events", "ratio", "node's memory, MB"]
+    head = ["batches", "read", "1 million events", "100 million events", "ratio", "disk, MB"]
     section("key-reads", "Reading one key", [text, "", *table(head, rows)])

@@ -11,7 +11,7 @@ use wellhead_client::{Producer, ProducerRecord};
 use wellhead_streams::{Error, Result};
 
 const EVENTS_PER_KEY: i64 = 20;
-const READS: i64 = 2000;
+const READS: i64 = 100;
 
 fn open(bootstrap: &str, topic: &str) -> Result<EventStore> {
     EventStore::open(topic, [("bootstrap.servers", bootstrap)])
@@ -73,7 +73,7 @@ pub fn fill(bootstrap: &str, topic: &str, events: &str, batch: &str, codec: &str
 /// Reads keys that are scattered over the key space, and that differ in each `round`.
 pub fn read(bootstrap: &str, topic: &str, events: &str, round: &str) -> Result<()> {
     let (store, keys) = (open(bootstrap, topic)?, number(events)? / EVENTS_PER_KEY);
-    let (mut times_ms, began) = (Vec::new(), Instant::now());
+    let mut times_ms = Vec::new();
     for read in (number(round)? * READS..).take(READS as usize) {
         let (key, start) = ((read * 2_654_435_761 % keys).to_string(), Instant::now());
         let found = store.read(key.as_bytes())?.events.len();
@@ -81,12 +81,8 @@ pub fn read(bootstrap: &str, topic: &str, events: &str, round: &str) -> Result<(
         if found as i64 != EVENTS_PER_KEY {
             return Err(Error::invalid_arg(format!("key {key} has {found} events")));
         }
-        if began.elapsed() > Duration::from_secs(3) {
-            break;
-        }
     }
     times_ms.sort_by(f64::total_cmp);
-    let percentile = |percent| times_ms[times_ms.len() * percent / 100];
-    println!("{}", json!({"p50_ms": percentile(50), "p99_ms": percentile(99)}));
+    println!("{}", json!({"p50_ms": times_ms[times_ms.len() / 2]}));
     Ok(())
 }
