@@ -21,7 +21,7 @@ enum Fault {
     Reject(Code),
     /// The broker appends, but loses its leadership before it can confirm that.
     Depose,
-    /// The broker appends, the test is told, and no response follows.
+    /// The broker appends. The proxy notifies the test, and withholds the response.
     Freeze(mpsc::Sender<()>),
 }
 
