@@ -14,6 +14,7 @@ pub struct Error {
     /// The client or broker that reported the error is unusable and must be closed.
     pub fatal: bool,
     recovery: Recovery,
+    budget: Option<Budget>,
     location: Option<Box<ErrorLocation>>,
 }
 
@@ -24,6 +25,20 @@ enum Recovery {
     ByCode,
     Retry,
     AbortTransaction,
+}
+
+/// A budget of a stream processor. Its errors share their codes with other failures.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Budget {
+    /// The memory of one row or expression.
+    Row,
+    /// The memory of the state of one key.
+    Key,
+    /// The memory of all stores and queues.
+    Memory,
+    Disk,
 }
 
 /// The topic, partition and offset that an error refers to.
@@ -39,7 +54,8 @@ pub struct ErrorLocation {
 impl Error {
     /// An error with the code's default message.
     pub fn code(code: Code) -> Self {
-        Self { code, message: None, fatal: false, recovery: Recovery::ByCode, location: None }
+        let recovery = Recovery::ByCode;
+        Self { code, message: None, fatal: false, recovery, budget: None, location: None }
     }
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { message: Some(message.into()), ..Self::code(code) }
@@ -50,6 +66,20 @@ impl Error {
     /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
         Self::new(Code::INVALID_ARG, message)
+    }
+    #[doc(hidden)]
+    pub fn over_budget(budget: Budget, message: String) -> Self {
+        Self { budget: Some(budget), ..Self::new(Code::CRIT_SYS_RESOURCE, message) }
+    }
+    #[doc(hidden)]
+    pub fn exceeded_budget(&self) -> Option<Budget> {
+        self.budget
+    }
+    /// A new error with the code and the exceeded budget of this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reworded(&self, message: String) -> Self {
+        Self { budget: self.budget, ..Self::new(self.code, message) }
     }
     /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {

@@ -7,6 +7,7 @@ use crate::chunk::{Chunk, Op};
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use wellhead_base::error::Budget;
 use wellhead_base::{Code, Error, Result};
 
 pub use crate::expr::eval::data_bytes;
@@ -146,5 +147,5 @@ fn over_budget(what: std::fmt::Arguments<'_>) -> Error {
         "{what}, which is the limit under this memory budget. Raise the budget (state.max.bytes, \
          or a stored query's option memory), or use smaller values, lists or groups"
     );
-    Error::new(Code::CRIT_SYS_RESOURCE, text)
+    Error::over_budget(Budget::Row, text)
 }

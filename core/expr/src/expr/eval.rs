@@ -16,7 +16,7 @@ use arrow_buffer::{ArrowNativeType, BooleanBuffer, NullBuffer};
 use arrow_schema::DataType;
 use std::ops::Range;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Result};
 
 /// The work of a function call beside its arguments, as a number of bytes.
 const CALL_WORK: usize = 256;
@@ -166,7 +166,10 @@ pub(super) fn evaluate(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
         }
         if rows.len() <= 1 && limits::is_over_budget(&result) {
             // With this code, no caller tries again.
-            result = result.map_err(|e| Error::invalid_arg(e.message()));
+            result = result.map_err(|mut e| {
+                e.code = Code::INVALID_ARG;
+                e
+            });
         }
         result
     };
