@@ -64,9 +64,13 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
             last_offset: offset,
             acknowledge_types: vec![kind],
             reason: None,
+            ..Default::default()
         });
-        let partition =
-            FetchPartition { partition_index: 0, acknowledgement_batches: batches.collect() };
+        let partition = FetchPartition {
+            partition_index: 0,
+            acknowledgement_batches: batches.collect(),
+            ..Default::default()
+        };
         let request = ShareFetchRequest {
             group_id: Some(GROUP.into()),
             member_id: Some(member.to_string()),

@@ -46,7 +46,7 @@ pub const TABLE: &[Property] = &[
     ),
     row(
         "share.delivery.count.limit",
-        Kind::Int(2, INT_MAX),
+        POSITIVE,
         "5",
         "How many times a record is delivered before it is archived.",
     ),
@@ -98,10 +98,18 @@ pub const TABLE: &[Property] = &[
     row("streams.session.timeout.ms", POSITIVE, "45000", SESSION),
     unused("streams.task.offset.interval.ms", POSITIVE, "60000"),
     row(
+        "wellhead.queue.topics",
+        Kind::List,
+        "",
+        "The topics for which this share group is a job queue. They keep each record until the \
+         group has finished it.",
+    ),
+    row(
         "wellhead.share.delay.header",
         Kind::Str,
         "",
-        "The record header that holds the earliest time of delivery, in epoch milliseconds.",
+        "The record header that holds the earliest time of delivery, in epoch milliseconds or \
+         seconds.",
     ),
     row(
         "wellhead.share.retry.backoff.max.ms",

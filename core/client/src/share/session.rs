@@ -112,11 +112,19 @@ impl ShareSession {
             last_offset: r.last,
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
+            ..Default::default()
         };
         let partitions = listed.iter().map(|p| {
             let ranges = sent.partitions.get(p).map_or(&[][..], AckRanges::as_slice);
             let acknowledgement_batches = ranges.iter().map(batch).collect();
-            (p.0, fetch::FetchPartition { partition_index: p.1, acknowledgement_batches })
+            (
+                p.0,
+                fetch::FetchPartition {
+                    partition_index: p.1,
+                    acknowledgement_batches,
+                    ..Default::default()
+                },
+            )
         });
         let request = ShareFetchRequest {
             group_id: Some(cfg.group_id.clone()),
@@ -135,6 +143,7 @@ impl ShareSession {
             forgotten_topics_data: by_topic_id(forgotten)
                 .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
                 .collect(),
+            ..Default::default()
         };
         self.in_flight = Some((RequestKind::Fetch, sent));
         ShareRequest::Fetch(request)
@@ -148,12 +157,17 @@ impl ShareSession {
             last_offset: r.last,
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
+            ..Default::default()
         };
         let partitions = sent.partitions.iter().map(|(p, ranges)| {
             let acknowledgement_batches = ranges.as_slice().iter().map(batch).collect();
             (
                 p.0,
-                acknowledge::AcknowledgePartition { partition_index: p.1, acknowledgement_batches },
+                acknowledge::AcknowledgePartition {
+                    partition_index: p.1,
+                    acknowledgement_batches,
+                    ..Default::default()
+                },
             )
         });
         let request = ShareAcknowledgeRequest {
@@ -167,6 +181,7 @@ impl ShareSession {
                     partitions,
                 })
                 .collect(),
+            ..Default::default()
         };
         let kind = if close { RequestKind::Close } else { RequestKind::Acknowledge };
         self.in_flight = Some((kind, sent));

@@ -25,6 +25,7 @@ macro_rules! conversions {
                     delivery_state: batch.state as i8,
                     delivery_count: batch.delivery_count,
                     reason: batch.reason.as_deref().map(Into::into),
+                    ..Default::default()
                 });
                 Self {
                     leader_epoch: state.leader_epoch,

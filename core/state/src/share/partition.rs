@@ -523,7 +523,12 @@ impl Acquisition {
             {
                 previous.last_offset = last_offset;
             }
-            _ => self.acquired.push(AcquiredRecords { first_offset, last_offset, delivery_count }),
+            _ => self.acquired.push(AcquiredRecords {
+                first_offset,
+                last_offset,
+                delivery_count,
+                ..Default::default()
+            }),
         }
     }
 }

@@ -10,6 +10,7 @@ pub mod share_acknowledge_request {
         pub share_session_epoch: i32,
         pub is_renew_ack: bool,
         pub topics: Vec<AcknowledgeTopic>,
+        pub queue_protocol: bool,
     }
     impl Default for ShareAcknowledgeRequest {
         fn default() -> Self {
@@ -19,6 +20,7 @@ pub mod share_acknowledge_request {
                 share_session_epoch: Default::default(),
                 is_renew_ack: Default::default(),
                 topics: Default::default(),
+                queue_protocol: Default::default(),
             }
         }
     }
@@ -33,7 +35,14 @@ pub mod share_acknowledge_request {
                 x.is_renew_ack = r.bool()?;
             }
             x.topics = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.queue_protocol = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -46,7 +55,12 @@ pub mod share_acknowledge_request {
                 absent(!self.is_renew_ack, "is_renew_ack", v)?;
             }
             w.array(&self.topics, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.queue_protocol {
+                let at = w.tag(t, 10000);
+                w.bool(self.queue_protocol);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -77,6 +91,7 @@ pub mod share_acknowledge_request {
     pub struct AcknowledgePartition {
         pub partition_index: i32,
         pub acknowledgement_batches: Vec<AcknowledgementBatch>,
+        pub reclaim: bool,
     }
     impl Element for AcknowledgePartition {
         const MIN_SIZE: usize = 6;
@@ -84,13 +99,25 @@ pub mod share_acknowledge_request {
             let mut x = Self::default();
             x.partition_index = r.i32()?;
             x.acknowledgement_batches = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.reclaim = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
             w.i32(self.partition_index);
             w.array(&self.acknowledgement_batches, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.reclaim {
+                let at = w.tag(t, 10000);
+                w.bool(self.reclaim);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -101,6 +128,9 @@ pub mod share_acknowledge_request {
         pub last_offset: i64,
         pub acknowledge_types: Vec<i8>,
         pub reason: Option<String>,
+        pub unprocessed: bool,
+        pub isolated: bool,
+        pub interrupted: bool,
     }
     impl Element for AcknowledgementBatch {
         const MIN_SIZE: usize = 18;
@@ -113,6 +143,9 @@ pub mod share_acknowledge_request {
             while let Some(tag) = r.next_tag(&mut t)? {
                 match tag {
                     10000 => x.reason = r.opt_string(f, true)?,
+                    10001 => x.unprocessed = r.bool()?,
+                    10002 => x.isolated = r.bool()?,
+                    10003 => x.interrupted = r.bool()?,
                     _ => r.skip_tag(),
                 }
                 r.end_tag(&t)?;
@@ -127,6 +160,21 @@ pub mod share_acknowledge_request {
             if self.reason.is_some() {
                 let at = w.tag(t, 10000);
                 w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
+            if self.unprocessed {
+                let at = w.tag(t, 10001);
+                w.bool(self.unprocessed);
+                w.end_tag(at)?;
+            }
+            if self.isolated {
+                let at = w.tag(t, 10002);
+                w.bool(self.isolated);
+                w.end_tag(at)?;
+            }
+            if self.interrupted {
+                let at = w.tag(t, 10003);
+                w.bool(self.interrupted);
                 w.end_tag(at)?;
             }
             Ok(())
@@ -150,6 +198,7 @@ pub mod share_acknowledge_response {
         pub acquisition_lock_timeout_ms: i32,
         pub responses: Vec<ShareAcknowledgeTopicResponse>,
         pub node_endpoints: Vec<NodeEndpoint>,
+        pub queue_protocol: bool,
     }
     impl Element for ShareAcknowledgeResponse {
         const MIN_SIZE: usize = 10;
@@ -163,7 +212,14 @@ pub mod share_acknowledge_response {
             }
             x.responses = r.array(v, f)?;
             x.node_endpoints = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.queue_protocol = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -175,7 +231,12 @@ pub mod share_acknowledge_response {
             }
             w.array(&self.responses, v, f)?;
             w.array(&self.node_endpoints, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.queue_protocol {
+                let at = w.tag(t, 10000);
+                w.bool(self.queue_protocol);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -208,6 +269,7 @@ pub mod share_acknowledge_response {
         pub error_code: i16,
         pub error_message: Option<String>,
         pub current_leader: LeaderIdAndEpoch,
+        pub lost_records: Vec<LostRecords>,
     }
     impl Element for PartitionData {
         const MIN_SIZE: usize = 17;
@@ -217,7 +279,14 @@ pub mod share_acknowledge_response {
             x.error_code = r.i16()?;
             x.error_message = r.opt_string(f, true)?;
             x.current_leader = LeaderIdAndEpoch::read(r, v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.lost_records = r.array(v, f)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -225,7 +294,12 @@ pub mod share_acknowledge_response {
             w.i16(self.error_code);
             w.opt_string(self.error_message.as_deref(), f, true, "error_message")?;
             self.current_leader.write(w, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if !self.lost_records.is_empty() {
+                let at = w.tag(t, 10000);
+                w.array(&self.lost_records, v, f)?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -247,6 +321,31 @@ pub mod share_acknowledge_response {
         fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
             w.i32(self.leader_id);
             w.i32(self.leader_epoch);
+            w.u8(0);
+            Ok(())
+        }
+    }
+
+    #[derive(Debug, Clone, PartialEq, Default)]
+    pub struct LostRecords {
+        pub first_offset: i64,
+        pub last_offset: i64,
+        pub finished: bool,
+    }
+    impl Element for LostRecords {
+        const MIN_SIZE: usize = 18;
+        fn read(r: &mut Reader<'_>, _: i16, _: bool) -> Result<Self, DecodeError> {
+            let mut x = Self::default();
+            x.first_offset = r.i64()?;
+            x.last_offset = r.i64()?;
+            x.finished = r.bool()?;
+            r.skip_tags()?;
+            Ok(x)
+        }
+        fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
+            w.i64(self.first_offset);
+            w.i64(self.last_offset);
+            w.bool(self.finished);
             w.u8(0);
             Ok(())
         }

@@ -17,6 +17,8 @@ pub mod share_fetch_request {
         pub is_renew_ack: bool,
         pub topics: Vec<FetchTopic>,
         pub forgotten_topics_data: Vec<ForgottenTopic>,
+        pub queue_protocol: bool,
+        pub suspect_mode: i8,
     }
     impl Default for ShareFetchRequest {
         fn default() -> Self {
@@ -33,6 +35,8 @@ pub mod share_fetch_request {
                 is_renew_ack: Default::default(),
                 topics: Default::default(),
                 forgotten_topics_data: Default::default(),
+                queue_protocol: Default::default(),
+                suspect_mode: Default::default(),
             }
         }
     }
@@ -56,7 +60,15 @@ pub mod share_fetch_request {
             }
             x.topics = r.array(v, f)?;
             x.forgotten_topics_data = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.queue_protocol = r.bool()?,
+                    10001 => x.suspect_mode = r.i8()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -78,7 +90,17 @@ pub mod share_fetch_request {
             }
             w.array(&self.topics, v, f)?;
             w.array(&self.forgotten_topics_data, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.queue_protocol {
+                let at = w.tag(t, 10000);
+                w.bool(self.queue_protocol);
+                w.end_tag(at)?;
+            }
+            if self.suspect_mode != 0 {
+                let at = w.tag(t, 10001);
+                w.i8(self.suspect_mode);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -109,6 +131,7 @@ pub mod share_fetch_request {
     pub struct FetchPartition {
         pub partition_index: i32,
         pub acknowledgement_batches: Vec<AcknowledgementBatch>,
+        pub reclaim: bool,
     }
     impl Element for FetchPartition {
         const MIN_SIZE: usize = 6;
@@ -116,13 +139,25 @@ pub mod share_fetch_request {
             let mut x = Self::default();
             x.partition_index = r.i32()?;
             x.acknowledgement_batches = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.reclaim = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
             w.i32(self.partition_index);
             w.array(&self.acknowledgement_batches, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.reclaim {
+                let at = w.tag(t, 10000);
+                w.bool(self.reclaim);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -133,6 +168,9 @@ pub mod share_fetch_request {
         pub last_offset: i64,
         pub acknowledge_types: Vec<i8>,
         pub reason: Option<String>,
+        pub unprocessed: bool,
+        pub isolated: bool,
+        pub interrupted: bool,
     }
     impl Element for AcknowledgementBatch {
         const MIN_SIZE: usize = 18;
@@ -145,6 +183,9 @@ pub mod share_fetch_request {
             while let Some(tag) = r.next_tag(&mut t)? {
                 match tag {
                     10000 => x.reason = r.opt_string(f, true)?,
+                    10001 => x.unprocessed = r.bool()?,
+                    10002 => x.isolated = r.bool()?,
+                    10003 => x.interrupted = r.bool()?,
                     _ => r.skip_tag(),
                 }
                 r.end_tag(&t)?;
@@ -159,6 +200,21 @@ pub mod share_fetch_request {
             if self.reason.is_some() {
                 let at = w.tag(t, 10000);
                 w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
+            if self.unprocessed {
+                let at = w.tag(t, 10001);
+                w.bool(self.unprocessed);
+                w.end_tag(at)?;
+            }
+            if self.isolated {
+                let at = w.tag(t, 10002);
+                w.bool(self.isolated);
+                w.end_tag(at)?;
+            }
+            if self.interrupted {
+                let at = w.tag(t, 10003);
+                w.bool(self.interrupted);
                 w.end_tag(at)?;
             }
             Ok(())
@@ -204,6 +260,7 @@ pub mod share_fetch_response {
         pub acquisition_lock_timeout_ms: i32,
         pub responses: Vec<ShareFetchableTopicResponse>,
         pub node_endpoints: Vec<NodeEndpoint>,
+        pub queue_protocol: bool,
     }
     impl Element for ShareFetchResponse {
         const MIN_SIZE: usize = 14;
@@ -215,7 +272,14 @@ pub mod share_fetch_response {
             x.acquisition_lock_timeout_ms = r.i32()?;
             x.responses = r.array(v, f)?;
             x.node_endpoints = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.queue_protocol = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -225,7 +289,12 @@ pub mod share_fetch_response {
             w.i32(self.acquisition_lock_timeout_ms);
             w.array(&self.responses, v, f)?;
             w.array(&self.node_endpoints, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if self.queue_protocol {
+                let at = w.tag(t, 10000);
+                w.bool(self.queue_protocol);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -262,6 +331,7 @@ pub mod share_fetch_response {
         pub current_leader: LeaderIdAndEpoch,
         pub records: Bytes,
         pub acquired_records: Vec<AcquiredRecords>,
+        pub lost_records: Vec<LostRecords>,
     }
     impl Element for PartitionData {
         const MIN_SIZE: usize = 22;
@@ -275,7 +345,14 @@ pub mod share_fetch_response {
             x.current_leader = LeaderIdAndEpoch::read(r, v, f)?;
             x.records = r.bytes(f)?;
             x.acquired_records = r.array(v, f)?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.lost_records = r.array(v, f)?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -287,7 +364,12 @@ pub mod share_fetch_response {
             self.current_leader.write(w, v, f)?;
             w.bytes(&self.records, f)?;
             w.array(&self.acquired_records, v, f)?;
-            w.u8(0);
+            let t = w.tags();
+            if !self.lost_records.is_empty() {
+                let at = w.tag(t, 10000);
+                w.array(&self.lost_records, v, f)?;
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -319,6 +401,7 @@ pub mod share_fetch_response {
         pub first_offset: i64,
         pub last_offset: i64,
         pub delivery_count: i16,
+        pub suspect: bool,
     }
     impl Element for AcquiredRecords {
         const MIN_SIZE: usize = 19;
@@ -327,13 +410,50 @@ pub mod share_fetch_response {
             x.first_offset = r.i64()?;
             x.last_offset = r.i64()?;
             x.delivery_count = r.i16()?;
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.suspect = r.bool()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
             w.i64(self.first_offset);
             w.i64(self.last_offset);
             w.i16(self.delivery_count);
+            let t = w.tags();
+            if self.suspect {
+                let at = w.tag(t, 10000);
+                w.bool(self.suspect);
+                w.end_tag(at)?;
+            }
+            Ok(())
+        }
+    }
+
+    #[derive(Debug, Clone, PartialEq, Default)]
+    pub struct LostRecords {
+        pub first_offset: i64,
+        pub last_offset: i64,
+        pub finished: bool,
+    }
+    impl Element for LostRecords {
+        const MIN_SIZE: usize = 18;
+        fn read(r: &mut Reader<'_>, _: i16, _: bool) -> Result<Self, DecodeError> {
+            let mut x = Self::default();
+            x.first_offset = r.i64()?;
+            x.last_offset = r.i64()?;
+            x.finished = r.bool()?;
+            r.skip_tags()?;
+            Ok(x)
+        }
+        fn write(&self, w: &mut Writer, _: i16, _: bool) -> Result<(), EncodeError> {
+            w.i64(self.first_offset);
+            w.i64(self.last_offset);
+            w.bool(self.finished);
             w.u8(0);
             Ok(())
         }

@@ -45,6 +45,11 @@ pub mod share_snapshot_value {
         pub dead_lettered: i64,
         pub discarded: i64,
         pub lost: i64,
+        pub sequence: i64,
+        pub scanned_offset: i64,
+        pub packed_batches: Bytes,
+        pub partition_count: i32,
+        pub continued: bool,
     }
     impl Default for ShareSnapshotValue {
         fn default() -> Self {
@@ -60,6 +65,11 @@ pub mod share_snapshot_value {
                 dead_lettered: Default::default(),
                 discarded: Default::default(),
                 lost: Default::default(),
+                sequence: Default::default(),
+                scanned_offset: Default::default(),
+                packed_batches: Default::default(),
+                partition_count: Default::default(),
+                continued: Default::default(),
             }
         }
     }
@@ -81,6 +91,11 @@ pub mod share_snapshot_value {
                     10000 => x.dead_lettered = r.i64()?,
                     10001 => x.discarded = r.i64()?,
                     10002 => x.lost = r.i64()?,
+                    10004 => x.sequence = r.i64()?,
+                    10005 => x.scanned_offset = r.i64()?,
+                    10006 => x.packed_batches = r.bytes(f)?,
+                    10007 => x.partition_count = r.i32()?,
+                    10008 => x.continued = r.bool()?,
                     _ => r.skip_tag(),
                 }
                 r.end_tag(&t)?;
@@ -116,6 +131,31 @@ pub mod share_snapshot_value {
                 w.i64(self.lost);
                 w.end_tag(at)?;
             }
+            if self.sequence != 0 {
+                let at = w.tag(t, 10004);
+                w.i64(self.sequence);
+                w.end_tag(at)?;
+            }
+            if self.scanned_offset != 0 {
+                let at = w.tag(t, 10005);
+                w.i64(self.scanned_offset);
+                w.end_tag(at)?;
+            }
+            if !self.packed_batches.is_empty() {
+                let at = w.tag(t, 10006);
+                w.bytes(&self.packed_batches, f)?;
+                w.end_tag(at)?;
+            }
+            if self.partition_count != 0 {
+                let at = w.tag(t, 10007);
+                w.i32(self.partition_count);
+                w.end_tag(at)?;
+            }
+            if self.continued {
+                let at = w.tag(t, 10008);
+                w.bool(self.continued);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }
@@ -127,6 +167,10 @@ pub mod share_snapshot_value {
         pub delivery_state: i8,
         pub delivery_count: i16,
         pub reason: Option<String>,
+        pub due_timestamp: i64,
+        pub interruptions: i16,
+        pub flags: i8,
+        pub member_id: Option<String>,
     }
     impl Element for StateBatch {
         const MIN_SIZE: usize = 20;
@@ -140,6 +184,10 @@ pub mod share_snapshot_value {
             while let Some(tag) = r.next_tag(&mut t)? {
                 match tag {
                     10000 => x.reason = r.opt_string(f, true)?,
+                    10001 => x.due_timestamp = r.i64()?,
+                    10002 => x.interruptions = r.i16()?,
+                    10003 => x.flags = r.i8()?,
+                    10004 => x.member_id = r.opt_string(f, true)?,
                     _ => r.skip_tag(),
                 }
                 r.end_tag(&t)?;
@@ -155,6 +203,26 @@ pub mod share_snapshot_value {
             if self.reason.is_some() {
                 let at = w.tag(t, 10000);
                 w.opt_string(self.reason.as_deref(), f, true, "reason")?;
+                w.end_tag(at)?;
+            }
+            if self.due_timestamp != 0 {
+                let at = w.tag(t, 10001);
+                w.i64(self.due_timestamp);
+                w.end_tag(at)?;
+            }
+            if self.interruptions != 0 {
+                let at = w.tag(t, 10002);
+                w.i16(self.interruptions);
+                w.end_tag(at)?;
+            }
+            if self.flags != 0 {
+                let at = w.tag(t, 10003);
+                w.i8(self.flags);
+                w.end_tag(at)?;
+            }
+            if self.member_id.is_some() {
+                let at = w.tag(t, 10004);
+                w.opt_string(self.member_id.as_deref(), f, true, "member_id")?;
                 w.end_tag(at)?;
             }
             Ok(())

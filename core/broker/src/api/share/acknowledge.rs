@@ -40,7 +40,13 @@ pub fn handle(
                 let (leader_id, leader_epoch) =
                     member.current_leader((topic_id, partition_index), result, &mut nodes);
                 let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
-                PartitionData { partition_index, error_code, error_message, current_leader }
+                PartitionData {
+                    partition_index,
+                    error_code,
+                    error_message,
+                    current_leader,
+                    ..Default::default()
+                }
             });
             response
                 .responses

@@ -36,9 +36,14 @@ impl Member {
             last_offset,
             acknowledge_types: vec![kind],
             reason: None,
+            ..Default::default()
         };
         let acknowledgement_batches = acks.iter().map(batch).collect();
-        let partitions = vec![FetchPartition { partition_index: 0, acknowledgement_batches }];
+        let partitions = vec![FetchPartition {
+            partition_index: 0,
+            acknowledgement_batches,
+            ..Default::default()
+        }];
         self.epoch += 1;
         ShareFetchRequest {
             group_id: Some(GROUP.into()),
@@ -91,8 +96,13 @@ impl Member {
             last_offset: *offsets.end(),
             acknowledge_types: types.into(),
             reason: Some("no such user".into()),
+            ..Default::default()
         }];
-        let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches }];
+        let partitions = vec![AcknowledgePartition {
+            partition_index: 0,
+            acknowledgement_batches,
+            ..Default::default()
+        }];
         let ShareFetchRequest { group_id, member_id, share_session_epoch, .. } =
             self.request(0, &[]);
         let topics = vec![AcknowledgeTopic { topic_id: self.topic_id, partitions }];
@@ -103,6 +113,7 @@ impl Member {
             share_session_epoch,
             is_renew_ack,
             topics,
+            ..Default::default()
         };
         Code(self.client.call(2, &request).responses[0].partitions[0].error_code)
     }

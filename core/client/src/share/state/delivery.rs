@@ -154,7 +154,7 @@ impl ShareState {
                 self.buffered.pop_front();
             }
             let Some((range, content)) = taken else { continue };
-            let AcquiredRecords { first_offset, last_offset, delivery_count } = range;
+            let AcquiredRecords { first_offset, last_offset, delivery_count, .. } = range;
             let kind = match content {
                 Content::Records(records) => {
                     self.sequence += 1;

@@ -103,7 +103,12 @@ impl Brokers {
         self.locks.extend(records.iter().map(|r| (*r, (id, self.now + LOCK_MS))));
         records
             .iter()
-            .map(|r| AcquiredRecords { first_offset: r.1, last_offset: r.1, delivery_count: 1 })
+            .map(|r| AcquiredRecords {
+                first_offset: r.1,
+                last_offset: r.1,
+                delivery_count: 1,
+                suspect: false,
+            })
             .collect()
     }
 

@@ -90,7 +90,8 @@ fn acquired(
     first_offset: i64,
     last_offset: i64,
 ) -> Result<(i16, ShareFetchResponse)> {
-    let acquired_records = vec![AcquiredRecords { first_offset, last_offset, delivery_count: 1 }];
+    let acquired_records =
+        vec![AcquiredRecords { first_offset, last_offset, delivery_count: 1, suspect: false }];
     response(vec![PartitionData {
         records: records.into(),
         acquired_records,
