@@ -3,6 +3,7 @@
 //! A config may be set before its group exists, and outlives it. A value outside the broker's
 //! bounds is rejected when it is set, and clamped if the bounds have changed since (KIP-1240).
 
+use super::queues::is_queue;
 use super::{GroupSettings, MetadataImage, ShareOffsetReset, Topic, api_error, set_or_remove};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -85,7 +86,7 @@ impl BrokerProperties {
     }
 
     fn settings(&self, configs: &Configs) -> Arc<GroupSettings> {
-        Arc::new(GroupSettings::read(|name| self.resolve(configs, name)))
+        Arc::new(GroupSettings::read(is_queue(configs), |name| self.resolve(configs, name)))
     }
 }
 

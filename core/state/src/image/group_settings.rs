@@ -36,6 +36,8 @@ pub struct ConsumerSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareSettings {
     pub session: SessionSettings,
+    /// Whether the group is a job queue. Other share groups behave as in Kafka.
+    pub is_queue: bool,
     pub offset_reset: ShareOffsetReset,
     pub read_committed: bool,
     pub lock_duration_ms: i32,
@@ -76,7 +78,7 @@ impl Default for GroupSettings {
 
 impl GroupSettings {
     /// `value` returns the validated text of a group or broker property.
-    pub(super) fn read(value: impl Fn(&str) -> String) -> Self {
+    pub(super) fn read(is_queue: bool, value: impl Fn(&str) -> String) -> Self {
         let int = |name: &str| value(name).parse::<i32>().unwrap_or_default();
         let optional = |name: &str| Some(value(name).trim().to_owned()).filter(|v| !v.is_empty());
         let session = |protocol: &str| {
@@ -108,6 +110,7 @@ impl GroupSettings {
             },
             share: ShareSettings {
                 session: session("share"),
+                is_queue,
                 offset_reset: ShareOffsetReset::parse(&value("share.auto.offset.reset"))
                     .unwrap_or(ShareOffsetReset::Latest),
                 read_committed: value("share.isolation.level") == "read_committed",

@@ -24,6 +24,7 @@ mod group_protocols;
 mod group_settings;
 mod key_index;
 mod names;
+mod queues;
 mod quotas;
 mod replay;
 mod standalone;
