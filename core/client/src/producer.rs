@@ -500,6 +500,8 @@ impl Producer {
             Some(limit) => _ = self.0.core.abandon_transaction(timeout.min(limit)),
             None => _ = self.flush(timeout),
         }
+        // The driver would release the directories only after this call has returned.
+        let _leases = self.0.core.cluster.take_leases();
         self.0.core.stop();
     }
     /// Sets the SASL PLAIN or SCRAM credentials for future connections.

@@ -12,7 +12,7 @@ pub mod gateway;
 
 #[cfg(feature = "tls")]
 use crate::guarded::Guarded;
-use crate::{Address, Frame, NetError, in_process, tls};
+use crate::{Address, Frame, NetError, attach, in_process, tls};
 use bytes::{Buf, Bytes, BytesMut};
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use wellhead_base::limits::{READ_AHEAD_BYTES, RESPONSE_BYTES_MAX};
@@ -192,11 +192,15 @@ impl Connection {
     ) -> Result<Connection, NetError> {
         match address {
             Address::Embedded(name) => {
-                if let Some(connecting) = gateway::connect(name) {
-                    let connected = tokio::time::timeout(options.setup_timeout, connecting).await;
-                    return connected.map_err(|_| NetError::Timeout)?;
-                }
-                Ok(Self::in_process(in_process::connect(name)?, &format!("embedded:{name}")))
+                let connecting = match gateway::connect(name) {
+                    Some(connecting) => connecting,
+                    None => match in_process::connect(name) {
+                        Ok(end) => return Ok(Self::in_process(end, &format!("embedded:{name}"))),
+                        Err(e) => attach::route(name).ok_or(e)?.connect(options.clone()),
+                    },
+                };
+                let connected = tokio::time::timeout(options.setup_timeout, connecting).await;
+                connected.map_err(|_| NetError::Timeout)?
             }
             Address::Tls { .. } if options.tls.is_none() => Err(NetError::Tls(format!(
                 "{address} uses TLS, but this client is configured for plaintext"
@@ -235,6 +239,18 @@ impl Connection {
         // Each task drops its guard before its half, so the guard is gone when the socket closes.
         let mark = Arc::new((CloseOnForkGuard::new(&stream), LocalAddressGuard::new(&stream)));
         let (read, write) = stream.into_split();
+        let (read, write) =
+            (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
+        Self::over(read, write, options, peer, false)
+    }
+
+    pub(crate) fn unix(
+        stream: UnixStream,
+        guard: CloseOnForkGuard,
+        options: &ConnectOptions,
+        peer: String,
+    ) -> Connection {
+        let (mark, (read, write)) = (Arc::new(guard), stream.into_split());
         let (read, write) =
             (Half { _mark: mark.clone(), io: read }, Half { _mark: mark, io: write });
         Self::over(read, write, options, peer, false)

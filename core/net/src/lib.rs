@@ -2,6 +2,7 @@
 //! the in-process transport. Message contents are in `wire`; retries and routing are in `client`.
 
 pub mod address;
+pub mod attach;
 pub mod connection;
 pub mod error;
 mod fork;

@@ -89,7 +89,6 @@ impl Outgoing {
     }
 
     /// Like `write`, but copies file ranges through user space, as TLS requires.
-    #[cfg(feature = "tls")]
     pub(crate) async fn write_by_copy(
         &mut self,
         to: &mut (impl tokio::io::AsyncWrite + Unpin),

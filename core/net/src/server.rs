@@ -15,6 +15,7 @@ mod limits;
 mod service;
 mod tcp;
 mod transport;
+mod unix;
 
 pub use connection_quotas::ConnectionQuotas;
 pub use limits::ServerOptions;
@@ -27,10 +28,11 @@ use std::collections::{HashMap, VecDeque};
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
-use tokio::net::TcpSocket;
+use tokio::net::{TcpSocket, UnixListener};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -142,6 +144,14 @@ impl Server {
     /// Serves the connections of an in-process name from now on.
     pub fn listen_in_process(&self, acceptor: crate::in_process::Acceptor) {
         self.accept(in_process::accept_in_process(self.shared.clone(), acceptor));
+    }
+
+    /// Serves this user's other processes as clients of `embedded:NAME`. Each gets `greeting`.
+    pub fn listen_unix(&self, socket: &Path, name: &str, greeting: Vec<u8>) -> io::Result<()> {
+        let _context = self.runtime.enter();
+        let listener = CloseOnFork::new(UnixListener::bind(socket)?);
+        self.accept(unix::accept_unix(self.shared.clone(), listener, name.into(), greeting.into()));
+        Ok(())
     }
 
     /// Spawns an accept loop. `stop` waits until it has released its port or name.

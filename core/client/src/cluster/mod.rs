@@ -39,6 +39,7 @@ use wellhead_base::limits::{CLIENT_REQUEST_ELEMENTS_MAX, CLUSTER_BROKERS_MAX};
 use wellhead_base::log_context::LogContext;
 use wellhead_base::process::ForkGeneration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_net::attach::{self, Lease};
 use wellhead_net::task::{AnyFuture, AnyValue, Task};
 use wellhead_net::{Address, NetError};
 use wellhead_wire::messages::metadata_request::MetadataRequestTopic;
@@ -100,13 +101,16 @@ pub(crate) struct Cluster {
     closed: watch::Sender<bool>,
     fork_generation: ForkGeneration,
     pub log_context: LogContext,
+    /// The directories of `embedded://DIR` addresses.
+    leases: Mutex<Vec<Box<dyn Lease>>>,
 }
 
 impl Cluster {
-    /// Starts the runtime if needed. Does not connect.
-    pub fn new(cfg: ClusterConfig) -> Result<Arc<Cluster>> {
+    /// Starts the runtime if needed, and opens any `embedded://DIR`. Does not connect.
+    pub fn new(mut cfg: ClusterConfig) -> Result<Arc<Cluster>> {
         let handle = wellhead_net::runtime()?;
         Ok(Arc::new(Cluster {
+            leases: Mutex::new(attach::open_directories(&mut cfg.bootstrap)?),
             cfg,
             handle,
             clock: Arc::new(SystemClock::default()),
@@ -179,6 +183,12 @@ impl Cluster {
     pub fn close(&self) {
         self.closed.send_replace(true);
         self.pool.close();
+        drop(self.take_leases());
+    }
+
+    /// Dropping a directory's last lease blocks until its broker has closed.
+    pub fn take_leases(&self) -> Vec<Box<dyn Lease>> {
+        std::mem::take(&mut *self.leases.lock())
     }
 
     pub fn is_closed(&self) -> bool {

@@ -3,7 +3,7 @@
 
 use wellhead_auth::jaas;
 use wellhead_base::paths::resolve_str;
-use wellhead_net::http;
+use wellhead_net::{Address, attach, http};
 
 const TRUSTSTORE: &str = "ssl.truststore.location";
 
@@ -30,6 +30,10 @@ fn resolve_value(name: &str, value: &str) -> Option<String> {
         | "sasl.oauthbearer.assertion.file" => changed(value),
         "sasl.oauthbearer.token.endpoint.url" | "bearer.auth.issuer.endpoint.url" => {
             Some(format!("file://{}", changed(http::file_path(value)?.to_str()?)?))
+        }
+        "bootstrap.servers" | "metadata.broker.list" if !value.contains(',') => {
+            let dir = changed(attach::directory(&Address::parse(value).ok()?)?)?;
+            Some(Address::Embedded(format!("//{dir}")).to_string())
         }
         "sasl.jaas.config" => {
             let path = changed(jaas::parse(value).ok()?.get(TRUSTSTORE)?)?;

@@ -96,6 +96,8 @@ pub struct Peer {
     pub certificate_expires_s: Option<i64>,
     /// The peer presented the TLS key derived from the cluster secret (`tls::InterNodeTls`).
     pub has_cluster_key: bool,
+    /// The id of the client's process, if that is attached to a shared directory.
+    pub attached_process: Option<u64>,
     /// Anonymous until the client authenticates.
     principal: RwLock<Principal>,
     /// The listener requires authentication, and the client has not completed it.
@@ -155,6 +157,7 @@ impl Peer {
             subject: None,
             certificate_expires_s: None,
             has_cluster_key: false,
+            attached_process: None,
             principal,
             unauthenticated,
             session_expires_ms: AtomicI64::new(i64::MAX),
@@ -226,7 +229,7 @@ impl Peer {
     pub fn in_this_process(&self) -> bool {
         match &self.remote {
             Endpoint::Tcp(a) => connection::is_local_client(a),
-            Endpoint::Embedded(_) => true,
+            Endpoint::Embedded(_) => self.attached_process.is_none(),
         }
     }
     /// The client's address in Kafka's spelling, or `embedded`.

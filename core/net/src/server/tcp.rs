@@ -47,19 +47,17 @@ pub(super) async fn accept_tcp(
                     Err(reason) => shared.disconnect_log.warn(&remote, reason),
                 }
             }
-            Err(e) => {
-                // Out of descriptors or memory. Wait for connections to close instead of spinning.
-                if !matches!(
-                    e.kind(),
-                    io::ErrorKind::ConnectionAborted
-                        | io::ErrorKind::ConnectionReset
-                        | io::ErrorKind::Interrupted
-                ) {
-                    tracing::warn!("cannot accept a connection: {e}");
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                }
-            }
+            Err(e) => back_off(&e).await,
         }
+    }
+}
+
+/// If `accept` ran out of descriptors or memory, waits for connections to close.
+pub(super) async fn back_off(e: &io::Error) {
+    use io::ErrorKind::{ConnectionAborted, ConnectionReset, Interrupted};
+    if !matches!(e.kind(), ConnectionAborted | ConnectionReset | Interrupted) {
+        tracing::warn!("cannot accept a connection: {e}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
@@ -89,20 +87,24 @@ async fn serve_tcp(
     peer.accepted = accepted;
     (peer.subject, peer.has_cluster_key) = (identity.subject, identity.has_cluster_key);
     peer.certificate_expires_s = transport.certificate_expires_s();
+    serve_peer(&shared, peer, &mut transport).await;
+    drop(permit);
+}
+
+pub(super) async fn serve_peer(shared: &Arc<Shared>, peer: Peer, transport: &mut Transport) {
     let peer = Arc::new(peer);
     shared.service.connected(&peer);
     // The socket stays open until the reason is logged.
     let reason = tokio::select! {
         biased;
         why = peer.closed() => CloseReason::Error(why.into()),
-        end = TcpConnection::new(&shared, &peer, &mut transport).run() => end,
+        end = TcpConnection::new(shared, &peer, transport).run() => end,
     };
     shared.service.disconnected(&peer);
     match reason {
         CloseReason::Normal => {}
         CloseReason::Error(why) => shared.disconnect_log.warn(&*peer, &why),
     }
-    drop(permit);
 }
 
 struct TcpConnection<'a> {

@@ -6,8 +6,8 @@ use crate::sendfile::Outgoing;
 use bytes::BytesMut;
 use std::io;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use wellhead_base::process::CloseOnForkGuard;
+use tokio::net::{TcpStream, UnixStream};
+use wellhead_base::process::{CloseOnFork, CloseOnForkGuard};
 #[cfg(feature = "tls")]
 use {
     super::Service,
@@ -31,6 +31,7 @@ type Socket = Guarded<CloseOnForkGuard>;
 
 pub(super) enum Transport {
     Plain(Socket),
+    Unix(CloseOnFork<UnixStream>),
     #[cfg(feature = "tls")]
     Tls {
         stream: Box<TlsStream<Socket>>,
@@ -77,7 +78,7 @@ impl Transport {
     /// When the client's certificate expires, in seconds since the epoch.
     pub fn certificate_expires_s(&self) -> Option<i64> {
         match self {
-            Transport::Plain(_) => None,
+            Transport::Plain(_) | Transport::Unix(_) => None,
             #[cfg(feature = "tls")]
             Transport::Tls { stream, .. } => {
                 let der = stream.get_ref().1.peer_certificates()?.first()?;
@@ -91,6 +92,7 @@ impl Transport {
     pub async fn readable(&mut self) -> io::Result<()> {
         match self {
             Transport::Plain(socket) => socket.io().readable().await,
+            Transport::Unix(socket) => socket.io.readable().await,
             #[cfg(feature = "tls")]
             Transport::Tls { stream, ended } => {
                 match stream.fill_buf().await {
@@ -108,6 +110,7 @@ impl Transport {
     pub fn try_read_buf(&mut self, buf: &mut BytesMut) -> io::Result<usize> {
         match self {
             Transport::Plain(socket) => socket.io().try_read_buf(buf),
+            Transport::Unix(socket) => socket.io.try_read_buf(buf),
             #[cfg(feature = "tls")]
             Transport::Tls { ended: true, .. } => Ok(0),
             #[cfg(feature = "tls")]
@@ -126,6 +129,7 @@ impl Transport {
     pub async fn write(&mut self, out: &mut Outgoing, stall: Duration) -> io::Result<()> {
         match self {
             Transport::Plain(socket) => out.write(socket.io(), stall).await,
+            Transport::Unix(socket) => out.write_by_copy(&mut socket.io, stall).await,
             #[cfg(feature = "tls")]
             Transport::Tls { stream, .. } => out.write_by_copy(stream, stall).await,
         }
