@@ -52,8 +52,9 @@ pub struct EditState {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct CompactionPause {
     pub readers: BTreeSet<ObjectId>,
-    /// The topic's `min.cleanable.dirty.ratio` before the pause.
-    pub own_ratio: Option<String>,
+    /// The topic's own configs that the pause replaces.
+    #[serde(default)]
+    pub own_configs: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -150,7 +150,7 @@ fn changed_objects(
         if let Some((successor, spec)) = successor.zip(spec.as_ref()) {
             let old = cascade.before.catalog.get(predecessor.id);
             let was_paused = old.is_some_and(|old| old.edit.compaction_pause.is_some());
-            super::compaction::remember_ratio(successor, spec, was_paused);
+            super::compaction::remember_configs(successor, spec, was_paused);
         }
         predecessor.edit.topic = spec;
         objects.push(predecessor);

@@ -1,7 +1,7 @@
 //! Edits of queries that join a stream with a table.
 
 use super::*;
-use wellhead_client::admin::{ConfigResource, NewTopic, ResourceType};
+use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
 
 const SALES: &str = "CREATE STREAM sales (item string KEY, at timestamp) WITH (partitions = 1);";
 const PRICES: &str = "CREATE TABLE prices (item string KEY, p int) WITH (partitions = 1);";
@@ -24,6 +24,13 @@ impl User {
             self.write_tea("prices", &format!(r#"{{"p":{price}}}"#), price * 1_000);
             self.write_tea("sales", "{}", price * 1_000 + 1);
         }
+    }
+
+    /// Empty while a refill replaces the topic.
+    fn config_of_taxed(&self, name: &'static str) -> String {
+        let topic = [ConfigResource { kind: ResourceType::Topic, name: "taxed".into() }];
+        let (_, configs) = self.admin.describe_config(&topic, name, TIMEOUT).unwrap().remove(0);
+        configs.map(|mut configs| configs.remove(0).value.unwrap()).unwrap_or_default()
     }
 
     /// Writes a record of the key `tea`, and waits for the queries.
@@ -91,12 +98,30 @@ fn a_refilled_table_is_compacted_only_after_its_readers_are_rebuilt() {
     user.run(&taxed(3));
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.column("SELECT * FROM revenue", "total"), [33]);
-    let topic = [ConfigResource { kind: ResourceType::Topic, name: "taxed".into() }];
-    until("the default ratio", || {
-        let configs = user.admin.describe_configs(&topic, TIMEOUT).unwrap().remove(0).1.unwrap();
-        let ratio = configs.into_iter().find(|entry| entry.name == "min.cleanable.dirty.ratio");
-        ratio.unwrap().value.unwrap() == "0.5"
-    });
+    until("the default ratio", || user.config_of_taxed("min.cleanable.dirty.ratio") == "0.5");
+}
+
+#[test]
+fn a_compaction_pause_suspends_the_maximum_lag_across_a_restart_and_a_second_edit() {
+    const LAG: &str = "max.compaction.lag.ms";
+    let (directory, cleaner) = (tempfile::tempdir().unwrap(), [("log.cleaner.backoff.ms", "20")]);
+    {
+        let (_broker, user) = open(directory.path(), &cleaner);
+        user.sell_at_two_prices();
+        let topic = ConfigResource { kind: ResourceType::Topic, name: "taxed".into() };
+        let lag = ConfigChange { name: LAG.into(), op: AlterOp::Set, value: Some("1".into()) };
+        user.admin.incremental_alter_configs(&[(topic, vec![lag])], TIMEOUT, false).unwrap();
+        user.run("PAUSE revenue");
+        user.run(&taxed(3));
+        until("the refill", || user.query("taxed")["state"] == "running");
+        until("the pause", || user.config_of_taxed(LAG) == i64::MAX.to_string());
+    }
+    let (_broker, user) = open(directory.path(), &cleaner);
+    user.run(&taxed(4));
+    user.run("RESUME revenue");
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.column("SELECT * FROM revenue", "total"), [44]);
+    until("the topic's own lag", || user.config_of_taxed(LAG) == "1");
 }
 
 #[test]
