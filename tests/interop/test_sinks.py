@@ -449,6 +449,13 @@ def test_a_key_in_two_partitions_has_its_latest_row(s: Setup) -> None:
     for table in ("grown", "grown_new"):
         s.expect_rows(table, (1, 2), (2, 1))
 
+    # A backdated record makes the other partition's record the latest again.
+    for key, partition in [("1", 1), ("2", 0), ("3", 0)]:
+        producer.produce("grown", '{"n":3}', key, partition=partition, timestamp=5)
+    producer.flush()
+    for table in ("grown", "grown_new"):
+        s.expect_rows(table, (1, 1), (2, 2), (3, 2))
+
 
 def test_an_edited_table_equals_a_fresh_one(s: Setup) -> None:
     s.create("TABLE edited (id int KEY, gone int, n int)")

@@ -2,26 +2,45 @@
 //!
 //! As in queries, the later offset wins within a partition, and the later timestamp and then the
 //! higher partition between them. A deleted key keeps its version, so an older row cannot return.
+//! Whole records are stored, because a backdated one can make another partition's the latest again.
 
 use super::changes::{Change, keys_json};
 use super::schema;
 use super::session::Session;
 use super::table::Table;
 use crate::target::Checkpoint;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use wellhead_base::Result;
 
 const KEY_HASH: &str = "sha256(convert_to(key, 'UTF8'))";
 
 #[derive(Deserialize)]
-struct Version {
+struct Stored {
     key: String,
-    timestamp_ms: i64,
-    record_partition: i32,
+    records: LastRecords,
 }
 
-/// Removes the changes that are older than their key's row, and stores the others' versions.
+/// A key's last record in each partition, with its timestamp.
+#[derive(Default, Serialize, Deserialize)]
+struct LastRecords(Vec<(i64, Change)>);
+
+impl LastRecords {
+    fn latest(&self) -> Option<&Change> {
+        let latest = self.0.iter().max_by_key(|(timestamp_ms, c)| (*timestamp_ms, c.partition));
+        latest.map(|(_, change)| change)
+    }
+
+    /// Returns the key's latest record if it is now another one.
+    fn insert(&mut self, change: Change) -> Option<Change> {
+        let (partition, before) = (change.partition, self.latest().map(|c| c.partition));
+        self.0.retain(|(_, old)| old.partition != partition);
+        self.0.push((change.timestamp_ms, change));
+        self.latest().filter(|c| c.partition == partition || before == Some(partition)).cloned()
+    }
+}
+
+/// Stores the changes, and replaces them with the changes of their keys' latest records.
 pub fn retain_latest(
     session: &mut Session,
     table: &Table,
@@ -31,7 +50,7 @@ pub fn retain_latest(
     let versions = table.sibling("versions");
     let create = format!(
         "CREATE TABLE IF NOT EXISTS {versions} (target text, topic text, key_hash bytea,
-             timestamp_ms bigint, record_partition integer, PRIMARY KEY (target, topic, key_hash))"
+             records json, PRIMARY KEY (target, topic, key_hash))"
     );
     if !schema::try_create(session, &versions, &create)? {
         next.warn(&format!(
@@ -43,26 +62,19 @@ pub fn retain_latest(
     let take = format!(
         "DELETE FROM {versions} USING json_array_elements_text($3::json) AS given(key)
          WHERE target = $1 AND topic = $2 AND key_hash = {KEY_HASH}
-         RETURNING key, timestamp_ms, record_partition"
+         RETURNING key, records"
     );
-    let stored: Vec<Version> =
+    let stored: Vec<Stored> =
         session.rows(&take, &[&table.name, &table.topic, &keys_json(changes)])?;
-    let mut latest: HashMap<String, (i64, i32)> =
-        stored.into_iter().map(|v| (v.key, (v.timestamp_ms, v.record_partition))).collect();
-    changes.retain(|change| {
-        let version = (change.timestamp_ms, change.partition);
-        let old = latest.entry(change.key.clone().unwrap_or_default()).or_insert(version);
-        if change.partition == old.1 || version > *old {
-            *old = version;
-        }
-        *old == version
-    });
-    let store = format!(
-        "INSERT INTO {versions} SELECT $1, $2, {KEY_HASH}, (value ->> 0)::bigint, (value ->> 1)::int
-         FROM json_each($3::json)"
-    );
-    let latest = serde_json::to_string(&latest).expect("plain data");
-    session.query(&store, &[&table.name, &table.topic, &latest]).map(drop)
+    let mut by_key: HashMap<_, _> = stored.into_iter().map(|s| (s.key, s.records)).collect();
+    for change in std::mem::take(changes) {
+        let records = by_key.entry(change.key.clone().unwrap_or_default()).or_default();
+        changes.extend(records.insert(change));
+    }
+    let store =
+        format!("INSERT INTO {versions} SELECT $1, $2, {KEY_HASH}, value FROM json_each($3::json)");
+    let by_key = serde_json::to_string(&by_key).expect("plain data");
+    session.query(&store, &[&table.name, &table.topic, &by_key]).map(drop)
 }
 
 pub fn forget(session: &mut Session, table: &Table) -> Result<()> {
