@@ -323,6 +323,7 @@ test-release: tools test-packages released ## packages, upgrades, instructions, 
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
 	@$(MAKE) instructions UPDATE=
 	@$(STEP) simulations $(MAKE) sim
+	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored
 	@$(STEP) fuzzing $(MAKE) fuzz FUZZ_SEED=1
 	@$(MAKE) skips
 

@@ -86,6 +86,7 @@ pub use dir::LogDir;
 pub use disk::{open_files_limit, raise_open_files_limit, real_disk};
 pub use epochs::EpochEnd;
 pub use error::{AppendError, LogError, ReadError, RecordError};
+pub use excerpt::ExcerptCache;
 pub use findings::{Finding, Severity};
 pub use future::{FutureLog, recover_moves};
 pub use inspect::inspect;

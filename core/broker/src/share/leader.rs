@@ -17,7 +17,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_log::ReadError;
 use wellhead_state::group::Now;
 use wellhead_state::share::{
-    Acknowledgements, SharePartition, SharePartitionKey, ShareStats, WriteTicket,
+    Acknowledged, Acknowledgements, Holder, LockScope, SharePartition, SharePartitionKey,
+    ShareStats, SuspectMode, WriteTicket,
 };
 
 /// Lasts for one leader epoch and one state epoch.
@@ -41,7 +42,9 @@ pub(super) struct LeaderState {
     pub machine: Option<SharePartition>,
     pub warnings: Warnings,
     /// By fetch id.
-    fetches: BTreeMap<u64, Arc<Waiters>>,
+    fetches: BTreeMap<u64, (Arc<Waiters>, SuspectMode)>,
+    /// The current event does not start its write.
+    defers_write: bool,
 }
 
 pub(crate) struct ShareReport {
@@ -81,7 +84,7 @@ impl ShareLeader {
         fetch: &mut ShareFetch,
         wait: &mut Wait,
     ) -> Result<bool, ReadError> {
-        self.with_state(local, |LeaderState { machine, warnings, fetches }, now| {
+        self.with_state(local, |LeaderState { machine, warnings, fetches, .. }, now| {
             self.used_ms.store(now.mono_ms, Ordering::Relaxed);
             fetches.remove(&fetch.id);
             let usable = self.is_open() && !warnings.has(Warning::StateUnavailable);
@@ -97,7 +100,7 @@ impl ShareLeader {
             if fetch.acquisition.has_records {
                 return Ok(false);
             }
-            fetches.insert(fetch.id, fetch.waiters.clone());
+            fetches.insert(fetch.id, (fetch.waiters.clone(), fetch.acquisition.suspects));
             Ok(true)
         })
     }
@@ -112,7 +115,9 @@ impl ShareLeader {
 
     /// The size of the log after the next offset to fetch, up to `enough`.
     pub fn available_bytes(&self, enough: usize) -> usize {
-        let next = |m: &SharePartition| Some((m.next_fetch_offset()?, reader::isolation(m)));
+        let next = |m: &SharePartition| {
+            Some((m.next_fetch_offset(SuspectMode::Run)?, reader::isolation(m)))
+        };
         let Some((offset, up_to)) = self.state.lock().machine.as_ref().and_then(next) else {
             return 0;
         };
@@ -120,13 +125,29 @@ impl ShareLeader {
         slice.ok().filter(|slice| !slice.more).map_or(enough, |slice| slice.len() as usize)
     }
 
+    /// In the queue protocol, the caller must call [`Self::start_write`]. The locks that it
+    /// acquires before then share the write. None while the machine is loading.
     pub fn acknowledge(
         &self,
         local: &LocalNode,
-        member: &str,
+        holder: &Holder,
         acknowledgements: Acknowledgements,
-    ) -> Option<Result<WriteTicket>> {
-        self.update(local, |machine, _, now| machine.acknowledge(now, member, acknowledgements))
+    ) -> Option<Result<Acknowledged>> {
+        self.with_state(local, |state, now| {
+            let machine = state.machine.as_mut()?;
+            state.defers_write = holder.scope != LockScope::Session;
+            Some(machine.acknowledge(now, holder, acknowledgements))
+        })
+    }
+
+    pub fn start_write(&self) {
+        if self.state.lock().machine.as_ref().is_some_and(SharePartition::has_write) {
+            self.driver.wake();
+        }
+    }
+
+    pub fn is_loaded(&self) -> bool {
+        self.state.lock().machine.is_some()
     }
 
     /// After an error, the write may still take effect.
@@ -182,7 +203,7 @@ impl ShareLeader {
         self.closed.store(true, Ordering::Release);
         let state = &mut *self.state.lock();
         self.log_warnings(state, i64::MAX / 2);
-        std::mem::take(&mut state.fetches).values().for_each(|fetch| fetch.wake());
+        std::mem::take(&mut state.fetches).values().for_each(|(fetch, _)| fetch.wake());
         self.progress.wake();
     }
 
@@ -199,9 +220,10 @@ impl ShareLeader {
             machine.advance(now, &settings, self.partition.log.log_start_offset());
         }
         let result = event(state, now);
-        if let LeaderState { machine: Some(machine), warnings, .. } = state {
+        if let LeaderState { machine: Some(machine), warnings, defers_write, .. } = state {
             let deadline = machine.next_deadline(now).unwrap_or(i64::MAX);
-            if machine.has_write() || deadline < self.wake_at.load(Ordering::Relaxed) {
+            let starts_write = !std::mem::take(defers_write) && machine.has_write();
+            if starts_write || deadline < self.wake_at.load(Ordering::Relaxed) {
                 self.driver.wake();
             }
             warnings.review(machine, before);
@@ -212,12 +234,17 @@ impl ShareLeader {
     }
 
     fn wake_next_fetch(&self, state: &mut LeaderState) {
-        if let Some(machine) = &state.machine
-            && let Some(oldest) = state.fetches.first_entry()
-            && let Some(offset) = machine.next_fetch_offset()
-            && offset < reader::end_offset(&self.partition.log, machine.settings())
+        let LeaderState { machine: Some(machine), fetches, .. } = state else { return };
+        let has_records = |suspects| {
+            let end = || reader::end_offset(&self.partition.log, machine.settings());
+            machine.next_fetch_offset(suspects).is_some_and(|offset| offset < end())
+        };
+        if !fetches.is_empty()
+            && has_records(SuspectMode::Run)
+            && let Some((&id, (oldest, _))) = fetches.iter().find(|(_, f)| has_records(f.1))
         {
-            oldest.remove().wake();
+            oldest.wake();
+            fetches.remove(&id);
         }
     }
 

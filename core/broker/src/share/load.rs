@@ -43,7 +43,11 @@ pub(super) async fn load(
             }
         };
     }
-    Ok(SharePartition::new(now(local), settings, state))
+    let mut machine = SharePartition::new(now(local), settings, state);
+    if !local.dirs.was_clean() {
+        machine.expire_in_process_locks(now(local));
+    }
+    Ok(machine)
 }
 
 /// Detects state about offsets that the log has lost, as after an unclean election. New records

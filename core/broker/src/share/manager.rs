@@ -13,14 +13,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::{Code, Error, Result, TopicId};
+use wellhead_log::ExcerptCache;
 use wellhead_net::task::{Task, TaskSet};
-use wellhead_state::share::{SharePartitionKey, ShareStats, StateRequest, WriteTicket};
+use wellhead_state::share::{SessionEnd, SharePartitionKey, ShareStats, StateRequest, WriteTicket};
 
 const SHARE_PARTITIONS_MAX: usize = 100_000;
 
 pub(crate) struct ShareManager {
     pub coordinator: Arc<ShareCoordinator>,
     pub sessions: ShareSessions,
+    pub excerpts: ExcerptCache,
     leaders: Mutex<BTreeMap<SharePartitionKey, Arc<ShareLeader>>>,
     /// One per leader.
     drivers: Mutex<TaskSet<()>>,
@@ -33,6 +35,7 @@ impl ShareManager {
         Arc::new(Self {
             coordinator: ShareCoordinator::new(membership),
             sessions: ShareSessions::new(capacity as usize),
+            excerpts: ExcerptCache::default(),
             leaders: Mutex::default(),
             drivers: Mutex::default(),
             fetches: AtomicU64::new(0),
@@ -104,13 +107,18 @@ impl ShareManager {
     }
 
     /// Releases the locks of a closed session, also in the partitions that it has forgotten.
-    pub fn release(&self, session: &ShareSession) -> Vec<(Arc<ShareLeader>, WriteTicket)> {
+    pub fn release(
+        &self,
+        session: &ShareSession,
+        end: SessionEnd,
+    ) -> Vec<(Arc<ShareLeader>, WriteTicket)> {
         let of_group =
             session.key((TopicId::ZERO, 0))..=session.key((TopicId([0xff; 16]), i32::MAX));
         let leaders: Vec<_> = self.leaders.lock().range(of_group).map(|(_, l)| l.clone()).collect();
         let local = &self.coordinator.membership.local;
         let release = |leader: Arc<ShareLeader>| {
-            let write = leader.update(local, |m, _, now| m.release_member(now, &session.member))?;
+            let write =
+                leader.update(local, |m, _, now| m.release_member(now, &session.member, end))?;
             Some((leader, write))
         };
         leaders.into_iter().filter_map(release).collect()
@@ -119,7 +127,9 @@ impl ShareManager {
     pub fn on_disconnect(&self, connection: u64) {
         // A shutdown is no failed delivery.
         if !self.coordinator.membership.local.stopping() {
-            self.sessions.close_connection(connection).iter().for_each(|s| drop(self.release(s)));
+            for session in self.sessions.close_connection(connection) {
+                self.release(&session, SessionEnd::Disconnected);
+            }
         }
     }
 

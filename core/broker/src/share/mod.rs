@@ -14,5 +14,5 @@ mod warnings;
 
 pub(crate) use leader::{ShareLeader, ShareReport};
 pub(crate) use manager::ShareManager;
-pub(crate) use reader::ShareFetch;
+pub(crate) use reader::{FetchedBatches, ShareFetch};
 pub(crate) use session::{FINAL_EPOCH, PartitionId, SessionPartition, ShareSession};

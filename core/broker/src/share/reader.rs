@@ -2,6 +2,7 @@
 
 use super::warnings::{Warning, Warnings};
 use crate::task::waiters::Waiters;
+use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_log::{BatchLocation, FileRange, LogError, PartitionLog, ReadError, ReadUpTo};
@@ -24,7 +25,21 @@ pub(crate) struct ShareFetch {
     /// The first batch of a response may exceed it.
     pub bytes_left: i64,
     /// The batches with records that were acquired from the current partition.
-    pub batches: Vec<FileRange>,
+    pub batches: Vec<FetchedBatches>,
+}
+
+pub(crate) enum FetchedBatches {
+    Whole(FileRange),
+    /// One batch, of which the member needs only these offsets.
+    Excerpt(BatchLocation, Range<i64>),
+}
+
+impl FetchedBatches {
+    pub fn stored(&self) -> &FileRange {
+        match self {
+            Self::Whole(bytes) | Self::Excerpt(BatchLocation { bytes, .. }, _) => bytes,
+        }
+    }
 }
 
 impl ShareFetch {
@@ -33,23 +48,26 @@ impl ShareFetch {
     }
 
     fn acquire(&mut self, machine: &mut SharePartition, now: Now, batch: BatchLocation) -> bool {
-        let BatchLocation { offsets, bytes, .. } = batch;
+        let BatchLocation { offsets, bytes, .. } = &batch;
         if self.acquisition.has_records && bytes.len as i64 > self.bytes_left {
             self.bytes_left = 0;
             return false;
         }
-        if !machine.acquire(now, &mut self.acquisition, offsets) {
+        let Some(acquired) = machine.acquire(now, &mut self.acquisition, offsets.clone()) else {
             return false;
-        }
+        };
         self.bytes_left -= bytes.len as i64;
         match self.batches.last_mut() {
-            Some(last)
+            _ if batch.is_worth_excerpt(&acquired) => {
+                self.batches.push(FetchedBatches::Excerpt(batch, acquired));
+            }
+            Some(FetchedBatches::Whole(last))
                 if Arc::ptr_eq(&last.file, &bytes.file)
                     && last.position + last.len == bytes.position =>
             {
                 last.len += bytes.len;
             }
-            _ => self.batches.push(bytes),
+            _ => self.batches.push(FetchedBatches::Whole(batch.bytes)),
         }
         true
     }
@@ -75,7 +93,7 @@ pub(super) fn read(
     let next_offset = |machine: &SharePartition, fetch: Option<&ShareFetch>| {
         let offset = match fetch {
             Some(fetch) if fetch.is_full() => None,
-            Some(_) => machine.next_fetch_offset(),
+            Some(fetch) => machine.next_fetch_offset(fetch.acquisition.suspects),
             None => machine.next_scan_offset(),
         };
         offset.filter(|offset| *offset < end)
@@ -117,7 +135,13 @@ pub(super) fn read(
                 break;
             }
         }
+        if fetch.is_none() {
+            machine.refill();
+            scanned_to = 0;
+        }
     }
+    // A fetch refills only now, so that it reaches new records before all old headers are read.
+    machine.refill();
     Ok(())
 }
 
@@ -159,7 +183,7 @@ fn due_times(
     for_each_record(log, batch, |record| {
         let found = record.headers().filter(|(name, _)| *name == header.as_bytes()).last();
         let Some((_, value)) = found else { return };
-        match value.and_then(|text| std::str::from_utf8(text).ok()?.parse::<i64>().ok()) {
+        match value.and_then(parse_due_ms) {
             None => invalid = Some(record.offset),
             Some(due) => {
                 if expires && due > now.wall_ms.max(record.timestamp.saturating_add(retention_ms)) {
@@ -172,7 +196,7 @@ fn due_times(
     if let Some(offset) = invalid {
         let message = format!(
             "The record at offset {offset} is not delayed, because its header {header:.200} is not \
-             a decimal number of epoch milliseconds."
+             a decimal number of epoch milliseconds or seconds."
         );
         warnings.set(Warning::InvalidDelay, message);
     }
@@ -184,4 +208,12 @@ fn due_times(
         warnings.set(Warning::DelayBeyondRetention, message);
     }
     Ok(due_times)
+}
+
+/// Parses a decimal time since the epoch, and rounds it up to milliseconds.
+fn parse_due_ms(text: &[u8]) -> Option<i64> {
+    /// The years 2001 to 2286. As milliseconds, these times would be in 1970.
+    const SECONDS: Range<f64> = 1e9..1e10;
+    let time = str::from_utf8(text).ok()?.trim().parse::<f64>().ok().filter(|t| t.is_finite())?;
+    Some(if SECONDS.contains(&time) { time * 1_000.0 } else { time }.ceil() as i64)
 }

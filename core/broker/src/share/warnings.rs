@@ -1,7 +1,7 @@
 //! The current problems of a share-partition, for the log and `wellhead group describe`.
 
 use std::collections::BTreeMap;
-use wellhead_state::share::{SharePartition, Totals, WAITING_RANGES_MAX};
+use wellhead_state::share::{SharePartition, Totals, WAITING_BYTES_MAX};
 
 /// Each kind is logged at most this often.
 const LOG_INTERVAL_MS: i64 = 60_000;
@@ -65,8 +65,9 @@ impl Warnings {
             self.clear(Warning::WaitingLimit);
         } else if !self.has(Warning::WaitingLimit) {
             let message = format!(
-                "{WAITING_RANGES_MAX} ranges of records are waiting, so later records are held \
-                 back until some are due. Add partitions, or use shorter delays."
+                "The index of waiting records has reached {} MiB, so later records are held back \
+                 until some are due. Add partitions, or use shorter delays.",
+                WAITING_BYTES_MAX >> 20
             );
             self.set(Warning::WaitingLimit, message);
         }

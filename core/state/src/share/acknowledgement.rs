@@ -21,13 +21,29 @@ pub enum AcknowledgeType {
 
 /// One request's acknowledgements for one partition, in offset order.
 #[derive(Debug, Default)]
-pub struct Acknowledgements(pub(super) Vec<Acknowledgement>);
+pub struct Acknowledgements {
+    pub(super) ranges: Vec<Acknowledgement>,
+    /// They name all records that the member holds.
+    pub reclaim: bool,
+}
+
+/// The queue protocol's additions to an acknowledgement.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct AcknowledgeFlags {
+    /// A release of records that the application never received.
+    pub unprocessed: bool,
+    /// A release that counts like an expired lock.
+    pub interrupted: bool,
+    /// A renewal for a job that now runs alone.
+    pub isolated: bool,
+}
 
 #[derive(Debug)]
 pub(super) struct Acknowledgement {
     pub offsets: Range<i64>,
     pub kind: AcknowledgeType,
     pub reason: Option<Arc<str>>,
+    pub flags: AcknowledgeFlags,
 }
 
 impl Acknowledgements {
@@ -37,6 +53,7 @@ impl Acknowledgements {
         offsets: RangeInclusive<i64>,
         types: &[i8],
         reason: Option<&str>,
+        flags: AcknowledgeFlags,
         is_renew_request: bool,
     ) -> Result<()> {
         let (first, last) = offsets.into_inner();
@@ -44,7 +61,10 @@ impl Acknowledgements {
             let message = format!("The acknowledgement of offsets {first} to {last} {problem}.");
             Err(Error::new(Code::INVALID_REQUEST, message))
         };
-        if first < self.0.last().map_or(0, |a| a.offsets.end) || last < first || last == i64::MAX {
+        if first < self.ranges.last().map_or(0, |a| a.offsets.end)
+            || last < first
+            || last == i64::MAX
+        {
             return invalid("is out of range or out of order");
         }
         if types.len() != 1 && types.len() as i64 != last - first + 1 {
@@ -54,7 +74,7 @@ impl Acknowledgements {
         let mut start = first;
         for run in types.chunk_by(i8::eq) {
             let kind = match run[0] {
-                _ if self.0.len() >= RANGES_MAX => return invalid("has too many ranges"),
+                _ if self.ranges.len() >= RANGES_MAX => return invalid("has too many ranges"),
                 0 => AcknowledgeType::Gap,
                 1 => AcknowledgeType::Accept,
                 2 => AcknowledgeType::Release,
@@ -64,7 +84,12 @@ impl Acknowledgements {
                 _ => return invalid("has an unknown type"),
             };
             let end = if types.len() == 1 { last + 1 } else { start + run.len() as i64 };
-            self.0.push(Acknowledgement { offsets: start..end, kind, reason: reason.clone() });
+            self.ranges.push(Acknowledgement {
+                offsets: start..end,
+                kind,
+                reason: reason.clone(),
+                flags,
+            });
             start = end;
         }
         Ok(())

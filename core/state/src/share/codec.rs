@@ -1,8 +1,10 @@
 //! [`ShareState`] in Kafka's formats: the records of `__share_group_state`, and the state APIs.
 
-use super::stored::{DeliveryState, SharePartitionKey, ShareState, StateBatch, Totals};
+use super::packed::PackedRanges;
+use super::packed_format::{Decoder, Encoder};
+use super::stored::{BatchFields, SharePartitionKey, ShareState, StateBatch, StateRange, Totals};
 use crate::group::KeyValue;
-use std::ops::Range;
+use bytes::Bytes;
 use wellhead_base::{Code, Error};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{read_share_group_state_response, write_share_group_state_request};
@@ -12,20 +14,44 @@ use wellhead_wire::records::{
     share_update_value,
 };
 
+/// The size of one record's batches, which must stay below the default `message.max.bytes`.
+const RECORD_BYTES_MAX: usize = 896 * 1024;
 const BOUNDED: &str = "strings come from requests, which have the same limit";
+
+/// A state's summary with some of its batches. Release 0.3 reads only the `plain` ones, and would
+/// deliver the other records again.
+struct Part<'a> {
+    state: &'a ShareState,
+    plain: Vec<StateRange>,
+    packed: Bytes,
+}
 
 /// Kafka defines the same fields in four messages. The pairs are those that only some have.
 macro_rules! conversions {
     ($module:ident::$message:ident, $($ours:ident = $theirs:ident),+) => {
         impl From<&ShareState> for $module::$message {
             fn from(state: &ShareState) -> Self {
-                let batches = state.batches.iter().map(|(offsets, batch)| $module::StateBatch {
-                    first_offset: offsets.start,
-                    last_offset: offsets.end - 1,
-                    delivery_state: batch.state as i8,
-                    delivery_count: batch.delivery_count,
-                    reason: batch.reason.as_deref().map(Into::into),
-                    ..Default::default()
+                let mut ranges = state.batches.iter();
+                let plain = take_plain(&mut ranges);
+                Self::from(Part { state, plain, packed: take_packed(&mut ranges, usize::MAX) })
+            }
+        }
+
+        impl From<Part<'_>> for $module::$message {
+            fn from(Part { state, plain, packed }: Part<'_>) -> Self {
+                let batches = plain.iter().map(|(offsets, batch)| {
+                    let fields = batch.fields();
+                    $module::StateBatch {
+                        first_offset: offsets.start,
+                        last_offset: offsets.end - 1,
+                        delivery_state: fields.state,
+                        delivery_count: fields.failures,
+                        reason: fields.reason.map(Into::into),
+                        due_timestamp: fields.due_ms,
+                        interruptions: fields.interruptions,
+                        flags: fields.flags,
+                        member_id: fields.member.map(Into::into),
+                    }
                 });
                 Self {
                     leader_epoch: state.leader_epoch,
@@ -34,6 +60,10 @@ macro_rules! conversions {
                     discarded: state.totals.discarded,
                     lost: state.totals.lost,
                     state_batches: batches.collect(),
+                    packed_batches: packed,
+                    sequence: state.sequence,
+                    scanned_offset: state.scanned_offset,
+                    partition_count: state.partition_count,
                     $($theirs: state.$ours,)+
                     ..Self::default()
                 }
@@ -44,15 +74,26 @@ macro_rules! conversions {
             type Error = Error;
             fn try_from(message: $module::$message) -> Result<Self, Error> {
                 let $module::$message { dead_lettered, discarded, lost, .. } = message;
-                let batches = message.state_batches.into_iter().map(|b| {
-                    let offsets = (b.first_offset, b.last_offset);
-                    decode_batch(offsets, b.delivery_state, b.delivery_count, b.reason)
+                let plain = message.state_batches.iter().map(|b| {
+                    let fields = BatchFields {
+                        state: b.delivery_state,
+                        flags: b.flags,
+                        failures: b.delivery_count,
+                        interruptions: b.interruptions,
+                        reason: b.reason.as_deref(),
+                        member: b.member_id.as_deref(),
+                        due_ms: b.due_timestamp,
+                    };
+                    decode_batch(b.first_offset, b.last_offset, &fields)
                 });
                 let mut state = Self {
                     leader_epoch: message.leader_epoch,
                     start_offset: message.start_offset,
                     totals: Totals { dead_lettered, discarded, lost },
-                    batches: batches.collect::<Result<_, _>>()?,
+                    batches: collect(&mut plain.chain(Decoder::new(&message.packed_batches)))?,
+                    sequence: message.sequence,
+                    scanned_offset: message.scanned_offset,
+                    partition_count: message.partition_count,
                     ..Self::default()
                 };
                 $(state.$ours = message.$theirs;)+
@@ -75,23 +116,78 @@ conversions!(
     complete_count = delivery_complete_count
 );
 
-fn decode_batch(
-    (first, last): (i64, i64),
-    state: i8,
-    delivery_count: i16,
-    reason: Option<String>,
-) -> Result<(Range<i64>, StateBatch), Error> {
-    use DeliveryState::{Acknowledged, Archived, Archiving, Available};
-    let valid = 0 <= first && first <= last && last < i64::MAX && delivery_count >= 0;
-    let known =
-        [Available, Acknowledged, Archiving, Archived].into_iter().find(|s| *s as i8 == state);
-    let Some(state) = known.filter(|_| valid) else {
-        let message = format!(
-            "invalid state batch: offsets {first} to {last}, state {state}, count {delivery_count}"
-        );
+fn decode_batch(first: i64, last: i64, fields: &BatchFields<'_>) -> Result<StateRange, Error> {
+    if first < 0 || last < first || last == i64::MAX {
+        let message = format!("invalid state batch: offsets {first} to {last}");
         return Err(Error::new(Code::INVALID_REQUEST, message));
-    };
-    Ok((first..last + 1, StateBatch { state, delivery_count, reason: reason.map(Into::into) }))
+    }
+    Ok((first..last + 1, StateBatch::from_fields(fields)?))
+}
+
+fn collect(
+    ranges: &mut dyn Iterator<Item = Result<StateRange, Error>>,
+) -> Result<PackedRanges, Error> {
+    let (mut all, mut error) = (PackedRanges::default(), None);
+    let mut valid = ranges.map_while(|range| range.map_err(|e| error = Some(e)).ok());
+    all.merge(&mut valid, StateBatch::is_more_advanced);
+    error.map_or(Ok(all), Err)
+}
+
+/// Takes the ranges that fit one record in Kafka's format.
+fn take_plain(ranges: &mut dyn Iterator<Item = StateRange>) -> Vec<StateRange> {
+    const UNTAGGED_BYTES: usize = 20;
+    /// Without the text of the strings.
+    const TAGGED_BYTES_MAX: usize = 32;
+    let (mut taken, mut bytes) = (Vec::new(), 0);
+    while bytes < RECORD_BYTES_MAX
+        && let Some(range) = ranges.next()
+    {
+        bytes += UNTAGGED_BYTES;
+        if !range.1.is_finished() {
+            let BatchFields { reason, member, .. } = range.1.fields();
+            bytes += TAGGED_BYTES_MAX + reason.map_or(0, str::len) + member.map_or(0, str::len);
+        }
+        taken.push(range);
+    }
+    taken
+}
+
+fn take_packed(ranges: &mut dyn Iterator<Item = StateRange>, bytes_max: usize) -> Bytes {
+    let mut encoder = Encoder::default();
+    while encoder.as_slice().len() < bytes_max
+        && let Some(range) = ranges.next()
+    {
+        encoder.push(&range);
+    }
+    Bytes::copy_from_slice(encoder.as_slice())
+}
+
+/// The records of an update, or of a snapshot at the given time. Batches that do not fit the first
+/// record follow in packed updates.
+pub(super) fn records(
+    state: &ShareState,
+    snapshot_epoch: i32,
+    snapshot_ms: Option<i64>,
+) -> Vec<StateRecord> {
+    let update =
+        |part: Part<'_>| StateRecord::Update(ShareUpdateValue { snapshot_epoch, ..part.into() });
+    let mut ranges = state.batches.iter().peekable();
+    let first = Part { state, plain: take_plain(&mut ranges), packed: Bytes::new() };
+    let mut records = vec![match snapshot_ms {
+        None => update(first),
+        Some(wall_ms) => StateRecord::Snapshot(ShareSnapshotValue {
+            snapshot_epoch,
+            create_timestamp: wall_ms,
+            write_timestamp: wall_ms,
+            continued: ranges.peek().is_some(),
+            ..first.into()
+        }),
+    }];
+    while ranges.peek().is_some() {
+        let packed = take_packed(&mut ranges, RECORD_BYTES_MAX);
+        records.push(update(Part { state, plain: Vec::new(), packed }));
+    }
+    records
 }
 
 pub(super) enum StateRecord {

@@ -1,17 +1,16 @@
 //! The share-partitions of one `__share_group_state` partition (Kafka's `ShareCoordinatorShard`).
 //!
 //! State changes when its record is queued, and every reply waits for the last queued record.
-//! Merging an update is idempotent and commutative, so a leader can retry a write, and a copy that
-//! arrives late does no harm.
+//! Merging an update is idempotent, so a leader can retry a write. A copy that arrives after a
+//! later write is rejected.
 
 use super::codec::{self, StateRecord};
-use super::range_map::RangeMap;
-use super::stored::{DeliveryState, SharePartitionKey, ShareState, StateBatch, Totals};
+use super::packed::PackedRanges;
+use super::stored::{SharePartitionKey, ShareState, StateBatch, Totals};
 use crate::bugs::{self, Bug};
 use crate::group::{KeyValue, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wellhead_base::Code;
-use wellhead_wire::records::{ShareSnapshotValue, ShareUpdateValue};
 
 /// A checkpoint is due when the log has grown by this much, and by the last checkpoint's size.
 const CHECKPOINT_BYTES_MIN: usize = 256 * 1024;
@@ -48,9 +47,7 @@ pub struct ShareStateManager<T> {
 
 #[derive(Default)]
 struct Entry {
-    /// Without batches.
-    summary: ShareState,
-    batches: RangeMap<StateBatch>,
+    state: ShareState,
     snapshot_epoch: i32,
 }
 
@@ -77,8 +74,12 @@ impl<T> ShareStateManager<T> {
         };
         let state = match record {
             StateRecord::Snapshot(value) => {
-                let entry = Entry { snapshot_epoch: value.snapshot_epoch, ..Entry::default() };
-                self.entries.insert(key.clone(), entry);
+                let entry = self.entries.entry(key.clone()).or_default();
+                // A crash may have cut off the continuation, so the earlier batches must stay.
+                if !value.continued || value.state_epoch != entry.state.state_epoch {
+                    entry.state = ShareState::default();
+                }
+                entry.snapshot_epoch = value.snapshot_epoch;
                 ShareState::try_from(value)
             }
             StateRecord::Update(value) => ShareState::try_from(value),
@@ -87,7 +88,7 @@ impl<T> ShareStateManager<T> {
                 return Ok(());
             }
         };
-        self.entries.entry(key).or_default().merge(state.map_err(|e| e.to_string())?);
+        self.entries.entry(key).or_default().merge(&state.map_err(|e| e.to_string())?);
         Ok(())
     }
 
@@ -144,31 +145,34 @@ impl<T> ShareStateManager<T> {
                 let exists = self.entries.contains_key(key);
                 let entry = self.get_or_create(key);
                 if state_epoch < 0 {
-                    state_epoch = entry.summary.state_epoch.saturating_add(1);
-                } else if exists && state_epoch < entry.summary.state_epoch {
+                    state_epoch = entry.state.state_epoch.saturating_add(1);
+                } else if exists && state_epoch < entry.state.state_epoch {
                     return Err(Code::FENCED_STATE_EPOCH);
                 }
-                entry.summary = ShareState {
+                entry.state = ShareState {
                     state_epoch,
                     start_offset,
                     complete_count: 0,
                     ..Default::default()
                 };
-                entry.batches = RangeMap::default();
                 self.snapshot(now, key);
             }
             StateRequest::Read { leader_epoch } => {
                 if leader_epoch >= 0 {
-                    let summary = &mut self.get_or_create(key).summary;
-                    if leader_epoch < summary.leader_epoch {
+                    let state = &mut self.get_or_create(key).state;
+                    if leader_epoch < state.leader_epoch {
                         return Err(Code::FENCED_LEADER_EPOCH);
                     }
-                    summary.leader_epoch = leader_epoch;
+                    state.leader_epoch = leader_epoch;
                     // Also for an unchanged epoch: a deposed coordinator cannot commit this
                     // record, and so cannot return stale state.
                     self.snapshot(now, key);
                 }
-                return Ok(self.entries.get(key).map(Entry::state).unwrap_or_default());
+                return Ok(self
+                    .entries
+                    .get(key)
+                    .map(|entry| entry.state.clone())
+                    .unwrap_or_default());
             }
             StateRequest::Write(update) => self.update(key, update)?,
             StateRequest::Delete => {
@@ -181,8 +185,10 @@ impl<T> ShareStateManager<T> {
 
     fn update(&mut self, key: &SharePartitionKey, mut update: ShareState) -> Result<(), Code> {
         let entry = self.entries.get_mut(key).ok_or(Code::FENCED_STATE_EPOCH)?;
-        let stored = &entry.summary;
-        if update.leader_epoch < stored.leader_epoch && !bugs::on(Bug::StaleShareWriteAccepted) {
+        let stored = &entry.state;
+        let is_stale = update.leader_epoch < stored.leader_epoch
+            || (1..stored.sequence).contains(&update.sequence);
+        if is_stale && !bugs::on(Bug::StaleShareWriteAccepted) {
             return Err(Code::FENCED_LEADER_EPOCH);
         }
         if update.state_epoch != stored.state_epoch {
@@ -190,40 +196,35 @@ impl<T> ShareStateManager<T> {
         }
         // Kafka's replay takes the last start offset, not the highest.
         update.start_offset = update.start_offset.max(stored.start_offset);
-        if update != *stored {
-            let value =
-                ShareUpdateValue { snapshot_epoch: entry.snapshot_epoch, ..(&update).into() };
-            entry.merge(update);
-            self.queue(key, &StateRecord::Update(value));
+        if update != (ShareState { batches: PackedRanges::default(), ..*stored }) {
+            entry.merge(&update);
+            let records = codec::records(&update, entry.snapshot_epoch, None);
+            records.iter().for_each(|record| self.queue(key, record));
         }
         Ok(())
     }
 
     fn get_or_create(&mut self, key: &SharePartitionKey) -> &mut Entry {
-        let summary = ShareState { state_epoch: self.first_state_epoch, ..ShareState::default() };
-        self.entries.entry(key.clone()).or_insert(Entry { summary, ..Entry::default() })
+        let state = ShareState { state_epoch: self.first_state_epoch, ..ShareState::default() };
+        self.entries.entry(key.clone()).or_insert(Entry { state, ..Entry::default() })
     }
 
     fn remove(&mut self, key: &SharePartitionKey) {
-        if let Some(Entry { summary, .. }) = self.entries.remove(key) {
+        if let Some(Entry { state, .. }) = self.entries.remove(key) {
             self.first_state_epoch =
-                summary.state_epoch.saturating_add(1).max(self.first_state_epoch);
+                state.state_epoch.saturating_add(1).max(self.first_state_epoch);
         }
     }
 
     /// Queues the key's whole state, or its tombstone.
     fn snapshot(&mut self, now: Now, key: &SharePartitionKey) {
         self.unwritten.remove(key);
-        let record = self.entries.get_mut(key).map_or(StateRecord::Tombstone, |entry| {
-            entry.snapshot_epoch = entry.snapshot_epoch.saturating_add(1);
-            StateRecord::Snapshot(ShareSnapshotValue {
-                snapshot_epoch: entry.snapshot_epoch,
-                create_timestamp: now.wall_ms,
-                write_timestamp: now.wall_ms,
-                ..(&entry.state()).into()
-            })
-        });
-        self.queue(key, &record);
+        let Some(entry) = self.entries.get_mut(key) else {
+            return self.queue(key, &StateRecord::Tombstone);
+        };
+        entry.snapshot_epoch = entry.snapshot_epoch.saturating_add(1);
+        let records = codec::records(&entry.state, entry.snapshot_epoch, Some(now.wall_ms));
+        records.iter().for_each(|record| self.queue(key, record));
     }
 
     fn queue(&mut self, key: &SharePartitionKey, record: &StateRecord) {
@@ -243,35 +244,25 @@ impl<T> ShareStateManager<T> {
 }
 
 impl Entry {
-    fn state(&self) -> ShareState {
-        let batches = self.batches.iter().map(|(offsets, batch)| (offsets, batch.clone()));
-        ShareState { batches: batches.collect(), ..self.summary }
-    }
-
-    fn merge(&mut self, update: ShareState) {
-        /// One value for all finished records, so that they form few ranges behind a waiting one.
-        const FINISHED: StateBatch =
-            StateBatch { state: DeliveryState::Acknowledged, delivery_count: 1, reason: None };
-        let summary = &mut self.summary;
-        summary.state_epoch = summary.state_epoch.max(update.state_epoch);
-        summary.leader_epoch = summary.leader_epoch.max(update.leader_epoch);
-        summary.start_offset = summary.start_offset.max(update.start_offset);
-        summary.complete_count = update.complete_count;
-        summary.totals = Totals {
-            dead_lettered: summary.totals.dead_lettered.max(update.totals.dead_lettered),
-            discarded: summary.totals.discarded.max(update.totals.discarded),
-            lost: summary.totals.lost.max(update.totals.lost),
+    fn merge(&mut self, update: &ShareState) {
+        let state = &mut self.state;
+        state.state_epoch = state.state_epoch.max(update.state_epoch);
+        state.leader_epoch = state.leader_epoch.max(update.leader_epoch);
+        state.start_offset = state.start_offset.max(update.start_offset);
+        state.complete_count = update.complete_count;
+        state.totals = Totals {
+            dead_lettered: state.totals.dead_lettered.max(update.totals.dead_lettered),
+            discarded: state.totals.discarded.max(update.totals.discarded),
+            lost: state.totals.lost.max(update.totals.lost),
         };
-        for (mut offsets, batch) in update.batches {
-            let batch = if batch.is_finished() { FINISHED } else { batch };
-            let mut from = offsets.start;
-            let is_newer = |stored: &StateBatch| stored.progress() > batch.progress();
-            while let Some((newer, _)) = self.batches.next_in(&mut offsets, is_newer) {
-                self.batches.set(from..newer.start, batch.clone());
-                from = newer.end;
-            }
-            self.batches.set(offsets, batch);
-        }
-        self.batches.clear(0..summary.start_offset);
+        state.sequence = state.sequence.max(update.sequence);
+        state.scanned_offset = state.scanned_offset.max(update.scanned_offset);
+        state.partition_count = state.partition_count.max(update.partition_count);
+        let stays = match update.sequence {
+            1.. => StateBatch::is_in_later_stage,
+            _ => StateBatch::is_more_advanced,
+        };
+        state.batches.merge(&mut update.batches.iter(), stays);
+        state.batches.clear(0..state.start_offset);
     }
 }

@@ -4,9 +4,14 @@
 //! `__share_group_state`. Membership is in [`crate::group`].
 
 mod acknowledgement;
+mod attempts;
 mod codec;
 mod manager;
+mod packed;
+mod packed_format;
 mod partition;
+#[cfg(test)]
+mod queue_tests;
 mod range_map;
 #[cfg(test)]
 mod simulation;
@@ -15,7 +20,12 @@ mod stored;
 mod tests;
 mod unfinished;
 
-pub use acknowledgement::{AcknowledgeType, Acknowledgements};
+pub use acknowledgement::{AcknowledgeFlags, AcknowledgeType, Acknowledgements};
 pub use manager::{ShareStateManager, StateRequest};
-pub use partition::{Acquisition, SharePartition, ShareStats, WAITING_RANGES_MAX, WriteTicket};
-pub use stored::{DeliveryState, SharePartitionKey, ShareState, StateBatch, Totals};
+pub use packed::PackedRanges;
+pub use partition::acknowledge::Acknowledged;
+pub use partition::acquire::{Acquisition, SuspectMode};
+pub use partition::locks::SessionEnd;
+pub use partition::waiting::WAITING_BYTES_MAX;
+pub use partition::{SharePartition, ShareStats, WriteTicket};
+pub use stored::{Holder, LockScope, SharePartitionKey, ShareState, Totals};

@@ -24,10 +24,6 @@ impl<V, I: Default> Default for RangeMap<V, I> {
 }
 
 impl<V: Clone + PartialEq, I: RangeIndex<V>> RangeMap<V, I> {
-    pub fn len(&self) -> usize {
-        self.ranges.len()
-    }
-
     pub fn iter(&self) -> impl Iterator<Item = (Range<i64>, &V)> {
         self.ranges.iter().map(|(end, (start, value))| (*start..*end, value))
     }

@@ -3,12 +3,13 @@
 //! Leaders crash, or keep running after they are deposed. State requests are lost, repeated and
 //! reordered. The coordinator loses its uncommitted records, fails appends, and prunes its log.
 //! Members hang, disconnect and acknowledge late. The wall clock jumps, and records are deleted.
+//! In every third seed, the group is a queue, and the members are worker pools.
 
 use super::tests::{acknowledgements, key, settings};
 use super::*;
 use crate::bugs;
 use crate::group::{KeyValue, Now};
-use crate::image::GroupSettings;
+use crate::image::{GroupSettings, ShareSettings};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ use wellhead_base::env::Rng;
 const FAULTY_STEPS: usize = 1_500;
 const STEPS_MAX: usize = 50_000;
 const LOCK_MS: i64 = 100;
+/// A queue's time passes this much faster, so that its grace periods end.
+const QUEUE_STEP_MS: i64 = 20;
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
 type Checked = Result<(), String>;
@@ -31,8 +34,11 @@ macro_rules! ensure {
     };
 }
 
+mod pools;
+
 #[derive(Debug, Default, Clone)]
 struct Record {
+    history: pools::History,
     batch: Range<i64>,
     is_marker: bool,
     due_wall_ms: i64,
@@ -41,8 +47,8 @@ struct Record {
     dead_lettered: bool,
     /// The leader epoch in which its acceptance or rejection was confirmed.
     confirmed_in: Option<i32>,
-    /// The same for the last release, with the end of its back-off.
-    released: Option<(i32, i64)>,
+    /// The same for the last release, with its time.
+    released: Option<(i32, Now)>,
 }
 
 #[derive(Default)]
@@ -55,7 +61,7 @@ struct Leader {
     /// Each offset's member and expiry, as the members see them.
     locks: BTreeMap<i64, (&'static str, i64)>,
     deliveries: Vec<(&'static str, Range<i64>)>,
-    unconfirmed: Vec<(WriteTicket, Range<i64>, AcknowledgeType, i64)>,
+    unconfirmed: Vec<(WriteTicket, Range<i64>, AcknowledgeType, Now)>,
 }
 
 #[derive(Clone, Copy)]
@@ -76,6 +82,7 @@ struct World {
     /// The current leader, and possibly its predecessor.
     leaders: VecDeque<Leader>,
     epoch: i32,
+    pools: [pools::Pool; 3],
     network: Vec<(Token, StateRequest)>,
     coordinator: ShareStateManager<Token>,
     state_log: Vec<KeyValue>,
@@ -92,6 +99,12 @@ impl World {
             s.retry_backoff_ms = 20 * rng.below(2) as i64;
             s.delay_header = (rng.below(3) > 0).then(|| "due".into());
             s.dead_letter_topic = Some("dlq.t".into());
+            if seed % 3 == 2 {
+                s.is_queue = true;
+                s.delivery_count_limit -= 1;
+                s.lock_duration_ms *= 2 * QUEUE_STEP_MS as i32;
+                s.retry_backoff_ms *= QUEUE_STEP_MS;
+            }
         });
         let mut world = World {
             rng,
@@ -103,6 +116,7 @@ impl World {
             log_start: 0,
             leaders: VecDeque::new(),
             epoch: 0,
+            pools: Default::default(),
             network: Vec::new(),
             coordinator: ShareStateManager::default(),
             state_log: Vec::new(),
@@ -126,15 +140,21 @@ impl World {
         self.faulty && self.below(one_in) == 0
     }
 
+    fn step_ms(&self) -> i64 {
+        if self.settings.share.is_queue { QUEUE_STEP_MS } else { 1 }
+    }
+
     fn end(&self) -> i64 {
         self.log.len() as i64
     }
 
     fn step(&mut self) -> Checked {
-        self.now.mono_ms += 1;
-        self.now.wall_ms += if self.fault(300) { self.below(400) as i64 - 200 } else { 1 };
+        self.now.mono_ms += self.step_ms();
+        self.now.wall_ms +=
+            if self.fault(300) { self.below(400) as i64 - 200 } else { self.step_ms() };
+        self.note_overdue_jobs();
         self.wall_ms_max = self.wall_ms_max.max(self.now.wall_ms);
-        if self.fault(20) {
+        if self.fault(if self.settings.share.is_queue { 50 } else { 20 }) {
             self.produce();
         }
         if self.fault(1_000) {
@@ -159,8 +179,14 @@ impl World {
         let is_marker = self.below(8) == 0;
         for _ in batch.clone() {
             let delayed = self.settings.share.delay_header.is_some() && self.below(5) == 0;
-            let due_wall_ms = if delayed { self.now.wall_ms + self.below(600) as i64 } else { 0 };
+            let due_wall_ms = if delayed {
+                self.now.wall_ms + self.below(600) as i64 * self.step_ms()
+            } else {
+                0
+            };
+            let history = pools::History::new(self.below(25) == 0);
             self.log.push(Record {
+                history,
                 batch: batch.clone(),
                 is_marker,
                 due_wall_ms,
@@ -178,30 +204,33 @@ impl World {
         machine.advance(self.now, &self.settings, self.log_start);
         leader.locks.retain(|_, lock| lock.1 > self.now.mono_ms);
         let member = MEMBERS[self.below(MEMBERS.len())];
+        let ShareSettings { is_queue, delivery_count_limit, .. } = self.settings.share;
         match self.below(6) {
+            0..4 | 5 if is_queue => self.step_pool(leader.epoch, &mut machine)?,
             0 => self.fetch(leader, &mut machine, member)?,
             1 | 2 if !leader.deliveries.is_empty() => self.acknowledge(leader, &mut machine)?,
             3 if self.fault(20) => {
-                machine.release_member(self.now, member);
+                machine.release_member(self.now, member, SessionEnd::Disconnected);
                 leader.locks.retain(|_, lock| lock.0 != member);
             }
             4 => {
                 let due = machine.dead_letters().next();
                 if let Some((offset, _, reason)) = due.filter(|_| !self.fault(2)) {
                     ensure!(reason.is_some(), "S-DEAD the letter of {offset} has no reason");
+                    let history = &self.log[offset as usize].history;
+                    let is_justified = !is_queue || history.may_be_dead(delivery_count_limit);
+                    ensure!(is_justified, "Q-HEALTHY {offset}: {history:?}");
                     self.log[offset as usize].dead_lettered = true;
                     machine.on_archived(offset, true);
                 }
             }
             _ => {}
         }
-        for (_, offsets, kind, at_ms) in
-            leader.unconfirmed.extract_if(.., |a| machine.is_durable(a.0))
+        for (_, offsets, kind, at) in leader.unconfirmed.extract_if(.., |a| machine.is_durable(a.0))
         {
             for record in &mut self.log[offsets.start as usize..offsets.end as usize] {
                 if kind == AcknowledgeType::Release {
-                    record.released =
-                        Some((leader.epoch, at_ms + self.settings.share.retry_backoff_ms));
+                    record.released = Some((leader.epoch, at));
                 } else {
                     ensure!(record.confirmed_in.is_none(), "S-ONCE {offsets:?} confirmed twice");
                     record.confirmed_in = Some(leader.epoch);
@@ -209,7 +238,11 @@ impl World {
             }
         }
         let in_flight = machine.stats(self.end()).in_flight;
-        ensure!(in_flight == leader.locks.len() as i64, "S-LOCK {in_flight}, {:?}", leader.locks);
+        ensure!(
+            is_queue || in_flight == leader.locks.len() as i64,
+            "S-LOCK {in_flight}, {:?}",
+            leader.locks
+        );
         leader.request = machine.poll_write().map(StateRequest::Write).or(leader.request.take());
         leader.machine = Some(machine);
         Ok(())
@@ -223,24 +256,13 @@ impl World {
     ) -> Checked {
         let (limit, strict) = (1 + self.below(8) as i64, self.below(2) == 0);
         let mut fetch = Acquisition {
-            member: member.into(),
+            holder: holder(member),
             records_left: limit,
             strict,
             store_counts: self.below(4) == 0,
             ..Default::default()
         };
-        while fetch.records_left > 0
-            && let Some(first) = machine.next_fetch_offset().and_then(|o| self.log.get(o as usize))
-        {
-            let batch = || first.batch.clone();
-            if first.is_marker {
-                machine.skip(batch());
-            } else if machine.unread_delay_header(batch()).is_some() {
-                let due: Vec<_> = batch().map(|o| (o, self.log[o as usize].due_wall_ms)).collect();
-                machine.schedule(self.now, batch(), &due);
-            }
-            machine.acquire(self.now, &mut fetch, batch());
-        }
+        self.read_log(machine, &mut fetch);
         let locks_before = leader.locks.len();
         for range in fetch.acquired {
             let offsets = range.first_offset..range.last_offset + 1;
@@ -254,9 +276,13 @@ impl World {
                 ensure!(lock.is_none(), "S-LOCK {offset} has two locks");
                 // A deposed leader cannot know what its successor has confirmed.
                 ensure!(record.confirmed_in.is_none_or(|e| e > leader.epoch), "S-ONCE {offset}");
-                let backed_off = record
-                    .released
-                    .is_none_or(|(e, until)| e > leader.epoch || until <= self.now.mono_ms);
+                let backed_off = record.released.is_none_or(|(epoch, at)| {
+                    let backoff_ms = self.settings.share.retry_backoff_ms;
+                    // A new leader knows only the wall-clock time.
+                    epoch > leader.epoch
+                        || at.mono_ms + backoff_ms <= self.now.mono_ms
+                        || epoch < leader.epoch && at.wall_ms + backoff_ms <= self.wall_ms_max
+                });
                 ensure!(backed_off && record.due_wall_ms <= self.wall_ms_max, "S-EARLY {offset}");
             }
             leader.deliveries.push((member, offsets));
@@ -264,6 +290,22 @@ impl World {
         let acquired = (leader.locks.len() - locks_before) as i64;
         ensure!(!strict || acquired <= limit, "S-LIMIT {acquired} records instead of {limit}");
         Ok(())
+    }
+
+    fn read_log(&self, machine: &mut SharePartition, fetch: &mut Acquisition) {
+        while fetch.records_left > 0
+            && let Some(first) =
+                machine.next_fetch_offset(fetch.suspects).and_then(|o| self.log.get(o as usize))
+        {
+            let batch = || first.batch.clone();
+            if first.is_marker {
+                machine.skip(batch());
+            } else if machine.unread_delay_header(batch()).is_some() {
+                let due: Vec<_> = batch().map(|o| (o, self.log[o as usize].due_wall_ms)).collect();
+                machine.schedule(self.now, batch(), &due);
+            }
+            machine.acquire(self.now, fetch, batch());
+        }
     }
 
     fn acknowledge(&mut self, leader: &mut Leader, machine: &mut SharePartition) -> Checked {
@@ -280,9 +322,10 @@ impl World {
             leader.deliveries.retain(|(_, offsets)| !offsets.is_empty());
         }
         let holds = offsets.clone().all(|o| leader.locks.get(&o).is_some_and(|l| l.0 == member));
-        let result = machine.acknowledge(self.now, member, acknowledgements(offsets.clone(), kind));
+        let result =
+            machine.acknowledge(self.now, &holder(member), acknowledgements(offsets.clone(), kind));
         ensure!(result.is_ok() == holds, "S-LOCK {member} acknowledged {offsets:?}: {result:?}");
-        let Ok(write) = result else { return Ok(()) };
+        let Ok(Acknowledged { write, .. }) = result else { return Ok(()) };
         if kind == Renew {
             leader.locks.extend(offsets.map(|o| (o, (member, self.now.mono_ms + LOCK_MS))));
             return Ok(());
@@ -291,7 +334,7 @@ impl World {
             leader.locks.remove(&offset);
             self.log[offset as usize].accepted |= kind == Accept;
         }
-        leader.unconfirmed.push((write, offsets, kind, self.now.mono_ms));
+        leader.unconfirmed.push((write, offsets, kind, self.now));
         Ok(())
     }
 
@@ -326,8 +369,8 @@ impl World {
                 (Token::Leader { epoch, sequence }, Ok(state)) => {
                     self.reply(epoch, sequence, state);
                 }
-                (Token::Leader { epoch, .. }, Err(Code::FENCED_LEADER_EPOCH)) => {
-                    self.leaders.retain(|leader| leader.epoch != epoch);
+                (Token::Leader { epoch, sequence }, Err(Code::FENCED_LEADER_EPOCH)) => {
+                    self.leaders.retain(|l| (l.epoch, l.sequence) != (epoch, sequence));
                 }
                 _ => {}
             }
@@ -358,7 +401,7 @@ impl World {
         let mut manager = self.replay();
         manager.handle(self.now, &key(), (), StateRequest::Read { leader_epoch: -1 });
         let state = manager.replies.remove(0).1.expect("nothing fences this read");
-        let finished = state.batches.iter().filter(|b| b.1.is_finished()).flat_map(|b| b.0.clone());
+        let finished = state.batches.iter().filter(|b| b.1.is_finished()).flat_map(|b| b.0);
         let mut lost = 0;
         for offset in (0..state.start_offset).chain(finished) {
             let record = &self.log[offset as usize];
@@ -371,10 +414,14 @@ impl World {
     }
 }
 
+fn holder(member: &str) -> Holder {
+    Holder { member: member.into(), scope: LockScope::Session }
+}
+
 /// `WELLHEAD_SEEDS=a..b` selects other seeds.
 #[test]
 fn share_invariants_hold_under_faults() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").unwrap_or("0..40".into());
+    let seeds = std::env::var("WELLHEAD_SEEDS").unwrap_or("0..60".into());
     let (from, to) = seeds.split_once("..").expect("a range");
     for seed in from.parse().expect("a number")..to.parse().expect("a number") {
         assert_eq!(World::run(seed), Ok(()), "seed {seed}");

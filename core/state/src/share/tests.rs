@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Code, TopicId};
+use wellhead_wire::messages::read_share_group_state_response::PartitionResult;
 
 pub(super) fn key() -> SharePartitionKey {
     SharePartitionKey { group: "a:b".into(), topic: TopicId([7; 16]), partition: 3 }
@@ -21,24 +22,40 @@ pub(super) fn settings(change: impl FnOnce(&mut ShareSettings)) -> Arc<GroupSett
 
 pub(super) fn acknowledgements(offsets: Range<i64>, kind: AcknowledgeType) -> Acknowledgements {
     let mut all = Acknowledgements::default();
-    all.push(offsets.start..=offsets.end - 1, &[kind as i8], None, true).unwrap();
+    all.push(
+        offsets.start..=offsets.end - 1,
+        &[kind as i8],
+        None,
+        AcknowledgeFlags::default(),
+        true,
+    )
+    .unwrap();
     all
 }
 
 /// A share-partition with one member, and its coordinator.
-struct Queue {
-    machine: SharePartition,
+pub(super) struct Queue {
+    pub machine: SharePartition,
     settings: Arc<GroupSettings>,
-    coordinator: ShareStateManager<()>,
-    now: Now,
+    pub coordinator: ShareStateManager<()>,
+    pub now: Now,
+    pub holder: Holder,
+    pub suspects: SuspectMode,
 }
 
 impl Queue {
-    fn new(change: impl FnOnce(&mut ShareSettings)) -> Self {
+    pub fn new(change: impl FnOnce(&mut ShareSettings)) -> Self {
         let (now, settings) = (Now { mono_ms: 0, wall_ms: 0 }, settings(change));
         let state = ShareState { start_offset: 0, leader_epoch: 0, ..ShareState::default() };
         let machine = SharePartition::new(now, settings.clone(), state);
-        let mut queue = Self { machine, settings, coordinator: ShareStateManager::default(), now };
+        let mut queue = Self {
+            machine,
+            settings,
+            coordinator: ShareStateManager::default(),
+            now,
+            holder: Holder { member: "m".into(), scope: LockScope::Session },
+            suspects: SuspectMode::Run,
+        };
         queue.call(StateRequest::Read { leader_epoch: 0 }).unwrap();
         queue
     }
@@ -49,20 +66,27 @@ impl Queue {
         }
         self.coordinator.replies.remove(0).1
     }
-    fn reload(&mut self) -> ShareState {
-        let update = self.machine.poll_write().unwrap();
-        self.call(StateRequest::Write(update)).unwrap();
+    pub fn flush(&mut self) {
+        if let Some(update) = self.machine.poll_write() {
+            self.call(StateRequest::Write(update)).unwrap();
+            self.machine.on_write_durable();
+        }
+    }
+    pub fn reload(&mut self) -> ShareState {
+        self.flush();
         let state = self.call(StateRequest::Read { leader_epoch: 0 }).unwrap();
-        self.machine = SharePartition::new(self.now, self.settings.clone(), state.clone());
+        let sent = ShareState::try_from(PartitionResult::from(&state)).unwrap();
+        self.machine = SharePartition::new(self.now, self.settings.clone(), sent);
         state
     }
-    fn pass(&mut self, ms: i64) {
+    pub fn pass(&mut self, ms: i64) {
         self.now = Now { mono_ms: self.now.mono_ms + ms, wall_ms: self.now.wall_ms + ms };
         self.machine.advance(self.now, &self.settings, 0);
     }
-    fn fetch(&mut self, batch: Range<i64>) -> Vec<(Range<i64>, i16)> {
+    pub fn fetch(&mut self, batch: Range<i64>) -> Vec<(Range<i64>, i16)> {
         let mut fetch = Acquisition {
-            member: "m".into(),
+            holder: self.holder.clone(),
+            suspects: self.suspects,
             records_left: 500,
             strict: true,
             ..Default::default()
@@ -74,8 +98,9 @@ impl Queue {
             .map(|a| (a.first_offset..a.last_offset + 1, a.delivery_count))
             .collect()
     }
-    fn acknowledge(&mut self, offsets: Range<i64>, kind: AcknowledgeType) -> Code {
-        let result = self.machine.acknowledge(self.now, "m", acknowledgements(offsets, kind));
+    pub fn acknowledge(&mut self, offsets: Range<i64>, kind: AcknowledgeType) -> Code {
+        let result =
+            self.machine.acknowledge(self.now, &self.holder, acknowledgements(offsets, kind));
         result.map_or_else(|e| e.code, |_| Code::NONE)
     }
 }
@@ -85,7 +110,7 @@ fn a_poison_record_does_not_take_its_batch_with_it() {
     let mut q = Queue::new(|_| {});
     while let Some((offsets, _)) = q.fetch(0..10).pop() {
         if offsets.contains(&4) {
-            q.machine.release_member(q.now, "m");
+            q.machine.release_member(q.now, "m", SessionEnd::Disconnected);
         } else {
             q.acknowledge(offsets, Accept);
         }
@@ -99,7 +124,7 @@ fn stored_counts_end_a_record_that_crashes_its_leader() {
     let mut q = Queue::new(|_| {});
     for _ in 0..5 {
         let mut fetch = Acquisition { records_left: 1, store_counts: true, ..Default::default() };
-        assert!(q.machine.acquire(q.now, &mut fetch, 0..2));
+        assert!(q.machine.acquire(q.now, &mut fetch, 0..2).is_some());
         q.reload();
         q.pass(0);
     }
@@ -132,7 +157,7 @@ fn a_lock_does_not_expire_while_its_acknowledgement_is_written() {
 }
 
 #[test]
-fn the_back_off_doubles_up_to_its_maximum_and_restarts_after_a_load() {
+fn the_back_off_doubles_up_to_its_maximum_and_continues_after_a_load() {
     let mut q = Queue::new(|s| (s.retry_backoff_ms, s.retry_backoff_max_ms) = (100, 300));
     for (count, backoff_ms) in [(1, 100), (2, 200), (3, 300), (4, 300)] {
         assert_eq!(q.fetch(0..1), [(0..1, count)]);
@@ -140,22 +165,22 @@ fn the_back_off_doubles_up_to_its_maximum_and_restarts_after_a_load() {
         q.pass(backoff_ms - 1);
         assert_eq!(q.fetch(0..1), []);
         q.reload();
-        assert_eq!(q.machine.next_deadline(q.now), Some(q.now.mono_ms + backoff_ms));
-        q.pass(backoff_ms);
+        assert_eq!(q.machine.next_deadline(q.now), Some(q.now.mono_ms + 1));
+        q.pass(1);
     }
 }
 
 #[test]
-fn waiting_records_are_bounded_and_are_no_locks() {
+fn waiting_records_are_no_locks_and_follow_the_header_and_the_log_start() {
     let mut q = Queue::new(|s| s.delay_header = Some("due".into()));
-    let max = WAITING_RANGES_MAX as i64;
-    let due: Vec<_> = (0..max + 5).filter(|o| *o != 9_000).map(|o| (o, o + 1)).collect();
-    q.machine.schedule(q.now, 0..max + 5, &due);
-    assert_eq!(q.fetch(0..max + 5), [(9_000..9_001, 1)]);
-    assert_eq!((q.machine.stats(0).waiting, q.machine.next_fetch_offset()), (max, None));
+    let due: Vec<_> = (0..3_000).filter(|o| *o != 2_500).map(|o| (o, o + 1)).collect();
+    q.machine.schedule(q.now, 0..3_000, &due);
+    assert_eq!(q.fetch(0..3_000), [(2_500..2_501, 1)]);
+    assert_eq!(q.machine.stats(0).waiting, 2_999);
     q.pass(2);
     assert_eq!(q.fetch(0..5), [(0..2, 1)]);
-    assert_eq!(q.machine.next_fetch_offset(), Some(max + 1));
+    q.machine.advance(q.now, &settings(|_| {}), 2_990);
+    assert_eq!((q.fetch(0..3_000), q.machine.totals().lost), (vec![(2_990..3_000, 1)], 2_987));
 }
 
 #[test]
@@ -167,7 +192,10 @@ fn a_hanging_record_neither_blocks_the_queue_nor_grows_the_state() {
         q.acknowledge(offset..offset + 1, [Accept, Reject][offset as usize % 2]);
     }
     let state = q.reload();
-    assert_eq!((state.start_offset, state.batches.len(), state.complete_count), (0, 1, 99));
+    assert_eq!(
+        (state.start_offset, state.batches.iter().count(), state.complete_count),
+        (0, 1, 99)
+    );
 }
 
 #[test]
@@ -203,6 +231,18 @@ fn a_reset_or_a_deletion_fences_the_leader() {
 
 proptest! {
     #[test]
+    fn arbitrary_packed_batches_are_rejected_or_round_trip(
+        bytes in prop::collection::vec(prop_oneof![0..4u8, any::<u8>(), Just(0xff)], 0..24),
+    ) {
+        let message = PartitionResult { packed_batches: bytes.into(), ..Default::default() };
+        if let Ok(state) = ShareState::try_from(message) {
+            let again = ShareState::try_from(PartitionResult::from(&state)).unwrap();
+            prop_assert_eq!(again.batches.offsets(), state.batches.offsets());
+            prop_assert_eq!(again.end_offset(), state.end_offset());
+        }
+    }
+
+    #[test]
     fn arbitrary_acknowledgements_apply_wholly_or_not_at_all(
         first in prop_oneof![-1..12i64, Just(i64::MIN), Just(i64::MAX - 1)],
         more in prop_oneof![-1..4i64, Just(i64::MAX)],
@@ -210,9 +250,10 @@ proptest! {
     ) {
         let (mut q, mut all) = (Queue::new(|_| {}), Acknowledgements::default());
         q.fetch(0..10);
+        let (reason, flags) = ("€".repeat(200), AcknowledgeFlags::default());
         let result = all
-            .push(first..=first.saturating_add(more), &types, Some(&"€".repeat(200)), false)
-            .and_then(|()| q.machine.acknowledge(q.now, "m", all));
+            .push(first..=first.saturating_add(more), &types, Some(&reason), flags, false)
+            .and_then(|()| q.machine.acknowledge(q.now, &q.holder, all));
         let expected = result.map_or(0, |_| (first + more + 1).min(10) - first.min(10));
         prop_assert_eq!(10 - q.machine.stats(10).in_flight, expected);
     }

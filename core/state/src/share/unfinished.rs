@@ -1,7 +1,9 @@
 //! The states of unfinished records, and an index of them by state and deadline.
 
+use super::attempts::Attempts;
 use super::partition::WriteTicket;
 use super::range_map::RangeIndex;
+use super::stored::Holder;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Unfinished {
     pub state: State,
-    pub delivery_count: i16,
+    pub attempts: Attempts,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,16 +19,7 @@ pub(super) enum State {
     /// The leader has not looked at these offsets. The last such range has no end.
     Unread,
     Available,
-    Acquired {
-        member: Arc<str>,
-        until_mono_ms: i64,
-    },
-    BackingOff {
-        until_mono_ms: i64,
-    },
-    Delayed {
-        until_wall_ms: i64,
-    },
+    Acquired(Lock),
     /// The dead letter is due once `write` is durable.
     Archiving {
         reason: Option<Arc<str>>,
@@ -34,12 +27,20 @@ pub(super) enum State {
     },
 }
 
-impl Unfinished {
-    pub const UNREAD: Self = Self { state: State::Unread, delivery_count: 0 };
-    pub const DUE: Self = Self { state: State::Available, delivery_count: 0 };
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Lock {
+    pub holder: Holder,
+    pub until_mono_ms: i64,
+    /// The holder has not renewed the lock since a disconnect or a load.
+    pub awaits_reclaim: bool,
+}
 
-    pub fn is_locked_by(&self, id: &str) -> bool {
-        matches!(&self.state, State::Acquired { member, .. } if **member == *id)
+impl Unfinished {
+    pub const UNREAD: Self = Self { state: State::Unread, attempts: Attempts::NONE };
+
+    /// Whether the next delivery must run alone.
+    pub fn is_suspect(&self) -> bool {
+        self.attempts.interrupted().suspect
     }
 
     pub fn is_unread(&self) -> bool {
@@ -50,10 +51,10 @@ impl Unfinished {
 #[derive(Default)]
 pub(super) struct StateIndex {
     pub unread: Ranges,
+    /// Without `suspects`.
     pub available: Ranges,
+    pub suspects: Ranges,
     pub acquired: Ranges,
-    pub backing_off: Ranges,
-    pub delayed: Ranges,
     pub archiving: Ranges,
     /// In all states.
     pub offsets: i64,
@@ -77,6 +78,16 @@ impl Ranges {
         self.ordered.iter().map(|(_, start, end)| *start..*end)
     }
 
+    pub fn start(&self) -> Option<i64> {
+        self.ordered.first().map(|first| first.1)
+    }
+
+    /// Only for a state without deadlines.
+    pub fn overlaps(&self, offsets: &Range<i64>) -> bool {
+        let last = self.ordered.range(..(0, offsets.end, 0)).next_back();
+        last.is_some_and(|last| last.2 > offsets.start)
+    }
+
     pub fn deadline(&self) -> Option<i64> {
         self.ordered.first().map(|first| first.0)
     }
@@ -87,13 +98,12 @@ impl Ranges {
 }
 
 impl StateIndex {
-    fn of(&mut self, state: &State) -> (&mut Ranges, i64) {
-        match *state {
+    fn of(&mut self, record: &Unfinished) -> (&mut Ranges, i64) {
+        match record.state {
             State::Unread => (&mut self.unread, 0),
+            State::Available if record.is_suspect() => (&mut self.suspects, 0),
             State::Available => (&mut self.available, 0),
-            State::Acquired { until_mono_ms, .. } => (&mut self.acquired, until_mono_ms),
-            State::BackingOff { until_mono_ms } => (&mut self.backing_off, until_mono_ms),
-            State::Delayed { until_wall_ms } => (&mut self.delayed, until_wall_ms),
+            State::Acquired(Lock { until_mono_ms, .. }) => (&mut self.acquired, until_mono_ms),
             State::Archiving { write, .. } => (&mut self.archiving, write.0),
         }
     }
@@ -101,14 +111,14 @@ impl StateIndex {
 
 impl RangeIndex<Unfinished> for StateIndex {
     fn added(&mut self, Range { start, end }: Range<i64>, value: &Unfinished) {
-        let (ranges, deadline) = self.of(&value.state);
+        let (ranges, deadline) = self.of(value);
         ranges.ordered.insert((deadline, start, end));
         ranges.offsets += end - start;
         self.offsets += end - start;
     }
 
     fn removed(&mut self, Range { start, end }: Range<i64>, value: &Unfinished) {
-        let (ranges, deadline) = self.of(&value.state);
+        let (ranges, deadline) = self.of(value);
         let indexed = ranges.ordered.remove(&(deadline, start, end));
         debug_assert!(indexed, "offsets {start}..{end} are missing from the index");
         ranges.offsets -= end - start;

@@ -1,7 +1,7 @@
 //! ShareAcknowledge: accepts, releases, rejects or renews records, durably.
 
 use super::error_fields;
-use super::member_request::{MemberRequest, acknowledgements};
+use super::member_request::{MemberRequest, acknowledgements, lock_scope};
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use std::collections::BTreeMap;
@@ -22,7 +22,9 @@ pub fn handle(
     let session = (request.group_id.as_deref(), request.member_id.as_deref(), epoch);
     // Only a fetch opens a session.
     let validity = if epoch == 0 { Err(Code::INVALID_SHARE_SESSION_EPOCH.into()) } else { Ok(()) };
-    let begun = MemberRequest::begin(node, &context, session, validity, acknowledgements!(request));
+    let scope = lock_scope(node, &context, session.0, request.queue_protocol);
+    let acknowledgements = acknowledgements!(request, scope);
+    let begun = MemberRequest::begin(node, &context, session, scope, validity, acknowledgements);
     Ok(context.respond_later(async move {
         let mut response = ShareAcknowledgeResponse::default();
         (response.error_code, response.error_message) = error_fields(begun.as_ref().err());
@@ -32,7 +34,9 @@ pub fn handle(
                 member.result((topic.topic_id, partition.partition_index));
             }
         }
+        member.wait_loaded().await;
         member.wait_durable().await;
+        response.queue_protocol = member.uses_queue_protocol();
         let mut nodes = BTreeMap::new();
         for (&topic_id, results) in &member.results {
             let partitions = results.iter().map(|(&partition_index, result)| {
@@ -40,12 +44,17 @@ pub fn handle(
                 let (leader_id, leader_epoch) =
                     member.current_leader((topic_id, partition_index), result, &mut nodes);
                 let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
+                let lost = result.lost.iter().map(|lost| LostRecords {
+                    first_offset: lost.first_offset,
+                    last_offset: lost.last_offset,
+                    finished: lost.finished,
+                });
                 PartitionData {
                     partition_index,
                     error_code,
                     error_message,
                     current_leader,
-                    ..Default::default()
+                    lost_records: lost.collect(),
                 }
             });
             response

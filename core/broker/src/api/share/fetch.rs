@@ -1,7 +1,7 @@
 //! ShareFetch: applies the piggybacked acknowledgements, and acquires records from the session's
 //! partitions. Without records it waits (Kafka's `DelayedShareFetch`).
 
-use super::member_request::{MemberRequest, acknowledgements};
+use super::member_request::{MemberRequest, acknowledgements, lock_scope};
 use super::{error_fields, fetch_response};
 use crate::api::fetch::read_error_code;
 use crate::api::request::{RequestBody, RequestContext};
@@ -18,12 +18,14 @@ use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::ServiceReply;
-use wellhead_state::share::{Acquisition, WriteTicket};
+use wellhead_state::share::{Acquisition, SuspectMode, WriteTicket};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::{ShareFetchRequest, ShareFetchResponse};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
+/// By their number in a request.
+const SUSPECT_MODES: [SuspectMode; 3] = [SuspectMode::Run, SuspectMode::Confirm, SuspectMode::Skip];
 const SESSION_PARTITIONS_MAX: usize = 10_000;
 /// Clients retry SHARE_SESSION_LIMIT_REACHED at once, so it is delayed by up to this long.
 const SESSION_LIMIT_DELAY: Duration = Duration::from_millis(500);
@@ -37,9 +39,10 @@ pub fn handle(
     let max_wait = Duration::from_millis(request.max_wait_ms.max(0) as u64);
     let session =
         (request.group_id.as_deref(), request.member_id.as_deref(), request.share_session_epoch);
-    let acknowledgements = acknowledgements!(request);
-    let validity = validate(&request, !acknowledgements.is_empty());
-    Ok(match MemberRequest::begin(node, &context, session, validity, acknowledgements) {
+    let scope = lock_scope(node, &context, session.0, request.queue_protocol);
+    let acknowledgements = acknowledgements!(request, scope);
+    let validity = validate(&request);
+    Ok(match MemberRequest::begin(node, &context, session, scope, validity, acknowledgements) {
         Ok(mut member) => {
             update_session(&mut member, &request);
             let fetch = PendingFetch::new(member, &request);
@@ -55,13 +58,17 @@ pub fn handle(
     })
 }
 
-fn validate(r: &ShareFetchRequest, has_acknowledgements: bool) -> Result<()> {
+fn validate(r: &ShareFetchRequest) -> Result<()> {
+    let mut partitions = r.topics.iter().flat_map(|topic| &topic.partitions);
+    let has_acknowledgements = partitions.any(|p| !p.acknowledgement_batches.is_empty());
     let problem = if r.share_session_epoch == 0 && has_acknowledgements {
         "The first request of a share session cannot have acknowledgements."
     } else if r.is_renew_ack && [r.max_wait_ms, r.min_bytes, r.max_bytes, r.max_records] != [0; 4] {
         "With IsRenewAck, MaxWaitMs, MinBytes, MaxBytes and MaxRecords must be 0."
     } else if !matches!(r.share_acquire_mode, BATCH_OPTIMIZED | RECORD_LIMIT) {
         "The ShareAcquireMode is unknown."
+    } else if SUSPECT_MODES.get(r.suspect_mode as usize).is_none() {
+        "The SuspectMode is unknown."
     } else {
         return Ok(());
     };
@@ -114,7 +121,8 @@ impl PendingFetch {
             id: node.shares.next_fetch_id(),
             waiters: session.waiters.clone(),
             acquisition: Acquisition {
-                member: session.member.clone(),
+                holder: member.holder.clone(),
+                suspects: SUSPECT_MODES[request.suspect_mode as usize],
                 records_left: if may_acquire { request.max_records.into() } else { 0 },
                 strict: request.share_acquire_mode == RECORD_LIMIT,
                 batch_size: request.batch_size.into(),
@@ -138,11 +146,14 @@ impl PendingFetch {
     }
 
     async fn run(mut self, deadline: Instant) -> ServiceReply {
+        self.request.wait_loaded().await;
         let mut complete = false;
         // Acquires during the sync, unless that would take the freed locks from waiting members.
         if self.request.has_writes() && !self.request.contended {
-            // Lets the write start first.
-            tokio::task::yield_now().await;
+            // Lets the write start first, unless it must also store the new locks.
+            if !self.request.uses_queue_protocol() {
+                tokio::task::yield_now().await;
+            }
             complete = self.attempt(&mut Wait::new());
             self.dequeue();
         }
@@ -269,7 +280,7 @@ impl PendingFetch {
         let queued = leader.fetch(&self.request.node, attached, &mut self.fetch, wait);
         // Acquired records must be sent. The next fetch meets any error after them again.
         if !self.fetch.batches.is_empty() {
-            let bytes = self.fetch.batches.iter().map(|range| range.len).sum();
+            let bytes = self.fetch.batches.iter().map(|batches| batches.stored().len).sum();
             leader.partition.bytes_out.add(bytes);
             self.response_bytes += bytes;
             self.queued.remove(&id);

@@ -2,8 +2,9 @@
 
 use super::error_fields;
 use super::member_request::MemberRequest;
+use crate::share::FetchedBatches;
 use std::collections::BTreeMap;
-use wellhead_log::FileRange;
+use wellhead_log::{ExcerptCache, FileRange};
 use wellhead_net::{Frame, Part};
 use wellhead_wire::headers::encode_response_header;
 use wellhead_wire::messages::share_fetch_response::{LeaderIdAndEpoch, NodeEndpoint};
@@ -13,6 +14,8 @@ use wellhead_wire::{Element, EncodeError, Writer};
 const INLINE_BYTES: u64 = 16 * 1024;
 const FLEXIBLE: bool = true;
 const NO_TAGS: u8 = 0;
+const LOST_RECORDS_TAG: u32 = 10_000;
+const QUEUE_PROTOCOL_TAG: u32 = 10_000;
 
 pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame, EncodeError> {
     let (header, version) = (&request.context.header, request.context.version());
@@ -37,18 +40,14 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
             let (leader_id, leader_epoch) =
                 request.current_leader((topic, partition), result, &mut nodes);
             LeaderIdAndEpoch { leader_id, leader_epoch }.write(&mut w, version, FLEXIBLE)?;
-            if let ([range], Some(first), Some(last)) =
-                (&result.batches[..], result.acquired.first(), result.acquired.last())
-                && let Some(batch) = range.excerpt(first.first_offset..=last.last_offset)
-            {
-                w.length(batch.len(), FLEXIBLE)?;
-                w.raw(&batch);
-            } else {
-                w.length(result.batches.iter().map(|range| range.len as usize).sum(), FLEXIBLE)?;
-                result.batches.iter().for_each(|range| write_records(&mut w, &mut parts, range));
-            }
+            write_batches(&mut w, &mut parts, &request.node.shares.excerpts, &result.batches)?;
             w.array(&result.acquired, version, FLEXIBLE)?;
-            w.u8(NO_TAGS);
+            let tags = w.tags();
+            if !result.lost.is_empty() {
+                let start = w.tag(tags, LOST_RECORDS_TAG);
+                w.array(&result.lost, version, FLEXIBLE)?;
+                w.end_tag(start)?;
+            }
         }
         w.u8(NO_TAGS);
     }
@@ -57,9 +56,36 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
         NodeEndpoint { node_id, host: n.host, port: n.port, rack: n.rack }
             .write(&mut w, version, FLEXIBLE)?;
     }
-    w.u8(NO_TAGS);
+    let tags = w.tags();
+    if request.uses_queue_protocol() {
+        let start = w.tag(tags, QUEUE_PROTOCOL_TAG);
+        w.bool(true);
+        w.end_tag(start)?;
+    }
     parts.push(Part::Bytes(w.into_bytes()));
     Ok(Frame(parts))
+}
+
+fn write_batches(
+    w: &mut Writer,
+    parts: &mut Vec<Part>,
+    cache: &ExcerptCache,
+    batches: &[FetchedBatches],
+) -> Result<(), EncodeError> {
+    let excerpt = |batches: &FetchedBatches| match batches {
+        FetchedBatches::Whole(_) => None,
+        FetchedBatches::Excerpt(batch, offsets) => cache.excerpt(batch, offsets),
+    };
+    let all: Vec<_> = batches.iter().map(|batches| (batches.stored(), excerpt(batches))).collect();
+    let sizes = all.iter().map(|(range, part)| part.as_ref().map_or(range.len as usize, Vec::len));
+    w.length(sizes.sum(), FLEXIBLE)?;
+    for (range, excerpt) in all {
+        match excerpt {
+            Some(bytes) => w.raw(&bytes),
+            None => write_records(w, parts, range),
+        }
+    }
+    Ok(())
 }
 
 /// An unreadable range fails the connection when it is sent, which releases the records.

@@ -4,31 +4,44 @@ use crate::api::request::RequestContext;
 use crate::node::Node;
 use crate::partition::replica::LeaderHint;
 use crate::security::authorizer::RequestAuthorizer;
-use crate::share::{FINAL_EPOCH, PartitionId, ShareLeader, ShareSession};
+use crate::share::{FINAL_EPOCH, FetchedBatches, PartitionId, ShareLeader, ShareSession};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_log::FileRange;
-use wellhead_state::share::{Acknowledgements, WriteTicket};
-use wellhead_wire::messages::share_fetch_response::AcquiredRecords;
+use wellhead_state::share::{
+    Acknowledged, Acknowledgements, Holder, LockScope, SessionEnd, WriteTicket,
+};
+use wellhead_wire::messages::share_fetch_response::{AcquiredRecords, LostRecords};
 
 const MEMBER_ID_BYTES_MAX: usize = 255;
 
 /// Validates the acknowledgements of either request, whose generated types differ.
 macro_rules! acknowledgements {
-    ($request:expr) => {{
+    ($request:expr, $scope:expr) => {{
+        let is_queue = $scope != wellhead_state::share::LockScope::Session;
         let mut all = super::member_request::RequestAcknowledgements::new();
         for (t, p) in $request.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)))
         {
+            let id = (t.topic_id, p.partition_index);
+            if is_queue
+                && p.reclaim
+                && let Ok(list) = all.entry(id).or_insert(Ok(Default::default()))
+            {
+                list.reclaim = true;
+            }
             for b in &p.acknowledgement_batches {
-                let id = (t.topic_id, p.partition_index);
                 let entry = all.entry(id).or_insert(Ok(Default::default()));
                 let (offsets, types) = (b.first_offset..=b.last_offset, &b.acknowledge_types);
+                let flags = wellhead_state::share::AcknowledgeFlags {
+                    unprocessed: is_queue && b.unprocessed,
+                    interrupted: is_queue && b.interrupted,
+                    isolated: is_queue && b.isolated,
+                };
                 if let Ok(list) = entry
                     && let Err(e) =
-                        list.push(offsets, types, b.reason.as_deref(), $request.is_renew_ack)
+                        list.push(offsets, types, b.reason.as_deref(), flags, $request.is_renew_ack)
                 {
                     *entry = Err(e);
                 }
@@ -48,10 +61,13 @@ pub(super) struct MemberRequest {
     pub authorizer: RequestAuthorizer,
     pub session: Arc<ShareSession>,
     pub epoch: i32,
+    pub holder: Holder,
     pub results: BTreeMap<TopicId, BTreeMap<i32, PartitionResult>>,
     /// Other fetches were waiting for the locks that this request has freed.
     pub contended: bool,
-    /// The response waits for these writes, and reports the failures of the first kind.
+    /// These acknowledgements wait for their share-partitions to load.
+    loading: Vec<(Arc<ShareLeader>, Acknowledgements)>,
+    /// The response waits for these writes: of acknowledgements, and of locks or counts.
     acknowledged: Vec<(Arc<ShareLeader>, WriteTicket)>,
     pub counted: Vec<(Arc<ShareLeader>, WriteTicket)>,
 }
@@ -60,8 +76,9 @@ pub(super) struct MemberRequest {
 pub(super) struct PartitionResult {
     pub fetch_error: Option<Error>,
     pub acknowledge_error: Option<Error>,
-    pub batches: Vec<FileRange>,
+    pub batches: Vec<FetchedBatches>,
     pub acquired: Vec<AcquiredRecords>,
+    pub lost: Vec<LostRecords>,
 }
 
 impl MemberRequest {
@@ -71,6 +88,7 @@ impl MemberRequest {
         node: &Arc<Node>,
         context: &RequestContext,
         (group, member, epoch): (Option<&str>, Option<&str>, i32),
+        scope: LockScope,
         validity: Result<()>,
         acknowledgements: RequestAcknowledgements,
     ) -> Result<Self> {
@@ -94,17 +112,47 @@ impl MemberRequest {
             authorizer,
             epoch,
             results: BTreeMap::new(),
+            holder: Holder { member: member.into(), scope },
             contended: false,
+            loading: Vec::new(),
             acknowledged: Vec::new(),
             counted: Vec::new(),
         };
         for (id, acknowledgements) in acknowledgements {
             this.result(id).acknowledge_error = this.acknowledge(id, acknowledgements).err();
         }
-        if epoch == FINAL_EPOCH {
-            this.counted = node.shares.release(&this.session);
+        if this.loading.is_empty() {
+            this.release_if_final();
         }
         Ok(this)
+    }
+
+    pub fn uses_queue_protocol(&self) -> bool {
+        self.holder.scope != LockScope::Session
+    }
+
+    /// Applies the acknowledgements of locks that an earlier leader has granted.
+    pub async fn wait_loaded(&mut self) {
+        if self.loading.is_empty() {
+            return;
+        }
+        self.start_writes();
+        let deadline = Instant::now() + self.node.shares.coordinator.write_timeout;
+        let session = self.session.clone();
+        for (leader, acknowledgements) in std::mem::take(&mut self.loading) {
+            let id = (leader.key.topic, leader.key.partition);
+            let loaded = leader.wait_durable(WriteTicket::FIRST, deadline).await;
+            let applied = loaded.and_then(|()| {
+                // An outdated reclaim would return the records that a later request has acquired.
+                let state = session.state.lock();
+                if state.epoch != self.epoch {
+                    return Err(Code::REQUEST_TIMED_OUT.into());
+                }
+                self.apply(leader, acknowledgements)
+            });
+            self.result(id).acknowledge_error = applied.err();
+        }
+        self.release_if_final();
     }
 
     /// Adds the partition to the response.
@@ -122,14 +170,23 @@ impl MemberRequest {
     }
 
     pub async fn wait_durable(&mut self) {
+        self.start_writes();
         let deadline = Instant::now() + self.node.shares.coordinator.write_timeout;
         for (leader, write) in std::mem::take(&mut self.acknowledged) {
             let error = leader.wait_durable(write, deadline).await.err();
             self.result((leader.key.topic, leader.key.partition)).acknowledge_error = error;
         }
         for (leader, write) in std::mem::take(&mut self.counted) {
-            // A failure loses only the delivery counts.
-            drop(leader.wait_durable(write, deadline).await);
+            // The next leader may not know these locks, and would give the jobs to another member.
+            if let Err(error) = leader.wait_durable(write, deadline).await
+                && self.uses_queue_protocol()
+                && !leader.is_open()
+            {
+                tracing::debug!("the locks of {} were not stored: {error}", leader.key);
+                let result = self.result((leader.key.topic, leader.key.partition));
+                (result.batches, result.acquired) = Default::default();
+                result.fetch_error = Some(Code::NOT_LEADER_OR_FOLLOWER.into());
+            }
         }
     }
 
@@ -162,17 +219,62 @@ impl MemberRequest {
     ) -> Result<()> {
         self.authorize(id.0)?;
         let (acknowledgements, key) = (acknowledgements?, self.session.key(id));
-        if let Some(leader) = self.node.shares.loaded(&key) {
-            self.contended |= leader.has_waiting_fetches();
-            if let Some(write) =
-                leader.acknowledge(&self.node, &self.session.member, acknowledgements)
-            {
-                self.acknowledged.push((leader, write?));
-                return Ok(());
+        match self.node.shares.loaded(&key).filter(|leader| leader.is_loaded()) {
+            Some(leader) => self.apply(leader, acknowledgements),
+            None if self.uses_queue_protocol() => {
+                self.loading.push((self.node.shares.attach(&key)?.0, acknowledgements));
+                Ok(())
+            }
+            None => {
+                self.node.shares.led_partition(&key)?;
+                let message =
+                    "This member has acquired no records from the partition's current leader.";
+                Err(Error::new(Code::INVALID_RECORD_STATE, message))
             }
         }
-        self.node.shares.led_partition(&key)?;
-        let message = "This member has acquired no records from the partition's current leader.";
-        Err(Error::new(Code::INVALID_RECORD_STATE, message))
+    }
+
+    fn apply(
+        &mut self,
+        leader: Arc<ShareLeader>,
+        acknowledgements: Acknowledgements,
+    ) -> Result<()> {
+        // A renewal writes nothing, and would keep the member from looking for the new leader.
+        if self.uses_queue_protocol() && self.node.is_self_fenced(&leader.partition) {
+            return Err(Code::NOT_LEADER_OR_FOLLOWER.into());
+        }
+        self.contended |= leader.has_waiting_fetches();
+        let result = leader.acknowledge(&self.node, &self.holder, acknowledgements);
+        let Acknowledged { write, lost } = result.ok_or(Code::NOT_LEADER_OR_FOLLOWER)??;
+        self.result((leader.key.topic, leader.key.partition)).lost = lost;
+        self.acknowledged.push((leader, write));
+        Ok(())
+    }
+
+    fn start_writes(&self) {
+        self.acknowledged.iter().for_each(|(leader, _)| leader.start_write());
+    }
+
+    fn release_if_final(&mut self) {
+        if self.epoch == FINAL_EPOCH {
+            self.counted = self.node.shares.release(&self.session, SessionEnd::Closed);
+        }
+    }
+}
+
+/// The queue protocol applies if the client asks for it and the group is a queue.
+pub(super) fn lock_scope(
+    node: &Node,
+    context: &RequestContext,
+    group: Option<&str>,
+    queue_protocol: bool,
+) -> LockScope {
+    let is_queue = |group| node.metadata.image().group_settings(group).share.is_queue;
+    if !queue_protocol || !group.is_some_and(is_queue) {
+        LockScope::Session
+    } else if context.peer.in_this_process() {
+        LockScope::Process
+    } else {
+        LockScope::Member
     }
 }

@@ -1,5 +1,8 @@
 //! Delivery to share groups, dead letters, delays, and the share state.
 
+#[path = "share/queue_protocol.rs"]
+mod queue_protocol;
+
 use super::*;
 use describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition as Offsets;
 use std::ops::RangeInclusive;
@@ -447,11 +450,11 @@ fn the_state_log_is_pruned() {
     c.produce("t", 0, &vec![""; 14_001]);
     a.send(1, |r| r.share_acquire_mode = 0);
     a.receive();
-    assert_eq!(a.acknowledge(1..=14_000, &[ACCEPT, REJECT].repeat(7_000)), Code::NONE);
+    assert_eq!(a.acknowledge(1..=14_000, &[RELEASE, REJECT].repeat(7_000)), Code::NONE);
     until(|| c.offset(STATE_TOPIC, -2).1 + 1 == c.offset(STATE_TOPIC, -1).1);
     node.restart(&properties);
     let o = describe(&mut node.client());
-    assert_eq!((o.start_offset, o.lag, o.discarded), (0, 1, 7_000));
+    assert_eq!((o.start_offset, o.lag, o.discarded), (0, 7_001, 7_000));
 }
 
 #[test]
