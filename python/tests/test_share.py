@@ -245,7 +245,7 @@ def test_redrive_reads_the_original_of_a_letter_without_a_copy(queue, admin, bro
 
 def test_share_groups_are_listed_reset_and_deleted(queue, admin):
     queue.put_many(["a", "b"])
-    assert queue.status() == [] and len(drain(queue)) == 2
+    assert queue.status()[0].lag == 2 and len(drain(queue)) == 2
     for types in set(), {ConsumerGroupType.SHARE}:
         listed = admin.list_consumer_groups(types=types).result().valid
         assert (queue.group in [g.group_id for g in listed]) == bool(types)

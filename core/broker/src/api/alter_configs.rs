@@ -1,6 +1,7 @@
 //! AlterConfigs: replaces all dynamic configs of a topic, broker or group.
 
 use super::codes::{code_and_message, default_message};
+use super::group_config_acls;
 use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
@@ -42,8 +43,8 @@ pub(super) fn handle(
         .collect();
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.respond_exclusive(async move {
-        let responses = apply_changes(&node, requested, move |image| {
-            image.alter_configs(&resources, validate_only)
+        let responses = apply_changes(&node, authorizer, requested, validate_only, move |image| {
+            image.alter_configs(&resources, false)
         })
         .await
         .into_iter()
@@ -77,10 +78,20 @@ pub(super) fn authorize_alter(
 /// error.
 pub(super) async fn apply_changes(
     node: &Arc<Node>,
+    authorizer: RequestAuthorizer,
     requested: Vec<(i8, String)>,
+    validate_only: bool,
     decide: impl FnOnce(&MetadataImage) -> Decision<Vec<ResourceResult>> + Send + 'static,
 ) -> Vec<(i8, String, Result<(), Error>)> {
-    let results = node.command(move |image, _| decide(image)).await;
+    let decided = node.command(move |image, _| {
+        let mut decision = decide(image);
+        group_config_acls::enforce(&authorizer, image, &mut decision);
+        if validate_only {
+            decision.records.clear();
+        }
+        decision
+    });
+    let results = decided.await;
     let results: Result<HashMap<_, _>, Error> =
         results.map(|all| all.into_iter().map(|r| (r.resource, r.result)).collect());
     let (mut out, mut seen) = (Vec::new(), HashSet::new());

@@ -5,15 +5,17 @@ use super::request::{RequestBody, RequestContext};
 use super::topic_schemas;
 use crate::config::{Source, Synonym, broker_synonyms, group_synonyms, topic_synonyms, type_id};
 use crate::node::Node;
+use crate::security::authorizer::RequestAuthorizer;
 use std::sync::Arc;
 use tracing::{Level, enabled};
-use wellhead_auth::acl::Operation;
+use wellhead_auth::acl::{self, Operation};
 use wellhead_base::loggers;
 use wellhead_base::props::{Kind, Property, broker, group, topic};
 use wellhead_base::{Code, Error};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::MetadataImage;
+use wellhead_state::image::{MetadataImage, QUEUE_TOPICS};
 use wellhead_wire::DecodeError;
+use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
 use wellhead_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
@@ -51,6 +53,7 @@ pub(super) fn handle(
             let allowed = match r.resource_type {
                 _ if is_schema => Ok(()),
                 TOPIC => authorizer.topic(Operation::DescribeConfigs, &r.resource_name),
+                GROUP if opens_queue(node, &authorizer, &r) => Ok(()),
                 GROUP => authorizer.group(Operation::DescribeConfigs, &r.resource_name),
                 _ => authorizer.cluster(Operation::DescribeConfigs),
             };
@@ -90,6 +93,17 @@ pub(super) fn handle(
         })
         .collect();
     Ok(context.respond(&DescribeConfigsResponse { throttle_time_ms: 0, results }))
+}
+
+/// The producers and workers of a queue need its configs, such as the name of the delay header.
+/// They ask for its topics by name, and need no ACL on the group for that request.
+fn opens_queue(node: &Node, authorizer: &RequestAuthorizer, r: &DescribeConfigsResource) -> bool {
+    let may_use = |topic: &str| {
+        let permits = |operation| authorizer.permits(operation, acl::Kind::Topic, topic);
+        permits(Operation::Write) || permits(Operation::Read)
+    };
+    r.configuration_keys.iter().flatten().any(|key| key == QUEUE_TOPICS)
+        && node.metadata.image().queue_topics(&r.resource_name).iter().any(|t| may_use(&t.name))
 }
 
 /// Optional parts of each config entry.

@@ -5,7 +5,7 @@
 
 use super::envelope::{self, ForwardResult};
 use super::request::{Handler, RequestBody, RequestContext};
-use super::throttling;
+use super::{group_config_acls, throttling};
 use crate::cluster::Cluster;
 use crate::inter_broker::links::{Lane, NodeAddress};
 use crate::node::Node;
@@ -37,6 +37,10 @@ pub(super) fn to_controller(
     let (node, cluster) = (node.clone(), cluster.clone());
     ServiceReply::Exclusive(Box::pin(async move {
         let (frame, start) = body.frozen();
+        let body = RequestBody::of(frame.clone(), start);
+        if let Some(refusal) = group_config_acls::refuse_forwarding(&node, &context, body) {
+            return refusal;
+        }
         let began = Instant::now();
         let mut until = None;
         loop {

@@ -75,8 +75,8 @@ pub(super) fn handle(
         let decided = if requested.is_empty() {
             Vec::new()
         } else {
-            apply_changes(&node, requested, move |image| {
-                image.incremental_alter_configs(&resources, validate_only)
+            apply_changes(&node, authorizer, requested, validate_only, move |image| {
+                image.incremental_alter_configs(&resources, false)
             })
             .await
         };

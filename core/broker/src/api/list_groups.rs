@@ -1,10 +1,15 @@
 //! ListGroups: all groups, or those in given states or of given types.
 
 use super::request::{RequestBody, RequestContext};
+use crate::coordinator::group::partition_of;
 use crate::node::Node;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_auth::acl::{CLUSTER, Kind, Operation};
+use wellhead_base::btree::CollectBTree;
 use wellhead_net::ServiceReply;
+use wellhead_state::group::GroupOverview;
+use wellhead_state::image::OFFSETS_TOPIC;
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::list_groups_response::ListedGroup;
 use wellhead_wire::messages::{ListGroupsRequest, ListGroupsResponse};
@@ -17,10 +22,10 @@ pub fn handle(
     let request: ListGroupsRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
     let all_of_them = authorizer.permits(Operation::Describe, Kind::Cluster, CLUSTER);
-    let listed = node.coordinator.list();
+    let (listed, queues) = (node.coordinator.list(), coordinated_queues(node));
     Ok(context.respond_later(async move {
         let all = match listed.await {
-            Ok(all) => all,
+            Ok(all) => with_queues(all, queues),
             Err(code) => {
                 return ListGroupsResponse {
                     error_code: code.get(),
@@ -49,4 +54,23 @@ pub fn handle(
             .collect();
         ListGroupsResponse { groups, ..ListGroupsResponse::default() }
     }))
+}
+
+/// Until there is an offsets topic, the first live node answers for all queues.
+fn coordinated_queues(node: &Node) -> BTreeSet<String> {
+    let (image, me) = (node.metadata.image(), node.node_id());
+    let coordinator = |id: &str| match image.topic(OFFSETS_TOPIC) {
+        Some(t) => t.partitions[partition_of(id, t.partitions.len() as i32) as usize].leader,
+        None => image.nodes().find(|b| b.active()).map_or(me, |b| b.id),
+    };
+    image.queues().filter(|id| coordinator(id) == me).map(str::to_owned).collect_btree()
+}
+
+/// Adds the queues that no worker has joined, which exist only in the metadata.
+fn with_queues(mut groups: Vec<GroupOverview>, mut queues: BTreeSet<String>) -> Vec<GroupOverview> {
+    for listed in &groups {
+        queues.remove(&*listed.group);
+    }
+    groups.extend(queues.iter().map(|id| GroupOverview::of_new_queue(id)));
+    groups
 }

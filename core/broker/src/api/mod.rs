@@ -45,6 +45,7 @@ mod fetch;
 mod fetch_snapshot;
 mod find_coordinator;
 mod forward;
+mod group_config_acls;
 mod group_describe;
 mod group_heartbeat;
 mod heartbeat;
@@ -169,8 +170,13 @@ const GROUP_DESCRIBE: &[RequiredPermission] = &[(Describe, Group), (Describe, To
 const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
 const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
 const CLUSTER_ACTION: &[RequiredPermission] = &[(ClusterAction, Cluster)];
-const ALTER_CONFIGS: &[RequiredPermission] =
-    &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group)];
+const ALTER_CONFIGS: &[RequiredPermission] = &[
+    (AlterConfigs, Topic),
+    (AlterConfigs, Cluster),
+    (AlterConfigs, Group),
+    (Read, Topic),
+    (Write, Topic),
+];
 
 /// The supported APIs, sorted by key.
 pub const TABLE: &[ApiHandler] = &[
@@ -260,11 +266,7 @@ pub const TABLE: &[ApiHandler] = &[
     ),
     any(ApiKey::DeleteGroups, &[(Delete, Group)], delete_groups::handle),
     controller(ApiKey::ElectLeaders, ALTER_CLUSTER, elect_leaders::handle),
-    controller(
-        ApiKey::IncrementalAlterConfigs,
-        &[(AlterConfigs, Topic), (AlterConfigs, Cluster), (AlterConfigs, Group), (Write, Topic)],
-        incremental_alter_configs::handle,
-    ),
+    controller(ApiKey::IncrementalAlterConfigs, ALTER_CONFIGS, incremental_alter_configs::handle),
     controller(
         ApiKey::AlterPartitionReassignments,
         ALTER_CLUSTER,

@@ -9,7 +9,8 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::task::{AnyValue, Task};
 use wellhead_state::image::{
-    self, CreateTopics, CreatedTopic, Decision, MetadataImage, NewTopic, Record,
+    self, AlterConfig, AlterResource, CreateTopics, CreatedTopic, Decision, MetadataImage,
+    NewTopic, Record, Resource,
 };
 
 /// These override the brokers' defaults, which clients can change.
@@ -154,6 +155,22 @@ pub(crate) async fn create_topics(
     command: CreateTopics,
 ) -> Result<Vec<CreatedTopic>> {
     run(membership, move |image, rng| image.create_topics(&command, rng)).await
+}
+
+/// Sets or deletes group configs from any node. The caller has checked the ACLs.
+pub(crate) async fn alter_group_configs(
+    membership: &Arc<Membership>,
+    group: &str,
+    configs: Vec<AlterConfig>,
+) -> Result<()> {
+    if let Some(cluster) = membership.cluster() {
+        let local = &membership.local;
+        return controller_client::alter_group_configs(local, cluster, group, &configs).await;
+    }
+    let resources = [AlterResource { resource: Resource::Group(group.to_owned()), configs }];
+    let altered =
+        run(membership, move |image, _| image.incremental_alter_configs(&resources, false));
+    altered.await?.remove(0).result
 }
 
 fn new_topic(local: &LocalNode, name: String) -> NewTopic {

@@ -1,5 +1,5 @@
-//! Requests that a broker sends to the controller for its clients: topic auto-creation and producer
-//! id blocks.
+//! Requests that a broker sends to the controller for its clients: topic auto-creation, group
+//! configs and producer id blocks.
 
 use super::Cluster;
 use crate::local::LocalNode;
@@ -7,13 +7,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::{Code, Error, Result};
-use wellhead_state::image::{CreatedTopic, NewTopic, TopicCreated};
+use wellhead_state::image::{AlterConfig, CreatedTopic, NewTopic, Resource, TopicCreated};
 use wellhead_wire::Request;
 use wellhead_wire::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use wellhead_wire::messages::create_topics_response::CreatableTopicResult;
-use wellhead_wire::messages::{AllocateProducerIdsRequest, CreateTopicsRequest};
+use wellhead_wire::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use wellhead_wire::messages::{
+    AllocateProducerIdsRequest, CreateTopicsRequest, IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+};
 
 /// Covers a controller election, which takes a second or two. Clients retry afterwards.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,6 +28,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Request versions.
 const CREATE_TOPICS: i16 = 7;
+const INCREMENTAL_ALTER_CONFIGS: i16 = 1;
 const ALLOCATE_PRODUCER_IDS: i16 = 0;
 
 /// Retries across controller changes.
@@ -117,6 +124,38 @@ fn from_response(t: CreatableTopicResult) -> CreatedTopic {
             .map_or_else(|| Error::code(code), |reason| Error::new(code, reason))),
     };
     CreatedTopic { name: t.name, result }
+}
+
+/// Sets or deletes group configs, and waits until the changes are in the local image.
+pub async fn alter_group_configs(
+    local: &LocalNode,
+    cluster: &Cluster,
+    group: &str,
+    changes: &[AlterConfig],
+) -> Result<()> {
+    let configs = changes.iter().map(|c| AlterableConfig {
+        name: c.name.clone(),
+        config_operation: c.op as i8,
+        value: c.value.clone(),
+    });
+    let resources = vec![AlterConfigsResource {
+        resource_type: Resource::Group(group.to_owned()).type_id(),
+        resource_name: group.to_owned(),
+        configs: configs.collect(),
+    }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let code = |r: &IncrementalAlterConfigsResponse| {
+        r.responses.first().map_or(Code::UNKNOWN_SERVER_ERROR, |r| Code(r.error_code))
+    };
+    let response = request_with_retries(cluster, &request, INCREMENTAL_ALTER_CONFIGS, code).await?;
+    if !code(&response).is_ok() {
+        return Err(code(&response).into());
+    }
+    let applied = local.metadata.wait_until(|| {
+        let image = local.metadata.image();
+        changes.iter().all(|c| image.group_configs(group).get(&c.name) == c.value.as_ref())
+    });
+    tokio::time::timeout(RETRY_TIMEOUT, applied).await.map_err(|_| Code::REQUEST_TIMED_OUT.into())
 }
 
 /// Allocates a block of producer ids. Returns its start and length.

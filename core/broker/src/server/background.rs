@@ -7,6 +7,7 @@ use crate::inter_broker::quorum::MetadataQuorum;
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::security::ListenerSecurity;
+use crate::share::{QueueOffsets, keep_queues_loaded};
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -34,6 +35,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
         Task::spawn_on(&node.runtime, reload_keys(Arc::downgrade(node))),
         Task::spawn_on(&node.runtime, super::hanging_transactions::run(node.clone())),
         Task::spawn_on(&node.runtime, super::key_indexer::run(node.clone())),
+        Task::spawn_on(&node.runtime, keep_queues_loaded(node.shares.clone())),
     ];
     if node.config.bool("log.cleaner.enable") {
         tasks.push(Task::spawn_on(&node.runtime, run_log_cleaner(node.clone())));
@@ -163,16 +165,18 @@ async fn run_retention(node: Arc<Node>) {
             || node.partitions.all().iter().any(|p| p.2.full_replicas(now_ms) > 0)
         {
             left = period;
-            let blocking = node.clone();
+            let (blocking, queues) = (node.clone(), QueueOffsets::of_led_partitions(&node).await);
             // If the work panicked, the next round may succeed.
-            let _ = node.spawn_blocking(move || apply_retention(&blocking)).await;
+            let _ = node.spawn_blocking(move || apply_retention(&blocking, &queues)).await;
         }
     }
 }
 
-fn apply_retention(node: &Node) {
+fn apply_retention(node: &Node, queues: &QueueOffsets) {
     node.dirs.fill_reserves();
-    for partition in partitions(node, |_| true) {
+    let all = partitions(node, |_| true);
+    let unfinished = queues.unfinished(&node.metadata.image());
+    for partition in all {
         if node.stopping() {
             return;
         }
@@ -180,6 +184,7 @@ fn apply_retention(node: &Node) {
             now_ms: node.clock.expiry_ms(),
             is_leader: partition.check_leader().is_ok(),
             needs_space: partition.full_replicas(node.clock.mono_ms()) > 0,
+            bounds: unfinished.retention_bounds(node, &partition.log),
         };
         if bugs::on(Bug::FollowerAppliesRetention) && !scope.is_leader {
             (scope.now_ms, scope.is_leader) = (Some(node.quorum_clock.machine.wall_ms()), true);
@@ -214,16 +219,19 @@ async fn run_log_cleaner(node: Arc<Node>) {
     loop {
         tokio::time::sleep(compaction_period(&node).max(Duration::from_millis(10))).await;
         let finding = node.clone();
-        for partition in node
+        let compacted = node
             .spawn_blocking(move || partitions(&finding, |config| config.cleanup.compact))
             .await
-            .unwrap_or_default()
-        {
+            .unwrap_or_default();
+        let queues = QueueOffsets::of_compacted_replicas(&node).await;
+        let unfinished = queues.unfinished(&node.metadata.image());
+        for partition in compacted {
+            let keep_from = unfinished.first_offset(&node, &partition.log);
             let mut more = true;
             while more && !node.stopping() {
                 let (working, log) = (node.clone(), partition.log.clone());
                 // A panic in one partition must not stop the others.
-                let done = node.spawn_blocking(move || compact(&working, &log)).await;
+                let done = node.spawn_blocking(move || compact(&working, &log, keep_from)).await;
                 let (bytes, left) = done.unwrap_or((0, false));
                 let rate = dynamic_text(
                     &node.config,
@@ -297,7 +305,7 @@ fn throttle_time(bytes: u64, rate: f64) -> Duration {
 }
 
 /// One compaction step. Returns the bytes read and written, and whether work remains.
-fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
+fn compact(node: &Node, log: &PartitionLog, keep_from: i64) -> (u64, bool) {
     let Some(now_ms) = node.clock.expiry_ms() else { return (0, false) };
     // With a full ISR every replica has what is visible. Otherwise one may lack any tombstone.
     let visible = log.high_watermark();
@@ -306,7 +314,7 @@ fn compact(node: &Node, log: &PartitionLog) -> (u64, bool) {
         .image()
         .partition(log.topic(), log.partition())
         .is_some_and(|p| p.isr.len() == p.replicas.len());
-    match log.compact_replica(now_ms, if in_sync { visible } else { 0 }) {
+    match log.compact_replica(now_ms, if in_sync { visible } else { 0 }, keep_from) {
         Ok(done) => {
             if done.ran {
                 let (before, after) = (done.bytes_before, done.bytes_after);

@@ -6,13 +6,15 @@ use super::reader;
 use super::warnings::Warning;
 use crate::cluster::{Membership, commands};
 use crate::inter_broker::links::Lane;
+use crate::local::LocalNode;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
+use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_base::{Code, Error, Result};
-use wellhead_log::{AppendOrigin, LogError, PartitionLog, ReadError, ReadUpTo};
-use wellhead_record::{BatchBuilder, BuilderOptions, RecordRef, record_size_max};
+use wellhead_log::{AppendOrigin, Compression, LogError, PartitionLog, ReadError, ReadUpTo};
+use wellhead_record::{BatchBuilder, BuilderOptions, Codec, RecordRef, record_size_max};
 use wellhead_state::image::{DEAD_LETTER_OPT_IN, NewTopic, Topic};
 use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -37,7 +39,8 @@ pub(super) async fn write_due(membership: &Arc<Membership>, leader: &ShareLeader
         (letters, machine.settings().clone())
     });
     let Some((letters, settings)) = due else { return };
-    let written = match &settings.dead_letter_topic {
+    let topic = topic_name(&membership.local, leader);
+    let written = match &topic {
         Some(name) => {
             write(membership, leader, name, letters, settings.dead_letter_copy_record).await
         }
@@ -48,20 +51,43 @@ pub(super) async fn write_due(membership: &Arc<Membership>, leader: &ShareLeader
             leader.update(&membership.local, |machine, warnings, _| {
                 warnings.clear(Warning::DeadLetterFailed);
                 for offset in offsets {
-                    machine.on_archived(offset, settings.dead_letter_topic.is_some());
+                    machine.on_archived(offset, topic.is_some());
                 }
             });
         }
         Err(error) => {
             let message = format!(
                 "Dead letters cannot be written to {}, and count as record locks until they are: {}.",
-                settings.dead_letter_topic.unwrap_or_default(),
+                topic.unwrap_or_default(),
                 error.message()
             );
             leader.warn(Warning::DeadLetterFailed, message);
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
+}
+
+/// A warning if the dead-letter topic would refuse letters, even before a job has failed.
+pub(super) fn check_topic(local: &LocalNode, leader: &ShareLeader) -> Option<String> {
+    let (name, image) = (topic_name(local, leader)?, local.metadata.image());
+    let config = match image.dead_letter_topic(&name) {
+        Ok(topic) => local.log_config(&image, topic?),
+        Err(error) => return Some(format!("{}.", error.message())),
+    };
+    let problem = if config.cleanup.compact {
+        "it is compacted"
+    } else if config.key_placement.is_some() {
+        "it has wellhead.key.partitioner"
+    } else if config.max_message_bytes < leader.partition.log.config().max_message_bytes {
+        "its max.message.bytes is too low"
+    } else {
+        return None;
+    };
+    Some(format!("The dead-letter topic {name} cannot hold every job, because {problem}."))
+}
+
+fn topic_name(local: &LocalNode, leader: &ShareLeader) -> Option<String> {
+    local.metadata.image().dead_letter_topic_name(&leader.key.group, leader.partition.log.topic())
 }
 
 /// Returns the offsets of the letters that were written.
@@ -79,19 +105,21 @@ async fn write(
             "the group consumes its own dead-letter topic",
         ));
     }
-    let bytes_max = local.log_config(&local.metadata.image(), &topic).max_message_bytes as usize;
+    let config = local.log_config(&local.metadata.image(), &topic);
     let batch = LetterBatch {
         group: leader.key.group.clone(),
         source: leader.partition.log.clone(),
         timestamp_ms: local.clock.wall_ms(),
-        bytes_max,
+        bytes_max: config.max_message_bytes.min(config.segment_bytes) as usize,
+        codec: codec_of(config.compression),
+        compressed: None,
         letters,
         builder: BatchBuilder::new(BuilderOptions::default()),
         offsets: Vec::new(),
         uncopied: None,
     };
     let mut batch = local.spawn_blocking(move || batch.fill(copy)).await.map_err(failure)??;
-    let records = batch.builder.finish().map_err(failure)?;
+    let records = batch.compressed.map_or_else(|| batch.builder.finish(), Ok).map_err(failure)?;
     produce(membership, &topic, leader.key.partition % topic.partitions.len() as i32, records)
         .await?;
     if let Some(offset) = batch.uncopied.filter(|_| copy) {
@@ -162,6 +190,17 @@ async fn produce(
     }
 }
 
+/// A codec that the topic stores as it is, so that the batch does not grow in the append.
+fn codec_of(compression: Compression) -> Codec {
+    match compression {
+        Compression::Uncompressed => Codec::None,
+        Compression::Gzip(_) => Codec::Gzip,
+        Compression::Snappy => Codec::Snappy,
+        Compression::Lz4(_) => Codec::Lz4,
+        Compression::Zstd(_) | Compression::Producer => Codec::Zstd,
+    }
+}
+
 fn failure(reason: impl std::fmt::Display) -> Error {
     Error::new(Code::UNKNOWN_SERVER_ERROR, reason.to_string())
 }
@@ -172,6 +211,9 @@ struct LetterBatch {
     source: Arc<PartitionLog>,
     timestamp_ms: i64,
     bytes_max: usize,
+    codec: Codec,
+    /// Replaces the builder's batch: one letter that fits only if it is compressed.
+    compressed: Option<Vec<u8>>,
     /// Still to be added. Cleared when the batch is full.
     letters: Letters,
     builder: BatchBuilder,
@@ -239,7 +281,18 @@ impl LetterBatch {
             return self.letters.clear();
         }
         if size > self.bytes_max && record.is_some() {
-            return self.add(offset, None);
+            let options = BuilderOptions { codec: self.codec, ..BuilderOptions::default() };
+            let mut alone = BatchBuilder::new(options);
+            let added = alone.append(self.timestamp_ms, key, value, headers.into_iter());
+            let fits = |batch: &Vec<u8>| {
+                batch.len() <= self.bytes_max && size <= DECOMPRESSED_BATCH_BYTES_MAX
+            };
+            self.compressed = added.and_then(|_| alone.finish()).ok().filter(fits);
+            if self.compressed.is_none() {
+                return self.add(offset, None);
+            }
+            self.offsets.push(offset);
+            return self.letters.clear();
         }
         let added = self.builder.append(self.timestamp_ms, key, value, headers.into_iter());
         added.expect("the size was checked");

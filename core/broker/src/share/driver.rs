@@ -18,7 +18,7 @@ use wellhead_state::share::{SharePartition, ShareState, StateRequest};
 const TICK_MS: i64 = 1_000;
 /// An idle leader learns of a reset of its offsets within this time.
 const VERIFY_INTERVAL_MS: i64 = 30_000;
-/// A share-partition without requests for this long is unloaded.
+/// A share-partition without requests for this long is unloaded, unless it is a queue's.
 const UNLOAD_AFTER_MS: i64 = 300_000;
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
@@ -75,6 +75,7 @@ impl Driver<'_> {
         // A deletion removes the partition, and a repair replaces it.
         let current = local.partitions.get(leader.key.topic, leader.key.partition);
         let is_unused = local.clock.mono_ms() - leader.used_ms.load(Relaxed) > UNLOAD_AFTER_MS
+            && !local.metadata.image().is_queue_topic(&leader.key.group, leader.key.topic)
             && leader.state.lock().machine.as_ref().is_none_or(SharePartition::is_idle);
         leader.is_open()
             && current.is_some_and(|p| Arc::ptr_eq(&p, &leader.partition))

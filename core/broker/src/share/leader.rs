@@ -4,6 +4,7 @@
 //! event, so fetches are woken one after another for as long as records and locks are left.
 
 use super::reader::{self, ShareFetch};
+use super::retention::outlasts_retention;
 use super::warnings::{Warning, Warnings};
 use crate::local::LocalNode;
 use crate::partition::Partition;
@@ -227,6 +228,9 @@ impl ShareLeader {
                 self.driver.wake();
             }
             warnings.review(machine, before);
+            if warnings.has(Warning::DelayBeyondRetention) && outlasts_retention(local, &self.key) {
+                warnings.retract(Warning::DelayBeyondRetention);
+            }
         }
         self.log_warnings(state, now.mono_ms);
         self.wake_next_fetch(state);

@@ -6,7 +6,7 @@ use super::warnings::Warning;
 use crate::coordinator::share::ShareCoordinator;
 use wellhead_base::{Code, Result};
 use wellhead_state::image::ShareOffsetReset;
-use wellhead_state::share::{SharePartition, ShareState, StateRequest};
+use wellhead_state::share::{SharePartition, SharePartitionKey, ShareState, StateRequest};
 
 pub(super) async fn load(
     coordinator: &ShareCoordinator,
@@ -35,6 +35,7 @@ pub(super) async fn load(
         coordinator.call(key, &StateRequest::Read { leader_epoch: leader.epoch }).await?;
     if state.start_offset < 0 {
         state.start_offset = match settings.share.offset_reset {
+            ShareOffsetReset::Latest if was_added(coordinator, key).await? => 0,
             ShareOffsetReset::Latest => latest,
             ShareOffsetReset::Earliest => log.log_start_offset(),
             ShareOffsetReset::ByDuration(ms) => {
@@ -43,11 +44,26 @@ pub(super) async fn load(
             }
         };
     }
+    if state.partition_count == 0 {
+        let count = local.metadata.image().topic_by_id(key.topic).map(|t| t.partitions.len());
+        state.partition_count = count.unwrap_or(0) as i32;
+    }
     let mut machine = SharePartition::new(now(local), settings, state);
     if !local.dirs.was_clean() {
         machine.expire_in_process_locks(now(local));
     }
     Ok(machine)
+}
+
+/// Whether the partition was added after the group began to read its topic. All of its records are
+/// then new to the group.
+async fn was_added(coordinator: &ShareCoordinator, key: &SharePartitionKey) -> Result<bool> {
+    if key.partition == 0 {
+        return Ok(false);
+    }
+    let first = SharePartitionKey { partition: 0, ..key.clone() };
+    let state = coordinator.call(&first, &StateRequest::Read { leader_epoch: -1 }).await?;
+    Ok((1..=key.partition).contains(&state.partition_count))
 }
 
 /// Detects state about offsets that the log has lost, as after an unclean election. New records

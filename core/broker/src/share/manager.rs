@@ -1,8 +1,8 @@
 //! The share sessions and loaded share-partitions of a node (Kafka's `SharePartitionManager`).
 
-use super::driver;
 use super::leader::{ShareLeader, ShareReport};
 use super::session::{ShareSession, ShareSessions};
+use super::{dead_letters, driver};
 use crate::cluster::Membership;
 use crate::coordinator::share::ShareCoordinator;
 use crate::partition::Partition;
@@ -133,12 +133,15 @@ impl ShareManager {
         }
     }
 
-    /// Describes a partition that this node leads. This does not apply the offset reset.
+    /// Describes a partition that this node leads. Only for a queue does this apply the offset
+    /// reset.
     pub async fn describe(&self, key: &SharePartitionKey) -> Result<ShareReport> {
         let deadline = Instant::now() + self.coordinator.write_timeout;
+        let local = &self.coordinator.membership.local;
+        let is_queue = local.metadata.image().is_queue_topic(&key.group, key.topic);
         loop {
             let partition = self.led_partition(key)?;
-            if self.loaded(key).is_none() {
+            if self.loaded(key).is_none() && !is_queue {
                 let state =
                     self.coordinator.call(key, &StateRequest::Read { leader_epoch: -1 }).await?;
                 if state.start_offset < 0 || state.leader_epoch < 0 {
@@ -150,8 +153,11 @@ impl ShareManager {
             }
             let (leader, write) = self.attach(key)?;
             if leader.wait_durable(write, deadline).await.is_ok()
-                && let Some(report) = leader.report(&self.coordinator.membership.local)
+                && let Some(mut report) = leader.report(local)
             {
+                if is_queue {
+                    report.warnings.extend(dead_letters::check_topic(local, &leader));
+                }
                 return Ok(report);
             }
             if Instant::now() >= deadline {

@@ -8,11 +8,15 @@ mod driver;
 mod leader;
 mod load;
 mod manager;
+mod queues;
 mod reader;
+mod retention;
 mod session;
 mod warnings;
 
 pub(crate) use leader::{ShareLeader, ShareReport};
 pub(crate) use manager::ShareManager;
+pub(crate) use queues::keep_queues_loaded;
 pub(crate) use reader::{FetchedBatches, ShareFetch};
+pub(crate) use retention::QueueOffsets;
 pub(crate) use session::{FINAL_EPOCH, PartitionId, SessionPartition, ShareSession};

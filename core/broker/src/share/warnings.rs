@@ -36,6 +36,12 @@ impl Warnings {
         self.current.remove(&kind);
     }
 
+    /// Clears a warning that did not apply, so that it is not logged either.
+    pub fn retract(&mut self, kind: Warning) {
+        self.unlogged.remove(&kind);
+        self.clear(kind);
+    }
+
     pub fn has(&self, kind: Warning) -> bool {
         self.current.contains_key(&kind)
     }

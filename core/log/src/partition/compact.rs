@@ -80,14 +80,16 @@ impl PartitionLog {
     /// Compacts the log if its policy asks for it and it is due. Takes long; for a background
     /// thread.
     pub fn compact(&self, now_ms: i64) -> Result<CompactionStats, LogError> {
-        self.compact_replica(now_ms, i64::MAX)
+        self.compact_replica(now_ms, i64::MAX, i64::MAX)
     }
 
-    /// The same, but no tombstone or marker at or above `keep_tombstones_from` expires.
+    /// The same, but no tombstone or marker at or above `keep_tombstones_from` expires, and no
+    /// record at or above `keep_from` is removed.
     pub fn compact_replica(
         &self,
         now_ms: i64,
         keep_tombstones_from: i64,
+        keep_from: i64,
     ) -> Result<CompactionStats, LogError> {
         let config = self.config();
         if !config.cleanup.compact {
@@ -99,7 +101,9 @@ impl PartitionLog {
             return Err(e);
         }
         self.roll_for_lag(&config, now_ms)?;
-        let Some(plan) = self.plan(&config, now_ms)? else { return Ok(CompactionStats::default()) };
+        let Some(plan) = self.plan(&config, now_ms, keep_from)? else {
+            return Ok(CompactionStats::default());
+        };
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
@@ -161,7 +165,12 @@ impl PartitionLog {
     }
 
     /// None: nothing is due.
-    fn plan(&self, config: &LogConfig, now_ms: i64) -> Result<Option<CompactionPlan>, LogError> {
+    fn plan(
+        &self,
+        config: &LogConfig,
+        now_ms: i64,
+        keep_from: i64,
+    ) -> Result<Option<CompactionPlan>, LogError> {
         let view = self.snapshot_view()?;
         let (disk, interval) = (&*self.folder.store.disk, config.index_interval_bytes);
         let mut first_dirty = self.cleaner_offset();
@@ -184,7 +193,7 @@ impl PartitionLog {
             };
             let young = config.min_compaction_lag_ms > 0
                 && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
-            if next > view.last_stable() || young {
+            if next > view.last_stable().min(keep_from) || young {
                 break;
             }
             if next <= first_dirty {

@@ -29,20 +29,37 @@ pub struct RetentionScope {
     /// A replica's disk is full. Open transactions and uncommitted records may then wait for space,
     /// so they do not hold back the deletion of committed records.
     pub needs_space: bool,
+    pub bounds: RetentionBounds,
+}
+
+/// The offsets from which `retention.ms` and `retention.bytes` delete nothing.
+#[derive(Debug, Clone, Copy)]
+pub struct RetentionBounds {
+    pub by_time: i64,
+    pub by_size: i64,
+}
+
+impl RetentionBounds {
+    pub const NONE: Self = Self { by_time: i64::MAX, by_size: i64::MAX };
 }
 
 impl PartitionLog {
     /// [`Self::retain_replica`] for a log without other replicas.
     pub fn retain(&self, now_ms: i64) -> Result<RetentionStats, LogError> {
-        let needs_space = self.full();
-        self.retain_replica(RetentionScope { now_ms: Some(now_ms), is_leader: true, needs_space })
+        let (needs_space, bounds) = (self.full(), RetentionBounds::NONE);
+        self.retain_replica(RetentionScope {
+            now_ms: Some(now_ms),
+            is_leader: true,
+            needs_space,
+            bounds,
+        })
     }
 
     /// Deletes segments past `retention.ms` or `retention.bytes` and below the last stable offset,
     /// and expires producers. Skips an unloaded partition without retention limits. For a
     /// background thread.
     pub fn retain_replica(&self, scope: RetentionScope) -> Result<RetentionStats, LogError> {
-        let RetentionScope { now_ms, is_leader, needs_space } = scope;
+        let RetentionScope { now_ms, is_leader, needs_space, bounds } = scope;
         let config = self.config();
         let by_policy = is_leader
             && config.cleanup.delete
@@ -87,8 +104,11 @@ impl PartitionLog {
                 Err(e) => return Err(e),
             };
             let newest = if max >= 0 { max } else { s.written_ms() };
-            let old = by_time.is_some_and(|now| now.saturating_sub(newest) > config.retention_ms);
+            let deleted_to = next.min(limit);
+            let old = deleted_to <= bounds.by_time
+                && by_time.is_some_and(|now| now.saturating_sub(newest) > config.retention_ms);
             let excess = by_policy
+                && deleted_to <= bounds.by_size
                 && config.retention_bytes >= 0
                 && total - s.size() >= config.retention_bytes as u64;
             if !(below_start || old || excess) {

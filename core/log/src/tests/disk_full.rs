@@ -80,7 +80,12 @@ fn sealed_segments_are_deleted_although_no_file_can_be_created() {
     }
     PartitionLog::raise_starts(&[(&p, 3)]).remove(0).unwrap();
     sim.inject(Op::Create, 1, Fault::Enospc);
-    let scope = RetentionScope { now_ms: None, is_leader: false, needs_space: true };
+    let scope = RetentionScope {
+        now_ms: None,
+        is_leader: false,
+        needs_space: true,
+        bounds: crate::RetentionBounds::NONE,
+    };
     for deleted in [2, 1] {
         assert_eq!(p.retain_replica(scope).unwrap().segments_deleted, deleted);
     }

@@ -80,7 +80,7 @@ fn compact(p: &PartitionLog, now_ms: i64, keep_from: i64) {
         plain(p, &"f".repeat(100));
     }
     p.flush().unwrap();
-    assert!(p.compact_replica(now_ms, keep_from).unwrap().ran);
+    assert!(p.compact_replica(now_ms, keep_from, i64::MAX).unwrap().ran);
 }
 
 /// The offsets that a `read_committed` consumer delivers, by the algorithm of Kafka's clients.

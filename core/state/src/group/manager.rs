@@ -28,6 +28,18 @@ pub struct GroupOverview {
     pub state: &'static str,
 }
 
+impl GroupOverview {
+    /// A queue that no worker has joined yet.
+    pub fn of_new_queue(group: &str) -> Self {
+        Self {
+            group: group.into(),
+            protocol_type: GroupType::Share.name().to_owned(),
+            group_type: GroupType::Share,
+            state: GroupState::Empty.name(),
+        }
+    }
+}
+
 /// The groups of one offsets partition.
 #[derive(Debug)]
 pub struct GroupMetadataManager {
@@ -91,7 +103,7 @@ impl GroupMetadataManager {
     /// OffsetCommit and TxnOffsetCommit. The caller has already rejected unknown topics.
     pub fn commit(&mut self, now: Now, token: Token, request: &OffsetCommit<'_>, fx: &mut Effects) {
         let (metadata_bytes_max, first_reply) = (self.config.metadata_bytes_max, fx.replies.len());
-        if request.generation < 0 {
+        if request.generation < 0 && !self.is_reserved_by_queue(request.group) {
             // A commit outside of any membership makes the group when there is none.
             self.get_or_create(request.group, now);
         }
@@ -100,7 +112,7 @@ impl GroupMetadataManager {
                 group.commit(now, token, request, &self.snapshot.image, metadata_bytes_max, fx);
             }
             None => {
-                let code = if request.version >= 9 {
+                let code = if request.version >= 9 || self.is_reserved_by_queue(request.group) {
                     Code::GROUP_ID_NOT_FOUND
                 } else {
                     Code::ILLEGAL_GENERATION

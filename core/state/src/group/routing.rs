@@ -103,6 +103,9 @@ impl GroupMetadataManager {
             return Err(Error::new(Code::UNKNOWN_MEMBER_ID, e.message()));
         }
         let mut new = match self.groups.get(id) {
+            None if P::TYPE != GroupType::Share && self.is_reserved_by_queue(id) => {
+                return Err(P::TYPE.mismatch(id));
+            }
             None => HeartbeatGroup::new(id.into(), 0, now),
             Some(old) if !old.group_type().has_offsets() || !P::TYPE.has_offsets() => {
                 return Err(P::TYPE.mismatch(id));
@@ -170,6 +173,9 @@ impl GroupMetadataManager {
         }
         if !(config.session_min_ms..=config.session_max_ms).contains(&request.session_timeout_ms) {
             return refuse(Code::INVALID_SESSION_TIMEOUT, fx);
+        }
+        if self.is_reserved_by_queue(id) {
+            return refuse(Code::INCONSISTENT_GROUP_PROTOCOL, fx);
         }
         if !request.member_id.is_empty() && !self.groups.contains_key(id) {
             return refuse(Code::UNKNOWN_MEMBER_ID, fx);

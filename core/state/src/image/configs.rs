@@ -45,10 +45,10 @@ impl Resource {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AlterOp {
-    Set,
-    Delete,
-    Append,
-    Subtract,
+    Set = 0,
+    Delete = 1,
+    Append = 2,
+    Subtract = 3,
 }
 
 impl AlterOp {

@@ -1,9 +1,10 @@
 //! Dynamic group configs (Kafka's `GroupConfigManager`): storage, validation and resolution.
 //!
-//! A config may be set before its group exists, and outlives it. A value outside the broker's
-//! bounds is rejected when it is set, and clamped if the bounds have changed since (KIP-1240).
+//! A config may be set before its group exists, and outlives any group but a queue. A value outside
+//! the broker's bounds is rejected when it is set, and clamped if the bounds have changed since
+//! (KIP-1240).
 
-use super::queues::is_queue;
+use super::queues::{QUEUE_TOPICS, is_queue};
 use super::{GroupSettings, MetadataImage, ShareOffsetReset, Topic, api_error, set_or_remove};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,14 +63,28 @@ impl BrokerProperties {
         self.0.get(name).map_or_else(default, String::as_str)
     }
 
-    fn bounds(&self, name: &str) -> (i64, i64) {
-        let [min, max] = group::bounds(name).map(|p| self.get(p?.name).parse().ok());
+    /// A queue has wider limits than Kafka's defaults, unless the operator has set them.
+    fn get_for(&self, configs: &Configs, name: &str) -> &str {
+        let of_queue = match name {
+            "group.share.min.delivery.count.limit" => "1",
+            "group.share.max.delivery.count.limit" => "1000",
+            // Each worker has a session on each of the queue's leaders.
+            "group.share.max.size" => self.get("group.share.max.share.sessions"),
+            _ => return self.get(name),
+        };
+        if is_queue(configs) && !self.0.contains_key(name) { of_queue } else { self.get(name) }
+    }
+
+    fn bounds(&self, configs: &Configs, name: &str) -> (i64, i64) {
+        let [min, max] = group::bounds(name).map(|p| self.get_for(configs, p?.name).parse().ok());
         (min.unwrap_or(i64::MIN), max.unwrap_or(i64::MAX))
     }
 
     /// The effective value of a group config or broker property.
     fn resolve(&self, configs: &Configs, name: &str) -> String {
-        let Some(property) = props::find(group::TABLE, name) else { return self.get(name).into() };
+        let Some(property) = props::find(group::TABLE, name) else {
+            return self.get_for(configs, name).into();
+        };
         // Kafka's controllers store values that are not canonical.
         let own = configs.get(name).and_then(|value| property.check(value).ok());
         let of_broker = group::broker_synonym(name).and_then(|p| self.0.get(p.name));
@@ -77,7 +92,7 @@ impl BrokerProperties {
             return value.clone();
         }
         let value = own.unwrap_or_else(|| property.default.into());
-        let (min, max) = self.bounds(name);
+        let (min, max) = self.bounds(configs, name);
         match value.parse::<i64>() {
             Ok(n) if n < min => min.to_string(),
             Ok(n) if n > max => max.to_string(),
@@ -104,7 +119,11 @@ impl MetadataImage {
 
     /// The effective value of one group config.
     pub fn group_config(&self, group: &str, name: &str) -> String {
-        self.group_defaults.properties.resolve(self.group_configs(group), name)
+        let configs = self.group_configs(group);
+        if name == QUEUE_TOPICS {
+            return self.queue_topic_names(group, configs).join(",");
+        }
+        self.group_defaults.properties.resolve(configs, name)
     }
 
     /// The groups that have configs, in order.
@@ -113,7 +132,7 @@ impl MetadataImage {
     }
 
     /// Looks up a topic for dead letters (KIP-1191). None means that the broker may create it, with
-    /// [`DEAD_LETTER_OPT_IN`]. That config is the access check, since the broker itself writes.
+    /// [`DEAD_LETTER_OPT_IN`].
     pub fn dead_letter_topic(&self, name: &str) -> Result<Option<&Arc<Topic>>, Error> {
         self.check_dead_letter_name(name)?;
         let is_true = |value: &str| value.eq_ignore_ascii_case("true");
@@ -156,7 +175,7 @@ impl MetadataImage {
     pub(super) fn check_group_configs(&self, group: &str, next: &Configs) -> Result<(), Error> {
         let (properties, current) = (&self.group_defaults.properties, self.group_configs(group));
         for (name, value) in next.iter().filter(|(name, value)| current.get(*name) != Some(value)) {
-            let (min, max) = properties.bounds(name);
+            let (min, max) = properties.bounds(next, name);
             let [min_name, max_name] = group::bounds(name).map(|p| p.map_or("", |p| p.name));
             let rule = match (name.as_str(), value.parse::<i64>()) {
                 (_, Ok(n)) if n < min => format!("greater than or equal to {min_name} ({min})"),
@@ -167,6 +186,9 @@ impl MetadataImage {
                 ("errors.deadletterqueue.topic.name", _) if !value.trim().is_empty() => {
                     self.check_dead_letter_name(value.trim())?;
                     continue;
+                }
+                (QUEUE_TOPICS, _) if !value.split_terminator(',').all(topic_name_valid) => {
+                    "a list of topic names".to_owned()
                 }
                 _ => continue,
             };

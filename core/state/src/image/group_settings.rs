@@ -44,7 +44,7 @@ pub struct ShareSettings {
     pub delivery_count_limit: i16,
     pub record_locks_max: usize,
     pub renew_enabled: bool,
-    /// Check it with [`super::MetadataImage::dead_letter_topic`] before each use.
+    /// [`super::MetadataImage::dead_letter_topic_name`] resolves it for one source topic.
     pub dead_letter_topic: Option<String>,
     pub dead_letter_copy_record: bool,
     /// 0 disables the back-off.

@@ -171,3 +171,20 @@ fn only_harmless_security_properties_are_accepted_without_effect() {
     alter("sasl.login.refresh.window.factor=0.7").unwrap();
     assert_eq!(alter("ssl.provider=FIPS").unwrap_err().code, Code::INVALID_REQUEST);
 }
+
+#[test]
+fn a_queue_has_wider_bounds_unless_the_operator_has_set_them() {
+    let accepts = |image: &mut MetadataImage| {
+        [1, 25, 1001].map(|limit| {
+            set(image, group(), &format!("share.delivery.count.limit={limit}")).is_ok()
+                && image.group_settings("g").share.delivery_count_limit == limit
+        })
+    };
+    let mut image = broker_with(&[]);
+    assert_eq!(accepts(&mut image), [false; 3]);
+    set(&mut image, group(), "wellhead.queue.topics=t").unwrap();
+    assert_eq!(accepts(&mut image), [true, true, false]);
+    let mut strict = broker_with(&[("group.share.max.delivery.count.limit", "10")]);
+    set(&mut strict, group(), "wellhead.queue.topics=t").unwrap();
+    assert_eq!(accepts(&mut strict), [true, false, false]);
+}

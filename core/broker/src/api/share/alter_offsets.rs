@@ -5,6 +5,7 @@
 
 use super::{check_enabled, error_fields};
 use crate::api::request::{RequestBody, RequestContext};
+use crate::cluster::commands;
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
 use crate::task::join::join_all;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use wellhead_auth::acl::Operation;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::Topic;
+use wellhead_state::image::{ShareOffsetReset, Topic};
 use wellhead_state::share::{SharePartitionKey, StateRequest};
 use wellhead_wire::DecodeError;
 use wellhead_wire::messages::alter_share_group_offsets_response::*;
@@ -54,11 +55,17 @@ pub fn delete(
 }
 
 /// The first step of DeleteGroups. It does nothing for other types of group.
+///
+/// A queue's state lasts as long as its topic. Otherwise a new queue of that name would run the
+/// finished jobs again, unless it starts at the end of the log.
 pub async fn delete_group_state(node: &Arc<Node>, group: &str) -> Result<(), Code> {
-    let topics = match node.coordinator.share_topics(group, true).await {
+    let mut topics = match node.coordinator.share_topics(group, true).await {
         Err(Code::GROUP_ID_NOT_FOUND) => return Ok(()),
         topics => topics?,
     };
+    if node.metadata.image().group_settings(group).share.offset_reset != ShareOffsetReset::Latest {
+        topics.retain(|topic| !node.metadata.image().is_queue_topic(group, *topic));
+    }
     for topic in topics {
         delete_state(node, group, topic).await?;
     }
@@ -137,6 +144,7 @@ async fn delete_topics(
             Err(code) => Some(code.into()),
             Ok(id) if deleted.contains(&id) => None,
             Ok(id) if listed.contains(&id) => {
+                end_queue(&node, group, id, &topic_name).await?;
                 delete_state(&node, group, id).await?;
                 deleted.insert(id);
                 None
@@ -157,6 +165,20 @@ async fn delete_topics(
     }
     node.coordinator.remove_share_topics(group, Vec::from_iter(deleted)).await?;
     Ok(responses)
+}
+
+/// Removes a topic from a queue, whose leaders would create its state again.
+async fn end_queue(node: &Node, group: &str, id: TopicId, topic: &str) -> Result<()> {
+    if !node.metadata.image().is_queue_topic(group, id) {
+        return Ok(());
+    }
+    node.coordinator.add_share_topics(group, vec![id]).await?;
+    let changes = node.metadata.image().remove_queue_topic(group, topic);
+    match commands::alter_group_configs(&node.membership, group, changes).await {
+        // A controller of release 0.3 does not know the config. The queue then starts again.
+        Err(e) if e.code == Code::INVALID_CONFIG => Ok(()),
+        result => result,
+    }
 }
 
 async fn delete_state(node: &Arc<Node>, group: &str, topic: TopicId) -> Result<(), Code> {

@@ -67,7 +67,7 @@ impl<P: PartitionProtocol> HeartbeatGroup<P> {
         let stored = stored.value;
         if checked_version != cx.image_version
             && self.epoch() == self.target_epoch()
-            && hash(&all_topics(&self.subscribers(cx.image))) != stored
+            && hash(cx, &all_topics(&self.subscribers(cx.image))) != stored
         {
             self.bump_epoch();
         }
@@ -77,7 +77,7 @@ impl<P: PartitionProtocol> HeartbeatGroup<P> {
         let subscribers = self.subscribers(cx.image);
         let (topics, targets) = (all_topics(&subscribers), P::assign(self, cx, &subscribers));
         self.set_target(cx.now, targets);
-        self.protocol.metadata_hash().value = hash(&topics);
+        self.protocol.metadata_hash().value = hash(cx, &topics);
         self.mark_changed();
         Some(topics)
     }
@@ -94,6 +94,12 @@ impl<P: PartitionProtocol> HeartbeatGroup<P> {
         });
         subscribers.collect()
     }
+}
+
+/// Gives each subscriber all partitions of its topics.
+pub(super) fn all_partitions(subscribers: &[Subscriber<'_>]) -> Vec<Assignment> {
+    let partitions = |(&topic, &count): (&TopicId, &i32)| (0..count).map(move |i| (topic, i));
+    subscribers.iter().map(|s| s.topics.iter().flat_map(partitions).collect_btree()).collect()
 }
 
 /// Sorts and deduplicates the topic names of a subscription.
@@ -148,7 +154,9 @@ fn subscribers_by_topic(subscribers: &[Subscriber<'_>]) -> BTreeMap<(TopicId, i3
 }
 
 /// FNV-1a. Kafka's hash differs, which costs one epoch when a group moves between the two.
-fn hash(topics: &Topics) -> i64 {
+fn hash(cx: &Context<'_>, topics: &Topics) -> i64 {
     let bytes = topics.iter().flat_map(|(id, count)| id.0.into_iter().chain(count.to_be_bytes()));
+    // A group that becomes a queue needs a new assignment.
+    let bytes = bytes.chain(cx.settings.share.is_queue.then_some(1));
     bytes.fold(0xcbf29ce484222325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x100000001b3)) as i64
 }

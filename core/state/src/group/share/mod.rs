@@ -8,10 +8,12 @@ mod protocol;
 pub(super) use protocol::Share;
 
 use super::assignor::{by_topic, by_topic_name, normalize};
-use super::classic::MemberClient;
+use super::classic::{GroupState, MemberClient};
 use super::effects::{Effects, Now};
 use super::heartbeat::{Heartbeat, HeartbeatGroup, require};
 use super::manager::GroupMetadataManager;
+use std::collections::BTreeSet;
+use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, TopicId};
 use wellhead_wire::messages::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
@@ -77,6 +79,15 @@ impl GroupMetadataManager {
     }
 
     pub fn describe_share_group(&self, id: &str) -> Result<described::DescribedGroup, Error> {
+        let empty = described::DescribedGroup {
+            assignor_name: "simple".to_owned(),
+            group_id: id.to_owned(),
+            group_state: GroupState::Empty.name().to_owned(),
+            ..described::DescribedGroup::default()
+        };
+        if self.is_reserved_by_queue(id) {
+            return Ok(empty);
+        }
         let group = self.typed::<Share>(id)?;
         let members = group.members().iter().map(|(id, member)| {
             let Metadata { rack_id, client_id, client_host, subscribed_topic_names } =
@@ -96,24 +107,31 @@ impl GroupMetadataManager {
             }
         });
         Ok(described::DescribedGroup {
-            assignor_name: "simple".to_owned(),
-            group_id: id.to_owned(),
             group_state: group.state().to_owned(),
             group_epoch: group.epoch(),
             assignment_epoch: group.target_epoch(),
             members: members.collect(),
-            ..described::DescribedGroup::default()
+            ..empty
         })
+    }
+
+    /// A queue exists from its creation, but has no records here until a member joins.
+    pub(super) fn is_reserved_by_queue(&self, id: &str) -> bool {
+        self.snapshot.image.is_queue(id) && !self.groups.contains_key(id)
     }
 
     /// The existing topics for which a share group may have delivery state.
     pub fn share_topics(&self, id: &str, require_empty: bool) -> Result<Vec<TopicId>, Code> {
-        let group = self.typed::<Share>(id).map_err(|e| e.code)?;
-        if require_empty && !group.members().is_empty() {
-            return Err(Code::NON_EMPTY_GROUP);
+        let image = &self.snapshot.image;
+        let mut topics: BTreeSet<_> = image.queue_topics(id).iter().map(|t| t.id).collect_btree();
+        if !self.is_reserved_by_queue(id) {
+            let group = self.typed::<Share>(id).map_err(|e| e.code)?;
+            if require_empty && !group.members().is_empty() {
+                return Err(Code::NON_EMPTY_GROUP);
+            }
+            topics.extend(group.protocol.topics.keys());
         }
-        let exists = |id: &TopicId| self.snapshot.image.topic_by_id(*id).is_some();
-        Ok(group.protocol.topics.keys().copied().filter(exists).collect())
+        Ok(topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).collect())
     }
 
     /// Call this before creating delivery state. The group must be empty, or is created.
@@ -147,6 +165,9 @@ impl GroupMetadataManager {
         fx: &mut Effects,
     ) -> Result<(), Code> {
         self.share_topics(id, true)?;
+        if self.is_reserved_by_queue(id) {
+            return Ok(());
+        }
         let result = self.update_group(now, id, false, fx, |group: &mut ShareGroup, cx| {
             group.update_topics(cx.image, |topics| {
                 for id in removed {

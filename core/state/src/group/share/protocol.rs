@@ -156,7 +156,12 @@ impl PartitionProtocol for Share {
         member.subscribed_topic_names.iter()
     }
 
-    fn assign(_: &ShareGroup, _: &Context<'_>, subscribers: &[Subscriber<'_>]) -> Vec<Assignment> {
-        assignor::shared(subscribers)
+    /// Any idle worker of a queue must be able to get any ready job.
+    fn assign(_: &ShareGroup, cx: &Context<'_>, subscribers: &[Subscriber<'_>]) -> Vec<Assignment> {
+        if cx.settings.share.is_queue {
+            assignor::all_partitions(subscribers)
+        } else {
+            assignor::shared(subscribers)
+        }
     }
 }

@@ -40,3 +40,41 @@ fn a_share_group_never_changes_its_type() {
     w.commit("", -1, "t", 1);
     assert_eq!(w.share_beat("a", 0, Some("t")), Err(Code::GROUP_ID_NOT_FOUND));
 }
+
+fn make_queue(w: &mut World) {
+    let resource = crate::image::Resource::Group(G.into());
+    let (name, value) = (crate::image::QUEUE_TOPICS.into(), Some("t".into()));
+    w.update_image(&crate::image::Record::Config { resource, name, value });
+}
+
+#[test]
+fn a_queue_exists_and_keeps_its_id_without_any_member() {
+    let mut w = World::with_topic(1);
+    make_queue(&mut w);
+    w.pass(GroupConfig::default().retention_ms * 5);
+    w.fail_over();
+    w.run(GroupMetadataManager::expire);
+    assert_eq!(w.consumer_beat(joining("a")), Err(Code::GROUP_ID_NOT_FOUND));
+    let (join, commit) = (w.join(Join::default()), w.commit("", -1, "t", 1));
+    assert_eq!(Code(w.joined(join).error_code), Code::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(w.committed(commit), Code::GROUP_ID_NOT_FOUND);
+    assert_eq!(w.groups.describe_share_group(G).unwrap().group_state, "Empty");
+    assert_eq!(w.groups.share_topics(G, true), Ok(vec![topic_id("t")]));
+}
+
+#[test]
+fn every_worker_of_a_queue_gets_every_partition() {
+    let mut w = World::with_topic(2);
+    w.share_beat("a", 0, Some("t")).unwrap();
+    w.pass(50);
+    let plain = w.share_beat("b", 0, Some("t")).unwrap();
+    assert_eq!(plain.assignment.unwrap().len(), 1);
+    make_queue(&mut w);
+    w.pass(50);
+    assert_eq!(w.share_beat("b", plain.epoch, None).unwrap().assignment, Some(of_t(0..2)));
+    for member in 0..201 {
+        w.pass(50);
+        let beat = w.share_beat(&member.to_string(), 0, Some("t")).unwrap();
+        assert_eq!(beat.assignment, Some(of_t(0..2)));
+    }
+}
