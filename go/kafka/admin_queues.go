@@ -13,7 +13,8 @@ import (
 type QueueSpecification struct {
 	Topic string
 	// Group is the workers' share group. The default is the topic's name.
-	Group         string
+	Group string
+	// NumPartitions also adds partitions to an existing topic.
 	NumPartitions int
 	// MaxAttempts is share.delivery.count.limit.
 	MaxAttempts int
@@ -123,6 +124,8 @@ type RedriveOptions struct {
 	ToTopic string `json:"to_topic,omitempty"`
 	// DryRun only counts the messages.
 	DryRun bool `json:"dry_run"`
+	// Topic selects the messages that came from one topic.
+	Topic string `json:"topic,omitempty"`
 }
 
 // RedriveReport is the result of Redrive.

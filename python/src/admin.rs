@@ -159,9 +159,9 @@ fn strs(v: &[String]) -> Vec<&str> {
 impl Admin {
     #[new]
     #[pyo3(signature = (pairs, troubles = false))]
-    fn new(pairs: Vec<(String, String)>, troubles: bool) -> PyResult<Self> {
+    fn new(py: Python<'_>, pairs: Vec<(String, String)>, troubles: bool) -> PyResult<Self> {
         crate::log::install_subscriber();
-        let engine = wellhead::Admin::new(pairs).map_err(|e| errors::raise(&e))?;
+        let engine = py.detach(|| wellhead::Admin::new(pairs)).map_err(|e| errors::raise(&e))?;
         let troubles = troubles.then(|| {
             let (tx, rx) = mpsc::sync_channel(BACKGROUND_ERRORS_MAX);
             engine.watch_connection_errors(move |e| {
@@ -483,6 +483,18 @@ impl Admin {
         (queue.group, queue.partitions, queue.configs) = (group, partitions, configs);
         self.run(py, move |a| a.create_queue(&queue, wait::seconds(Some(timeout))))
     }
+    /// The delay header, and the seconds after which a job expires.
+    fn describe_queue(
+        &self,
+        py: Python<'_>,
+        group: String,
+        topic: String,
+        timeout: f64,
+    ) -> PyResult<(Option<String>, Option<f64>)> {
+        let timeout = wait::seconds(Some(timeout));
+        let queue = self.run(py, move |a| a.describe_queue(&group, &topic, timeout))?;
+        Ok((queue.delay_header, queue.job_expiry.map(|expiry| expiry.as_secs_f64())))
+    }
     fn list_share_group_offsets<'py>(
         &self,
         py: Python<'py>,
@@ -536,12 +548,13 @@ impl Admin {
         py: Python<'_>,
         group: String,
         max_records: Option<u64>,
-        to_topic: Option<String>,
+        source_and_target: (Option<String>, Option<String>),
         dry_run: bool,
         timeout: f64,
     ) -> PyResult<(String, u64, u64, u64)> {
         let mut options = RedriveOptions::default();
-        (options.max_records, options.to_topic, options.dry_run) = (max_records, to_topic, dry_run);
+        (options.max_records, options.dry_run) = (max_records, dry_run);
+        (options.topic, options.to_topic) = source_and_target;
         let r = self.run(py, move |a| a.redrive(&group, &options, wait::seconds(Some(timeout))))?;
         Ok((r.dead_letter_topic, r.redriven, r.duplicates, r.unrecoverable))
     }

@@ -1,6 +1,7 @@
-"""Transactions, stored queries and topic schemas outlast an upgrade and its rollback."""
+"""Transactions, queues, stored queries and topic schemas outlast an upgrade and its rollback."""
 
 import json
+import struct
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +14,7 @@ from make_features import PROPERTIES, Deployment
 from make_topics import create
 from test_features import assert_eventually
 from test_rolling_upgrade import RELEASES, released
-from wire import PATIENCE_S
+from wire import PATIENCE_S, ask, text
 
 pytestmark = pytest.mark.upgrade
 
@@ -169,3 +170,37 @@ def test_a_topic_schema_outlasts_a_rollback(node: Node, tmp_path: Path) -> None:
     assert len(Deployment(tmp_path, node.address).values("prices")) == 1
     restart(node, WELLHEAD)
     assert describe() == stored
+
+
+def name_dead_letter_topic(node: Node, topic: str) -> list[int]:
+    """The error codes of AlterConfigs and IncrementalAlterConfigs, which only validate."""
+    head = struct.pack(">ib", 1, 32) + text("any") + struct.pack(">i", 1)
+    head += text("errors.deadletterqueue.topic.name")
+    bodies = {33: head + text(topic) + b"\1", 44: head + b"\0" + text(topic) + b"\1"}
+    return [struct.unpack_from(">h", ask(node.address, k, 0, b), 8)[0] for k, b in bodies.items()]
+
+
+def test_queues_and_their_acls_outlast_an_upgrade_and_a_rollback(tmp_path: Path) -> None:
+    old, acls = released("0.3.0"), ("super.users=User:root", "allow.everyone.if.no.acl.found=true")
+    with Cluster(old, tmp_path, *PROPERTIES, *acls) as c:
+        c.found()
+        d = Deployment(tmp_path, c.address)
+        run(old, "-b", c.address, "group", "create-queue", "jobs", "-p", 1)
+        d.command("acl", "grant", "root", "write", "dlq.secret")
+        d.send("jobs", "waiting")
+        for node in reversed(c.nodes):
+            restart(node, WELLHEAD)
+            c.settle()
+            d.command("group", "create-queue", f"queue-{node.number}")
+            assert name_dead_letter_topic(node, "dlq.secret") == [29, 29]
+            assert name_dead_letter_topic(node, "dlq.open") == [0, 0]
+        assert [name_dead_letter_topic(n, "dlq.secret") for n in c.nodes] == [[29, 29]] * 3
+        assert len(d.command("group", "list", "--type", "share")[0]) == 4
+        assert d.command("group", "describe", "jobs")[0]["offsets"][0]["lag"] == 1
+        d.command("group", "create-queue", "jobs", "--topic", "second")
+        c.stop()
+        for node in c.nodes:
+            node.start(old)
+        c.settle()
+        d.command("group", "create-queue", "jobs", "-c", "share.delivery.count.limit=3")
+        assert d.work("waiting", {}) == {"waiting": 1}

@@ -214,7 +214,9 @@ fn share_and_consumer_groups_are_managed() {
     ok("group config q -c share.delivery.count.limit=3");
     assert_eq!(json(&ok("group config q --json"))["share.delivery.count.limit"], "3");
     assert!(fails("group config q -c share.delivery.count.limit=0").contains("limit"));
-    assert!(fails("group describe q").contains("first member"));
+    assert_eq!(json(&ok("group describe q --json"))["offsets"][0]["lag"], 0);
+    ok("group config plain -c share.auto.offset.reset=earliest");
+    assert!(fails("group describe plain").contains("first member"));
     s.produce(&["produce", "t"], "a\nb\nc\n");
 
     assert_eq!(ok("consume t -G g -X group.protocol=consumer -c 1"), "a\n");
@@ -229,6 +231,7 @@ fn share_and_consumer_groups_are_managed() {
     ok("group reset q --topic t --to-offset 1 --execute");
     assert_eq!(ok("consume t -G q --share --ack reject -c 1"), "b\n");
     assert_eq!(ok("consume dlq.t -c 1"), "b\n");
+    assert_eq!(json(&ok("group redrive q --topic other --json"))["redriven"], 0);
     assert_eq!(ok("group redrive q"), "Redrove 1 record from dlq.t.\n");
     assert_eq!(json(&ok("group redrive q --json"))["redriven"], 0);
     assert_eq!(ok("consume t -G q --share -e"), "c\nb\n");

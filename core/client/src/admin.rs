@@ -12,10 +12,12 @@ mod configs;
 mod describe_groups;
 mod extension;
 mod features;
+mod group_configs;
 mod groups;
 mod log_dirs;
 mod log_pages;
 mod members;
+mod queue_topics;
 mod queues;
 mod quotas;
 mod range_digests;
@@ -38,7 +40,7 @@ pub use describe_groups::{GroupDetails, GroupType, MemberDetails};
 pub use log_dirs::LogDirDescription;
 #[doc(hidden)]
 pub use log_pages::LogPage;
-pub use queues::{DELIVER_AT_HEADER, NewQueue};
+pub use queues::{DELIVER_AT_HEADER, NewQueue, QueueDescription};
 pub use quotas::Quota;
 #[doc(hidden)]
 pub use range_digests::RangeDigest;
@@ -384,7 +386,7 @@ impl Admin {
         timeout: Duration,
     ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
         reject_duplicates("resource", resources)?;
-        let (resources, only) = (resources.into(), Some(name));
+        let (resources, only) = (resources.into(), Some(vec![name]));
         self.run("describing configs", timeout, |call| configs::describe(call, resources, only))
     }
     /// Replaces all configs of each resource.

@@ -59,6 +59,7 @@ pub(super) fn redrive(admin: &Admin, r: &RequestField<'_>, timeout: Duration) ->
     let (mut options, max) = (RedriveOptions::default(), r.get("max_records"));
     let limit = u64::try_from(max.int(i64::MAX)?).map_err(|_| max.type_error("0 or more"))?;
     options.max_records = Some(limit);
+    options.topic = r.get("topic").text_or_none()?.map(str::to_owned);
     options.to_topic = r.get("to_topic").text_or_none()?.map(str::to_owned);
     options.dry_run = r.get("dry_run").flag()?;
     let report = admin.redrive(r.get("group").text()?, &options, timeout)?;

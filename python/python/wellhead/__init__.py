@@ -68,7 +68,7 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from ._load import Loaded, load
     from ._table import table
     from ._queries import QueryClient
-    from ._queue import JobQueue
+    from ._queue import JobId, JobQueue
     from ._sql import sql
     from ._topic_table import TopicTable
     from .aio import AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer
@@ -88,6 +88,7 @@ _LATER = {
     "RecordedEvent": "._event_store",
     "StaleVersion": "._event_store",
     "VersionConflict": "._event_store",
+    "JobId": "._queue",
     "JobQueue": "._queue",
     "Console": "._console",
     "Loaded": "._load",
@@ -127,6 +128,7 @@ __all__ = [
     "History",
     "IllegalStateException",
     "IsolationLevel",
+    "JobId",
     "JobQueue",
     "KafkaError",
     "KafkaException",

@@ -5,7 +5,9 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
-from typing import Any, TypeVar
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Any, NamedTuple, TypeVar
 
 from ._broker import Bootstrap, borrow, give_back
 from ._clients import Producer
@@ -18,6 +20,15 @@ from .admin import AdminClient, RedriveReport, SharePartitionOffset
 Q = TypeVar("Q", bound="JobQueue")
 
 _DELAY_HEADER = "wellhead.share.delay.header"
+_EXPIRY_CHECK_INTERVAL_S = 60
+
+
+class JobId(NamedTuple):
+    """Identifies a job. A handler gets the same values from the job's methods of these names."""
+
+    topic: str
+    partition: int
+    offset: int
 
 
 class JobQueue:
@@ -28,8 +39,9 @@ class JobQueue:
             queue.work(lambda job: print(job.value()), until_empty=True)
 
     `bootstrap` is `embedded://DIRECTORY`, a `Broker`, or a cluster's `HOST:PORT`. `name` is the
-    topic, and also the default `group`. Times are in seconds. A setting that is None keeps its
-    current value. `group_config` takes other group configs, and `config` client properties.
+    topic, and also the default `group`. Times are seconds or `timedelta`s. A setting that is None
+    keeps its current value, and an existing topic grows to `partitions`. `group_config` takes other
+    group configs, and `config` client properties.
     """
 
     def __init__(
@@ -40,12 +52,15 @@ class JobQueue:
         group: str | None = None,
         partitions: int = -1,
         max_attempts: int | None = None,
-        retry_backoff: float | None = None,
-        lock_timeout: float | None = None,
+        retry_backoff: float | timedelta | None = None,
+        lock_timeout: float | timedelta | None = None,
         group_config: Mapping[str, Any] | None = None,
         config: Mapping[str, Any] | None = None,
     ) -> None:
         self.name, self.group = name, group or name
+        self._delay_header: str | None = None
+        self._expiry_s = math.inf
+        self._next_check = -math.inf
         settings = {
             "share.delivery.count.limit": max_attempts,
             "wellhead.share.retry.backoff.ms": _milliseconds(retry_backoff),
@@ -58,7 +73,6 @@ class JobQueue:
             self._config = {**resolve_paths(config or {}), "bootstrap.servers": address}
             self._admin = resources.enter_context(AdminClient(self._config))
             self._admin.create_queue(name, self.group, partitions, settings).result()
-            self._delay_header = self._admin.group_configs(self.group).result().get(_DELAY_HEADER)
             self._producer = resources.enter_context(Producer(self._config))
             self._resources = resources.pop_all()
 
@@ -68,10 +82,14 @@ class JobQueue:
         *,
         key: str | bytes | None = None,
         headers: Mapping[str, str | bytes] | None = None,
-        delay: float = 0,
-    ) -> None:
-        """Adds a job, and returns when it is durable. No worker gets it for `delay` seconds."""
-        self.put_many([value], key=key, headers=headers, delay=delay)
+        delay: float | timedelta | datetime = 0,
+    ) -> JobId:
+        """Adds a job, and returns its id when it is durable.
+
+        No worker gets it before `delay`, which is a duration or the due time. A `datetime` without
+        a time zone is local time.
+        """
+        return self.put_many([value], key=key, headers=headers, delay=delay)[0]
 
     def put_many(
         self,
@@ -79,23 +97,25 @@ class JobQueue:
         *,
         key: str | bytes | None = None,
         headers: Mapping[str, str | bytes] | None = None,
-        delay: float = 0,
-    ) -> None:
+        delay: float | timedelta | datetime = 0,
+    ) -> list[JobId]:
         """Like `put()`, but waits only once. If it raises, some of the jobs may have been added."""
         if isinstance(values, (str, bytes)):
             raise TypeError("expected an iterable of jobs; put() adds a single one")
         headers = dict(headers or {})
         if delay:
-            if not self._delay_header:
-                raise ValueError(f"a delay needs a Wellhead broker and the config {_DELAY_HEADER}")
-            headers[self._delay_header] = str(_milliseconds(time.time() + delay))
-        results: list[KafkaError | None] = []
-        report = lambda error, _message: results.append(error)
+            headers.update(self._due_header(delay))
+        results: dict[int, JobId | KafkaError] = {}
+
+        def report(index: int, error: KafkaError | None, job: Any) -> None:
+            results[index] = error or JobId(self.name, job.partition(), job.offset())
+
         sent = 0
         for value in values:
+            done = partial(report, sent)
             while True:
                 try:
-                    self._producer.produce(self.name, value, key, headers=headers, callback=report)
+                    self._producer.produce(self.name, value, key, headers=headers, callback=done)
                     break
                 except BufferError:
                     self._producer.poll(TICK_S)
@@ -103,9 +123,7 @@ class JobQueue:
         # Another thread's flush may be running our callbacks.
         while len(results) < sent:
             self._producer.flush(TICK_S)
-        for error in results:
-            if error is not None:
-                raise KafkaException(error)
+        return [self._job_id(results[index]) for index in range(sent)]
 
     def work(
         self,
@@ -134,7 +152,7 @@ class JobQueue:
         return {**self._config, "group.id": self.group, "share.acknowledgement.mode": "explicit"}
 
     def status(self) -> list[SharePartitionOffset]:
-        """The counters of each partition. The list is empty until the first worker has joined."""
+        """The counters of each partition."""
         try:
             partitions = self._admin.list_share_group_offsets(self.group).result()
         except KafkaException as e:
@@ -145,7 +163,35 @@ class JobQueue:
 
     def redrive(self, max_records: int | None = None, *, dry_run: bool = False) -> RedriveReport:
         """Returns the dead letters to the queue, each only once."""
-        return self._admin.redrive(self.group, max_records, dry_run=dry_run).result()
+        report = self._admin.redrive(self.group, max_records, topic=self.name, dry_run=dry_run)
+        return report.result()
+
+    def _due_header(self, delay: float | timedelta | datetime) -> dict[str, str]:
+        now = time.time()
+        due = delay.timestamp() if isinstance(delay, datetime) else now + _seconds(delay)
+        if not abs(due) * 1000 < 2**63:
+            raise ValueError(f"the delay {delay!r} is out of range")
+        if time.monotonic() >= self._next_check or due - now >= self._expiry_s:
+            described = self._admin._describe_queue(self.group, self.name)
+            self._delay_header, expiry_s = described.result()
+            self._expiry_s = math.inf if expiry_s is None else expiry_s
+            self._next_check = time.monotonic() + _EXPIRY_CHECK_INTERVAL_S
+        if not self._delay_header:
+            raise ValueError(f"a delay needs a Wellhead broker and the config {_DELAY_HEADER}")
+        if due - now >= self._expiry_s:
+            raise ValueError(
+                f"the topic {self.name} deletes jobs after {self._expiry_s:.0f} s, before this one "
+                "is due: raise its retention.ms"
+            )
+        return {self._delay_header: str(_milliseconds(due))} if due > now else {}
+
+    def _job_id(self, result: JobId | KafkaError) -> JobId:
+        if isinstance(result, JobId):
+            return result
+        if result.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+            reason = f"adding a job needs the ACL Write on topic {self.name}"
+            result = KafkaError(result.code(), reason)
+        raise KafkaException(result)
 
     def close(self) -> None:
         self._resources.close()
@@ -160,5 +206,13 @@ class JobQueue:
         return {p.lag for p in self.status()} == {0}
 
 
-def _milliseconds(seconds: float | None) -> int | None:
-    return None if seconds is None else math.ceil(seconds * 1000)
+def _seconds(duration: float | timedelta) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if not hasattr(duration, "__float__"):
+        raise TypeError(f"expected seconds or a timedelta, not {duration!r}")
+    return float(duration)
+
+
+def _milliseconds(duration: float | timedelta | None) -> int | None:
+    return None if duration is None else math.ceil(_seconds(duration) * 1000)

@@ -593,6 +593,9 @@ class _Admin:
     def create_queue(
         self, topic: str, group: str, partitions: int, configs: _Pairs, timeout: float
     ) -> None: ...
+    def describe_queue(
+        self, group: str, topic: str, timeout: float
+    ) -> tuple[str | None, float | None]: ...
     def list_share_group_offsets(self, group: str, timeout: float) -> list[Any]: ...
     def alter_share_group_offsets(
         self, group: str, offsets: list[TopicPartition], timeout: float
@@ -602,7 +605,7 @@ class _Admin:
         self,
         group: str,
         max_records: int | None,
-        to_topic: str | None,
+        source_and_target: tuple[str | None, str | None],
         dry_run: bool,
         timeout: float,
     ) -> tuple[str, int, int, int]: ...

@@ -26,6 +26,10 @@ pub fn worker(cluster: &Cluster, topic: &str) -> ShareConsumer {
          -c errors.deadletterqueue.topic.name=dlq.jobs \
          -c errors.deadletterqueue.copy.record.enable=true",
     );
+    member(cluster, topic)
+}
+
+fn member(cluster: &Cluster, topic: &str) -> ShareConsumer {
     let servers = cluster.servers();
     let properties = [
         ("bootstrap.servers", &*servers),
@@ -154,4 +158,52 @@ fn jobs_that_reuse_offsets_after_an_unclean_election_are_delivered() {
     cluster.node(replicas[1]).wait_ready();
     cluster.write("t", 100..130);
     finish(&worker, 10..40);
+}
+
+fn is_empty(cluster: &Cluster) -> bool {
+    let read = cluster.try_run("consume jobs -o beginning -e");
+    read.ok && read.stdout.is_empty()
+}
+
+/// The lag metrics of the running nodes.
+fn lags(cluster: &mut Cluster) -> Vec<i64> {
+    let pages = cluster.nodes.iter_mut().filter_map(|n| n.runs().then(|| n.get("/metrics").1));
+    let text: String = pages.collect();
+    let samples = text.lines().filter(|line| line.starts_with("wellhead_share_lag_records{"));
+    samples
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().expect(line) as i64)
+        .collect()
+}
+
+#[test]
+fn a_queue_without_workers_outlasts_retention_a_failover_and_a_reused_name() {
+    let retention = "-c log.retention.ms=1 -c log.retention.check.interval.ms=100";
+    let mut cluster = Cluster::start(3, &format!("{SMALL} {retention}"));
+    cluster.run("group create-queue jobs -p 1");
+    cluster.write("jobs", 1..6);
+    assert_eq!(cluster.run("group list --type share").matches("jobs").count(), 1);
+    wait_for("the backlog", || lags(&mut cluster) == [5]);
+    for topic in ["jobs", "__share_group_state", "__consumer_offsets"] {
+        cluster.wait_in_sync(topic, 3);
+    }
+    let leader = cluster.partitions("jobs")[0].leader;
+    cluster.node(leader).kill();
+    wait_for("the backlog on the next leader", || lags(&mut cluster) == [5]);
+    cluster.node(leader).start();
+    cluster.node(leader).wait_ready();
+    let worker = member(&cluster, "jobs");
+    finish(&worker, 0..5);
+    wait_for("retention deletes the finished jobs", || {
+        work(&worker);
+        is_empty(&cluster)
+    });
+    worker.close(COMMIT).unwrap();
+
+    cluster.run("topic delete jobs");
+    wait_for("the topic is gone", || lags(&mut cluster).is_empty());
+    cluster.run("topic create jobs --replication-factor 3");
+    cluster.write("jobs", 1..3);
+    wait_for("the new topic's backlog", || lags(&mut cluster) == [2]);
+    wait_for("the group is empty", || cluster.try_run("group delete jobs").ok);
+    wait_for("the queue is gone", || lags(&mut cluster).is_empty() && is_empty(&cluster));
 }

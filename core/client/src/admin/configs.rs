@@ -25,7 +25,7 @@ use wellhead_wire::messages::{
 };
 
 /// Kafka's `ConfigSource` ids.
-const SOURCE_TOPIC: i8 = 1;
+pub(super) const SOURCE_TOPIC: i8 = 1;
 const SOURCE_BROKER_FILE: i8 = 4;
 const SOURCE_DEFAULT: i8 = 5;
 /// Resources per DescribeConfigs request. The response then has tens of megabytes.
@@ -142,18 +142,18 @@ fn entry(c: DescribeConfigsResourceResult, of: i8) -> ConfigEntry {
 pub(super) async fn describe(
     mut call: AdminCall,
     resources: Arc<[ConfigResource]>,
-    only: Option<&'static str>,
+    only: Option<Vec<&'static str>>,
 ) -> Result<Vec<(ConfigResource, Result<Vec<ConfigEntry>>)>> {
     let response = call
         .retry_items(resources.len(), |call, pending| {
-            let all = resources.clone();
+            let (all, only) = (resources.clone(), only.clone());
             let make = move |version, items: &[usize]| DescribeConfigsRequest {
                 resources: items
                     .iter()
                     .map(|&i| DescribeConfigsResource {
                         resource_type: all[i].kind as i8,
                         resource_name: all[i].name.clone(),
-                        configuration_keys: only.map(|name| vec![name.to_owned()]),
+                        configuration_keys: only.as_deref().map(|n| super::owned(n).to_vec()),
                     })
                     .collect(),
                 include_synonyms: version >= WITH_SYNONYMS,

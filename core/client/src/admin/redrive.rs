@@ -4,11 +4,15 @@
 //! exactly, and a concurrent one is fenced. Checkpoints are in a compacted topic, because committed
 //! offsets expire, and the letters would then be redriven again. No letter is deleted.
 
+mod progress;
+
+use super::group_configs::{Configs, DEAD_LETTER_TOPIC, is_denial};
 use super::{Admin, OffsetSpec};
 use crate::config::Config;
 use crate::consumer::{Consumer, Event, RecordRef, RecordSet};
 use crate::producer::{Producer, ProducerRecord};
 use crate::types::{TopicMetadata, TopicPartition};
+use progress::Progress;
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
@@ -23,10 +27,14 @@ const BATCH_BYTES_MAX: usize = 8 << 20;
 /// At least this many recent letters are remembered, to detect those that a failover repeated.
 const DEDUPLICATION_WINDOW: usize = 100_000;
 
+/// A job may fit its topic only with one of these.
+const CODECS: [&str; 3] = ["zstd", "gzip", "none"];
+
 /// Overrides the admin client's properties for the producer and the consumers.
-const OVERRIDES: [(&str, &str); 12] = [
+const OVERRIDES: [(&str, &str); 13] = [
     ("allow.auto.create.topics", "false"),
     ("acks", "all"),
+    ("compression.level", "9"),
     ("enable.idempotence", "true"),
     ("retries", "2147483647"),
     ("max.in.flight.requests.per.connection", "5"),
@@ -43,6 +51,8 @@ const OVERRIDES: [(&str, &str); 12] = [
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RedriveOptions {
+    /// Redrives only the records of this source topic.
+    pub topic: Option<String>,
     /// Stops after this many records.
     pub max_records: Option<u64>,
     /// Writes to this topic, instead of each record's source partition.
@@ -55,6 +65,7 @@ pub struct RedriveOptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RedriveReport {
+    /// Several topics are separated by commas.
     pub dead_letter_topic: String,
     pub redriven: u64,
     /// Letters that repeated an earlier one of this run.
@@ -76,29 +87,42 @@ impl Admin {
         options: &RedriveOptions,
         timeout: Duration,
     ) -> Result<RedriveReport> {
-        let name = self.dead_letter_topic(group, timeout)?.ok_or_else(|| {
-            Error::invalid_arg(format!(
-                "group {group} has no dead-letter topic: set errors.deadletterqueue.topic.name"
-            ))
-        })?;
-        let mut redrive = Redrive {
-            admin: self,
-            group,
-            options,
-            timeout,
-            checkpoints: TopicPartition::new(format!("{name}.redrive"), 0),
-            originals: Reader::new(self, "read_uncommitted", timeout)?,
-            targets: HashMap::new(),
-            seen: Default::default(),
-            report: RedriveReport { dead_letter_topic: name, ..Default::default() },
-        };
-        redrive.run().map(|()| redrive.report)
+        let configs = Configs(self.group_configs(group, timeout)?);
+        let named = configs.value(DEAD_LETTER_TOPIC);
+        if named.is_empty() {
+            let reason = format!("group {group} has no dead-letter topic: set {DEAD_LETTER_TOPIC}");
+            return Err(Error::invalid_arg(reason));
+        }
+        let sources = options.topic.as_deref().map_or(configs.queue_topics(), |topic| vec![topic]);
+        let own = sources.into_iter().filter_map(|source| configs.dead_letter_topic(source));
+        // The named topic has the letters of any source from before it joined the queue.
+        let mut names = vec![named.to_owned()];
+        names.extend(own.filter(|name| name != named));
+        let of_source = options.topic.as_ref().and_then(|t| configs.dead_letter_topic(t));
+        let dead_letter_topic = of_source.unwrap_or_else(|| names.join(","));
+        let mut report = RedriveReport { dead_letter_topic, ..Default::default() };
+        for name in names {
+            let mut redrive = Redrive {
+                admin: self,
+                group,
+                options,
+                timeout,
+                checkpoints: TopicPartition::new(format!("{name}.redrive"), 0),
+                originals: Reader::new(self, "read_uncommitted", timeout)?,
+                batch_records_max: BATCH_RECORDS_MAX,
+                targets: HashMap::new(),
+                seen: Default::default(),
+                report: &mut report,
+            };
+            redrive.run(&name).map_err(|e| with_redrive_acls(e, &name))?;
+        }
+        Ok(report)
     }
 
-    fn derived_config(&self, extra: (&str, &str)) -> Result<Config> {
+    fn derived_config(&self, extra: &[(&str, &str)]) -> Result<Config> {
         let inherited = self.inner.properties.iter().map(|(name, value)| (*name, value.as_str()));
         let inherited = inherited.filter(|(name, _)| !name.starts_with("group."));
-        let mut config = Config::read(inherited.chain(OVERRIDES).chain([extra]))?;
+        let mut config = Config::read(inherited.chain(OVERRIDES).chain(extra.iter().copied()))?;
         config.shared_sasl.clone_from(&self.inner.cluster.cfg.sasl);
         Ok(config)
     }
@@ -111,18 +135,37 @@ struct Redrive<'a> {
     timeout: Duration,
     checkpoints: TopicPartition,
     originals: Reader<'a>,
+    batch_records_max: usize,
     /// The partition counts of the target topics.
     targets: HashMap<String, i32>,
     /// The source and content hash of recent letters, in two generations.
     seen: [HashSet<(TopicPartition, i64, u64)>; 2],
-    report: RedriveReport,
+    report: &'a mut RedriveReport,
 }
 
 impl Redrive<'_> {
-    fn run(&mut self) -> Result<()> {
-        let topic = self.topic(&self.report.dead_letter_topic)?;
+    /// If a job is too large, it resumes from the checkpoint with single jobs and the next codec.
+    fn run(&mut self, dead_letter_topic: &str) -> Result<()> {
+        let (mut codec, mut failures) = (0, 0);
+        loop {
+            let before = self.report.redriven;
+            let error = match self.resume(dead_letter_topic, CODECS[codec]) {
+                Err(e) if e.code == Code::MSG_SIZE_TOO_LARGE => e,
+                result => return result,
+            };
+            failures = if self.report.redriven > before { 1 } else { failures + 1 };
+            if failures > CODECS.len() {
+                return Err(error);
+            }
+            codec = (codec + 1) % CODECS.len();
+            (self.batch_records_max, self.seen) = (1, Default::default());
+        }
+    }
+
+    fn resume(&mut self, dead_letter_topic: &str, codec: &str) -> Result<()> {
+        let topic = self.topic(dead_letter_topic)?;
         // Fence the previous redrive before reading its checkpoints.
-        let producer = (!self.options.dry_run).then(|| self.producer()).transpose()?;
+        let producer = (!self.options.dry_run).then(|| self.producer(codec)).transpose()?;
         let mut reader = Reader::new(self.admin, "read_committed", self.timeout)?;
         let checkpoints = self.load_checkpoints(&mut reader)?;
         // Fix all end offsets first, or a record that fails again could be redriven forever.
@@ -133,7 +176,8 @@ impl Redrive<'_> {
         }
         for (mut range, tp) in ranges {
             let key = format!("{}/{}/{}", topic.id, tp.partition, self.group);
-            range.start = range.start.max(checkpoints.get(key.as_bytes()).copied().unwrap_or(0));
+            let mut progress = Progress::new(&checkpoints, key, self.options.topic.as_deref());
+            range.start = range.start.max(progress.start_offset());
             if range.start > range.end {
                 let reason = format!(
                     "{tp} was truncated below the redrive checkpoint {}: delete the topic {} to \
@@ -143,9 +187,11 @@ impl Redrive<'_> {
                 return Err(Error::new(Code::OFFSET_OUT_OF_RANGE, reason));
             }
             while !range.is_empty() && !self.at_limit() {
-                let batch = self.next_batch(&mut reader, &tp, &mut range)?;
+                let committed = self.report.clone();
+                let batch = self.next_batch(&mut reader, &tp, &mut range, &mut progress)?;
                 if let Some(producer) = &producer {
-                    self.commit(producer, &batch, &key, range.start)?;
+                    self.commit(producer, &batch, &progress.key(), range.start)
+                        .inspect_err(|_| *self.report = committed)?;
                 }
             }
         }
@@ -164,10 +210,11 @@ impl Redrive<'_> {
         }
     }
 
-    fn producer(&self) -> Result<Producer> {
+    fn producer(&self, codec: &str) -> Result<Producer> {
         let name = &*self.checkpoints.topic;
-        self.admin.ensure_topic(name, 1, Some(("cleanup.policy", "compact")), self.timeout)?;
-        let producer = Producer::with(self.admin.derived_config(("transactional.id", name))?)?;
+        self.admin.ensure_topic(name, 1, &[("cleanup.policy", "compact")], self.timeout)?;
+        let properties = [("transactional.id", name), ("compression.codec", codec)];
+        let producer = Producer::with(self.admin.derived_config(&properties)?)?;
         producer.set_reports(false);
         producer.init_transactions(self.timeout)?;
         Ok(producer)
@@ -196,11 +243,12 @@ impl Redrive<'_> {
         reader: &mut Reader<'_>,
         tp: &TopicPartition,
         range: &mut Range<i64>,
+        progress: &mut Progress<'_>,
     ) -> Result<Vec<Job>> {
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        while batch.len() < BATCH_RECORDS_MAX && bytes < BATCH_BYTES_MAX && !self.at_limit() {
+        while batch.len() < self.batch_records_max && bytes < BATCH_BYTES_MAX && !self.at_limit() {
             let Some(letter) = reader.next(tp, range)? else { break };
-            if let Some(job) = self.resolve(&only(&letter))? {
+            if let Some(job) = self.resolve(&only(&letter), progress)? {
                 bytes += job.bytes();
                 batch.push(job);
                 self.report.redriven += 1;
@@ -209,8 +257,12 @@ impl Redrive<'_> {
         Ok(batch)
     }
 
-    /// The record to produce for a letter; None if it is another group's or has been counted.
-    fn resolve(&mut self, letter: &RecordRef<'_>) -> Result<Option<Job>> {
+    /// The record to produce for a letter; None if it is not selected or has been counted.
+    fn resolve(
+        &mut self,
+        letter: &RecordRef<'_>,
+        progress: &mut Progress<'_>,
+    ) -> Result<Option<Job>> {
         if header(letter, "group") != Some(self.group.as_bytes()) {
             return Ok(None);
         }
@@ -218,6 +270,9 @@ impl Redrive<'_> {
             self.report.unrecoverable += 1;
             return Ok(None);
         };
+        if !progress.selects(&source.topic, letter.offset) {
+            return Ok(None);
+        }
         if self.is_duplicate(&source, offset, letter) {
             self.report.duplicates += 1;
             return Ok(None);
@@ -312,7 +367,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(admin: &'a Admin, isolation: &str, timeout: Duration) -> Result<Self> {
-        let consumer = Consumer::with(admin.derived_config(("isolation.level", isolation))?)?;
+        let consumer = Consumer::with(admin.derived_config(&[("isolation.level", isolation)])?)?;
         Ok(Self { admin, consumer, timeout, position: None })
     }
 
@@ -374,6 +429,18 @@ impl<'a> Reader<'a> {
             }
         }
     }
+}
+
+fn with_redrive_acls(error: Error, name: &str) -> Error {
+    if !is_denial(&error) && error.code != Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED {
+        return error;
+    }
+    let reason = format!(
+        "{}. A redrive needs the ACLs Read on topic {name}, Read and Write on topic \
+         {name}.redrive, and Write on the transactional id {name}.redrive and on the jobs' topic",
+        error.message().trim_end_matches('.')
+    );
+    Error::new(error.code, reason)
 }
 
 fn is_missing(e: &Error) -> bool {

@@ -1,6 +1,7 @@
 //! Admin calls for the start offsets and delivery counters of share groups (KIP-932).
 
 use super::call::{AdminCall, is_transient, match_results, outcome};
+use super::group_configs::with_acl;
 use super::groups::coordinator_error;
 use super::{Admin, Outcomes, owned, reject_duplicates};
 use crate::cluster::{CoordinatorType, Target};
@@ -25,7 +26,7 @@ use wellhead_wire::messages::{
 #[non_exhaustive]
 pub struct SharePartitionOffset {
     pub partition: TopicPartition,
-    /// The first unfinished record. None before the group's first fetch.
+    /// The first unfinished record. None before the first fetch, except in a queue.
     pub start_offset: Option<i64>,
     /// All unfinished records.
     pub lag: Option<i64>,
@@ -52,11 +53,10 @@ impl Admin {
         group: &str,
         timeout: Duration,
     ) -> Result<Vec<SharePartitionOffset>> {
-        let group = group.to_owned();
-        let all = DescribeShareGroupOffsetsRequestGroup { group_id: group.clone(), topics: None };
+        let all = DescribeShareGroupOffsetsRequestGroup { group_id: group.into(), topics: None };
         let request = DescribeShareGroupOffsetsRequest { groups: vec![all] };
         self.run("listing a share group's offsets", timeout, |call| {
-            to_coordinator(call, group, request, |response| {
+            to_coordinator(call, group.to_owned(), request, |response| {
                 let mut rows = Vec::new();
                 for g in response.groups {
                     outcome(g.error_code, g.error_message)?;
@@ -68,6 +68,7 @@ impl Admin {
                 Ok(rows)
             })
         })
+        .map_err(|e| with_acl(e, "Describe", group))
     }
 
     /// Sets the start offsets of an empty share group, and discards its delivery state in those

@@ -3,9 +3,9 @@
 use crate::admin::{
     Acl, AclFilter, Admin, ClusterDescription, ConfigChange, ConfigEntry, ConfigResource,
     ConfigValue, DeletedAcls, GroupDescription, GroupDetails, GroupListing, ListedOffset, NewQueue,
-    NewTopic, OffsetSpec, Outcomes, PartitionReassignment, ProducerState, Quota, RedriveOptions,
-    RedriveReport, ScramChange, ScramCredential, SharePartitionOffset, TransactionDescription,
-    TransactionListing, WantedState,
+    NewTopic, OffsetSpec, Outcomes, PartitionReassignment, ProducerState, QueueDescription, Quota,
+    RedriveOptions, RedriveReport, ScramChange, ScramCredential, SharePartitionOffset,
+    TransactionDescription, TransactionListing, WantedState,
 };
 use crate::types::{Metadata, TopicMetadata, TopicPartition, TopicPartitionOffset};
 use std::time::Duration;
@@ -195,6 +195,16 @@ impl AsyncAdmin {
     ) -> Result<Option<String>> {
         let group = group.to_owned();
         self.call(move |a| a.dead_letter_topic(&group, timeout)).await
+    }
+    /// Like [`Admin::describe_queue`].
+    pub async fn describe_queue(
+        &self,
+        group: &str,
+        topic: &str,
+        timeout: Duration,
+    ) -> Result<QueueDescription> {
+        let (group, topic) = (group.to_owned(), topic.to_owned());
+        self.call(move |a| a.describe_queue(&group, &topic, timeout)).await
     }
     /// Like [`Admin::create_queue`].
     pub async fn create_queue(&self, queue: &NewQueue, timeout: Duration) -> Result<()> {

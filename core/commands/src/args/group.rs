@@ -99,7 +99,7 @@ pub struct CreateQueue {
     /// The topic of the jobs [default: the group's name]
     #[arg(long, value_name = "TOPIC")]
     pub topic: Option<String>,
-    /// Partitions, if the topic is new [default: the broker's num.partitions]
+    /// Partitions; an existing topic grows [default: the broker's num.partitions]
     #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
     /// Set a group config; may be repeated
@@ -111,6 +111,9 @@ pub struct CreateQueue {
 pub struct Redrive {
     #[arg(value_name = "GROUP")]
     pub name: String,
+    /// Only the records that came from this topic
+    #[arg(long, value_name = "TOPIC")]
+    pub topic: Option<String>,
     /// Stop after this many records
     #[arg(long, value_name = "N")]
     pub max: Option<u64>,

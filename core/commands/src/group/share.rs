@@ -91,8 +91,9 @@ pub fn create(cluster: &Cluster, admin: &Admin, out: &mut Out, args: CreateQueue
     let NewQueue { group, topic, .. } = &queue;
     let dead_letters = admin
         .create_queue(&queue, cluster.timeout)
-        .and_then(|()| admin.dead_letter_topic(group, cluster.timeout))
-        .map_err(|e| cluster.failure(&e))?;
+        .and_then(|()| admin.describe_queue(group, topic, cluster.timeout))
+        .map_err(|e| cluster.failure(&e))?
+        .dead_letter_topic;
     if out.json {
         return out
             .value(&json!({"group": group, "topic": topic, "dead_letter_topic": dead_letters}));
@@ -104,6 +105,7 @@ pub fn create(cluster: &Cluster, admin: &Admin, out: &mut Out, args: CreateQueue
 pub fn redrive(cluster: &Cluster, admin: &Admin, out: &mut Out, args: Redrive) -> CommandResult {
     let mut options = RedriveOptions::default();
     (options.max_records, options.to_topic, options.dry_run) = (args.max, args.to, args.dry_run);
+    options.topic = args.topic;
     let report =
         admin.redrive(&args.name, &options, cluster.timeout).map_err(|e| cluster.failure(&e))?;
     let (count, topic) = (report.redriven, &report.dead_letter_topic);

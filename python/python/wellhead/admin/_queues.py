@@ -94,16 +94,23 @@ class _Queues(_Calls):
         group: str,
         max_records: int | None = None,
         *,
+        topic: str | None = None,
         to_topic: str | None = None,
         dry_run: bool = False,
         **kwargs: Any,
     ) -> "Future[RedriveReport]":
         """Produces a share group's dead letters to their source topics, or to `to_topic`.
 
-        It continues after the previous redrive. `request_timeout` applies to each step.
+        It continues after the previous redrive. `topic` selects the letters of one source topic.
+        `request_timeout` applies to each step.
         """
-        arguments = (group, max_records, to_topic, dry_run, self._request_timeout(kwargs))
+        arguments = (group, max_records, (topic, to_topic), dry_run, self._request_timeout(kwargs))
         return self._one(lambda: RedriveReport(*self._admin.redrive(*arguments)))
+
+    def _describe_queue(self, group: str, topic: str) -> "Future[tuple[str | None, float | None]]":
+        """Returns the delay header, and the seconds after which a job expires."""
+        timeout = self._request_timeout({})
+        return self._one(lambda: self._admin.describe_queue(group, topic, timeout))
 
     def _request_timeout(self, kwargs: dict[str, Any]) -> float:
         options = Options(self, kwargs)
