@@ -376,6 +376,20 @@ pub unsafe extern "C" fn wh_streams_commit(
     ffi_call(err, || handle::program(program)?.commit(timeout(timeout_ms)))
 }
 
+/// Waits until all records that the sources hold now are processed and committed, up to
+/// `timeout_ms`. Later queries reflect them.
+///
+/// # Safety
+/// `err` is null or points to a wh_error.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_streams_catch_up(
+    program: u64,
+    timeout_ms: i32,
+    err: *mut wh_error,
+) -> i32 {
+    ffi_call(err, || handle::program(program)?.catch_up(timeout(timeout_ms)))
+}
+
 /// Returns this process's rows of the table at plan node `node`, sorted by key, with `_timestamp`
 /// as the last column. `stream` is overwritten with a one-batch Arrow stream. The caller must
 /// release it, and it may outlive the application.

@@ -22,7 +22,7 @@ type SQLResult struct {
 	Message string `json:"message"`
 	// Columns and Rows are the result of SHOW, DESCRIBE or a pull query.
 	Columns []SQLColumn `json:"columns"`
-	// Each row is a JSON object, for json.Unmarshal.
+	// Each row is a JSON object, for streams.Unmarshal or json.Unmarshal.
 	Rows []json.RawMessage `json:"rows"`
 }
 

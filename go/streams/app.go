@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"sort"
 	"strings"
 	"sync/atomic"
@@ -248,6 +249,7 @@ func (a *App) open() (uint64, error) {
 }
 
 // Table returns this process's rows of a table, sorted by key, with _timestamp as the last column.
+// With the property query.scope=all, it returns those of all processes, as Range and Scan then do.
 //
 // A closed window is retained until the next window is complete; sessions and sliding windows are
 // removed when they close. Use t.ToStream().ToTable() to retain all windows.
@@ -359,6 +361,20 @@ func (a *App) Commit(ctx context.Context) error {
 		// Callers test for either error.
 		return kafka.NewError(kafka.ErrTimedOut, "the commit timed out", false).Because(err)
 	}
+	return err
+}
+
+// CatchUp waits until all records that the sources hold now are processed and committed, so that
+// later queries reflect them. It returns the application's failure, or the context's error.
+func (a *App) CatchUp(ctx context.Context) error {
+	h, err := a.open()
+	if err != nil {
+		return err
+	}
+	// One call, because each retry would wait for newer records.
+	_, err = callWithin(ctx, math.MaxInt32*time.Millisecond, func(timeoutMs int) (any, error) {
+		return nil, a.callbacks.errorOf(cabi.StreamsCatchUp(h, timeoutMs))
+	})
 	return err
 }
 

@@ -27,6 +27,8 @@ type Batch struct {
 	rows    int
 	// json marks the table's JSON columns.
 	json map[string]bool
+	// nested has the columns from AddNested.
+	nested []nestedColumn
 	// err is the first error from adding a column.
 	err error
 }
@@ -293,9 +295,12 @@ func sizeOf(c *cabi.Column) int {
 }
 
 // validate checks that the batch can be passed to the engine.
-func (b *Batch) validate() error {
+func (b *Batch) validate(declared ColumnSet) error {
 	if b.err != nil {
 		return b.err
+	}
+	if declared != nil && b.nested != nil {
+		b.useDeclaredNames(declared.fields())
 	}
 	for _, c := range b.columns {
 		if n := sizeOf(c); n > sizeMax {

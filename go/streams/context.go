@@ -14,14 +14,19 @@ const callTimeout = 30 * time.Second
 // cancellation, so the call may outlive its caller and must not read memory that the caller
 // changes.
 func callContext[T any](ctx context.Context, call func(timeoutMs int) (T, error)) (T, error) {
+	return callWithin(ctx, callTimeout, call)
+}
+
+// callWithin is callContext with another limit than callTimeout.
+func callWithin[T any](ctx context.Context, timeout time.Duration,
+	call func(timeoutMs int) (T, error)) (T, error) {
 	var none T
 	if err := ctx.Err(); err != nil {
 		return none, err
 	}
 	if ctx.Done() == nil {
-		return call(int(callTimeout.Milliseconds()))
+		return call(int(timeout.Milliseconds()))
 	}
-	timeout := callTimeout
 	deadline, has := ctx.Deadline()
 	if has {
 		// Round up, so that the library does not time out before the context.

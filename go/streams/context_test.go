@@ -43,6 +43,7 @@ func TestQueriesEndWithTheirContext(t *testing.T) {
 	type row struct{ N int }
 	last := func(_ any, err error) error { return err }
 	calls := map[string]func(ctx) error{
+		"CatchUp":        app.CatchUp,
 		"Commit":         app.Commit,
 		"Table":          func(x ctx) error { return last(app.TableContext(x, counts)) },
 		"Metrics":        func(x ctx) error { return last(app.MetricsContext(x)) },

@@ -8,11 +8,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"reflect"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/structs"
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
@@ -102,19 +104,24 @@ func (b *Batch) String() string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// RowsAs decodes rows into structs, matching columns to fields as encoding/json does. Timestamps
+// RowsAs decodes rows into structs, matching columns to fields as Unmarshal does. Timestamps
 // decode into time.Time, and JSON columns into json.RawMessage or any matching type. Columns
-// without a field are ignored; a type mismatch is an error.
+// without a field are ignored; a type mismatch is an error. A field that has no column or cannot
+// hold a null stays zero, and is logged once with log/slog.
 func RowsAs[T any](b *Batch) ([]T, error) {
 	text, err := json.Marshal(b)
 	if err != nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, err.Error(), false).Because(err)
 	}
 	var out []T
-	if err := json.Unmarshal(text, &out); err != nil {
+	unset, err := structs.Unmarshal(text, &out)
+	if err != nil {
 		text := fmt.Sprintf("the rows (%s) do not fit %T: %v",
 			strings.Join(b.Names(), ", "), *new(T), err)
 		return nil, kafka.NewError(kafka.ErrInvalidArg, text, false).Because(err)
+	}
+	if len(unset) > 0 {
+		warnUnset(reflect.TypeFor[T](), unset, b.Names())
 	}
 	return out, nil
 }

@@ -133,7 +133,7 @@ func (s *Stream) Process(name string, columns ColumnSet, p Processor) *Stream {
 			out, err = p.Timers(batch, Clock(reason-1), state)
 		}
 		if err == nil && out != nil {
-			err = out.validate()
+			err = out.validate(columns)
 		}
 		if err != nil {
 			return nil, 0, nil, 0, err

@@ -99,7 +99,7 @@ func (b *Builder) RegisterFunction(name string, args []Type, returns Type,
 		b.signatures = before
 		return err
 	}
-	b.function(name, mapCall(f))
+	b.function(name, mapCall(Fields{{Type: returns}}, f))
 	return nil
 }
 

@@ -48,7 +48,7 @@ func (s *Stream) Explode(column string) *Stream {
 // must also return the key columns and _timestamp. See the package documentation for error
 // handling.
 func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Batch, error)) *Stream {
-	s.ref.b.function(name, mapCall(f))
+	s.ref.b.function(name, mapCall(columns, f))
 	fields := []Field{}
 	if columns != nil {
 		fields = columns.fields()
@@ -57,7 +57,7 @@ func (s *Stream) MapBatch(name string, columns ColumnSet, f func(in *Batch) (*Ba
 }
 
 func mapCall(
-	f func(*Batch) (*Batch, error),
+	columns ColumnSet, f func(*Batch) (*Batch, error),
 ) func([]*cabi.Column, int) ([]*cabi.Column, int, error) {
 	return func(in []*cabi.Column, rows int) ([]*cabi.Column, int, error) {
 		out, err := f(&Batch{columns: in, rows: rows})
@@ -67,7 +67,7 @@ func mapCall(
 		if out == nil {
 			return nil, 0, fmt.Errorf("it returned no batch")
 		}
-		if err := out.validate(); err != nil {
+		if err := out.validate(columns); err != nil {
 			return nil, 0, err
 		}
 		return out.columns, out.rows, nil

@@ -64,6 +64,7 @@ ROW(wh_streams_wait_ended, PROGRAM, 0, h, 0)
 ROW(wh_streams_metrics, PROGRAM, 0, h, 0, &o->b, &o->v)
 ROW(wh_streams_dropped_records, PROGRAM, 0, h, 0, &o->b, &o->v)
 ROW(wh_streams_told, PROGRAM, 0, h, 0, &o->b, &o->v) /* deprecated alias */
+ROW(wh_streams_catch_up, PROGRAM, 0, h, 0)
 ROW(wh_streams_commit, PROGRAM, 0, h, 0)
 ROW(wh_streams_table, PROGRAM, 0, h, 0, 0, &o->s)
 ROW(wh_streams_find, PROGRAM, 0, h, 0, T, 0, 0, &o->s)

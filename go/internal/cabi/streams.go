@@ -264,6 +264,12 @@ func StreamsCommit(h uint64, timeoutMs int) *Error {
 	return errorFromC(C.wh_streams_commit(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
 
+// StreamsCatchUp waits until the current input is processed and committed.
+func StreamsCatchUp(h uint64, timeoutMs int) *Error {
+	var e C.wh_error
+	return errorFromC(C.wh_streams_catch_up(C.uint64_t(h), millis(timeoutMs), &e), &e)
+}
+
 // StreamsStop stops and waits.
 func StreamsStop(h uint64, timeoutMs int) *Error {
 	var e C.wh_error

@@ -75,17 +75,7 @@ func main() {
 	producer.Close()
 
 	// Query the table once every line is processed.
-	for {
-		m, err := app.Metrics()
-		check(err)
-		if m.RecordsIn >= lines {
-			break
-		}
-		if ctx.Err() != nil {
-			log.Fatalf("%d of %d lines were counted", m.RecordsIn, lines)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
+	check(app.CatchUp(ctx))
 	table, err := app.Table(counts)
 	check(err)
 	check(app.Stop(ctx))
