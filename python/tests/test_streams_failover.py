@@ -125,6 +125,24 @@ def test_any_process_answers_any_key(program: WordCount) -> None:
         assert 0 < len(table.frame()) < len(WORDS), "a scan stays local"
 
 
+@pytest.mark.parametrize("listener", ["auto", "none"])
+def test_a_scan_covers_all_processes_or_warns(
+    program: WordCount, listener: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    scopes = [{"query.scope": "all"}, {"query.scope": "local"}, {}]
+    apps = [program.start({**scope, "query.listener": listener}) for scope in scopes]
+    heard(lambda: sorted(app.metrics()["tasks"] for app in apps), lambda n: n == [1, 1, 2])
+    for app in reversed(apps):
+        app.catch_up(TIMEOUT_S)
+    whole, local, default = (app.result for app in apps)
+    assert list(whole.frame(TIMEOUT_S)["word"]) == WORDS
+    assert [word for page in whole.scan(3, TIMEOUT_S) for word in page["word"]] == WORDS
+    assert list(whole.range(WORDS[2], WORDS[9], TIMEOUT_S)["word"]) == WORDS[2:10]
+    for table in local, default, default:
+        assert len(table.to_pylist()) < len(WORDS)
+    assert heard(lambda: caplog.text.count("Set query.scope=all"), bool) == 1
+
+
 def test_lookups_and_other_requests_interleave_with_commits(program: WordCount) -> None:
     app = program.start({"commit.interval.ms": 0})
     app.catch_up(TIMEOUT_S)
@@ -288,6 +306,7 @@ def test_only_the_processing_thread_is_nice(program: WordCount) -> None:
         ("num.stream.threads", "257"),
         ("thread.nice", "20"),
         ("query.listener", "7000"),
+        ("query.scope", "global"),
         ("query.listener", "0.0.0.0:7000"),
         ("transactional.id", "alone"),
     ],

@@ -602,7 +602,7 @@ impl App {
     ///
     /// A lookup, whose `from` and `to` start with the same value, is routed to the processes that
     /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Any other
-    /// selection covers the tasks of this process.
+    /// selection covers the tasks of this process, unless `query.scope` is `all`.
     ///
     /// Each process reads a consistent snapshot between two batches, including uncommitted updates.
     /// Processing pauses meanwhile, so read large tables in pages.

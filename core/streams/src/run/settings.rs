@@ -24,6 +24,7 @@ pub const NAMES: &[&str] = &[
     "num.standby.replicas",
     "num.stream.threads",
     "query.listener",
+    "query.scope",
     "sink.configs",
     "sink.exclusive",
     "state.disk.max.bytes",
@@ -37,6 +38,8 @@ pub const NAMES: &[&str] = &[
 pub struct Settings {
     pub standby_replicas: usize,
     pub query_listener: QueryListener,
+    /// `None` is `Local`, with a warning about a partial result.
+    pub query_scope: Option<QueryScope>,
     pub dead_letters: DeadLetterSettings,
     /// Those of the sinks that the application may not describe.
     pub sink_configs: TopicConfigs,
@@ -79,6 +82,7 @@ impl Settings {
                 "num.standby.replicas" => settings.standby_replicas = number(name, value, 0..=100)?,
                 "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
+                "query.scope" => settings.query_scope = Some(QueryScope::parse(value)?),
                 "sink.exclusive" => {
                     settings.exclusive_sinks =
                         value.to_ascii_lowercase().parse().map_err(|_| {
@@ -159,6 +163,23 @@ impl DeadLetterSettings {
             has_queue: true,
             keeps_unreadable,
             keeps_future: is_stored_query,
+        }
+    }
+}
+
+/// The partitions that a scan of a table covers. A lookup always covers all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueryScope {
+    Local,
+    All,
+}
+
+impl QueryScope {
+    fn parse(value: &str) -> Result<QueryScope> {
+        match value {
+            "local" => Ok(QueryScope::Local),
+            "all" => Ok(QueryScope::All),
+            _ => Err(Error::invalid_arg(format!("query.scope={value}: use all or local"))),
         }
     }
 }

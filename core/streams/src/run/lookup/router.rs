@@ -13,7 +13,7 @@ use crate::keys::Keys;
 use crate::plan::{Checked, Kind};
 use crate::run::client_config::ClientConfig;
 use crate::run::handle::WorkerHandle;
-use crate::run::settings::{QueryListener, Settings};
+use crate::run::settings::{QueryListener, QueryScope, Settings};
 use crate::run::{Config, WorkerRequest};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +38,8 @@ pub struct Router {
     /// Since when no owner has answered for a partition.
     unserved: Mutex<BTreeMap<i32, Instant>>,
     warning: Once,
+    scope: Option<QueryScope>,
+    partial_scan_warning: Once,
     pub catch_ups: AtomicU64,
     pub remote_queries: AtomicU64,
     pub standby_queries: AtomicU64,
@@ -101,6 +103,8 @@ impl Router {
             routes_while_idle: settings.standby_replicas > 0,
             unserved: Mutex::default(),
             warning: Once::new(),
+            scope: settings.query_scope,
+            partial_scan_warning: Once::new(),
             catch_ups: AtomicU64::new(0),
             remote_queries: AtomicU64::new(0),
             standby_queries: AtomicU64::new(0),
@@ -130,10 +134,14 @@ impl Router {
     fn attempt(&self, query: Query<'_>) -> Result<Result<Chunk, BTreeSet<i32>>> {
         let PartialRows { rows, missing, replicated, ownership } =
             self.ask_worker(query, Scope::Local)?;
-        // Programs add up the scans and ranges of their processes, so these cover only local tasks.
         let [from, to] = [&query.keys.from, &query.keys.to].map(|key| key.as_ref()?.first());
         let is_scan = from.is_none() || from != to;
-        if missing.is_empty() || is_scan && ownership != Ownership::Idle {
+        if missing.is_empty() {
+            return Ok(Ok(rows));
+        }
+        // Released programs add up the scans of their processes, so these are local by default.
+        if is_scan && ownership != Ownership::Idle && self.scope != Some(QueryScope::All) {
+            self.warn_of_partial_scan(&missing);
             return Ok(Ok(rows));
         }
         if ownership == Ownership::Joining {
@@ -164,6 +172,18 @@ impl Router {
         }
         let all = Chunk::concat(&found.parts)?.unwrap_or_else(|| found.parts.swap_remove(0));
         range.cut(&all).map(Ok)
+    }
+
+    fn warn_of_partial_scan(&self, missing: &BTreeSet<i32>) {
+        if self.scope.is_none() {
+            self.partial_scan_warning.call_once(|| {
+                tracing::warn!(
+                    "the query returned only part of the table: the partitions {missing:?} are \
+                     not assigned to this process. Set query.scope=all to get the rows of all \
+                     processes, or query.scope=local to accept this"
+                );
+            });
+        }
     }
 
     fn ask_worker(&self, query: Query<'_>, scope: Scope) -> Result<PartialRows> {
