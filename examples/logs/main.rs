@@ -9,7 +9,9 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
 use wellhead::streams::Type;
 use wellhead::streams::array::{AsArray, Int64Type};
 use wellhead::streams::build::{Builder, Source, count, sum, tumbling};
@@ -131,7 +133,7 @@ fn follow(bootstrap: &str, topic: &str, once: bool, paths: &[&str]) -> Anyhow<()
             })?;
         }
         reports(&producer, if any { Duration::ZERO } else { LOOK_AGAIN })?;
-        if once && !any {
+        if once && !any || is_stopping() {
             let left = producer.flush(Duration::from_secs(60));
             reports(&producer, Duration::ZERO)?;
             let total: u64 = lines.values().sum();
@@ -158,7 +160,7 @@ fn tail(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
     consumer.subscribe(&[topic])?;
     let mut out = std::io::stdout().lock();
     let mut seen = 0;
-    while seen < limit {
+    while seen < limit && !is_stopping() {
         for event in consumer.poll(10_000, Duration::from_secs(1))? {
             match event {
                 Event::Records(set) => {
@@ -224,7 +226,7 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
                 counted.dead
             );
         }
-        if counted.records_in >= limit {
+        if counted.records_in >= limit || is_stopping() {
             return Ok(app.stop(Duration::from_secs(60))?);
         }
         std::thread::sleep(if limit == u64::MAX {
@@ -233,6 +235,29 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
             Duration::from_millis(20)
         });
     }
+}
+
+static STOPPING: AtomicBool = AtomicBool::new(false);
+
+fn is_stopping() -> bool {
+    STOPPING.load(Ordering::Relaxed)
+}
+
+/// After Ctrl-C or SIGTERM, each loop finishes its work. A second signal exits at once.
+fn listen_for_signals() -> Anyhow<()> {
+    let runtime = wellhead::runtime()?;
+    let _entered = runtime.enter();
+    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+        let mut signals = signal(kind)?;
+        runtime.spawn(async move {
+            while signals.recv().await.is_some() {
+                if STOPPING.swap(true, Ordering::Relaxed) {
+                    std::process::exit(128 + kind.as_raw_value());
+                }
+            }
+        });
+    }
+    Ok(())
 }
 
 fn run(args: &[&str]) -> Anyhow<()> {
@@ -249,6 +274,7 @@ fn run(args: &[&str]) -> Anyhow<()> {
             name => names.push(name),
         }
     }
+    listen_for_signals()?;
     match (*verb, &names[..]) {
         ("follow", [_, ..]) => follow(bootstrap, topic, once, &names),
         ("tail", []) => tail(bootstrap, topic, limit),
@@ -259,9 +285,10 @@ fn run(args: &[&str]) -> Anyhow<()> {
                 &[("listeners".to_owned(), "PLAINTEXT://127.0.0.1:0".to_owned())],
             )?;
             println!("embedded broker on {}", broker.bootstrap_servers());
-            loop {
-                std::thread::park();
+            while !is_stopping() {
+                std::thread::sleep(LOOK_AGAIN);
             }
+            Ok(broker.close()?)
         }
         _ => Err(USAGE.into()),
     }

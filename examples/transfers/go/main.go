@@ -14,6 +14,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
@@ -34,7 +35,7 @@ func main() {
 	if flag.Parse(); flag.NArg() != 1 {
 		log.Fatal("usage: transfers [--bootstrap HOST:PORT] NAME")
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := work(ctx, *bootstrap, flag.Arg(0)); !errors.Is(err, context.Canceled) {
 		log.Fatal(err)
@@ -79,6 +80,8 @@ func work(ctx context.Context, bootstrap, name string) error {
 		} else if err != nil {
 			return err
 		}
+		// A signal ends the next read, and lets this transaction finish.
+		ctx := context.WithoutCancel(ctx)
 		err = producer.TransactionWithRewind(ctx, consumer, func() error {
 			for _, message := range messages {
 				if err := post(producer, message.Value); err != nil {

@@ -2,7 +2,11 @@
 package main
 
 import (
+	"context"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
@@ -24,11 +28,13 @@ func main() {
 		log.Fatalf("Failed to subscribe to topic: %s\n", err)
 	}
 
-	for {
-		msg, err := consumer.ReadMessage(-1)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	for ctx.Err() == nil {
+		msg, err := consumer.ReadMessageContext(ctx)
 		if err == nil {
 			log.Printf("Received message: %s\n", string(msg.Value))
-		} else {
+		} else if ctx.Err() == nil {
 			log.Printf("Consumer error: %v (%v)\n", err, msg)
 		}
 	}
