@@ -7,6 +7,7 @@ mod events;
 mod read;
 
 use crate::batch::Batch;
+use crate::callbacks;
 use crate::errors;
 use crate::handle::ConsumerHandle;
 use crate::message::Message;
@@ -58,7 +59,8 @@ fn callable(o: Option<Bound<'_, PyAny>>, name: &str) -> PyResult<Option<Py<PyAny
         Some(o) if !o.is_callable() => {
             Err(PyTypeError::new_err(format!("{name} expects a callable")))
         }
-        o => Ok(o.map(Bound::unbind)),
+        Some(o) => callbacks::require_sync(&o, name).map(|()| Some(o.unbind())),
+        None => Ok(None),
     }
 }
 
@@ -620,7 +622,7 @@ impl Consumer {
         if held.is_empty() || engine.subscription().is_empty() {
             return Ok(());
         }
-        callback.call1(slf.py(), (slf, types::list(slf.py(), &held)?)).map(|_| ())
+        callbacks::call(callback.bind(slf.py()), "on_revoke", (slf, types::list(slf.py(), &held)?))
     }
     /// Marks this object closed at exit, and returns the core consumer for the caller to close.
     pub fn take_for_shutdown(&self) -> Option<wellhead::Consumer> {

@@ -266,8 +266,8 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             for (row, v) in values.iter().enumerate() {
                 match v {
                     None => b.append_null(),
-                    Some(v) => b.append_value(v.extract::<$t>().map_err(|e| {
-                        if PyErr::from(e).is_instance_of::<PyOverflowError>(v.py()) {
+                    Some(v) => b.append_value(extract::<$t>(v).map_err(|e| {
+                        if e.is_instance_of::<PyOverflowError>(v.py()) {
                             PyValueError::new_err(format!(
                                 "the column {name:?} is of type {ty}, and its value {row} needs \
                                  more than 64 bits"
@@ -332,6 +332,14 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
         Type::List(of) => from_lists(ty, of, values, name)?,
         Type::Struct(members) => from_structs(members, &dicts(ty, values, name)?, name)?,
         Type::Map(key, value) => from_maps(key, value, &dicts(ty, values, name)?, name)?,
+    })
+}
+
+/// Extracts a scalar, which may be an enum member or a UUID.
+fn extract<'py, T: FromPyObjectOwned<'py>>(value: &Bound<'py, PyAny>) -> PyResult<T> {
+    value.extract().or_else(|_| {
+        let classes = value.py().import("wellhead._record_classes")?;
+        classes.call_method1("to_builtin", (value,))?.extract::<T>().map_err(Into::into)
     })
 }
 

@@ -11,6 +11,7 @@ mod admin;
 mod arrow;
 mod batch;
 mod broker;
+mod callbacks;
 #[cfg(feature = "full")]
 mod command;
 #[cfg(feature = "full")]

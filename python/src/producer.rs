@@ -4,6 +4,7 @@
 //! Callbacks run in report order on the caller's thread, inside `poll`, `flush` and `close`. If one
 //! raises, the remaining reports wait for the next call.
 
+use crate::callbacks;
 use crate::errors;
 use crate::message::{self, BytesArg, Message, OwnedFields};
 use crate::wait::{self, ForkGuard, InterruptibleWait, lock};
@@ -153,7 +154,7 @@ impl Producer {
                 leader_epoch: (report.leader_epoch >= 0).then_some(report.leader_epoch),
                 delivery_count: None,
             });
-            slot.callback.call1(py, (error, message))?;
+            callbacks::call(slot.callback.bind(py), "on_delivery", (error, message))?;
         }
         Ok(served)
     }
@@ -338,8 +339,11 @@ impl Producer {
     ) -> PyResult<()> {
         let inner = self.inner()?;
         let callback = on_delivery.or(callback);
-        if callback.as_ref().is_some_and(|c| !c.is_callable()) {
-            return Err(PyTypeError::new_err("callback must be callable"));
+        if let Some(callback) = &callback {
+            if !callback.is_callable() {
+                return Err(PyTypeError::new_err("callback must be callable"));
+            }
+            callbacks::require_sync(callback, "on_delivery")?;
         }
         match self.send(
             inner,
@@ -383,6 +387,7 @@ impl Producer {
             .cast::<PyList>()
             .map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
         check_batch(messages)?;
+        default.iter().try_for_each(|c| callbacks::require_sync(c, "on_delivery"))?;
         let mut queued = 0;
         for item in messages.iter() {
             let d = item
@@ -670,6 +675,11 @@ fn check_batch(messages: &Bound<'_, PyList>) -> PyResult<()> {
             let field = d.get_item(name)?.filter(|v| !v.is_none());
             if field.is_some_and(|f| !message::is_bytes_like(&f)) {
                 return Err(wrong(&format!("{name} at index {i} must be bytes or str")));
+            }
+        }
+        for name in [pyo3::intern!(d.py(), "callback"), pyo3::intern!(d.py(), "on_delivery")] {
+            if let Some(callback) = d.get_item(name)?.filter(|v| !v.is_none()) {
+                callbacks::require_sync(&callback, "on_delivery")?;
             }
         }
         for name in ["partition", "timestamp"] {

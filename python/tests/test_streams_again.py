@@ -48,6 +48,23 @@ def test_a_cell_twice(session, broker, producer, topic, group, capsys):
     other.stop()
 
 
+def test_a_cell_with_an_edited_filter(session, broker, fill, topic, group, capsys):
+    def run(condition, reset):
+        app = App(group, broker)
+        totals = app.stream(topic, {"who": str}).filter(condition).group_by("who").agg(n=count())
+        if reset:
+            app.reset()
+        app.start().start().catch_up(60)
+        return app, counted(totals)
+
+    fill(topic, 2, value=lambda i: json.dumps({"who": "ab"[i]}))
+    assert run("who = 'a'", False)[1] == run("who = 'b'", False)[1] == {"a": 1}
+    assert "call reset() before start()" in capsys.readouterr().err
+    app, totals = run("who = 'b'", True)
+    app.stop()
+    assert totals == {"b": 1}
+
+
 def test_with_a_directory(session, group, topic, tmp_path):
     address = f"embedded://{tmp_path / 'data'}"
     first, _ = cell(address, group, topic)

@@ -13,6 +13,7 @@ from typing import Any
 # The code flags of `inspect`, which is slow to import.
 _GENERATOR, _COROUTINE, _ASYNC_GENERATOR = 0x20, 0x80, 0x200
 _LAZY = (GeneratorType, AsyncGeneratorType, map)
+USE_DEF = "define it without async"
 _USE_AIO = "use a client of wellhead.aio"
 
 
@@ -33,8 +34,20 @@ def refuse_generator(callback: object, name: str) -> None:
 def require_sync(callback: object, name: str, alternative: str = _USE_AIO) -> None:
     """Checks a callback that cannot be awaited."""
     refuse_generator(callback, name)
+    refuse_coroutine(callback, name, alternative)
+
+
+def refuse_coroutine(callback: object, name: str, alternative: str = _USE_AIO) -> None:
+    """Checks a callback whose result is used, and so may be a generator."""
     if _code_flags(callback) & _COROUTINE:
         raise TypeError(f"{name} cannot be a coroutine function here: {alternative}")
+
+
+def sync_value(result: Any, name: str) -> Any:
+    """Returns the result of a callback that cannot be awaited."""
+    if type(result) is CoroutineType:
+        check_result(result, name)
+    return result
 
 
 def is_pending(result: object) -> bool:
@@ -67,9 +80,11 @@ async def complete(result: Any, name: str) -> None:
             await complete(item, name)
 
 
-def synchronous(callback: Callable[..., Any] | None, name: str) -> Callable[..., None] | None:
+def synchronous(
+    callback: Callable[..., Any] | None, name: str, alternative: str = _USE_AIO
+) -> Callable[..., None] | None:
     """Applies `require_sync` now, and `check_result` to each call."""
     if callback is None:
         return None
-    require_sync(callback, name)
+    require_sync(callback, name, alternative)
     return lambda *args: check_result(callback(*args), name)

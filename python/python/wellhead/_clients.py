@@ -7,13 +7,24 @@ from functools import partial
 from typing import Any, Iterator, NamedTuple, Optional, Sequence, Type, TypeVar
 
 from . import _live, _oauth
+from ._callbacks import require_sync, synchronous
 from ._conf import Conf, check_credentials
+from ._sigterm import IteratorSigterm
 from ._transaction import STEP_MAX_S, Deadline, Step, rewinding, timed_out
 from ._wellhead import Batch, KafkaException, Message, TopicPartition, _Consumer, _Producer
 from .admin._metadata import ClusterMetadata, cluster
 
 P = TypeVar("P", bound="Producer")
 C = TypeVar("C", bound="Consumer")
+
+_SIGTERM_CHECK_INTERVAL_S = 1.0
+
+
+def _synchronous_callbacks(conf: Conf) -> dict[str, Any]:
+    names = "error_cb", "stats_cb", "throttle_cb", "on_commit"
+    # The native producer checks the results of on_delivery, which runs for each record.
+    require_sync(conf.callbacks["on_delivery"], "on_delivery")
+    return conf.callbacks | {name: synchronous(conf.callbacks[name], name) for name in names}
 
 
 class Producer(_Producer):
@@ -26,7 +37,7 @@ class Producer(_Producer):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
-        cb = conf.callbacks
+        cb = self._adapt_callbacks(conf)
         self._open(
             conf.pairs,
             cb["on_delivery"],
@@ -38,6 +49,9 @@ class Producer(_Producer):
         _oauth.serve(conf, self)
         conf.announce("producer")
         _live.producers.add(self)
+
+    def _adapt_callbacks(self, conf: Conf) -> dict[str, Any]:
+        return _synchronous_callbacks(conf)
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
         """Returns the cluster's metadata, for all topics or for one."""
@@ -161,7 +175,7 @@ class Consumer(_Consumer):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
-        cb = conf.callbacks
+        cb = self._adapt_callbacks(conf)
         self._open(
             conf.pairs,
             cb["on_commit"],
@@ -178,22 +192,29 @@ class Consumer(_Consumer):
         conf.announce("consumer")
         _live.consumers.add(self)
 
+    def _adapt_callbacks(self, conf: Conf) -> dict[str, Any]:
+        return _synchronous_callbacks(conf)
+
     def __iter__(self) -> Iterator[Message]:
         """Yields messages until the consumer is closed.
 
-        Transient errors go to `error_cb` or the log. Other errors are raised.
+        Transient errors go to `error_cb` or the log. Other errors are raised. After SIGTERM, the
+        request for the next message raises SystemExit.
         """
         arrived = select.poll()
         arrived.register(self._event_fd(), select.POLLIN)
-        while True:
-            message = self._next_now()
-            if message is not None:
-                yield message
-            elif self._closed():
-                return
-            else:
-                # Not for ever: the log, statistics and other threads' close are looked for.
-                arrived.poll(1000)
+        with IteratorSigterm() as sigterm:
+            while True:
+                if sigterm.received:
+                    sigterm.exit()
+                message = self._next_now()
+                if message is not None:
+                    yield message
+                elif self._closed():
+                    return
+                else:
+                    # Not for ever: the log, statistics and other threads' close are looked for.
+                    arrived.poll(1000)
 
     def batches(
         self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1
@@ -204,10 +225,23 @@ class Consumer(_Consumer):
         record. Iteration ends after `timeout` seconds without a record (None: never).
 
         A batch counts as processed when you request the next one or call `commit()`. A batch that
-        is interrupted by an exception, a `break` or a crash is read again.
+        is interrupted by an exception, a `break` or a crash is read again. Without a `timeout`, the
+        first request after SIGTERM raises SystemExit.
         """
-        while (batch := self._next_batch(max_rows, timeout, linger)) is not None:
-            yield batch
+        if timeout is not None and timeout >= 0:
+            while (batch := self._next_batch(max_rows, timeout, linger)) is not None:
+                yield batch
+            return
+        with IteratorSigterm() as sigterm:
+            while True:
+                if sigterm.received:
+                    self._some_now()  # marks the last batch as processed
+                    sigterm.exit()
+                batch = self._next_batch(max_rows, _SIGTERM_CHECK_INTERVAL_S, linger)
+                if batch is not None:
+                    yield batch
+                elif self._closed():
+                    return
 
     def list_topics(self, topic: Optional[str] = None, timeout: float = -1) -> ClusterMetadata:
         """Returns the cluster's metadata, for all topics or for one."""

@@ -5,6 +5,7 @@ import os
 from contextlib import suppress
 from typing import Any, Callable, Dict, List, Mapping, Optional, Tuple
 
+from ._callbacks import refuse_generator
 from ._wellhead import KafkaError, KafkaException, __version__, _resolve_property
 
 #: Keys whose values are Python objects. The engine never sees them.
@@ -43,6 +44,7 @@ class Conf:
                 if name == "on_delivery":
                     raise KafkaException(KafkaError(KafkaError._INVALID_ARG, "on_delivery requires a callable object"))
                 raise TypeError(f"expected {name} property as a callable function")
+            refuse_generator(callback, name)
             self.callbacks[name] = callback
         topic = given.pop("default.topic.config", None)
         if topic is not None:

@@ -6,11 +6,13 @@ The methods are coroutines because serializers may be. The blocking store runs t
 import dataclasses
 import datetime
 import decimal
+import enum
 import json
 import uuid
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from ._callbacks import refuse_coroutine
 from ._serdes import awaited
 from .error import KeySerializationError, ValueDeserializationError, ValueSerializationError
 from .serialization import MessageField, SerializationContext
@@ -35,6 +37,10 @@ class EventCodec:
         self._key_serializer = key_serializer
         self._serializer = value_serializer or _FORMATS[format][0]
         self._deserializer = value_deserializer or _FORMATS[format][1]
+
+    def require_sync(self) -> None:
+        for serde in self._key_serializer, self._serializer, self._deserializer:
+            refuse_coroutine(serde, "a serializer or deserializer", "use AsyncEventStore")
 
     async def encode_key(self, key: Any) -> bytes:
         if self._key_serializer is not None:
@@ -89,6 +95,10 @@ def _to_json(event: Any, _context: SerializationContext) -> str:
 def _json_default(value: Any) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return dataclasses.asdict(value)
+    if hasattr(type(value), "model_fields"):
+        return value.model_dump(mode="json", by_alias=True)
+    if isinstance(value, enum.Enum):
+        return value.value
     if isinstance(value, (datetime.date, datetime.time)):
         return value.isoformat()
     if isinstance(value, (decimal.Decimal, uuid.UUID)):

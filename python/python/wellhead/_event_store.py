@@ -224,6 +224,7 @@ class EventStore(BaseEventStore):
         self.close()
 
     def _initialize(self) -> None:
+        self._codec.require_sync()
         at_once(self._open())
 
     async def _wait(self, operation: _Operation) -> Any:

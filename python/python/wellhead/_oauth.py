@@ -6,6 +6,7 @@ import time
 import weakref
 from typing import Any, Callable
 
+from ._callback_loop import CallbackLoop
 from ._conf import Conf
 
 #: After this part of its life a token is replaced.
@@ -22,6 +23,7 @@ def serve(conf: Conf, client: Any) -> None:
     mechanism = conf.get("sasl.mechanisms", "sasl.mechanism") or ""
     if fetch is None or mechanism.upper() != "OAUTHBEARER":
         return
+    fetch = CallbackLoop().for_value(fetch, "oauth_cb")
     log = conf.logger if conf.logger is not None else logging.getLogger("wellhead")
     config = conf.get("sasl.oauthbearer.config") or ""
     due = time.monotonic() + _renew(client, fetch, config, log)

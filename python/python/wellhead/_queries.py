@@ -9,6 +9,7 @@ from typing import Any
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._parameters import AsOf, Parameters, as_of_ms, encode
+from ._record_classes import to_builtin
 from ._wellhead import _QueryClient
 from .admin import AdminClient
 from .streams._frame import Frame
@@ -64,7 +65,7 @@ class QueryClient:
         `as_of` is as in `wellhead.table`. It reads the table's topic.
         """
         self._admin._check("QueryClient")
-        encoded = json.dumps(key, default=_key_value)
+        encoded = json.dumps(to_builtin(key), default=_key_value)
         message, rows = self._client.get(table, encoded, as_of_ms(as_of), timeout)
         if message:
             warnings.warn(message, RuntimeWarning, stacklevel=2)

@@ -10,6 +10,8 @@ import weakref
 from collections.abc import Awaitable
 from typing import Any, Callable, Coroutine, Dict, List, Optional, Tuple, TypeVar
 
+from ._callbacks import refuse_coroutine
+
 T = TypeVar("T")
 
 #: Seconds that a serializer waits for the id of the cluster, as long as Java's client.
@@ -49,6 +51,11 @@ class Serdes:
             self._builders.append((f"{name}.builder", self._conf.pop(f"{name}.builder", None)))
             if self.pair[-1] is not None and self._builders[-1][1] is not None:
                 raise ValueError(f"{name} and {name}.builder are both set: remove one of them")
+
+    def require_sync(self) -> None:
+        """Refuses async serializers, which a blocking client cannot await."""
+        for serde, (builder, _) in zip(self.pair, self._builders):
+            refuse_coroutine(serde, builder.removesuffix(".builder"))
 
     async def build(self) -> Dict[str, Any]:
         """Has the builders do their work, each with the whole configuration. Gives what none of

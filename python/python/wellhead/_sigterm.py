@@ -7,6 +7,7 @@ own handler decides for itself. A second SIGTERM terminates the process.
 
 import os
 import signal
+import sys
 import threading
 
 #: How long the body of a `for` loop may run after SIGTERM. Without a limit, an iterator that is
@@ -30,7 +31,7 @@ class Sigterm:
     def __enter__(self) -> "Sigterm":
         _active.append(self)
         if any(loop.received for loop in _active):
-            self.received = True
+            self._notify()
         elif self._on_main_thread and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
             signal.signal(signal.SIGTERM, _handle)
         return self
@@ -84,10 +85,13 @@ class IteratorSigterm(Sigterm):
             self._deadline.cancel()
             while _main_loops()[0] is not self or not all(x._drained for x in _main_loops()):
                 await asyncio.sleep(_POLL_INTERVAL_S)
-            raise SystemExit(0)
+            # Raised outside any task, it makes asyncio.run() cancel all of them and await their
+            # cleanup. From a task, it would be raised again during that cleanup.
+            asyncio.get_running_loop().call_soon(sys.exit, 0)
+            await asyncio.Event().wait()
 
     def _notify(self) -> None:
-        if self._on_main_thread:
+        if self._on_main_thread and not self.received:
             self.received = True
             self._deadline = threading.Timer(ITERATION_GRACE_S, _terminate)
             self._deadline.daemon = True

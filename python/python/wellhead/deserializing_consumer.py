@@ -2,6 +2,7 @@
 
 from typing import Any, Dict, Iterator, List, Optional
 
+from ._callbacks import sync_value
 from ._clients import Consumer
 from ._serdes import Serdes, at_once
 from ._wellhead import Message
@@ -18,6 +19,7 @@ class DeserializingConsumer(Consumer):
 
     def __init__(self, conf: Dict[str, Any]) -> None:
         self._serdes = Serdes("deserializer", conf)
+        self._serdes.require_sync()
         at_once(self._serdes.open(self, super().__init__, "set_cluster_id_resolver"))
         self._key_deserializer, self._value_deserializer = self._serdes.pair
 
@@ -54,13 +56,13 @@ def _deserialize(message: Message, key_deserializer: Any, value_deserializer: An
     key, value = message.key(), message.value()
     if key_deserializer is not None:
         try:
-            key = key_deserializer(key, ctx)
+            key = sync_value(key_deserializer(key, ctx), "key.deserializer")
         except Exception as e:
             raise KeyDeserializationError(e, message) from e
     ctx.field = MessageField.VALUE
     if value_deserializer is not None:
         try:
-            value = value_deserializer(value, ctx)
+            value = sync_value(value_deserializer(value, ctx), "value.deserializer")
         except Exception as e:
             raise ValueDeserializationError(e, message) from e
     message.set_key(key)

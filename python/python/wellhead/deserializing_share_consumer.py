@@ -18,6 +18,7 @@ class DeserializingShareConsumer(ShareConsumer):
 
     def __init__(self, conf: dict[str, Any]) -> None:
         self._serdes = Serdes("deserializer", conf)
+        self._serdes.require_sync()
         super().__init__(at_once(self._serdes.build()))
 
     def _prepare(self, messages: list[Message]) -> None:

@@ -17,6 +17,7 @@ class SerializingProducer(Producer):
 
     def __init__(self, conf: Dict[str, Any]) -> None:
         self._serdes = Serdes("serializer", conf)
+        self._serdes.require_sync()
         at_once(self._serdes.open(self, super().__init__, "set_cluster_id_resolver"))
         self._key_serializer, self._value_serializer = self._serdes.pair
 

@@ -4,6 +4,7 @@
 //! If a rebalance callback does not change the assignment itself, the default change is applied.
 
 use super::Consumer;
+use crate::callbacks;
 use crate::message::{Message, OwnedFields};
 use crate::wait::lock;
 use crate::{errors, log, types};
@@ -158,7 +159,10 @@ impl Consumer {
         };
         self.rebalance_handled.store(false, Ordering::Relaxed);
         let called = match callback {
-            Some(callback) => callback.call1(py, (slf, types::list(py, partitions)?)).map(|_| ()),
+            Some(callback) => {
+                let args = (slf, types::list(py, partitions)?);
+                callbacks::call(callback.bind(py), "a rebalance callback", args)
+            }
             None => Ok(()),
         };
         // The rebalance must complete even if the callback raised.

@@ -10,6 +10,7 @@ from concurrent.futures import Future
 from typing import Any, Dict, List, Optional, Set, Tuple, Type, TypeVar
 
 from .. import _live, _oauth
+from .._callbacks import USE_DEF, synchronous
 from .._conf import Conf, check_credentials
 from .._constants import (
     CONFIG_SOURCE_DEFAULT_CONFIG,
@@ -153,10 +154,11 @@ class AdminClient(_Security, _Queues):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         conf = Conf(args, kwargs)
-        self._error_cb = conf.callbacks["error_cb"]
-        self._throttle_cb = conf.callbacks["throttle_cb"]
+        self._error_cb = synchronous(conf.callbacks["error_cb"], "error_cb", USE_DEF)
+        self._throttle_cb = synchronous(conf.callbacks["throttle_cb"], "throttle_cb", USE_DEF)
         self._stats_every_s = conf.stats_interval_ms / 1000
-        self._stats_cb = conf.callbacks["stats_cb"] if self._stats_every_s > 0 else None
+        stats_cb = synchronous(conf.callbacks["stats_cb"], "stats_cb", USE_DEF)
+        self._stats_cb = stats_cb if self._stats_every_s > 0 else None
         self._stats_due = time.monotonic() + self._stats_every_s
         told = (self._error_cb, self._stats_cb, self._throttle_cb)
         self._tells = any(cb is not None for cb in told)

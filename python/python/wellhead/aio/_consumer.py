@@ -3,6 +3,7 @@ across an `await`, so that a call which is cancelled loses none, and one of a pa
 
 import asyncio
 import inspect
+from functools import partial
 from typing import (
     Any,
     AsyncIterator,
@@ -19,10 +20,13 @@ from typing import (
     overload,
 )
 
+from .._callbacks import complete, is_pending, refuse_generator
 from .._clients import Consumer, ConsumerGroupMetadata
+from .._conf import Conf
+from .._sigterm import IteratorSigterm
 from .._wellhead import Batch, Message, TopicPartition
 from ..admin._metadata import ClusterMetadata
-from ._watch import LOOK_S, Turns, Watch, awaited, in_thread
+from ._watch import LOOK_S, CallbackTasks, Turns, Watch, in_thread
 
 C = TypeVar("C", bound="AsyncConsumer")
 T = TypeVar("T")
@@ -34,8 +38,9 @@ _CLOSE_S = 30.0
 class _Border(Consumer):
     """The consumer of the border, with callbacks that may be coroutine functions."""
 
-    def _open(self, *args: Any, **kwargs: Any) -> None:
-        super()._open(*map(awaited, args), **{name: awaited(given) for name, given in kwargs.items()})
+    def _adapt_callbacks(self, conf: Conf) -> dict[str, Any]:
+        self.tasks = CallbackTasks()
+        return {name: self.tasks.wrap(callback, name) for name, callback in conf.callbacks.items()}
 
 
 class AsyncConsumer:
@@ -47,7 +52,7 @@ class AsyncConsumer:
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self._consumer: Consumer = _Border(*args, **kwargs)
+        self._consumer = _Border(*args, **kwargs)
         self._arrived = Watch(self._consumer._event_fd())
         self._turns = Turns()
         #: How many records poll() may still return before it looks whether the loop must get its turn.
@@ -80,24 +85,44 @@ class AsyncConsumer:
     async def _messages(self) -> AsyncIterator[Message]:
         """Every message until the consumer is closed. An error that passes by itself goes to `error_cb`, or to the log; others are raised."""
         loop, turns, following = asyncio.get_running_loop(), self._turns, self._consumer._next_now
-        while True:
-            if turns.due(loop):
-                await asyncio.sleep(0)
-            message = following()
-            if message is None:
-                message = await self._until(lambda over: following(), -1)
-            if message is None:
-                return
-            yield message
+        with IteratorSigterm(asyncio.current_task()) as sigterm:
+            while True:
+                if turns.due(loop):
+                    await asyncio.sleep(0)
+                if sigterm.received:
+                    await sigterm.exit_async()
+                message = following()
+                if message is None:
+                    message = await self._until(lambda over: following(), LOOK_S)
+                if message is not None:
+                    yield message
+                elif self._is_exhausted():
+                    return
 
     async def batches(self, max_rows: int = 32768, timeout: Optional[float] = None, linger: float = 0.1) -> AsyncIterator[Batch]:
         """Yields Arrow batches. See Consumer.batches()."""
         if max_rows < 1:
             raise ValueError("max_rows must be at least 1")
-        while await self._until(lambda over: self._consumer._some_now(), -1 if timeout is None else timeout):
-            batch = await self._until(lambda over: self._consumer._batch_now(max_rows, over), linger)
-            if batch is not None:
-                yield batch
+        has_records, take = self._consumer._some_now, partial(self._consumer._batch_now, max_rows)
+        if timeout is not None and timeout >= 0:
+            while await self._until(lambda over: has_records(), timeout):
+                if (batch := await self._until(take, linger)) is not None:
+                    yield batch
+            return
+        with IteratorSigterm(asyncio.current_task()) as sigterm:
+            while True:
+                # This also marks the last batch as processed.
+                ready = await self._until(lambda over: has_records(), LOOK_S)
+                if sigterm.received:
+                    await sigterm.exit_async()
+                if ready and (batch := await self._until(take, linger)) is not None:
+                    yield batch
+                elif self._is_exhausted():
+                    return
+
+    def _is_exhausted(self) -> bool:
+        """Whether no record can come: the consumer is closed, or this is its rebalance callback."""
+        return self._consumer._closed() or self._answering is asyncio.current_task()
 
     async def _until(self, look: Callable[[bool], Optional[T]], timeout: float) -> Optional[T]:
         """What `look` finds. It is told when the time is over, and takes what is there then. None: nothing, or the consumer was closed meanwhile."""
@@ -140,10 +165,11 @@ class AsyncConsumer:
     def _callback(self, callback: Optional[Callable[..., Any]], revoke: bool) -> Optional[Callable[..., Any]]:
         if callback is None or not callable(callback):
             return callback  # the border says what is wrong
+        refuse_generator(callback, "a rebalance callback")
 
         def called(_consumer: Any, partitions: List[TopicPartition]) -> None:
             said = callback(self, partitions)
-            if inspect.isawaitable(said):
+            if is_pending(said) or inspect.isawaitable(said):
                 self._consumer._defer()
                 self._answering = asyncio.ensure_future(self._answer(said, revoke, partitions))
 
@@ -151,7 +177,7 @@ class AsyncConsumer:
 
     async def _answer(self, said: Any, revoke: bool, partitions: List[TopicPartition]) -> None:
         try:
-            await said
+            await complete(said, "a rebalance callback")
         finally:
             self._consumer._answer(revoke, partitions)
 
@@ -281,6 +307,7 @@ class AsyncConsumer:
         if self._closing is None:
             self._closing = asyncio.ensure_future(self._close())
         await asyncio.shield(self._closing)
+        await self._consumer.tasks.join()
 
     async def _close(self) -> None:
         try:

@@ -2,20 +2,21 @@
 engine knows alone."""
 
 import asyncio
-import inspect
 import logging
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from threading import get_ident
 from typing import Any, AsyncIterator, Callable, Iterator, Mapping, Optional, Type, TypeVar
 
+from .._callbacks import refuse_generator
 from .._clients import Producer
+from .._conf import Conf
 from .._live import EXIT_FLUSH_S
 from .._transaction import STEP_MAX_S, Deadline, Step, rewinding, timed_out
 from .._wellhead import KafkaError, KafkaException, Message
 from ..admin._metadata import ClusterMetadata
 from ._consumer import AsyncConsumer
-from ._watch import Here, Turns, Watch, awaited, complain, in_loop, in_thread, spawn
+from ._watch import CallbackTasks, Here, Turns, Watch, complain, in_loop, in_thread
 
 P = TypeVar("P", bound="AsyncProducer")
 T = TypeVar("T")
@@ -24,8 +25,9 @@ T = TypeVar("T")
 class _Border(Producer):
     """The producer of the border, with callbacks that may be coroutine functions."""
 
-    def _open(self, *args: Any, **kwargs: Any) -> None:
-        super()._open(*map(awaited, args), **{name: awaited(given) for name, given in kwargs.items()})
+    def _adapt_callbacks(self, conf: Conf) -> dict[str, Any]:
+        self.tasks = CallbackTasks()
+        return {name: self.tasks.wrap(callback, name) for name, callback in conf.callbacks.items()}
 
 
 class AsyncProducer:
@@ -37,7 +39,7 @@ class AsyncProducer:
     """
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        self._producer: Producer = _Border(*args, **kwargs)
+        self._producer = _Border(*args, **kwargs)
         self._reports = Watch(self._producer._event_fd(), self._serve)
         self._turns = Turns()
         #: One entry for each `produce()` that is waiting for queue space.
@@ -101,6 +103,8 @@ class AsyncProducer:
     def _send(
         self, here: Here, topic: str, value: Any, key: Any, partition: int, timestamp: int, headers: Any, on_delivery: Optional[Callable[..., Any]]
     ) -> "asyncio.Future[Message]":
+        if on_delivery is not None:
+            refuse_generator(on_delivery, "on_delivery")
         future: "asyncio.Future[Message]" = here.loop.create_future()
         # No closure that posts itself on: it would be a cycle for each record.
         delivered = partial(self._delivered, here, future, on_delivery)
@@ -137,9 +141,7 @@ class AsyncProducer:
         # Else its loop has ended, and the callback is all that is left.
         if on_delivery is not None:
             try:
-                said = on_delivery(error, message)
-                if inspect.isawaitable(said):
-                    spawn(said)
+                self._producer.tasks.spawn(on_delivery(error, message), "on_delivery")
             except Exception as e:  # noqa: B902 - it concerns this record alone
                 complain(here.loop, e)
 
@@ -253,7 +255,7 @@ class AsyncProducer:
             delay = min(delay * 1.1, STEP_MAX_S)
 
     async def close(self, timeout: float = -1) -> None:
-        """Flushes and closes the producer.
+        """Flushes and closes the producer, and waits for its async callbacks.
 
         Records that are not delivered within `timeout` seconds (negative: message.timeout.ms) fail.
         """
@@ -264,6 +266,7 @@ class AsyncProducer:
             await self.flush(1)  # the reports of this
         while not self._producer._closed():  # a callback that raises interrupts it
             self._run(lambda: self._producer.close(0), True)
+        await self._producer.tasks.join()
 
     def __len__(self) -> int:
         return len(self._producer)

@@ -6,9 +6,12 @@ loop's own (`loop.time()`), which tests may set. One client may serve several lo
 
 import asyncio
 import inspect
+import logging
 import threading
 from threading import get_ident
 from typing import Any, Callable, Dict, Optional, Set, Tuple
+
+from .._callbacks import complete, is_pending
 
 Loop = asyncio.AbstractEventLoop
 
@@ -16,6 +19,8 @@ Loop = asyncio.AbstractEventLoop
 TURN_S = 0.005
 #: Seconds after which a consumer that waits looks for what the descriptor does not tell: statistics that are due, lines of the log.
 LOOK_S = 1.0
+#: How long closing a client waits for its async callbacks.
+CALLBACKS_JOIN_S = 30.0
 
 
 class Here:
@@ -137,36 +142,38 @@ def in_loop(loop: Loop, call: Callable[..., Any], *args: Any) -> bool:
     return True
 
 
-def awaited(given: Any) -> Any:
-    """What a client is opened with: a callback may be a coroutine function, and is wrapped so that it runs; all else stays."""
-    if isinstance(given, tuple):
-        return tuple(map(awaited, given))
-    if not callable(given):
-        return given
+class CallbackTasks:
+    """The tasks of a client's async callbacks. Their exceptions go to the loop's handler."""
 
-    def called(*args: Any) -> None:
-        said = given(*args)
-        if inspect.isawaitable(said):
-            spawn(said)
+    def __init__(self) -> None:
+        self._tasks: Set["asyncio.Task[None]"] = set()
 
-    return called
+    def wrap(self, callback: Any, name: str = "the callback") -> Any:
+        return None if callback is None else lambda *args: self.spawn(callback(*args), name)
+
+    def spawn(self, result: Any, name: str) -> None:
+        """Runs what a callback has returned, if that is unfinished work."""
+        if result is not None and (is_pending(result) or inspect.isawaitable(result)):
+            task = asyncio.ensure_future(complete(result, name))
+            self._tasks.add(task)
+            task.add_done_callback(self._finished)
+
+    async def join(self) -> None:
+        """Waits for the tasks of this loop, which `asyncio.run()` would cancel on its return."""
+        if asyncio.current_task() in self._tasks:
+            return  # Callbacks that close their client would wait for each other.
+        tasks = [t for t in list(self._tasks) if t.get_loop() is asyncio.get_running_loop()]
+        if tasks and (pending := (await asyncio.wait(tasks, timeout=CALLBACKS_JOIN_S))[1]):
+            text = "%d async callbacks are still running %g s after their client was closed"
+            logging.getLogger("wellhead").warning(text, len(pending), CALLBACKS_JOIN_S)
+
+    def _finished(self, task: "asyncio.Task[None]") -> None:
+        self._tasks.discard(task)
+        if not task.cancelled() and (error := task.exception()) is not None:
+            complain(task.get_loop(), error)
 
 
-#: Coroutines of callbacks that run; a loop alone would forget them.
-_running: "Set[asyncio.Future[Any]]" = set()
-
-
-def spawn(said: Any) -> None:
-    """Runs what a callback wants to have awaited. What it raises goes to the loop's exception handler."""
-    task = asyncio.ensure_future(said)
-    _running.add(task)
-    task.add_done_callback(_ended)
-
-
-def _ended(task: "asyncio.Future[Any]") -> None:
-    _running.discard(task)
-    if not task.cancelled() and (error := task.exception()) is not None:
-        complain(task.get_loop(), error)
+awaited = CallbackTasks().wrap
 
 
 def complain(loop: Loop, error: BaseException) -> None:

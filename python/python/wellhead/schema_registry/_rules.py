@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any, Callable, Dict, List, NamedTuple, Optional, Sequence, Set
 
+from .._callbacks import check_result, sync_value
 from ..serialization import MessageField, SerializationContext, SerializationError
 from ._fields import FieldContext, FieldType, Transform
 from ._model import RegisteredSchema, Rule, RuleKind, RuleMode, RulePhase, RuleSet, Schema
@@ -146,7 +147,7 @@ def by_kind(transform: Transform) -> Transform:
     """Where the rule is one that checks, what comes of a member says whether that is right."""
 
     def one(ctx: RuleContext, at: FieldContext, value: Any) -> Any:
-        result = transform(ctx, at, value)
+        result = sync_value(transform(ctx, at, value), "a field transform")
         if ctx.rule.kind == RuleKind.TRANSFORM:
             return result
         if not result:
@@ -319,7 +320,7 @@ class Runner(NamedTuple):
     def _one(self, executor: Any, at: RuleContext, message: Any, override: Any) -> Any:
         failed: Optional[Exception] = None
         try:
-            result = executor.transform(at, message)
+            result = sync_value(executor.transform(at, message), "a rule executor")
             if at.rule.kind == RuleKind.TRANSFORM:
                 message = result
             elif not result:
@@ -333,7 +334,8 @@ class Runner(NamedTuple):
         name = getattr(override, which, None) or getattr(at.rule, which) or ""
         if "," in name:  # one for each way
             name = name.split(",")[at.rule_mode in _BACKWARDS]
-        self._action(name or ("ERROR" if bad else "NONE")).run(at, message, failed)
+        action: Any = self._action(name or ("ERROR" if bad else "NONE"))
+        check_result(action.run(at, message, failed), "a rule action")
         return message
 
     def _action(self, name: str) -> RuleAction:

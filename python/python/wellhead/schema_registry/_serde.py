@@ -5,6 +5,7 @@ Owns the properties, the order of the steps, and what is asked of the registry o
 says how its schemas are read and its bytes are made. Each step is written once, see `_drive`."""
 
 import io
+from types import CoroutineType
 from typing import (
     Any,
     Callable,
@@ -19,6 +20,7 @@ from typing import (
     Union,
 )
 
+from .._callbacks import USE_DEF, refuse_coroutine
 from ..serialization import MessageField, SerializationContext, SerializationError
 from ._base import _Base
 from ._cache import ParsedSchemaCache
@@ -187,12 +189,15 @@ class Writer(Serde):
                 "to_dict(object, SerializationContext)->dict"
             )
         self._schema = schema
+        if not isinstance(self, Awaited):
+            refuse_coroutine(to_dict, "to_dict", "use an async serializer")
         self._to_dict = to_dict
         self._auto_register = self._flag("auto.register.schemas")
         self._normalize_schemas = self._flag("normalize.schemas")
         if self._use_latest_version and self._auto_register:
             raise ValueError("cannot enable both use.latest.version and auto.register.schemas")
         self._schema_id_serializer = self._function("schema.id.serializer")
+        refuse_coroutine(self._schema_id_serializer, "schema.id.serializer", USE_DEF)
         self.configure_validation_rules(self._options)
         self._plans: Dict[str, Plan] = {}
 
@@ -260,6 +265,8 @@ class Writer(Serde):
             subject = await self._subject(ctx, self._record_name(obj))
             plan = await self._plan(subject, ctx)
             value = obj if self._to_dict is None else self._to_dict(obj, ctx)
+            if type(value) is CoroutineType:
+                value = await value
             if plan.schema.rule_set is None and self._validation_rule_executor is None:
                 return self._framed(self._encode(plan, value), ctx, plan)
             return self._framed(self._ruled(plan, value, ctx, str(subject)), ctx, plan)
@@ -300,8 +307,11 @@ class Reader(Serde):
                 "from_dict(dict, SerializationContext) -> object"
             )
         self._schema = schema
+        if not isinstance(self, Awaited):
+            refuse_coroutine(from_dict, "from_dict", "use an async deserializer")
         self._from_dict = from_dict
         self._schema_id_deserializer = self._function("schema.id.deserializer")
+        refuse_coroutine(self._schema_id_deserializer, "schema.id.deserializer", USE_DEF)
         # What an id means never changes.
         self._writers: Dict[Any, Tuple[Schema, Any]] = {}
 
@@ -373,7 +383,8 @@ class Reader(Serde):
                 ctx, str(subject), RuleMode.READ, None, wanted, value, None, fields, data
             )
         self._check(wanted, reader, value)
-        return value if self._from_dict is None else self._from_dict(value, ctx)
+        value = value if self._from_dict is None else self._from_dict(value, ctx)
+        return await value if type(value) is CoroutineType else value
 
     def _check(self, schema: Optional[Schema], parsed: Any, value: Any) -> None:
         """Whether the object is what its schema says, where that is not known by now."""

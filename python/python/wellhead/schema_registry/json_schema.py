@@ -4,6 +4,7 @@
 
 from typing import Any, Callable, Dict, NamedTuple, Optional, Union
 
+from .._callbacks import USE_DEF, refuse_coroutine
 from ..serialization import DeserializerBuilder, SerializationError, SerializerBuilder
 from ._base import AsyncBaseDeserializer, AsyncBaseSerializer, BaseDeserializer, BaseSerializer
 from ._builders import Builds, BuildsAsync
@@ -112,6 +113,7 @@ class _JSONWriter(_JSON, Writer):
     ) -> None:
         schema = Schema(schema_str, "JSON") if isinstance(schema_str, str) else schema_str
         super().__init__(schema_registry_client, schema, to_dict, conf, rule_conf, rule_registry)
+        refuse_coroutine(json_encode, "json_encode", USE_DEF)
         self._json_encode: Callable[..., Any] = json_encode or _json_dumps
         self._validate = self._flag("validate")
         self._schema_name: Optional[str] = None
@@ -177,6 +179,7 @@ class _JSONReader(_JSON, Reader):
             if schema.references:
                 raise ValueError(missing + '"schema_str" is a Schema instance with references')
         super().__init__(schema_registry_client, schema, from_dict, conf, rule_conf, rule_registry)
+        refuse_coroutine(json_decode, "json_decode", USE_DEF)
         self._json_decode: Callable[..., Any] = json_decode or _json_loads
         self._validate = self._flag("validate")
         self._ready()

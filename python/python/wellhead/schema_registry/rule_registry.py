@@ -4,6 +4,7 @@ import threading
 from dataclasses import dataclass
 from typing import Dict, List, Optional
 
+from .._callbacks import USE_DEF, require_sync
 from ._fork import PerProcess
 from ._rules import RuleAction, RuleExecutor
 
@@ -30,6 +31,7 @@ class RuleRegistry:
         self._overrides: Dict[str, RuleOverride] = {}
 
     def register_executor(self, rule_executor: RuleExecutor) -> None:
+        require_sync(rule_executor.transform, "a rule executor's transform()", USE_DEF)
         with self._lock.own():
             self._executors[rule_executor.type()] = rule_executor
 
@@ -41,6 +43,7 @@ class RuleRegistry:
             return list(self._executors.values())
 
     def register_action(self, rule_action: RuleAction) -> None:
+        require_sync(rule_action.run, "a rule action's run()", USE_DEF)
         with self._lock.own():
             self._actions[rule_action.type()] = rule_action
 

@@ -4,19 +4,23 @@ import contextlib
 import json
 import os
 import sys
+import time as _time
 from collections.abc import Callable, Sequence
 from typing import Any, Dict, List, Mapping, NamedTuple, Optional, Tuple, Type, TypeVar, Union
 
 from .. import _live
 from .._broker import Broker, borrow, give_back, registry_of, resolve_bootstrap, same_cluster
+from .._callbacks import refuse_generator
 from .._conf import _text, resolve_paths
 from .._deprecated import warn_renamed
+from .._sigterm import Sigterm
 from .._told import DroppedRecords, left_out
 from .._wellhead import (
     KafkaError,
     KafkaException,
     _App,
     _configure_registry,
+    _Frame,
     _plan_describe,
     _plan_diff,
 )
@@ -32,6 +36,8 @@ from ._types import SchemaLike
 A = TypeVar("A", bound="App")
 F = TypeVar("F", bound=Callable[..., Any])
 R = TypeVar("R", bound=_Rows)
+
+_SIGTERM_CHECK_INTERVAL_S = 0.1
 
 
 class Diff(NamedTuple):
@@ -110,9 +116,10 @@ class App:
     ) -> Stream:
         """Reads a topic as a stream.
 
-        `schema`: the value's columns, as in `{"price": float, "at": "timestamp"}`. Other fields are
-            ignored. The formats "text", "raw", "int64", "int32" and "double" default to one column,
-            `value`. Without a schema, `topic` may also be a name defined in SQL.
+        `schema`: the value's columns, as in `{"price": float, "at": "timestamp"}`, or a dataclass,
+            pydantic model, TypedDict or NamedTuple. Other fields are ignored. The formats "text",
+            "raw", "int64", "int32" and "double" default to one column, `value`. Without a schema,
+            `topic` may also be a name defined in SQL.
         `key`: the columns of the record key, or one name for a text key. Types come from `schema`
             if it lists them. By default keys are not read.
         `time`: the event time column. Defaults to the record timestamp.
@@ -250,10 +257,12 @@ class App:
         `arrow`: call it once per batch, with a pyarrow array per argument, nulls included.
 
         `fn` must be deterministic, because a row is evaluated again when it is retracted or
-        reprocessed. An exception stops the application.
+        reprocessed. It may be async. An exception stops the application.
         """
         plan = self._plan
         signature = _udf.signature(fn, name, args, returns)
+        if not arrow and _Frame.type_parts(signature["returns"])[0] != "list":
+            refuse_generator(fn, signature["name"])
         if signature["name"] in plan.map:
             raise ValueError(f"there is already a function {signature['name']}: pass another name")
         plan.signatures.append(signature)
@@ -262,7 +271,7 @@ class App:
         except BaseException:
             plan.signatures.pop()
             raise
-        plan.map[signature["name"]] = _udf.callback(fn, signature["returns"], nulls, arrow)
+        plan.map[signature["name"]] = _udf.callback(fn, signature["returns"], nulls, arrow, plan.loop)
         return fn
 
     def _mine(self, name: str, rows: Any) -> None:
@@ -342,8 +351,13 @@ class App:
         cannot be opened.
         """
         if not self._ended:
+            if hasattr(sys, "ps1") and self.state != "failed":  # a cell that is run again
+                return self
             raise RuntimeError("the application has already been started")
-        self._take_over()
+        self._take_over(
+            ", and the new instance resumes from its last commit. An edited filter or function "
+            "applies only to new records: to compute everything again, call reset() before start()"
+        )
         address = self._address()
         try:
             config = [("application.id", self.application_id), ("bootstrap.servers", address)]
@@ -362,7 +376,7 @@ class App:
             return address
         return self._broker.bootstrap_servers
 
-    def _take_over(self) -> None:
+    def _take_over(self, consequence: str) -> None:
         """Who runs a notebook's cell again, or types it again, means the program that is there and
         not another member of its group."""
         if not hasattr(sys, "ps1"):
@@ -372,7 +386,7 @@ class App:
             if same and same_cluster(other._bootstrap, self._bootstrap):
                 print(
                     f"wellhead: {self.application_id!r} was already running in this session. It "
-                    "was stopped, and the new instance resumes from its last commit.",
+                    f"was stopped{consequence}.",
                     file=sys.stderr,
                 )
                 with contextlib.suppress(KafkaException):  # one that had failed
@@ -384,6 +398,9 @@ class App:
         return self._address()
 
     def _running(self) -> _App:
+        if self._plan.loop.is_current():
+            text = "an async function cannot call its own application, which is waiting for it"
+            raise KafkaException(KafkaError(KafkaError._STATE, text))
         if self._run is None:
             raise KafkaException(KafkaError(KafkaError._STATE, "the application has not been started: call start()"))
         return self._run
@@ -400,9 +417,19 @@ class App:
     def wait(self, timeout: Optional[float] = None) -> bool:
         """Returns True when the application stops, or False after `timeout` seconds.
 
-        Raises KafkaException if the application failed.
+        Raises KafkaException if the application failed. SIGTERM stops the application; a wait with
+        a timeout then raises SystemExit.
         """
-        return self._running().wait_ended(timeout)
+        deadline = float("inf") if timeout is None or timeout < 0 else _time.monotonic() + timeout
+        with Sigterm() as sigterm:
+            ended = False
+            while not (ended or sigterm.received) and (left := deadline - _time.monotonic()) > 0:
+                ended = self._running().wait_ended(min(left, _SIGTERM_CHECK_INTERVAL_S))
+            if sigterm.received:
+                self.stop(None)
+        if deadline != float("inf"):
+            sigterm.exit_if_received()
+        return ended or sigterm.received or self._running().wait_ended(0)
 
     def stop(self, timeout: Optional[float] = 30.0) -> None:
         """Commits, leaves the group and stops. Does nothing if already stopped or never started.
@@ -429,6 +456,7 @@ class App:
         """
         if not self._ended:
             raise RuntimeError("the application is running: call stop() before reset()")
+        self._take_over(" for the reset")
         address, broker = borrow(self._bootstrap)
         try:
             config = [("application.id", self.application_id), ("bootstrap.servers", address)]
@@ -441,11 +469,17 @@ class App:
         give_back(broker)
 
     def run(self) -> None:
-        """Runs the application until it stops or Ctrl-C. Raises KafkaException if it fails."""
-        self.start()
-        with contextlib.suppress(KeyboardInterrupt, KafkaException):
-            self.wait()
-        self.stop()  # says why it failed, if it did
+        """Runs the application until it stops. Raises KafkaException if it fails.
+
+        On Ctrl-C or SIGTERM it finishes the current batch, commits, leaves the group and returns.
+        """
+        with Sigterm():
+            self.start()
+            try:
+                with contextlib.suppress(KeyboardInterrupt):
+                    self.wait()
+            finally:
+                self.stop(None)
 
     def __enter__(self: A) -> A:
         if self._ended:
@@ -507,7 +541,7 @@ class App:
         return self.dropped_records(strict=strict, timeout=timeout)
 
     def table_view(self, table: _Rows, timeout: Optional[float] = 10.0) -> Frame:
-        """Returns this process's rows of a table, sorted by key. See `Table.frame`."""
+        """Returns the rows of a table, sorted by key. See `Table.frame`."""
         if table._app is not self:
             raise ValueError("the table belongs to another App")
         return Frame(self._running().table(table._node, timeout))

@@ -1,20 +1,20 @@
 """`TestDriver`: a program without a broker, for tests."""
 
 import datetime as _dt
-import decimal
 import json
 import struct
 from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Union
 
 from .._deprecated import warn_renamed
+from .._record_classes import to_builtin
 from .._told import DroppedRecords, left_out
 from .._wellhead import _TestDriver
 from ._app import App
 from ._formats import format_name
-from ._frame import Frame
+from ._frame import Frame, json_default
 from . import _find
 from ._stream import _Rows
-from ._times import Duration, bound_ms, is_moment, is_span, moment_ms, span_ms, time_ms
+from ._times import Duration, bound_ms, is_moment, is_span, moment_ms, time_ms
 
 _NUMBERS = {"int64": ">q", "int32": ">i", "double": ">d"}
 
@@ -50,9 +50,9 @@ class TestDriver:
     ) -> None:
         """Processes one record.
 
-        A dict, number or string is encoded in the source's format, bytes are used unchanged, and
-        None is a tombstone. `timestamp` is epoch milliseconds or a datetime, and defaults to that
-        of the previous record.
+        A dict, dataclass, model, number or string is encoded in the source's format, bytes are used
+        unchanged, and None is a tombstone. `timestamp` is epoch milliseconds or a datetime, and
+        defaults to that of the previous record.
         """
         self.pipe_all(topic, [(value, key, timestamp)], partition=partition)
 
@@ -62,7 +62,7 @@ class TestDriver:
         source: Dict[str, Any] = known[0] if known is not None else {"format": "json"}
         out = []
         for r in records:
-            value, key, timestamp = r if isinstance(r, tuple) else (r, None, None)
+            value, key, timestamp = r if _is_triple(r, source) else (r, None, None)
             if timestamp is not None:
                 self._last = time_ms(timestamp, "timestamp")
                 self._time = max(self._time, self._last)
@@ -152,16 +152,11 @@ class TestDriver:
         self._driver.restart(plan.json(), dict(plan.map), dict(plan.foreach), dict(plan.process))
 
 
-def _json_default(v: Any) -> Any:
-    if is_moment(v):
-        return moment_ms(v)
-    if is_span(v):
-        return span_ms(v)
-    if isinstance(v, decimal.Decimal):
-        return str(v)
-    if hasattr(v, "item"):
-        return v.item()  # numpy's numbers
-    raise TypeError(f"{v!r} is not JSON serializable")
+def _is_triple(record: Any, source: Mapping[str, Any]) -> bool:
+    """Whether it is (value, key, timestamp). A NamedTuple with the source's columns is a value."""
+    names = set(getattr(record, "_fields", ())) - {"value", "key", "timestamp"}
+    columns = (field["name"] for field in source.get("fields", ()))
+    return isinstance(record, tuple) and names.isdisjoint(columns)
 
 
 def _text(v: Any) -> bytes:
@@ -176,8 +171,10 @@ def _write(v: Any, format: Any, fields: Optional[Sequence[Mapping[str, str]]]) -
     if v is None or isinstance(v, bytes):
         return v
     name = format_name(format)
+    if name != "csv" or not isinstance(v, tuple):
+        v = to_builtin(v)
     if name == "json" or (name == "text" and isinstance(v, dict)):
-        return json.dumps(v, default=_json_default).encode()
+        return json.dumps(v, default=json_default).encode()
     if name == "text":
         return _text(v)
     if name in _NUMBERS:

@@ -3,7 +3,9 @@
 import datetime as _dt
 import difflib
 from decimal import Decimal
+from enum import Enum
 from typing import Any, Collection, Dict, Iterable, List, Optional, Tuple, Union
+from uuid import UUID
 
 from .._wellhead import _parse_expr
 from ._times import is_moment, is_span, moment_ms, ms, span_ms
@@ -41,6 +43,8 @@ def _literal(value: Any) -> _Json:
     if is_moment(value):
         at = moment_ms(value)
         return {"lit": "null" if at is None else {"timestamp": at}}
+    if isinstance(value, (Enum, UUID)):
+        return _literal(value.value if isinstance(value, Enum) else str(value))
     if hasattr(value, "item"):
         return _literal(value.item())  # numpy's numbers
     raise TypeError(

@@ -1,9 +1,11 @@
 """Keyed queries of tables: how keys are written, and pages."""
 
 import base64
+import decimal
 import json
 from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Optional, Tuple, Union
 
+from .._record_classes import to_builtin
 from ._frame import Frame
 from ._times import is_moment, moment_ms
 
@@ -17,6 +19,9 @@ Ask = Callable[[str], Frame]
 
 
 def _value(v: Any, type: str) -> Any:
+    v = to_builtin(v)
+    if isinstance(v, decimal.Decimal):
+        return format(v, "f")
     if is_moment(v):
         return moment_ms(v)
     if isinstance(v, (bytes, bytearray)):

@@ -1,17 +1,20 @@
 """`Frame`: rows as columns, as functions get them and as tables show them."""
 
+import base64
 import datetime as _dt
+import decimal
 import functools
 import json as _json
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
 from .. import _large
 from .._frames import with_index_columns
+from .._record_classes import is_record_class, to_builtin
 from .._text import printable, table_lines
 from .._wellhead import _Frame
 from ._polars import typed
-from ._times import datetime_of_ms, is_moment, moment_ms
-from ._types import Columns
+from ._times import datetime_of_ms, is_moment, is_span, moment_ms, span_ms
+from ._types import Columns, SchemaLike, fields
 
 
 class Column:
@@ -60,9 +63,9 @@ class Frame:
         self._native = native
 
     @staticmethod
-    def from_dict(columns: Dict[str, Any], schema: Dict[str, str]) -> "Frame":
+    def from_dict(columns: Dict[str, Any], schema: SchemaLike) -> "Frame":
         """Builds a frame from lists. Columns that are not in `schema` are ignored."""
-        return Frame(native(columns, list(schema.items())))
+        return Frame(native(columns, [(f["name"], f["type"]) for f in fields(schema)]))
 
     def __len__(self) -> int:
         return len(self._native)
@@ -103,7 +106,7 @@ class Frame:
         for name, value in columns.items():
             if name not in types:
                 raise KeyError(f"there is no column {name!r} among {', '.join(types)}")
-            wanted.append((name, _engine(value, types[name])))
+            wanted.append((name, _engine(to_builtin(value), types[name])))
         return Frame(self._native.find(wanted))
 
     def to_dict(self) -> Dict[str, List[Any]]:
@@ -223,11 +226,13 @@ def _engine(value: Any, type: str) -> Any:
     if type in ("timestamp", "date"):
         return moment_ms(value) if is_moment(value) else value
     if type == "json" and not isinstance(value, str):
-        return _json.dumps(value)
+        return _json.dumps(value, default=json_default)
     if type.startswith("list<") and not isinstance(value, (str, bytes)):
         inner = type[5:-1]
         if _converts(inner):
             return [_engine(v, inner) for v in value]
+    if type.startswith("struct<") and not isinstance(value, dict):
+        value = to_builtin(value)
     if isinstance(value, dict):
         return {k: _engine(v, _member_type(type, k)) for k, v in value.items()}
     return value
@@ -237,10 +242,34 @@ def native(given: Any, types: Columns) -> _Frame:
     """The engine's frame of what a function gave."""
     if isinstance(given, Frame):
         return given._native
-    if isinstance(given, dict):
-        by = dict(types)
-        given = {name: [_engine(v, by[name]) for v in values] if _converts(by.get(name)) else values for name, values in given.items()}
-    return _Frame.of(typed(with_index_columns(given)), types)
+    if isinstance(given, list) and all(is_record_class(type(r)) or type(r) is dict for r in given):
+        rows = to_builtin(given)
+        names = {name for row in rows for name in row} if rows else dict(types)
+        given = {name: [row.get(name) for row in rows] for name in names}
+    if not isinstance(given, dict):
+        return _Frame.of(typed(with_index_columns(given)), types)
+    return _Frame.of({n: _engine_column(given[n], t) for n, t in types if n in given}, types)
+
+
+def _engine_column(values: Any, type: str) -> Any:
+    return [_engine(value, type) for value in values] if _converts(type) else values
+
+
+def json_default(value: Any) -> Any:
+    """Encodes what JSON has no type for, as a source reads it."""
+    if is_moment(value):
+        return moment_ms(value)
+    if is_span(value):
+        return span_ms(value)
+    if isinstance(value, decimal.Decimal):
+        return str(value)
+    if isinstance(value, (bytes, bytearray)):
+        return base64.b64encode(value).decode()
+    if (builtin := to_builtin(value)) is not value:
+        return builtin
+    if hasattr(value, "item"):
+        return value.item()  # numpy's numbers
+    raise TypeError(f"{value!r} is not JSON serializable")
 
 
 def _converts(type: Optional[str]) -> bool:

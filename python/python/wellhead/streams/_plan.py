@@ -6,6 +6,7 @@ Each node is checked by the engine when it is added, so that a mistake is raised
 import json
 from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple
 
+from .._callback_loop import CallbackLoop
 from .._wellhead import _Frame, _plan_check, _plan_sql
 
 
@@ -39,6 +40,7 @@ class PlanBuilder:
         self.catalog: List[Dict[str, Any]] = []
         #: The signatures of the user's SQL functions. Their callbacks are in `map`.
         self.signatures: List[Dict[str, Any]] = []
+        self.loop = CallbackLoop()
         self.frozen = False
         #: Where the schema registry is.
         self.registry: Callable[[], Optional[str]] = lambda: None

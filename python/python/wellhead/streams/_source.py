@@ -4,10 +4,10 @@
 from typing import Any, Dict, Mapping, Optional, Sequence, Union
 
 from ._formats import ONE_COLUMN, FormatLike, Where, format_json, format_name, look_up, of_registry
-from ._types import SchemaLike, fields, type_name
+from ._types import SchemaLike, columns_of, fields, type_name
 
 #: The key's columns: a name (a text column), names, or a type for each name.
-KeyLike = Union[None, str, Sequence[str], Mapping[str, Any]]
+KeyLike = Union[None, str, Sequence[str], SchemaLike]
 
 
 def source_json(
@@ -20,6 +20,8 @@ def source_json(
     where: Where = lambda: None,
 ) -> Dict[str, Any]:
     """A source of the plan. `kind` is stream, table or global. `where` knows the registry."""
+    if isinstance(key, type):
+        key = columns_of(key)
     written = format_json(format)
     registered = of_registry(written, topic, "value", where)
     if registered is not None:
@@ -33,7 +35,7 @@ def source_json(
             example = '{"price": float, "at": "timestamp"}'
             raise ValueError(f"{topic}: the schema is missing; for example: {example}")
         schema = {"value": one}
-    values = dict(schema)
+    values = columns_of(schema)
     keys: Dict[str, Any] = {}
     if key_format is not None:
         key_format = format_json(key_format, "key_format")

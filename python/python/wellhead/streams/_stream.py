@@ -110,12 +110,14 @@ class _Rows:
     def foreach(self: R, fn: Callable[[Frame], Any], name: Optional[str] = None) -> R:
         """Calls `fn(frame)` for each batch, and passes the rows on unchanged.
 
-        The call blocks the application's thread. An exception stops the application.
+        `fn` may be async. The application waits for each call, and commits only the batches whose
+        call has finished. An exception stops the application.
         """
         plan = self._app._plan
+        run = plan.loop.for_effect(fn, "the function of foreach()")
 
         def called(frame: _Frame) -> None:
-            fn(Frame(frame))
+            run(Frame(frame))
 
         plan.open()
         function = plan.function(plan.foreach, fn, called)
@@ -263,11 +265,12 @@ class Stream(_Rows):
         return self.with_columns(**column).explode(next(iter(column)))
 
     def map_batches(self, fn: Callable[[Frame], Any], schema: SchemaLike) -> "Stream":
-        """Replaces each batch with the result of `fn(frame)`, called on the application's thread.
+        """Replaces each batch with the result of `fn(frame)`, which may be async.
 
-        `fn` returns a dict of lists, a `Frame`, or a pyarrow, Polars or pandas table with the value
-        columns in `schema`. Other columns are ignored. If it changes the number of rows, it must
-        also return the key columns and `_timestamp`. JSON columns are passed as strings.
+        `fn` returns the value columns in `schema`: as a dict of lists, a list of dicts, dataclasses
+        or models, a `Frame`, or a pyarrow, Polars or pandas table. Other columns are ignored. If it
+        changes the number of rows, it must also return the key columns and `_timestamp`. JSON
+        columns are passed as strings.
 
         `fn` must be stateless, because batches can be reprocessed after a crash. An exception stops
         the application, and is reported by `App.stop()`, `App.wait()` and `App.error`.
@@ -279,9 +282,10 @@ class Stream(_Rows):
         declared = {n for n, _ in types}
         types += [(n, t) for n, t in self._shape.columns[: self._shape.key_len] if n not in declared]
         types.append(("_timestamp", "timestamp"))
+        run = plan.loop.for_value(fn, "the function of map_batches()")
 
         def called(frame: _Frame) -> _Frame:
-            return native(fn(Frame(frame)), types)
+            return native(run(Frame(frame)), types)
 
         function = plan.function(plan.map, fn, called)
         return Stream(self._app, self._push({"map": {"function": function, "fields": columns}}))
@@ -294,7 +298,7 @@ class Stream(_Rows):
         timers: Optional[Callable[[Frame, str, State], Any]] = None,
         name: Optional[str] = None,
     ) -> "Stream":
-        """Calls the stateful processor `fn(frame, state)` for each batch.
+        """Calls the stateful processor `fn(frame, state)`, which may be async, for each batch.
 
         `fn` returns rows as in `map_batches`, or None. `state` stores bytes and sets timers per
         key; see `State`. Rows are repartitioned by key first, and `name` names the changelog.
@@ -310,7 +314,9 @@ class Stream(_Rows):
         declared = {n for n, _ in types}
         types += [(n, t) for n, t in self._shape.columns[: self._shape.key_len] if n not in declared]
         types.append(("_timestamp", "timestamp"))
-        function = plan.function(plan.process, fn, _process.called(fn, timers, types))
+        run = plan.loop.for_value(fn, "the function of process()")
+        timers = None if timers is None else plan.loop.for_value(timers, "timers")
+        function = plan.function(plan.process, fn, _process.called(run, timers, types))
         return Stream(self._app, self._push({"process": {"function": function, "fields": columns}}, name=name))
 
     def over(
@@ -468,7 +474,9 @@ class _Kept(_Rows):
     """
 
     def frame(self, timeout: Optional[float] = 10.0) -> Frame:
-        """Returns this process's rows of the table, sorted by key (an interactive query).
+        """Returns the rows of the table, sorted by key (an interactive query).
+
+        With several processes, it has only this one's rows unless the app has `query_scope="all"`.
 
         Waits up to `timeout` seconds for the current batch to finish. A derived table (a filter,
         projection or table join) is computed on demand. Raises KafkaException if the application is

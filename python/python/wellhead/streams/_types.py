@@ -2,8 +2,14 @@
 
 import datetime as _dt
 import decimal
+import enum
+import types
 import typing
+import uuid
+from collections import abc
 from typing import Any, Dict, List, Mapping, Tuple, Union
+
+from .._record_classes import annotations_of, is_record_class, pydantic_base_type
 
 
 class Type(str):
@@ -24,9 +30,9 @@ class Type(str):
         return Type(f"list<{type_name(item)}>")
 
     @staticmethod
-    def struct_of(members: Mapping[str, Any]) -> "Type":
+    def struct_of(members: "SchemaLike") -> "Type":
         """A struct with these field types. In a schema, a plain mapping means the same."""
-        quoted = {name.replace('"', '""'): type_name(t) for name, t in members.items()}
+        quoted = {name.replace('"', '""'): type_name(t) for name, t in columns_of(members).items()}
         return Type("struct<" + ", ".join(f'"{name}": {t}' for name, t in quoted.items()) + ">")
 
     @staticmethod
@@ -38,8 +44,8 @@ class Type(str):
 Type.BOOL, Type.INT, Type.FLOAT, Type.STRING = Type("bool"), Type("int"), Type("float"), Type("string")
 Type.BYTES, Type.TIMESTAMP, Type.JSON = Type("bytes"), Type("timestamp"), Type("json")
 
-#: What a schema is: a type for each column.
-SchemaLike = Mapping[str, Any]
+#: A type for each column, or a dataclass, pydantic model, TypedDict or NamedTuple.
+SchemaLike = Union[Mapping[str, Any], type]
 
 _PYTHON: Dict[Any, Type] = {
     bool: Type.BOOL,
@@ -49,40 +55,105 @@ _PYTHON: Dict[Any, Type] = {
     bytes: Type.BYTES,
     _dt.datetime: Type.TIMESTAMP,
     decimal.Decimal: Type("decimal"),
+    _dt.date: Type.TIMESTAMP,
+    _dt.time: Type.STRING,
+    uuid.UUID: Type.STRING,
     dict: Type.JSON,
     Any: Type.JSON,
 }
+_LISTS = (list, set, frozenset, abc.Sequence, abc.MutableSequence, abc.Set)
 
 
-def type_name(t: Any) -> str:
-    """The engine's name of a type: of a Python type, a text or a `Type`. What a text means the engine says."""
+def type_name(t: Any, enclosing: tuple[type, ...] = ()) -> str:
+    """The engine's name for an annotation or a `Type`. The engine validates a text.
+
+    `enclosing` has the record classes that contain `t`.
+    """
     if isinstance(t, str):
         return str(t)
     if isinstance(t, Mapping):
         return str(Type.struct_of(t))
-    known = _PYTHON.get(t)
-    if known is not None:
-        return str(known)
-    origin = typing.get_origin(t)
-    if origin in (list, typing.List):
-        (item,) = typing.get_args(t) or (Any,)
-        return f"list<{type_name(item)}>"
-    if origin is dict:
-        return str(Type.JSON)
-    if origin is Union:
-        items = [a for a in typing.get_args(t) if a is not type(None)]
-        if len(items) == 1:
-            return type_name(items[0])  # every column may be null
-    if t is list:
+    if (origin := typing.get_origin(t)) is not None:
+        return _generic_type_name(origin, typing.get_args(t), enclosing)
+    if t in enclosing:
+        return str(Type.JSON)  # A struct cannot be recursive.
+    if is_record_class(t):
+        return str(Type.struct_of(_record_columns(t, enclosing)))
+    if isinstance(t, enum.EnumMeta):
+        return _common_type([type(member.value) for member in list[Any](t)], enclosing)
+    if t in (*_LISTS, tuple):
         return "list<json>"
+    for base in getattr(t, "__mro__", [t]):
+        if isinstance(base, abc.Hashable) and base in _PYTHON:
+            return str(_PYTHON[base])
+    # A NewType, a `type` statement, or a type of pydantic.
+    alias = getattr(t, "__supertype__", None) or getattr(t, "__value__", None)
+    if alias := alias or pydantic_base_type(t):
+        return type_name(alias, (*enclosing, t))
     raise TypeError(
         f"{t!r} is not a column type: expected bool, int, float, Decimal, str, bytes, datetime, "
-        "dict (for JSON) or list[...]"
+        "UUID, an enum, a dataclass, dict (for JSON) or list[...]"
     )
 
 
+def _generic_type_name(origin: Any, args: tuple[Any, ...], enclosing: tuple[type, ...]) -> str:
+    if origin is typing.Annotated:
+        declared = [str(extra) for extra in args[1:] if isinstance(extra, Type)]
+        name = declared[-1] if declared else type_name(args[0], enclosing)
+        return _decimal_type(args[1:]) if name == "decimal" else name
+    if origin in (Union, types.UnionType):
+        return _common_type(args, enclosing)
+    if origin is typing.Literal:
+        return _common_type([type(value) for value in args], enclosing)
+    if origin in (*_LISTS, tuple):
+        return f"list<{_common_type([a for a in args if a is not ...], enclosing)}>"
+    if origin in (abc.Mapping, abc.MutableMapping):
+        return str(Type.JSON)
+    if getattr(origin, "_name", None) in ("Required", "NotRequired", "ReadOnly", "Final"):
+        return type_name(args[0], enclosing)
+    return type_name(origin, enclosing)
+
+
+def _common_type(alternatives: abc.Iterable[Any], enclosing: tuple[type, ...]) -> str:
+    """The type that holds all alternatives. Every column may be null."""
+    names = {type_name(t, enclosing) for t in alternatives if t is not type(None)}
+    if names == {"int", "float"}:
+        return "float"
+    return names.pop() if len(names) == 1 else str(Type.JSON)
+
+
+def _decimal_type(constraints: abc.Iterable[Any]) -> str:
+    """Applies pydantic's `max_digits` and `decimal_places`."""
+    for constraint in constraints:
+        if (scale := getattr(constraint, "decimal_places", None)) is not None:
+            return f"decimal({getattr(constraint, 'max_digits', None) or 38},{scale})"
+    return "decimal"
+
+
+def _record_columns(cls: Any, enclosing: tuple[type, ...]) -> Dict[str, Any]:
+    columns = {}
+    for name, annotation in annotations_of(cls).items():
+        try:
+            columns[name] = type_name(annotation, (*enclosing, cls))
+        except TypeError as e:
+            raise TypeError(f"{cls.__name__}.{name}: {e}") from None
+    return columns
+
+
+def columns_of(schema: SchemaLike) -> Dict[str, Any]:
+    """The type of each column of a mapping or a record class."""
+    if is_record_class(schema):
+        return _record_columns(schema, ())
+    if isinstance(schema, type) or is_record_class(type(schema)):
+        raise TypeError(
+            f"{schema!r} is not a schema: expected a dict of column types, or the class of a "
+            "dataclass, pydantic 2 model, TypedDict or NamedTuple"
+        )
+    return dict(schema)
+
+
 def fields(schema: SchemaLike) -> List[Dict[str, str]]:
-    return [{"name": str(name), "type": type_name(t)} for name, t in dict(schema).items()]
+    return [{"name": str(name), "type": type_name(t)} for name, t in columns_of(schema).items()]
 
 
 Columns = List[Tuple[str, str]]

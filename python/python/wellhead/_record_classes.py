@@ -1,0 +1,78 @@
+"""Reads record classes: dataclasses, pydantic 2 models, TypedDicts and NamedTuples.
+
+pydantic is recognized by its attributes, and never imported.
+"""
+
+import dataclasses
+import datetime
+import enum
+import sys
+import typing
+import uuid
+from typing import Annotated, Any
+
+
+def is_record_class(cls: Any) -> bool:
+    return isinstance(cls, type) and (
+        dataclasses.is_dataclass(cls)
+        or hasattr(cls, "model_fields")
+        or hasattr(cls, "__required_keys__")
+        or (issubclass(cls, tuple) and hasattr(cls, "_fields"))
+    )
+
+
+def annotations_of(cls: Any) -> dict[str, Any]:
+    """The annotation of each field, by column name."""
+    if hasattr(cls, "model_fields"):
+        cls.model_rebuild(raise_errors=False)  # resolves forward references
+        return {
+            _column_name(name, field): Annotated[(field.annotation, None, *field.metadata)]
+            for name, field in cls.model_fields.items()
+        }
+    try:
+        nested = {name: v for name, v in vars(cls).items() if isinstance(v, type)}
+        hints = typing.get_type_hints(cls, None, {cls.__name__: cls, **nested}, include_extras=True)
+    except NameError as e:
+        raise TypeError(
+            f"cannot resolve the annotations of {cls.__name__}: {e}. Define or import that type "
+            "at the top level of the module"
+        ) from e
+    if dataclasses.is_dataclass(cls):
+        return {field.name: hints[field.name] for field in dataclasses.fields(cls)}
+    if not hints:
+        raise TypeError(f"{cls.__name__} has no annotated fields, so it cannot be a schema")
+    return hints
+
+
+def to_builtin(value: Any) -> Any:
+    """Replaces records with dicts, and enums, UUIDs and the like with their column values."""
+    cls: Any = type(value)
+    if isinstance(value, enum.Enum):
+        return to_builtin(value.value)
+    if isinstance(value, (uuid.UUID, datetime.time)) or cls.__module__ == "pydantic.networks":
+        return str(value)
+    if hasattr(cls, "model_fields"):
+        value = {_column_name(n, field): getattr(value, n) for n, field in cls.model_fields.items()}
+    elif dataclasses.is_dataclass(cls):
+        value = {field.name: getattr(value, field.name) for field in dataclasses.fields(cls)}
+    elif is_record_class(cls):
+        value = value._asdict()
+    if isinstance(value, dict):
+        return {to_builtin(k): to_builtin(v) for k, v in value.items()}
+    if isinstance(value, (list, tuple, set, frozenset)):
+        return [to_builtin(item) for item in value]
+    return value
+
+
+def pydantic_base_type(cls: Any) -> type | None:
+    """The plain type behind one of pydantic's, such as AwareDatetime or HttpUrl."""
+    if "pydantic" not in sys.modules or not hasattr(cls, "__get_pydantic_core_schema__"):
+        return None
+    schema = sys.modules["pydantic"].TypeAdapter(cls).json_schema()
+    if schema.get("format") in ("date", "date-time"):
+        return datetime.datetime
+    return {"string": str, "integer": int, "number": float}.get(schema.get("type"), dict)
+
+
+def _column_name(name: str, field: Any) -> str:
+    return field.validation_alias if isinstance(field.validation_alias, str) else name

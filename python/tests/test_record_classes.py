@@ -1,0 +1,111 @@
+"""Dataclasses, pydantic models, TypedDicts and NamedTuples as schemas."""
+
+import dataclasses
+import enum
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from typing import Annotated, Any, ClassVar, Literal, NamedTuple, NewType, Optional
+from uuid import UUID
+
+import pyarrow
+import pydantic
+import pytest
+from typing_extensions import NotRequired, TypedDict
+
+import wellhead
+from wellhead.streams import App, Frame, TestDriver, Type, col
+
+AT, ID = datetime(2024, 1, 2, tzinfo=timezone.utc), UUID(int=7)
+Status = enum.Enum("Status", {"PAID": "paid"})
+
+
+@dataclasses.dataclass
+class Line:
+    sku: "UUID"
+    at: Optional[datetime]
+    unit: ClassVar[str] = "kg"
+
+
+FIELDS = dict(id=UUID, at=datetime, price=Decimal, status=Status, note=str | None, lines=list[Line])
+VALUES = dict(zip(FIELDS, [ID, AT, Decimal("9.5"), Status.PAID, None, [Line(ID, AT)]]))
+ROW = {**VALUES, "id": str(ID), "status": "paid", "lines": [{"sku": str(ID), "at": AT}]}
+Model = pydantic.create_model("Model", **FIELDS)
+CLASSES = [
+    dataclasses.make_dataclass("Data", FIELDS.items()),
+    Model,
+    TypedDict("Typed", FIELDS),
+    NamedTuple("Named", list(FIELDS.items())),
+]
+
+
+def schema_of(cls: Any) -> dict[str, str]:
+    return App("a").stream("in", cls).schema
+
+
+@pytest.mark.parametrize("cls", CLASSES)
+def test_round_trip(cls: Any) -> None:
+    app, order = App("orders"), cls(**VALUES)
+    columns = {name: [value] for name, value in VALUES.items()}
+    source = app.stream("in", cls, key="k", strict=True).filter(col("status") == Status.PAID)
+    mapped = source.map_batches(lambda _: [order], cls)
+    processed = source.process(lambda *_: columns, cls)
+    tables = [rows.select_key("id").to_table() for rows in (source, mapped, processed)]
+    driver = TestDriver(app)
+    driver.pipe("in", order, key="k", timestamp=AT)
+    for table in tables:
+        assert driver.get(table, ID) == {**ROW, "_timestamp": AT}
+    assert Frame.from_dict(columns, cls).to_pylist() == [ROW]
+    assert app.table("t", cls, key=Line).key == ["sku", "at"]
+    assert app.global_table("g", cls, key="id").columns == list(FIELDS)
+
+
+def test_pydantic_json_is_read_back(broker: Any, topic: str) -> None:
+    with wellhead.EventStore(topic, broker) as store:
+        store.append("k", [Model(**VALUES)], expected=wellhead.NEW)
+    table = wellhead.table(topic, Model, bootstrap=broker, strict=True)
+    (row,) = pyarrow.table(table).drop_columns("lines").to_pylist()
+    assert Model(**row, lines=VALUES["lines"]) == Model(**VALUES)
+
+
+def test_annotations() -> None:
+    class Node(pydantic.BaseModel):
+        user_id: int = pydantic.Field(alias="userId")
+        price: Decimal = pydantic.Field(max_digits=10, decimal_places=2)
+        seen: pydantic.AwareDatetime
+        url: pydantic.HttpUrl
+        children: list["Node"]
+
+    assert schema_of(Node) == dict(
+        userId="int", price="decimal(10,2)", seen="timestamp", url="string", children="list<json>"
+    )
+    for annotation, expected in [
+        (NotRequired[date], "timestamp"),
+        (Annotated[Decimal, Type("decimal(5,1)")], "decimal(5,1)"),
+        (Annotated[int, "a comment"], "int"),
+        (Literal["a", None], "string"),
+        (enum.IntEnum("Level", "LOW"), "int"),
+        (NewType("Id", int), "int"),
+        (int | float, "float"),
+        (int | str, "json"),
+        (tuple[int, ...], "list<int>"),
+        (set[str], "list<string>"),
+        (dict[str, Line], "json"),
+    ]:
+        assert schema_of(TypedDict("T", {"c": annotation})) == {"c": expected}
+
+
+def test_errors_name_the_field() -> None:
+    for schema, error in [
+        (TypedDict("T", {"c": complex}), "T.c: .* is not a column type"),
+        (dataclasses.make_dataclass("T", [("c", "Missing")]), "annotations of T: name 'Missing'"),
+        (Line(ID, AT), "is not a schema"),
+        (int, "is not a schema"),
+    ]:
+        with pytest.raises(TypeError, match=error):
+            schema_of(schema)
+
+    def is_paid(status: Status | None) -> bool:
+        return status is Status.PAID
+
+    with pytest.raises(TypeError, match="a plain string, not a Status"):
+        App("a").register_function(is_paid)
