@@ -106,6 +106,7 @@ impl Batch {
     fn __len__(&self) -> usize {
         self.rows
     }
+    /// The number of rows, one per record.
     #[getter]
     fn num_rows(&self) -> usize {
         self.rows

@@ -425,6 +425,7 @@ impl Consumer {
             .pause(&types::partitions(partitions)?)
             .map_err(|e| errors::raise_with(&e, "Failed to pause partitions"))
     }
+    /// Resumes fetching from paused partitions.
     fn resume(&self, partitions: &Bound<'_, PyAny>) -> PyResult<()> {
         self.engine()?
             .resume(&types::partitions(partitions)?)

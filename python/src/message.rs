@@ -205,24 +205,28 @@ impl Message {
             delivery_count: delivery_count.filter(|n| *n > 0),
         }));
     }
+    /// The topic name.
     fn topic<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyAny>> {
         match &self.body {
             MessageBody::Fetched { set, .. } => Some(PyString::new(py, &set.topic).into_any()),
             MessageBody::Owned(o) => o.topic.as_ref().map(|t| t.bind(py).clone()),
         }
     }
+    /// The partition, or None if it is unknown.
     fn partition(&self) -> Option<i32> {
         match &self.body {
             MessageBody::Fetched { set, .. } => Some(set.partition),
             MessageBody::Owned(o) => o.partition,
         }
     }
+    /// The offset, or None if it is unknown.
     pub fn offset(&self) -> PyResult<Option<i64>> {
         match &self.body {
             MessageBody::Fetched { set, index } => Ok(Some(Self::record(set, *index)?.offset)),
             MessageBody::Owned(o) => Ok(o.offset),
         }
     }
+    /// The key, or None.
     fn key<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
             MessageBody::Fetched { set, index } => {
@@ -231,6 +235,7 @@ impl Message {
             MessageBody::Owned(o) => Ok(o.key.as_ref().map(|k| k.bind(py).clone())),
         }
     }
+    /// The value, or None for a tombstone.
     fn value<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         match &self.body {
             MessageBody::Fetched { set, index } => {
@@ -256,6 +261,7 @@ impl Message {
             MessageBody::Owned(o) => Ok(o.headers.as_ref().map(|h| h.bind(py).clone())),
         }
     }
+    /// The `KafkaError` that this message reports, or None.
     pub fn error<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyAny>> {
         match &self.body {
             MessageBody::Fetched { .. } => None,
@@ -279,34 +285,41 @@ impl Message {
             MessageBody::Owned(o) => o.latency,
         }
     }
+    /// The leader epoch of the record's batch, or None.
     fn leader_epoch(&self) -> Option<i32> {
         match &self.body {
             MessageBody::Fetched { set, .. } => (set.leader_epoch >= 0).then_some(set.leader_epoch),
             MessageBody::Owned(o) => o.leader_epoch,
         }
     }
+    /// The number of this delivery attempt in a share group, or None.
     fn delivery_count(&self) -> Option<i16> {
         match &self.body {
             MessageBody::Fetched { .. } => self.delivery.as_ref().map(|d| d.count),
             MessageBody::Owned(o) => o.delivery_count,
         }
     }
+    /// Replaces the topic of this object.
     fn set_topic(&mut self, py: Python<'_>, topic: Py<PyAny>) -> PyResult<()> {
         self.owned(py)?.topic = not_none(py, topic);
         Ok(())
     }
+    /// Replaces the headers of this object.
     fn set_headers(&mut self, py: Python<'_>, headers: Py<PyAny>) -> PyResult<()> {
         self.owned(py)?.headers = not_none(py, headers);
         Ok(())
     }
+    /// Replaces the key of this object.
     fn set_key(&mut self, py: Python<'_>, key: Py<PyAny>) -> PyResult<()> {
         self.owned(py)?.key = not_none(py, key);
         Ok(())
     }
+    /// Replaces the value of this object.
     fn set_value(&mut self, py: Python<'_>, value: Py<PyAny>) -> PyResult<()> {
         self.owned(py)?.value = not_none(py, value);
         Ok(())
     }
+    /// Replaces the error of this object.
     fn set_error(&mut self, py: Python<'_>, error: Py<PyAny>) -> PyResult<()> {
         self.owned(py)?.error = not_none(py, error);
         Ok(())

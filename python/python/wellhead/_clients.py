@@ -58,6 +58,7 @@ class Producer(_Producer):
         return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
+        """Returns the cluster's ID."""
         return self._metadata(None, timeout)[0] or ""
 
     def set_sasl_credentials(self, username: str, password: str) -> None:
@@ -248,6 +249,7 @@ class Consumer(_Consumer):
         return cluster(self._metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
+        """Returns the cluster's ID."""
         return self._metadata(None, timeout)[0] or ""
 
     def consumer_group_metadata(self) -> Optional[ConsumerGroupMetadata]:

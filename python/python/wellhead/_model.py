@@ -27,6 +27,8 @@ class OrderedEnum(Enum):
 
 
 class ConsumerGroupState(OrderedEnum):
+    """The state of a group at its coordinator."""
+
     UNKNOWN = _c.CONSUMER_GROUP_STATE_UNKNOWN
     #: As older versions of confluent-kafka spelt it.
     UNKOWN = UNKNOWN
@@ -43,6 +45,8 @@ class ConsumerGroupState(OrderedEnum):
 
 
 class ConsumerGroupType(OrderedEnum):
+    """The protocol of a group."""
+
     UNKNOWN = _c.CONSUMER_GROUP_TYPE_UNKNOWN
     CONSUMER = _c.CONSUMER_GROUP_TYPE_CONSUMER
     CLASSIC = _c.CONSUMER_GROUP_TYPE_CLASSIC
@@ -51,6 +55,7 @@ class ConsumerGroupType(OrderedEnum):
 
     @classmethod
     def named(cls, name: str) -> "ConsumerGroupType":
+        """Returns the type for its name in Kafka's protocol."""
         return cls.__members__.get(name.upper(), cls.UNKNOWN)
 
 
@@ -66,16 +71,22 @@ _STATES = {
 
 
 class IsolationLevel(OrderedEnum):
+    """Whether a read includes the records of open and aborted transactions."""
+
     READ_UNCOMMITTED = _c.ISOLATION_LEVEL_READ_UNCOMMITTED
     READ_COMMITTED = _c.ISOLATION_LEVEL_READ_COMMITTED
 
 
 class ElectionType(OrderedEnum):
+    """The kind of leader election for `elect_leaders()`."""
+
     PREFERRED = _c.ELECTION_TYPE_PREFERRED
     UNCLEAN = _c.ELECTION_TYPE_UNCLEAN
 
 
 class AcknowledgeType(IntEnum):
+    """What a share consumer reports about a message."""
+
     ACCEPT = _c.SHARE_ACKNOWLEDGE_TYPE_ACCEPT
     RELEASE = _c.SHARE_ACKNOWLEDGE_TYPE_RELEASE
     REJECT = _c.SHARE_ACKNOWLEDGE_TYPE_REJECT
@@ -105,9 +116,11 @@ class Uuid:
         self._bits = (most_significant_bits, least_significant_bits)
 
     def get_most_significant_bits(self) -> int:
+        """Returns the upper 64 bits."""
         return self._bits[0]
 
     def get_least_significant_bits(self) -> int:
+        """Returns the lower 64 bits."""
         return self._bits[1]
 
     def __str__(self) -> str:
@@ -134,11 +147,15 @@ class ConsumerGroupTopicPartitions:
 
 
 class TopicCollection:
+    """The topic names for `describe_topics()`."""
+
     def __init__(self, topic_names: List[str]) -> None:
         self.topic_names = topic_names
 
 
 class TopicPartitionInfo:
+    """A partition's leader, replicas and ISR."""
+
     def __init__(
         self, id: int, leader: Optional[Node], replicas: List[Node], isr: List[Node]
     ) -> None:
@@ -168,12 +185,15 @@ class Messages:
         self._records = tuple(messages)
 
     def records(self) -> List[Message]:
+        """Returns the messages as a list."""
         return list(self._records)
 
     def count(self) -> int:
+        """Returns the number of messages."""
         return len(self._records)
 
     def is_empty(self) -> bool:
+        """Returns whether there are no messages."""
         return not self._records
 
     def __len__(self) -> int:

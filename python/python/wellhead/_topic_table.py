@@ -203,6 +203,7 @@ class TopicTable:
 
     @property
     def name(self) -> str:
+        """The name of the topic."""
         topic = self._topic
         return str(topic.relation["name"] if topic.is_view else topic.source["topic"])
 

@@ -28,10 +28,12 @@ class _KafkaClientError(KafkaException):
 
     @property
     def code(self) -> int:
+        """The code of the `KafkaError`."""
         return int(self.args[0].code())
 
     @property
     def name(self) -> str:
+        """The name of the `KafkaError`."""
         return str(self.args[0].name())
 
 
@@ -40,11 +42,15 @@ class ConsumeError(_KafkaClientError):
 
 
 class KeyDeserializationError(ConsumeError, SerializationError):
+    """The key deserializer raised an exception."""
+
     def __init__(self, exception: Optional[BaseException] = None, kafka_message: Optional[Message] = None) -> None:
         super().__init__(KafkaError(KafkaError._KEY_DESERIALIZATION, str(exception)), exception, kafka_message)
 
 
 class ValueDeserializationError(ConsumeError, SerializationError):
+    """The value deserializer raised an exception."""
+
     def __init__(self, exception: Optional[BaseException] = None, kafka_message: Optional[Message] = None) -> None:
         super().__init__(KafkaError(KafkaError._VALUE_DESERIALIZATION, str(exception)), exception, kafka_message)
 
@@ -57,10 +63,14 @@ class ProduceError(_KafkaClientError):
 
 
 class KeySerializationError(ProduceError, SerializationError):
+    """The key serializer raised an exception."""
+
     def __init__(self, exception: Optional[BaseException] = None) -> None:
         super().__init__(KafkaError(KafkaError._KEY_SERIALIZATION, str(exception)), exception)
 
 
 class ValueSerializationError(ProduceError, SerializationError):
+    """The value serializer raised an exception."""
+
     def __init__(self, exception: Optional[BaseException] = None) -> None:
         super().__init__(KafkaError(KafkaError._VALUE_SERIALIZATION, str(exception)), exception)

@@ -170,6 +170,7 @@ class AdminClient(_Security, _Queues):
         _live.admins.add(self)
 
     def close(self) -> None:
+        """Closes the client's connections."""
         if self._open:
             self._open = False
             self._admin.close()
@@ -226,6 +227,7 @@ class AdminClient(_Security, _Queues):
     # Topics
 
     def create_topics(self, new_topics: List[NewTopic], **kwargs: Any) -> Dict[str, "Future[None]"]:
+        """Creates topics from a list of `NewTopic`. Returns a future per topic name."""
         o = Options(self, kwargs)
         topics = expect(new_topics, NewTopic)
         for t in topics:
@@ -249,6 +251,7 @@ class AdminClient(_Security, _Queues):
         )
 
     def delete_topics(self, topics: List[str], **kwargs: Any) -> Dict[str, "Future[None]"]:
+        """Deletes topics with their records. Returns a future per topic name."""
         o = Options(self, kwargs)
         names = expect(topics, str)
         return self._many(
@@ -258,6 +261,7 @@ class AdminClient(_Security, _Queues):
     def create_partitions(
         self, new_partitions: List[NewPartitions], **kwargs: Any
     ) -> Dict[str, "Future[None]"]:
+        """Adds partitions to topics. Returns a future per topic name."""
         o = Options(self, kwargs)
         wanted = expect(new_partitions, NewPartitions)
         plain = [(p.topic, p.new_total_count, p.replica_assignment or []) for p in wanted]
@@ -273,12 +277,14 @@ class AdminClient(_Security, _Queues):
         return _metadata.cluster(self._admin.metadata(topic, timeout))
 
     def cluster_id(self, timeout: float = -1) -> str:
+        """Returns the cluster's ID."""
         self._check("Handle")
         return self._admin.metadata(None, timeout)[0] or ""
 
     def describe_topics(
         self, topics: TopicCollection, **kwargs: Any
     ) -> Dict[str, "Future[TopicDescription]"]:
+        """Returns a future of a `TopicDescription` per topic name."""
         o = Options(self, kwargs, "include_authorized_operations")
         if not isinstance(topics, TopicCollection):
             raise TypeError("Expected input to be instance of TopicCollection")
@@ -326,6 +332,7 @@ class AdminClient(_Security, _Queues):
     # The cluster
 
     def describe_cluster(self, **kwargs: Any) -> "Future[DescribeClusterResult]":
+        """Returns a future of a `DescribeClusterResult`."""
         o = Options(self, kwargs, "include_authorized_operations")
 
         def call() -> DescribeClusterResult:
@@ -343,6 +350,7 @@ class AdminClient(_Security, _Queues):
     def describe_configs(
         self, resources: List[ConfigResource], **kwargs: Any
     ) -> Dict[ConfigResource, "Future[Dict[str, ConfigEntry]]"]:
+        """Returns a future per resource, of its `ConfigEntry` objects by name."""
         o = Options(self, kwargs)
         wanted = expect(resources, ConfigResource)
         by_number = {_resource(r): r for r in wanted}
@@ -470,6 +478,7 @@ class AdminClient(_Security, _Queues):
     def describe_consumer_groups(
         self, group_ids: List[str], **kwargs: Any
     ) -> Dict[str, "Future[ConsumerGroupDescription]"]:
+        """Returns a future of a `ConsumerGroupDescription` per group ID."""
         o = Options(self, kwargs, "include_authorized_operations")
         if not isinstance(group_ids, list):
             raise TypeError("Expected input to be list of group ids to be described")
@@ -502,6 +511,7 @@ class AdminClient(_Security, _Queues):
     def delete_consumer_groups(
         self, group_ids: List[str], **kwargs: Any
     ) -> Dict[str, "Future[None]"]:
+        """Deletes empty groups with their offsets. Returns a future per group ID."""
         o = Options(self, kwargs)
         names = expect(group_ids, str)
         return self._many(
@@ -547,6 +557,7 @@ class AdminClient(_Security, _Queues):
     def list_offsets(
         self, topic_partition_offsets: Dict[TopicPartition, OffsetSpec], **kwargs: Any
     ) -> Dict[TopicPartition, "Future[ListOffsetsResultInfo]"]:
+        """Looks up an `OffsetSpec` in each partition. Returns a future per partition."""
         o = Options(self, kwargs, "isolation_level")
         level = kwargs.get("isolation_level", IsolationLevel.READ_UNCOMMITTED)
         if not isinstance(level, IsolationLevel):

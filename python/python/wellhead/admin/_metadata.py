@@ -7,6 +7,8 @@ from .._wellhead import KafkaError
 
 
 class BrokerMetadata:
+    """A broker's ID, host and port."""
+
     def __init__(self) -> None:
         self.id: int = -1
         self.host: Optional[str] = None
@@ -71,6 +73,8 @@ class ClusterMetadata:
 
 
 class GroupMember:
+    """A member in the result of `list_groups()`."""
+
     def __init__(self) -> None:
         self.id: Optional[str] = None
         self.client_id: Optional[str] = None
@@ -80,6 +84,8 @@ class GroupMember:
 
 
 class GroupMetadata:
+    """A group in the result of `list_groups()`."""
+
     def __init__(self) -> None:
         self.broker: Optional[BrokerMetadata] = None
         self.id: Optional[str] = None

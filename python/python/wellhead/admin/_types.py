@@ -9,6 +9,8 @@ from .._wellhead import TopicPartition
 
 
 class ResourceType(OrderedEnum):
+    """The kind of resource that a config or an ACL belongs to."""
+
     UNKNOWN = _c.RESOURCE_UNKNOWN
     ANY = _c.RESOURCE_ANY
     TOPIC = _c.RESOURCE_TOPIC
@@ -18,6 +20,8 @@ class ResourceType(OrderedEnum):
 
 
 class ResourcePatternType(OrderedEnum):
+    """How an ACL's name matches resources."""
+
     UNKNOWN = _c.RESOURCE_PATTERN_UNKNOWN
     ANY = _c.RESOURCE_PATTERN_ANY
     MATCH = _c.RESOURCE_PATTERN_MATCH
@@ -26,6 +30,8 @@ class ResourcePatternType(OrderedEnum):
 
 
 class AclOperation(OrderedEnum):
+    """The operation that an ACL allows or denies."""
+
     UNKNOWN = _c.ACL_OPERATION_UNKNOWN
     ANY = _c.ACL_OPERATION_ANY
     ALL = _c.ACL_OPERATION_ALL
@@ -42,6 +48,8 @@ class AclOperation(OrderedEnum):
 
 
 class AclPermissionType(OrderedEnum):
+    """Whether an ACL allows or denies."""
+
     UNKNOWN = _c.ACL_PERMISSION_TYPE_UNKNOWN
     ANY = _c.ACL_PERMISSION_TYPE_ANY
     DENY = _c.ACL_PERMISSION_TYPE_DENY
@@ -49,6 +57,8 @@ class AclPermissionType(OrderedEnum):
 
 
 class ConfigSource(Enum):
+    """Where the value of a property comes from."""
+
     UNKNOWN_CONFIG = _c.CONFIG_SOURCE_UNKNOWN_CONFIG
     DYNAMIC_TOPIC_CONFIG = _c.CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG
     DYNAMIC_BROKER_CONFIG = _c.CONFIG_SOURCE_DYNAMIC_BROKER_CONFIG
@@ -59,6 +69,8 @@ class ConfigSource(Enum):
 
 
 class AlterConfigOpType(Enum):
+    """How `incremental_alter_configs()` changes a property."""
+
     SET = _c.ALTER_CONFIG_OP_TYPE_SET
     DELETE = _c.ALTER_CONFIG_OP_TYPE_DELETE
     APPEND = _c.ALTER_CONFIG_OP_TYPE_APPEND
@@ -199,10 +211,12 @@ class ConfigResource(_ByKey):
         return len(self.set_config_dict)
 
     def set_config(self, name: str, value: str, overwrite: bool = True) -> None:
+        """Sets a property for `alter_configs()`."""
         if overwrite or name not in self.set_config_dict:
             self.set_config_dict[name] = value
 
     def add_incremental_config(self, config_entry: ConfigEntry) -> None:
+        """Adds a change for `incremental_alter_configs()`."""
         self.incremental_configs.append(config_entry)
 
 
@@ -214,14 +228,17 @@ class OffsetSpec:
 
     @classmethod
     def earliest(cls) -> "OffsetSpec":
+        """Selects the log start offset."""
         return cls(_c.OFFSET_SPEC_EARLIEST)
 
     @classmethod
     def latest(cls) -> "OffsetSpec":
+        """Selects the offset after the last readable record."""
         return cls(_c.OFFSET_SPEC_LATEST)
 
     @classmethod
     def max_timestamp(cls) -> "OffsetSpec":
+        """Selects the record with the greatest timestamp."""
         return cls(_c.OFFSET_SPEC_MAX_TIMESTAMP)
 
     @classmethod
@@ -231,6 +248,8 @@ class OffsetSpec:
 
 
 class ListOffsetsResultInfo:
+    """An offset from `list_offsets()`, with its timestamp and leader epoch."""
+
     def __init__(self, offset: int, timestamp: int, leader_epoch: int) -> None:
         self.offset = offset
         self.timestamp = timestamp
@@ -238,11 +257,15 @@ class ListOffsetsResultInfo:
 
 
 class DeletedRecords:
+    """A partition's low watermark after `delete_records()`."""
+
     def __init__(self, low_watermark: int) -> None:
         self.low_watermark = low_watermark
 
 
 class DescribeClusterResult:
+    """The cluster's ID, controller and nodes."""
+
     def __init__(self, controller: Optional[Node], nodes: List[Node], cluster_id: Optional[str] = None, authorized_operations: Optional[List[AclOperation]] = None) -> None:
         self.controller = controller
         self.nodes = nodes
@@ -251,6 +274,8 @@ class DescribeClusterResult:
 
 
 class TopicDescription:
+    """A topic's name, ID and partitions."""
+
     def __init__(
         self, name: str, topic_id: Uuid, is_internal: bool, partitions: List[TopicPartitionInfo], authorized_operations: Optional[List[AclOperation]] = None
     ) -> None:
@@ -262,6 +287,8 @@ class TopicDescription:
 
 
 class ConsumerGroupListing:
+    """A group in the result of `list_consumer_groups()`."""
+
     def __init__(
         self, group_id: str, is_simple_consumer_group: bool, state: Optional[ConsumerGroupState] = None, type: Optional[ConsumerGroupType] = None
     ) -> None:
@@ -272,17 +299,23 @@ class ConsumerGroupListing:
 
 
 class ListConsumerGroupsResult:
+    """The groups that were listed (`valid`), and any `errors`."""
+
     def __init__(self, valid: Optional[List[ConsumerGroupListing]] = None, errors: Optional[List[Any]] = None) -> None:
         self.valid = valid or []
         self.errors = errors or []
 
 
 class MemberAssignment:
+    """The partitions of a group member."""
+
     def __init__(self, topic_partitions: Optional[List[TopicPartition]] = None) -> None:
         self.topic_partitions = topic_partitions or []
 
 
 class MemberDescription:
+    """A group member's IDs, host and assignment."""
+
     def __init__(
         self,
         member_id: str,
@@ -301,6 +334,8 @@ class MemberDescription:
 
 
 class ConsumerGroupDescription:
+    """A group's state, coordinator and members."""
+
     def __init__(
         self,
         group_id: str,
@@ -323,6 +358,8 @@ class ConsumerGroupDescription:
 
 
 class ScramMechanism(OrderedEnum):
+    """The hash function of a SCRAM credential."""
+
     UNKNOWN = _c.SCRAM_MECHANISM_UNKNOWN
     SCRAM_SHA_256 = _c.SCRAM_MECHANISM_SHA_256
     SCRAM_SHA_512 = _c.SCRAM_MECHANISM_SHA_512

@@ -36,6 +36,7 @@ class QueryResult:
 
     @property
     def columns(self) -> List[str]:
+        """The column names."""
         return list(self._table.column_names)
 
     def __len__(self) -> int:
@@ -51,17 +52,21 @@ class QueryResult:
         return iter(self.to_pylist())
 
     def to_arrow(self) -> Any:
+        """Returns the rows as a `pyarrow.Table`."""
         return self._table
 
     def to_pandas(self) -> Any:
+        """Returns the rows as a `pandas.DataFrame`."""
         return self._table.to_pandas()
 
     def to_polars(self) -> Any:
+        """Returns the rows as a `polars.DataFrame`."""
         import polars  # type: ignore[import-not-found,unused-ignore]
 
         return polars.DataFrame(self)
 
     def to_pylist(self) -> List[Dict[str, Any]]:
+        """Returns a dict for each row."""
         return list(self._table.to_pylist())
 
     def __arrow_c_schema__(self) -> object:

@@ -84,6 +84,7 @@ class AsyncSchemaRegistryClient(_Client):
         await self.aclose()
 
     async def aclose(self) -> None:
+        """Closes the client's connections."""
         self._rest_client.session.close()
 
     async def register_schema(
@@ -487,6 +488,7 @@ class SchemaRegistryClient(_Client):
         self.close()
 
     def close(self) -> None:
+        """Closes the client's connections."""
         self._rest_client.session.close()
 
     _why = _Async._why

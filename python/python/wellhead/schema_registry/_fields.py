@@ -310,6 +310,7 @@ class JSONFields:
 
 
 def is_map_field(fd: Any) -> bool:
+    """Returns whether a field descriptor is that of a map."""
     return fd.message_type is not None and bool(fd.message_type.GetOptions().map_entry)
 
 

@@ -50,6 +50,7 @@ class _Wire:
     """A class whose members are those of a JSON object."""
 
     def to_dict(self) -> Dict[str, Any]:
+        """Returns the object as the registry's JSON."""
         out = {}
         for f in dataclasses.fields(self):  # type: ignore[arg-type]
             value = getattr(self, f.name)
@@ -59,6 +60,7 @@ class _Wire:
 
     @classmethod
     def from_dict(cls: Type[W], src_dict: Dict[str, Any]) -> W:
+        """Creates the object from the registry's JSON."""
         given = {}
         for f in dataclasses.fields(cls):  # type: ignore[arg-type]
             value = src_dict.get(f.metadata.get("name") or _json_name(f.name))
@@ -135,6 +137,8 @@ class ConfigCompatibilityLevel(str, Enum):
 
 @dataclass(unsafe_hash=True)
 class RuleParams(_Mapping):
+    """The parameters of a rule."""
+
     params: Dict[str, str] = field(default_factory=dict, hash=False)
 
 
@@ -173,11 +177,15 @@ class RuleSet(_Wire):
 
 @dataclass(unsafe_hash=True)
 class MetadataTags(_Mapping):
+    """The tags of a schema's fields, by path."""
+
     tags: Dict[str, List[str]] = field(default_factory=dict, hash=False)
 
 
 @dataclass(unsafe_hash=True)
 class MetadataProperties(_Mapping):
+    """The user-defined properties of a schema."""
+
     properties: Dict[str, str] = field(default_factory=dict, hash=False)
 
 
@@ -276,6 +284,8 @@ class Association(_Wire):
 
 @dataclass
 class AssociationInfo(_Wire):
+    """An association in an `AssociationResponse`."""
+
     subject: Optional[str] = None
     association_type: Optional[str] = None
     lifecycle: Optional[str] = None
@@ -285,6 +295,8 @@ class AssociationInfo(_Wire):
 
 @dataclass
 class AssociationCreateOrUpdateInfo(_Wire):
+    """A subject to associate with a resource."""
+
     subject: Optional[str] = None
     association_type: Optional[str] = None
     lifecycle: Optional[str] = None
@@ -295,6 +307,8 @@ class AssociationCreateOrUpdateInfo(_Wire):
 
 @dataclass
 class AssociationCreateOrUpdateRequest(_Wire):
+    """A resource, such as a topic, and the subjects to associate with it."""
+
     resource_name: Optional[str] = None
     resource_namespace: Optional[str] = None
     resource_id: Optional[str] = None
@@ -306,6 +320,8 @@ class AssociationCreateOrUpdateRequest(_Wire):
 
 @dataclass
 class AssociationResponse(_Wire):
+    """A resource and its associations."""
+
     resource_name: Optional[str] = None
     resource_namespace: Optional[str] = None
     resource_id: Optional[str] = None

@@ -105,6 +105,8 @@ class StringSerializer(Serializer):
 
 
 class StringDeserializer(Deserializer):
+    """Decodes text, by default as UTF-8."""
+
     def __init__(self, codec: str = "utf_8") -> None:
         self.codec = codec
 
@@ -143,6 +145,8 @@ class IntegerSerializer(Serializer):
 
 
 class IntegerDeserializer(Deserializer):
+    """Reads a big-endian 32-bit integer."""
+
     def __call__(self, value: Optional[bytes], ctx: Optional[SerializationContext] = None) -> Optional[int]:
         found: Optional[int] = _unpack(">i", value)
         return found
@@ -156,6 +160,8 @@ class DoubleSerializer(Serializer):
 
 
 class DoubleDeserializer(Deserializer):
+    """Reads a big-endian 64-bit float."""
+
     def __call__(self, value: Optional[bytes], ctx: Optional[SerializationContext] = None) -> Optional[float]:
         found: Optional[float] = _unpack(">d", value)
         return found

@@ -178,9 +178,11 @@ class Expr:
         return call("abs", self)
 
     def is_null(self) -> "Expr":
+        """Whether the value is null."""
         return call("is_null", self)
 
     def is_not_null(self) -> "Expr":
+        """Whether the value is not null."""
         return call("is_not_null", self)
 
     def fill_null(self, value: Any) -> "Expr":
@@ -200,6 +202,7 @@ class Expr:
         return Expr({"cast": {"expr": self._json, "to": type_name(to)}}, self._name)
 
     def abs(self) -> "Expr":
+        """The absolute value."""
         return call("abs", self)
 
     def round(self, digits: int = 0) -> "Expr":
@@ -207,9 +210,11 @@ class Expr:
         return call("round", self, digits)
 
     def floor(self) -> "Expr":
+        """Rounds down to a whole number."""
         return call("floor", self)
 
     def ceil(self) -> "Expr":
+        """Rounds up to a whole number."""
         return call("ceil", self)
 
     def field(self, name: str) -> "Expr":
@@ -246,9 +251,11 @@ class Strings:
         self._e = e
 
     def lower(self) -> Expr:
+        """Converts to lower case."""
         return call("lower", self._e)
 
     def upper(self) -> Expr:
+        """Converts to upper case."""
         return call("upper", self._e)
 
     def trim(self) -> Expr:
@@ -260,12 +267,15 @@ class Strings:
         return call("length", self._e)
 
     def contains(self, part: Any) -> Expr:
+        """Whether `part` occurs in the string."""
         return call("contains", self._e, part)
 
     def starts_with(self, part: Any) -> Expr:
+        """Whether `part` is a prefix."""
         return call("starts_with", self._e, part)
 
     def ends_with(self, part: Any) -> Expr:
+        """Whether `part` is a suffix."""
         return call("ends_with", self._e, part)
 
     def like(self, pattern: Any) -> Expr:
@@ -310,21 +320,27 @@ class Times:
         return call("date_part", part, self._e)
 
     def year(self) -> Expr:
+        """The calendar year."""
         return self._part("year")
 
     def month(self) -> Expr:
+        """The month, from 1 to 12."""
         return self._part("month")
 
     def day(self) -> Expr:
+        """The day of the month, from 1."""
         return self._part("day")
 
     def hour(self) -> Expr:
+        """The hour, from 0 to 23."""
         return self._part("hour")
 
     def minute(self) -> Expr:
+        """The minute of the hour."""
         return self._part("minute")
 
     def second(self) -> Expr:
+        """The second of the minute."""
         return self._part("second")
 
     def epoch_ms(self) -> Expr:
@@ -370,6 +386,7 @@ class Lists:
         return call("list_get", self._e, index)
 
     def contains(self, value: Any) -> Expr:
+        """Whether an element equals `value`."""
         return call("list_contains", self._e, value)
 
 
@@ -405,6 +422,7 @@ class When:
         self._open = open
 
     def then(self, value: Any) -> "Then":
+        """Sets the value for the preceding condition."""
         return Then(self._done + [(self._open, _json(value))])
 
 
@@ -418,9 +436,11 @@ class Then(Expr):
         self._cases = cases
 
     def when(self, condition: Any) -> When:
+        """Adds a condition for the rows that no earlier one matches."""
         return When(self._cases, condition_json(condition))
 
     def otherwise(self, value: Any) -> Expr:
+        """Sets the value for the rows that no condition matches."""
         return Expr({"case": {"when": [list(c) for c in self._cases], "otherwise": _json(value)}})
 
 

@@ -72,10 +72,12 @@ class Frame:
 
     @property
     def num_rows(self) -> int:
+        """The number of rows."""
         return len(self._native)
 
     @property
     def column_names(self) -> List[str]:
+        """The column names, in order."""
         return self._native.names()
 
     @property
@@ -84,6 +86,7 @@ class Frame:
         return dict(zip(self._native.names(), self._native.types()))
 
     def column(self, name: str) -> Column:
+        """Returns a column, as `frame[name]` does. Raises KeyError for an unknown name."""
         names = self._native.names()
         if name not in names:
             raise KeyError(f"there is no column {name!r} among {', '.join(names)}")

@@ -27,6 +27,7 @@ class Type(str):
 
     @staticmethod
     def list_of(item: Any) -> "Type":
+        """A list with elements of this type."""
         return Type(f"list<{type_name(item)}>")
 
     @staticmethod

@@ -52,18 +52,22 @@ def count(of: Any = None) -> Aggregation:
 
 
 def sum(of: Any) -> Aggregation:
+    """The sum of the values that are not null."""
     return _aggregation("sum", of)
 
 
 def min(of: Any) -> Aggregation:
+    """The least value."""
     return _aggregation("min", of)
 
 
 def max(of: Any) -> Aggregation:
+    """The greatest value."""
     return _aggregation("max", of)
 
 
 def mean(of: Any) -> Aggregation:
+    """The average of the values that are not null."""
     return _aggregation("mean", of)
 
 

@@ -48,6 +48,7 @@ class LocalSchemaRepository:
         self.schemas = schemas
 
     def load(self, subject: str) -> Any:
+        """Returns the schema with this name."""
         if not isinstance(subject, str) or subject not in self.schemas:
             raise _repository.SchemaRepositoryError(f"the schema has no reference named {subject}")
         return self.schemas[subject]
