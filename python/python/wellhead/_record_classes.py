@@ -9,7 +9,7 @@ import enum
 import sys
 import typing
 import uuid
-from typing import Annotated, Any
+from typing import Any
 
 
 def is_record_class(cls: Any) -> bool:
@@ -26,7 +26,7 @@ def annotations_of(cls: Any) -> dict[str, Any]:
     if hasattr(cls, "model_fields"):
         cls.model_rebuild(raise_errors=False)  # resolves forward references
         return {
-            _column_name(name, field): Annotated[(field.annotation, None, *field.metadata)]
+            _column_name(name, field): field.rebuild_annotation()
             for name, field in cls.model_fields.items()
         }
     try:

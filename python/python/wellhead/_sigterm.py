@@ -9,6 +9,9 @@ import os
 import signal
 import sys
 import threading
+from typing import TypeVar
+
+S = TypeVar("S", bound="Sigterm")
 
 #: How long the body of a `for` loop may run after SIGTERM. Without a limit, an iterator that is
 #: kept but never advanced would make the process ignore the signal.
@@ -28,7 +31,7 @@ class Sigterm:
         self._on_main_thread = _on_main_thread()
         self._drained = False
 
-    def __enter__(self) -> "Sigterm":
+    def __enter__(self: S) -> S:
         _active.append(self)
         if any(loop.received for loop in _active):
             self._notify()
@@ -83,12 +86,16 @@ class IteratorSigterm(Sigterm):
         if own[:1] == [self] and self._deadline is not None:
             self._drained = True
             self._deadline.cancel()
-            while _main_loops()[0] is not self or not all(x._drained for x in _main_loops()):
+            while not self._is_first_of_drained():  # noqa: ASYNC110 - the others only set a flag
                 await asyncio.sleep(_POLL_INTERVAL_S)
             # Raised outside any task, it makes asyncio.run() cancel all of them and await their
             # cleanup. From a task, it would be raised again during that cleanup.
             asyncio.get_running_loop().call_soon(sys.exit, 0)
             await asyncio.Event().wait()
+
+    def _is_first_of_drained(self) -> bool:
+        loops = _main_loops()
+        return loops[0] is self and all(loop._drained for loop in loops)
 
     def _notify(self) -> None:
         if self._on_main_thread and not self.received:

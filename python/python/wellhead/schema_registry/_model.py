@@ -77,11 +77,13 @@ class _Mapping:
     """A class that is one dict, whose keys are the program's own."""
 
     def to_dict(self) -> Dict[str, Any]:
+        """Returns the object as the registry's JSON."""
         (only,) = dataclasses.fields(self)  # type: ignore[arg-type]
         return dict(getattr(self, only.name))
 
     @classmethod
     def from_dict(cls, src_dict: Dict[str, Any]) -> Any:
+        """Creates the object from the registry's JSON."""
         return cls(dict(src_dict))  # type: ignore[call-arg]
 
 

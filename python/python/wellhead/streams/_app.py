@@ -271,7 +271,8 @@ class App:
         except BaseException:
             plan.signatures.pop()
             raise
-        plan.map[signature["name"]] = _udf.callback(fn, signature["returns"], nulls, arrow, plan.loop)
+        callback = _udf.callback(fn, signature["returns"], nulls, arrow, plan.loop)
+        plan.map[signature["name"]] = callback
         return fn
 
     def _mine(self, name: str, rows: Any) -> None:
