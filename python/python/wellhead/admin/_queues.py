@@ -33,6 +33,8 @@ class SharePartitionOffset(NamedTuple):
 
 
 class RedriveReport(NamedTuple):
+    """The outcome of returning dead letters to their queue."""
+
     dead_letter_topic: str
     redriven: int
     #: Letters that repeated an earlier one.
