@@ -7,17 +7,23 @@
 //! | `guard` | the Host, Origin and content type checks; security headers |
 //! | `session` | sign-in, and each user's clients |
 //! | `output` | response bodies with backpressure and cancellation |
-//! | `api` | the route table and the views of metadata |
+//! | `routes` | the route table |
+//! | `request`, `offsets`, `failure` | what the handlers share |
+//! | `api` | the views of metadata |
 //! | `records` | searching, decoding and producing records |
 //! | `sql` | the SQL editor and its downloads |
 //!
 //! The front end is in `ui/`. Its bundle is committed, so this crate builds without Node.
 
 mod api;
+mod failure;
 mod guard;
+mod offsets;
 mod options;
 mod output;
 mod records;
+mod request;
+mod routes;
 mod server;
 mod session;
 mod sql;

@@ -1,11 +1,11 @@
 //! The HTTP server. Connections run on the clients' runtime, and each API request on a thread of
 //! its own, because the clients block.
 
-use crate::api::{self, Route};
-use crate::guard;
 use crate::options::{Access, Options};
 use crate::output::{Body, Output};
+use crate::routes::Route;
 use crate::session::Sessions;
+use crate::{failure, guard};
 use http_body_util::{BodyExt, Limited};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming, server::conn::http1};
@@ -179,7 +179,11 @@ async fn respond(server: Arc<Server>, request: Request<Incoming>) -> Response<Bo
             }
             match call(server, route, request).await {
                 Ok(body) => response(StatusCode::OK, route.content_type(), body),
-                Err(e) => response(api::status(&e), JSON, Body::whole(api::error(&e).to_string())),
+                Err(e) => response(
+                    failure::status(&e),
+                    JSON,
+                    Body::whole(failure::to_json(&e).to_string()),
+                ),
             }
         }
         (_, None, None) => refuse(StatusCode::NOT_FOUND, "Not found."),

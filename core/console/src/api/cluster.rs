@@ -1,6 +1,6 @@
 //! Cluster health. The first view needs only one Metadata request; the rest loads separately.
 
-use super::Request;
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use serde::Serialize;
 use serde_json::{Value, json};

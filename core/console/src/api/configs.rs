@@ -1,7 +1,6 @@
 //! The configs of topics, brokers and groups.
 
-use super::Request;
-use super::request::single;
+use crate::request::{Request, single};
 use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};

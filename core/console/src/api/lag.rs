@@ -1,6 +1,7 @@
 //! Consumer lag, in records and as the age of the first unconsumed record.
 
-use super::{Request, offsets};
+use crate::offsets;
+use crate::request::Request;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

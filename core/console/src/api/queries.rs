@@ -1,7 +1,9 @@
 //! The graph of continuous queries: those that the cluster stores, and streams applications.
 
+use super::consumers;
 use super::lag::Lags;
-use super::{Request, groups, offsets};
+use crate::offsets;
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,7 +27,7 @@ pub fn applications(request: &Request<'_>) -> Result<Value> {
         .filter(|name| !name.starts_with(wellhead_session::stored::protocol::PREFIX))
         .collect();
     let client = Applications::new(&request.session.properties, TIMEOUT)?;
-    let found = groups::for_each(request, &names, |name| {
+    let found = consumers::for_each(request, &names, |name| {
         request.check_readable(&format!("{name}-streams-plan"))?;
         client.describe(name).map(Some)
     });
@@ -55,7 +57,7 @@ pub fn progress(request: &Request<'_>) -> Result<Value> {
         topics: BTreeSet<String>,
     }
     let Graph { groups, topics } = request.args()?;
-    let mut committed = groups::for_each(request, &groups, |g| groups::committed(request, g));
+    let mut committed = consumers::for_each(request, &groups, |g| consumers::committed(request, g));
     committed.iter_mut().for_each(|offsets| offsets.retain(|o| topics.contains(&*o.topic)));
     let lags = Lags::measure(request, &committed.iter().flatten().collect::<Vec<_>>())?;
     let started = groups.iter().zip(&committed).filter(|(_, offsets)| !offsets.is_empty());

@@ -1,27 +1,17 @@
 //! Queues (share groups) and their dead letters.
 
-use super::request::single;
-use super::{Request, groups};
+use super::consumers;
+use crate::request::{Request, single};
 use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::admin::{GroupListing, RedriveOptions};
-
-pub fn is_queue(group: &GroupListing) -> bool {
-    group.group_type.eq_ignore_ascii_case("share")
-}
-
-pub fn topics(request: &Request<'_>, group: &str) -> Result<BTreeSet<String>> {
-    let offsets = request.admin().list_share_group_offsets(group, TIMEOUT)?;
-    Ok(offsets.iter().map(|offset| offset.partition.topic.to_string()).collect())
-}
+use wellhead_client::admin::RedriveOptions;
 
 pub fn list(request: &Request<'_>) -> Result<Value> {
-    let mut queues = groups::listings(request)?;
-    queues.retain(is_queue);
-    let all = groups::for_each(request, &queues, |queue| partitions(request, &queue.group_id));
+    let mut queues = consumers::listings(request)?;
+    queues.retain(consumers::is_queue);
+    let all = consumers::for_each(request, &queues, |queue| partitions(request, &queue.group_id));
     let rows = queues.iter().zip(all).map(|(queue, partitions)| {
         json!({ "name": queue.group_id, "state": queue.state, "partitions": partitions })
     });
@@ -38,7 +28,7 @@ pub fn describe(request: &Request<'_>) -> Result<Value> {
     Ok(json!({
         "name": name,
         "state": group.state,
-        "members": group.members.iter().map(groups::member_json).collect::<Value>(),
+        "members": group.members.iter().map(consumers::member_json).collect::<Value>(),
         "partitions": partitions(request, &name)?,
         "dead_letter_topic": topic,
     }))

@@ -1,6 +1,6 @@
 //! The schema registry's subjects and versions.
 
-use super::Request;
+use crate::request::Request;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use wellhead_base::{Code, Error, Result};

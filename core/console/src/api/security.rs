@@ -1,6 +1,6 @@
 //! SCRAM users and ACLs.
 
-use super::Request;
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use serde_json::{Value, json};
 use wellhead_auth::acl::{Kind, Operation, Pattern, Permission};

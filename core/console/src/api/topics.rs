@@ -1,8 +1,9 @@
 //! Topics: lists, statistics, partitions and changes.
 
 use super::cluster::partition_json;
-use super::request::single;
-use super::{Request, groups, offsets};
+use super::consumers;
+use crate::offsets;
+use crate::request::{Request, single};
 use crate::session::TIMEOUT;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -50,7 +51,7 @@ pub fn stats(request: &Request<'_>) -> Result<Value> {
             *stats.bytes.get_or_insert(0) += bytes;
         }
     }
-    Ok(json!({ "topics": topics, "consumers": groups::by_topic(request) }))
+    Ok(json!({ "topics": topics, "consumers": consumers::by_topic(request) }))
 }
 
 /// The size of each partition's largest replica.

@@ -2,7 +2,9 @@
 //!
 //! The search starts at the partitions, so it also finds hanging transactions (KIP-664).
 
-use super::{Request, groups, offsets};
+use super::consumers;
+use crate::offsets;
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -29,7 +31,8 @@ pub fn list(request: &Request<'_>) -> Result<Value> {
     partitions.retain(|tp| stable.get(tp).zip(ends.get(tp)).is_some_and(|(lso, end)| lso < end));
 
     let mut by_producer: BTreeMap<i64, Transaction> = BTreeMap::new();
-    let consumers = if partitions.is_empty() { BTreeMap::new() } else { groups::by_topic(request) };
+    let consumers =
+        if partitions.is_empty() { BTreeMap::new() } else { consumers::by_topic(request) };
     for (tp, producers) in admin.describe_producers(&partitions, TIMEOUT)? {
         for producer in request.optional("Some producers", producers).unwrap_or_default() {
             let Some(start) = producer.transaction_start_offset else { continue };

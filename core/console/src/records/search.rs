@@ -6,8 +6,8 @@
 use super::decode::{Decoder, Format};
 use super::filter::Filter;
 use super::page::{PAGE_RECORDS, Page};
-use crate::api::Request;
-use crate::api::offsets::{self, Position};
+use crate::offsets::{self, Position};
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};

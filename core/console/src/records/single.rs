@@ -2,7 +2,7 @@
 
 use super::decode::{Decoder, Format, Payload};
 use super::search::is_transient;
-use crate::api::Request;
+use crate::request::Request;
 use crate::session::{TIMEOUT, with};
 use serde::Deserialize;
 use serde_json::{Value, json};

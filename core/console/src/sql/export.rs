@@ -3,7 +3,8 @@
 //! The file is followed by a JSON trailer with the warnings or the error, and by its length as four
 //! big-endian bytes. Browsers cannot read HTTP trailers.
 
-use crate::api::{self, Request};
+use crate::failure;
+use crate::request::Request;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::errors::ParquetError;
@@ -54,7 +55,7 @@ impl<'a> Export<'a> {
         self.warnings.drain(..).for_each(|warning| self.request.warn(warning));
         let trailer = match outcome.and_then(|()| self.end_file()) {
             Ok(()) => serde_json::json!({ "warnings": self.request.warnings() }).to_string(),
-            Err(e) => api::error(&e).to_string(),
+            Err(e) => failure::to_json(&e).to_string(),
         };
         self.buffer.extend(trailer.bytes().chain((trailer.len() as u32).to_be_bytes()));
         self.request.output.bytes(self.buffer)

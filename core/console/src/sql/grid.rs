@@ -1,7 +1,7 @@
 //! The bounded result that the editor shows. The browser receives snapshots of it, so a fast query
 //! cannot flood the page.
 
-use crate::api::Request;
+use crate::request::Request;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

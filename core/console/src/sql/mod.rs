@@ -6,26 +6,15 @@ mod grid;
 mod sandbox;
 mod script;
 
-use crate::api::Request;
-use serde::Deserialize;
+use crate::request::Request;
+use script::Args;
 use serde_json::{Value, json};
 use std::time::Duration;
 use wellhead_base::{Error, Result};
 use wellhead_session::{Parameters, is_read};
 use wellhead_streams::sql::Kind;
 
-/// The memory limit of each query's state, sorts and joins.
-const QUERY_MEMORY_BYTES: usize = 256 << 20;
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
-
-#[derive(Deserialize)]
-struct Args {
-    sql: String,
-    #[serde(default)]
-    params: Value,
-    #[serde(default)]
-    format: export::Format,
-}
 
 pub fn run(request: &Request<'_>) -> Result<()> {
     let mut grid = grid::Grid::new(request);

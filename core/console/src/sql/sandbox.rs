@@ -1,6 +1,6 @@
 //! Keeps a visitor's SQL away from the files and the network of the console's machine.
 
-use crate::api::Request;
+use crate::request::Request;
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
 use wellhead_session::{Namespace, Scope};

@@ -1,11 +1,25 @@
 //! Runs a read-only script: declarations, then one statement with a result.
 
-use super::{Args, QUERY_MEMORY_BYTES, sandbox};
-use crate::api::Request;
+use super::{export, sandbox};
+use crate::request::Request;
+use serde::Deserialize;
+use serde_json::Value;
 use wellhead_base::Result;
 use wellhead_session::{Parameters, RowSink, Session, SessionOptions};
 use wellhead_streams::sql::memory::MemoryLimit;
 use wellhead_streams::sql::{Show, Statement};
+
+/// The memory limit of each query's state, sorts and joins.
+const QUERY_MEMORY_BYTES: usize = 256 << 20;
+
+#[derive(Deserialize)]
+pub struct Args {
+    pub sql: String,
+    #[serde(default)]
+    pub params: Value,
+    #[serde(default)]
+    pub format: export::Format,
+}
 
 pub fn run(
     request: &Request<'_>,

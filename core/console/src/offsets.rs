@@ -1,6 +1,6 @@
 //! Offset lookups for many partitions.
 
-use super::Request;
+use crate::request::Request;
 use crate::session::TIMEOUT;
 use std::collections::BTreeMap;
 use std::ops::Range;
