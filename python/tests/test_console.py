@@ -72,6 +72,14 @@ def test_it_needs_its_token_and_closes_with_the_broker(tmp_path):
         broker.console()
 
 
+def test_the_link_on_jupyterhub_uses_its_proxy(tmp_path, monkeypatch):
+    monkeypatch.setenv("JUPYTERHUB_SERVICE_PREFIX", "/user/ann/")
+    with wellhead.Broker(tmp_path) as broker:
+        console = broker.console()
+        proxied = console.url.replace("http://127.0.0.1:", "/user/ann/proxy/")
+        assert console._repr_html_().startswith(f'<a href="{proxied}"')
+
+
 def test_a_program_exits_during_a_live_query(tmp_path):
     program = "import wellhead; b = wellhead.Broker('d'); print(b.console(write=True).url); input()"
     command, pipe = [sys.executable, "-uc", program], subprocess.PIPE

@@ -92,7 +92,7 @@ class Api:
         """The response, or the last line of a streamed one."""
         with self.open(route, args) as response:
             body = response.read()
-        if route == "sql/download":
+        if route.endswith("/download") and response.status == 200:
             end = -4 - int.from_bytes(body[-4:], "big")
             last = json.loads(body[end:-4]) | {"file": body[:end]}
         else:

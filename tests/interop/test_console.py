@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import re
+import time
 from collections import Counter
 from pathlib import Path
 from urllib.parse import urlencode, urlsplit
@@ -19,6 +20,7 @@ import wellhead.streams
 from confluent_kafka import Producer
 from conftest import need
 from console import Api, Node, commit, produce, standalone
+from http_proxies import jupyter, nginx
 from nodes import Nodes
 from playwright.sync_api import expect, sync_playwright
 
@@ -61,6 +63,11 @@ class Tab:
     def fill(self, values):
         for label, value in values.items():
             self.field(label).fill(value)
+
+    def confirm(self, verb, kind, name):
+        self.press(verb)
+        self.fill({f"Type the {kind}'s name to confirm": name})
+        self.press(f"{verb} {kind}")
 
     def rows(self, table):
         return self.page.get_by_role("table", name=table, exact=True).locator("tbody tr")
@@ -278,6 +285,11 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
     tab.press("Resume", "Resume")
     expect(tab.stat("State")).to_have_text("Running")
 
+    tab.follow("Cluster")
+    tab.sees("Healthy")
+    tab.follow("Consumer groups", "Query hourly")
+    expect(tab.stat("Lag")).to_have_text("0")
+
     tab.open(node.url, "sql", show="chart")
     tab.page.reload()
     tab.run(
@@ -374,7 +386,7 @@ def test_markup_and_large_numbers_stay_as_they_are(tab, node):
         [MARKUP, json.dumps(json.loads(value), indent=2)]
     )
     expect(injected).to_have_count(0)
-    tab.field("Decode as").select_option("Hex")
+    tab.field("Key format").select_option("Hex")
     tab.sees("3c 69 6d 67")
     tab.shot("hex")
     tab.press("Close")
@@ -384,6 +396,90 @@ def test_markup_and_large_numbers_stay_as_they_are(tab, node):
     tab.press("Chart")
     expect(tab.page.get_by_role("figure")).to_contain_text(MARKUP)
     expect(injected).to_have_count(0)
+
+
+def test_finding_resending_and_deleting(tab, node):
+    Api(node.url)("topic/create", name="guests", partitions=2)
+    names = ["José", "invoice\u202efdp.exe"]
+    records = [
+        {"key": (42 + n).to_bytes(8, "big"), "value": json.dumps({"name": name}), "partition": n}
+        for n, name in enumerate(names)
+    ]
+    produce(node, "guests", records)
+    commit(node, "reception", "guests", [1])
+    tab.open(node.url, "group", name="reception")
+    expect(tab.stat("Lag")).to_have_text("Unknown")
+    tab.shot("stuck")
+    tab.confirm("Delete", "group", "reception")
+    tab.sees("Deleted reception")
+    assert "reception" not in node.run("group", "list")
+
+    tab.open(node.url, "topic", name="guests")
+    tab.sees(r"invoice\u202efdp.exe")
+    tab.shot("keys")
+    tab.fill({"SQL filter": "josé"})
+    tab.press("Search")
+    tab.follow("Search for the text “josé” instead")
+    expect(tab.rows("Records")).to_have_text([re.compile("42 int64.*José")])
+    tab.rows("Records").click()
+    expect(tab.dialog).to_contain_text("int64 42")
+    tab.press("Resend")
+    tab.shot("resend")
+    tab.press("Resend record")
+    expect(tab.rows("Records")).to_have_count(2)
+    tab.confirm("Empty", "topic", "guests")
+    expect(tab.stat("Records")).to_have_text("0")
+
+
+@pytest.mark.parametrize("proxy", [nginx, pytest.param(jupyter, marks=pytest.mark.slow)])
+def test_streamed_routes_behind_a_proxy(tab, node, tmp_path, proxy):
+    def lines(button):
+        with tab.page.expect_download() as download:
+            tab.press(button)
+        return len([json.loads(line) for line in download.value.path().read_text().splitlines()])
+
+    topic = proxy.__name__
+    produce(node, topic, [{"value": json.dumps({"item": "tea", "pad": "x" * 300_000})}] * 9)
+    with proxy(node.url, tmp_path) as url:
+        tab.open(url, "topic", name=topic)
+        tab.sees("9 records")
+        assert lines("JSON lines") == 9
+        tab.field("From").select_option("Live")
+        tab.sees("9 records received")
+        produce(node, topic, [{"value": '{"item": "nougat"}'}])
+        tab.sees("nougat")
+        tab.shot(topic)
+        with tab.page.expect_response("**/scan/cancel"):
+            tab.follow("SQL")
+        tab.run(f"SELECT item FROM {topic} EMIT CHANGES")
+        expect(tab.rows("Result")).to_have_count(10)
+        produce(node, topic, [{"value": '{"item": "fudge"}'}])
+        tab.sees("fudge")
+        assert lines("JSON lines") == 11
+
+
+@pytest.mark.slow
+def test_many_live_tabs(tab, node):
+    produce(node, "watched", [{"value": "before"}])
+    watchers = [Tab(tab.page.context.new_page()) for _ in range(12)]
+    for watcher in watchers:
+        watcher.open(node.url, "topic", name="watched", **{"from": "live"})
+        watcher.sees("1 record received")
+    produce(node, "watched", [{"value": "after"}])
+    tab.open(node.url, "topic", name="watched")
+    for each in [tab, *watchers]:
+        expect(each.rows("Records")).to_contain_text(["after", "before"])
+
+
+@pytest.mark.slow
+def test_a_live_view_restarts_after_its_lease_expired(tab, node):
+    produce(node, "slept", [{"value": "before"}])
+    tab.open(node.url, "topic", name="slept", **{"from": "live"})
+    tab.sees("1 record received")
+    with tab.page.expect_response(lambda response: response.status == 410):
+        tab.page.route("**/scan/poll", lambda route: (time.sleep(35), route.continue_()), times=1)
+    produce(node, "slept", [{"value": "after"}])
+    tab.sees("2 records received")
 
 
 def test_schema_differences(tab, node):
@@ -421,7 +517,9 @@ def test_an_open_transaction_and_what_it_blocks(tab, node):
     expect(cells).to_have_text(["payments", "0", "0", "3", "ledger"])
     tab.shot("transactions")
     cells.nth(2).get_by_role("link").click()
-    tab.sees("undecided")
+    tab.sees("Pending undecided")
+    tab.sees("An open transaction hides 3 records")
+    tab.shot("pending")
     producer.commit_transaction(60)
     tab.follow("Transactions")
     tab.sees("No open transactions")
@@ -440,6 +538,7 @@ def test_dead_letters_and_redrive(tab, node):
     tab.shot("queues")
     tab.follow("emails")
     expect(tab.stat("Dead-lettered")).to_have_text("1")
+    expect(tab.stat("State")).to_have_text("No workers")
     tab.shot("queue")
     tab.follow("Dead letters")
     tab.rows("Records").filter(has_text="nobody").click()
@@ -450,6 +549,9 @@ def test_dead_letters_and_redrive(tab, node):
     tab.press("Redrive dead letters", "Preview")
     tab.sees("no new dead letters")
     assert node.run("consume", "emails", "-e").split().count("nobody") == 2
+    tab.press("Cancel")
+    tab.confirm("Delete", "queue", "emails")
+    tab.sees("No queues")
 
 
 def test_a_user_without_permission(tab, tmp_path, request):
@@ -477,6 +579,10 @@ def test_a_user_without_permission(tab, tmp_path, request):
     tab.follow("Topics", "listed")
     tab.sees("You need the Read permission")
     tab.shot("denied")
+    tab.follow("Cluster")
+    tab.sees("Health unknown")
+    expect(tab.rows("Cost of a failure")).to_contain_text(["No broker would remain"])
+    tab.shot("unknown")
     tab.follow("SQL")
     tab.run("CREATE STREAM secret (line string) WITH (format = 'text'); SELECT * FROM secret")
     tab.sees("Permission denied")

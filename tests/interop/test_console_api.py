@@ -6,12 +6,12 @@ import ssl
 from urllib.request import urlopen
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer
 from conftest import until
 from console import Api, Node, Refused, commit, produce, standalone
 
 WRITES = """topic/create topic/config topic/partitions topic/delete record/produce group/reset
-    queue/redrive sql/apply""".split()
+    queue/redrive sql/apply topic/empty record/resend group/delete""".split()
 DECLARE = "CREATE STREAM numbers (n int);"
 
 
@@ -201,6 +201,63 @@ def test_scans_are_limited_and_end_with_their_connection(api):
             scan.close()
 
 
+def start_polled(api, route, args):
+    """The arguments of the next poll."""
+    with api.open(route, args, Prefer="respond-async") as response:
+        assert response.status == 202
+        return {"id": response.headers["X-Wellhead-Scan"], "offset": len(response.read())}
+
+
+def poll(api, scan):
+    with api.open("scan/poll", scan) as response:
+        scan["offset"] += len(response.read())
+        return response.status
+
+
+def test_abandoned_scans_give_up_their_slots(node, api):
+    live = {"topic": "numbers", "partition": 6, "from": "latest", "live": True}
+    with standalone(node.address) as url:
+        own, other = Api(url), Api(f"{url}#token=other")
+        scan = start_polled(own, "records", live)
+        other("scan/cancel", **scan)
+        assert poll(other, dict(scan)) == poll(own, scan | {"offset": 2**40}) == 410
+        assert poll(own, scan) == 202
+        own("scan/cancel", **scan)
+        assert poll(own, scan) == 410
+        # These take the slots of live searches, and then those of all other scans.
+        abandoned = [start_polled(own, "records", live) for _ in range(40)]
+        assert numbers(own.search("numbers", filter="n = 7")) == [7]
+        assert any(poll(own, scan) == 410 for scan in reversed(abandoned))
+
+
+def test_unknown_lag_is_not_zero(node, api):
+    def lag(group):
+        (listed,) = (g for g in api("groups")["groups"] if g["name"] == group)
+        graph = api("queries/progress", groups=[group], topics=["orders", "refunds"])["groups"]
+        assert listed["lag"] == api("group", name=group)["lag"] == graph[group]["lag"]
+        return listed["lag"], listed["known_lag"], listed["problems"]
+
+    api("topic/create", name="orders", partitions=3)
+    produce(node, "orders", [{"partition": 0}, {"partition": 1}] * 10)
+    produce(node, "refunds", [{}])
+    for group, offsets, expected in [
+        ("crashed", [10], (None, 0, ["no_offset"])),
+        ("ahead", [7, 11], (None, 3, ["beyond_end"])),
+        ("billing", [10, 10], (0, 0, [])),
+    ]:
+        commit(node, group, "orders", offsets)
+        assert lag(group) == expected
+    config = {"group.id": "billing", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+    with Consumer({"bootstrap.servers": node.address, **config}) as stuck:
+        stuck.subscribe(["orders", "refunds"])
+        assert stuck.poll(60).topic() == "refunds"
+        assert lag("billing") == (None, 0, ["no_offset"])
+        with pytest.raises(Refused, match="has active members"):
+            api("group/delete", name="billing")
+    api("topic/empty", name="orders")
+    assert lag("ahead") == (None, 0, ["beyond_end", "before_start"])
+
+
 def test_other_sites_are_refused(node, api):
     def status(**headers):
         with api.open("topics", {}, **headers) as response:
@@ -209,6 +266,11 @@ def test_other_sites_are_refused(node, api):
     assert status(Origin=node.url.rstrip("/")) == status(Host="localhost:1") == 200
     assert status(Host="other.example") == status(Host="localhost.other.example") == 403
     assert status(Origin="http://127.0.0.1:1") == status(Origin="null") == 403
+    portless = {"Host": "localhost", "Origin": "http://localhost:8"}
+    assert status(**portless) == 200
+    assert status(**portless, **{"Sec-Fetch-Site": "same-site"}) == 403
+    assert status(Host="localhost", Origin="http://other.example:8") == 403
+    assert status(Host="other.example", **{"X-ProxyContextPath": "/proxy/1"}) == 403
     assert status(**{"Content-Type": "text/plain; application/json"}) == 403
     with urlopen(node.url) as response:
         policy = response.headers["Content-Security-Policy"]
@@ -222,6 +284,10 @@ def test_a_console_is_read_only_by_default_and_needs_a_token_behind_a_proxy(node
         reader = Api(url)
         with reader.open("topics", {}, Host="console.example") as response:
             assert response.status == 200
+        jupyter = {"Host": "hub.example", "X-ProxyContextPath": "/proxy/1"}
+        for client, status in [(reader, 200), (Api(url[:-1]), 401)]:
+            with client.open("topics", {}, **jupyter) as response:
+                assert response.status == status
         for route in WRITES:
             with pytest.raises(Refused, match="^403 this console is read-only"):
                 reader(route)
@@ -302,6 +368,21 @@ def test_each_session_has_its_own_acls_over_tls(tmp_path, request):
     assert (group["lag"], group["lag_ms"]) == (1, None)
     assert group["warnings"] == ["Time lag needs the Read permission on the topic"]
 
+    record = {"partition": 0, "offset": 0}
+    for route, args in [
+        ("topic/empty", {"name": "orders"}),
+        ("group/delete", {"name": "audit"}),
+        ("record/resend", {"topic": "orders", **record}),
+        ("record/resend", {"topic": "listed", **record}),
+        ("records/download", {"topic": "listed", "from": "latest"}),
+    ]:
+        with pytest.raises(Refused, match="^403"):
+            ann(route, **args)
+    assert root("cluster/failures")["unknown"] == []
+    assert "may not describe the cluster" in ann("cluster/failures")["unknown"][0]
+    node.run("acl", "grant", "ann", "describe", "cluster")
+    assert "topics that you cannot describe" in ann("cluster/failures")["unknown"][0]
+
     client = ["-X", "security.protocol=SASL_SSL", "-X", f"ssl.ca.location={ca}"]
     with standalone(node.address, *client) as url:
         assert Api(url).sign_in("root", "root-password")("acls")["acls"]
@@ -347,4 +428,11 @@ def test_apache_kafka(kafka):
         assert api("sql/run", sql=sql)["rows"] == [["4"]]
         for view in "cluster cluster/failures queues queries transactions users acls".split():
             assert api(view)["warnings"] == [], view
+        until(lambda: api("cluster/failures")["unknown"] == [])
+        api("record/resend", topic="browsed", partition=0, offset=0)
+        copies = api.search("browsed", uncommitted=True)
+        assert [record["visibility"] for record in copies] == ["committed"] * 2
+        api("topic/empty", name="browsed")
+        assert api.search("browsed") == []
+        api("group/delete", name="browser")
         api("topic/delete", name="browsed")

@@ -22,6 +22,9 @@ pub struct ConsoleArgs {
     /// The address to listen on, or a port on loopback; port 0 picks a free port
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
     listen: String,
+    /// Open this data directory, or attach to the process that has it open
+    #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
+    data: Option<PathBuf>,
     /// Allow changes to topics, records, groups and queries
     #[arg(long, alias = "console-write")]
     write: bool,
@@ -48,7 +51,15 @@ pub struct NodeConsole {
 }
 
 pub(crate) fn run(global: &Global, args: ConsoleArgs) -> CommandResult {
-    let (cluster, signal) = (Cluster::new(global), stop::Signal::new()?);
+    let signal = stop::Signal::new()?;
+    let cluster = match &args.data {
+        Some(dir) if !dir.is_dir() => {
+            let why = format!("there is no data directory {}", dir.display());
+            return Err(Error::invalid_arg(why).into());
+        }
+        Some(dir) => Cluster::at(format!("embedded://{}", dir.display()), global),
+        None => Cluster::new(global),
+    };
     crate::serve::disable_core_dumps();
     cluster.check_reachable()?;
     let mut properties = cluster.properties(&[CLIENT_ID]);
@@ -76,7 +87,8 @@ pub(crate) fn run(global: &Global, args: ConsoleArgs) -> CommandResult {
     signal.wait()
 }
 
-/// With SASL but no user, each visitor signs in. Given credentials are shared behind a token.
+/// With SASL but no user, each visitor signs in. Given credentials are shared behind a token, and
+/// so is the owner's access to a data directory.
 fn access(properties: &Properties) -> Access {
     let get = |names: &[&str]| {
         let found = properties.iter().rfind(|(name, _)| names.contains(&name.as_str()));
@@ -93,7 +105,10 @@ fn access(properties: &Properties) -> Access {
         && !mechanisms.is_empty()
     {
         Access::Password(mechanisms)
-    } else if has_credentials(properties) || properties.iter().any(is_registry_secret) {
+    } else if get(&["bootstrap.servers"]).is_some_and(|address| address.starts_with("EMBEDDED:"))
+        || has_credentials(properties)
+        || properties.iter().any(is_registry_secret)
+    {
         Access::Token
     } else {
         Access::Anonymous

@@ -18,6 +18,7 @@ pub fn status(e: &Error) -> StatusCode {
         Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT => {
             StatusCode::SERVICE_UNAVAILABLE
         }
+        Code::DESTROY => StatusCode::GONE,
         Code::QUEUE_FULL => StatusCode::TOO_MANY_REQUESTS,
         Code::FAIL => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::BAD_REQUEST,

@@ -1,6 +1,7 @@
 //! Defences against other web sites: DNS rebinding, cross-site request forgery (CSRF), framing and
 //! script injection. There are no cookies, so a browser never adds credentials by itself.
 
+use crate::options::{Access, Options};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::uri::Authority;
 use std::net::IpAddr;
@@ -8,9 +9,13 @@ use std::net::IpAddr;
 const RESPONSE_HEADERS: [(&str, &str); 6] = [
     (
         "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
-         require-trusted-types-for 'script'; trusted-types 'none'",
+        concat!(
+            "default-src 'none'; script-src 'self' ",
+            include_str!("../ui/dist/inline-script-hash.txt"),
+            "; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
+             form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+             trusted-types 'none'",
+        ),
     ),
     ("cache-control", "no-store"),
     ("cross-origin-resource-policy", "same-origin"),
@@ -27,23 +32,34 @@ pub fn add_response_headers(headers: &mut HeaderMap) {
 }
 
 /// Accepts only names that another site cannot point at this machine.
-pub fn check_host(headers: &HeaderMap, allowed: &[String]) -> Result<(), &'static str> {
+pub fn check_host(headers: &HeaderMap, options: &Options) -> Result<(), &'static str> {
+    // A kernel does not know the public name of its Jupyter server, whose proxy sets this header.
+    // A page on a rebound name can set it too, but does not have the token.
+    if options.access == Access::Token && headers.contains_key("x-proxycontextpath") {
+        return Ok(());
+    }
     let is_ours = text(headers, HOST).parse::<Authority>().is_ok_and(|authority| {
         let host = authority.host();
         host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
             || host.eq_ignore_ascii_case("localhost")
-            || allowed.iter().any(|name| name.eq_ignore_ascii_case(host))
+            || options.hosts.iter().any(|name| name.eq_ignore_ascii_case(host))
     });
     is_ours.then_some(()).ok_or(
         "The console does not serve this host name. Use an IP address or localhost, or allow the \
-         name with `serve --console-host NAME` or `console --host NAME`.",
+         name with `serve --console-host NAME`, `console --host NAME`, or in Python \
+         `console(hosts=[NAME])`.",
     )
 }
 
 /// Another origin cannot send JSON without a CORS preflight, which the console never grants.
 pub fn check_same_origin(headers: &HeaderMap) -> Result<(), &'static str> {
     let origin = text(headers, ORIGIN).split_once("://").map(|(_, authority)| authority);
-    let is_same = origin.is_some_and(|origin| origin.eq_ignore_ascii_case(text(headers, HOST)));
+    let is_host = |name: &str| name.eq_ignore_ascii_case(text(headers, HOST));
+    // nginx's `$host` has no port. Browsers send Sec-Fetch-Site only to HTTPS and loopback.
+    let site = text(headers, HeaderName::from_static("sec-fetch-site"));
+    let without_port = origin.and_then(|origin| Some(origin.rsplit_once(':')?.0));
+    let is_same = origin.is_some_and(is_host)
+        || matches!(site, "" | "same-origin") && without_port.is_some_and(is_host);
     if headers.contains_key(ORIGIN) && !is_same {
         return Err("The Origin header differs from Host. A proxy must preserve the Host header.");
     }

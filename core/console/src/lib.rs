@@ -6,7 +6,9 @@
 //! | `server` | connections, static files, and a thread for each API request |
 //! | `guard` | the Host, Origin and content type checks; security headers |
 //! | `session` | sign-in, and each user's clients |
-//! | `output` | response bodies with backpressure and cancellation |
+//! | `slots` | the limits on concurrent requests |
+//! | `output`, `download` | response bodies with backpressure and cancellation |
+//! | `polling` | long responses in short requests, with leases |
 //! | `routes` | the route table |
 //! | `request`, `offsets`, `failure` | what the handlers share |
 //! | `api` | the views of metadata |
@@ -16,16 +18,19 @@
 //! The front end is in `ui/`. Its bundle is committed, so this crate builds without Node.
 
 mod api;
+mod download;
 mod failure;
 mod guard;
 mod offsets;
 mod options;
 mod output;
+mod polling;
 mod records;
 mod request;
 mod routes;
 mod server;
 mod session;
+mod slots;
 mod sql;
 
 pub use options::{Access, Options, Properties};

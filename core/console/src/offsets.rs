@@ -82,7 +82,7 @@ impl Position {
             Position::Offset(offset) => everywhere(offset.max(0)),
             Position::Time(ms) => {
                 let partitions: Vec<_> = ranges.keys().cloned().collect();
-                list(request, &partitions, OffsetSpec::Timestamp(ms), false)?
+                list(request, &partitions, OffsetSpec::Timestamp(ms.max(0)), false)?
             }
         };
         for (tp, offset) in &mut offsets {

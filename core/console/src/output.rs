@@ -1,9 +1,11 @@
 //! Carries a response body from a request's thread to its connection, with backpressure.
 
+use crate::slots::{Pool, Slot};
 use bytes::Bytes;
 use hyper::body::Frame;
 use serde_json::Value;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -12,6 +14,8 @@ use wellhead_base::{Code, Error, Result};
 
 /// A request fails if the browser reads nothing for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Enough for a search to keep running between two polls.
+const QUEUED_PARTS_MAX: usize = 2;
 
 /// A part of the body, or None for its successful end.
 type Part = Result<Option<Bytes>>;
@@ -19,12 +23,22 @@ type Part = Result<Option<Bytes>>;
 pub struct Output {
     sender: Sender<Part>,
     runtime: Handle,
+    /// The slot of a polled scan.
+    leased_slot: Option<Arc<Slot>>,
 }
 
 impl Output {
-    pub fn channel() -> (Output, Receiver<Part>) {
-        let (sender, receiver) = channel(1);
-        (Output { sender, runtime: Handle::current() }, receiver)
+    pub fn channel(leased_slot: Option<Arc<Slot>>) -> (Output, Parts) {
+        let (sender, receiver) = channel(QUEUED_PARTS_MAX);
+        (Output { sender, runtime: Handle::current(), leased_slot }, Parts(receiver))
+    }
+
+    /// Moves an endless scan out of the way of searches. Only a polled one gets the additional
+    /// slots, since only a lease is sure to return them.
+    pub fn set_live(&self, pool: Pool) {
+        if let Some(slot) = &self.leased_slot {
+            slot.move_to(pool);
+        }
     }
 
     /// Fails once the browser has stopped the request, or the console has closed.
@@ -58,6 +72,15 @@ fn cancelled() -> Error {
     Error::new(Code::DESTROY, "the request was cancelled")
 }
 
+/// The receiving end of an [`Output`]. Dropping it cancels the request.
+pub struct Parts(Receiver<Part>);
+
+impl Parts {
+    pub async fn next(&mut self) -> Part {
+        or_aborted(self.0.recv().await)
+    }
+}
+
 pub struct Body {
     first: Option<Bytes>,
     rest: Option<Receiver<Part>>,
@@ -69,9 +92,9 @@ impl Body {
     }
 
     /// Waits for the first part.
-    pub async fn streamed(mut receiver: Receiver<Part>) -> Result<Body> {
-        let first = or_aborted(receiver.recv().await)?;
-        Ok(Body { rest: first.is_some().then_some(receiver), first })
+    pub async fn streamed(mut parts: Parts) -> Result<Body> {
+        let first = parts.next().await?;
+        Ok(Body { rest: first.is_some().then_some(parts.0), first })
     }
 }
 

@@ -40,13 +40,17 @@ const ROUTES: &[(&str, Handler)] = &[
     ("topic/config", Write(configs::alter_topic)),
     ("topic/partitions", Write(topics::add_partitions)),
     ("topic/delete", Write(topics::delete)),
+    ("topic/empty", Write(topics::empty)),
     ("records", Stream(records::search)),
+    ("records/download", Download(records::download)),
     ("record", Read(records::get)),
     ("record/produce", Write(records::produce)),
+    ("record/resend", Write(records::resend)),
     ("groups", Read(groups::list)),
     ("group", Read(groups::describe)),
     ("group/reset-preview", Read(groups::preview_reset)),
     ("group/reset", Write(groups::reset)),
+    ("group/delete", Write(groups::delete)),
     ("queues", Read(queues::list)),
     ("queue", Read(queues::describe)),
     ("queue/redrive", Write(queues::redrive)),
@@ -71,8 +75,7 @@ pub struct Route {
 }
 
 impl Route {
-    pub fn find(path: &str) -> Option<Route> {
-        let wanted = path.strip_prefix("/api/")?;
+    pub fn find(wanted: &str) -> Option<Route> {
         ROUTES.iter().map(|&(name, handler)| Route { name, handler }).find(|r| r.name == wanted)
     }
 

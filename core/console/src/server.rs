@@ -3,31 +3,32 @@
 
 use crate::options::{Access, Options};
 use crate::output::{Body, Output};
+use crate::polling::{PollResponse, PolledScans};
+use crate::request::parse;
 use crate::routes::Route;
 use crate::session::Sessions;
+use crate::slots::{Pool, Pools, Slot};
 use crate::{failure, guard};
+use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming, server::conn::http1};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use wellhead_base::process::CloseOnFork;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::tls;
 
 const CONNECTIONS_MAX: usize = 256;
-const REQUESTS_MAX: usize = 32;
-/// Searches, queries and downloads have their own limit, so they cannot starve the other views.
-const SCANS_MAX: usize = 8;
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 const BODY_BYTES_MAX: usize = 2 << 20;
@@ -57,8 +58,15 @@ pub struct Console {
 
 struct Server {
     sessions: Sessions,
-    requests: Arc<Semaphore>,
-    scans: Arc<Semaphore>,
+    pools: Pools,
+    polled: Arc<PolledScans>,
+}
+
+#[derive(Clone, Copy)]
+enum Endpoint {
+    Route(Route),
+    Poll,
+    Cancel,
 }
 
 impl Console {
@@ -86,8 +94,9 @@ impl Console {
         // A fragment reaches no proxy's log.
         let fragment = sessions.link_token().map(|token| format!("#/?token={token}"));
         let url = format!("{scheme}://{address}/{}", fragment.unwrap_or_default());
-        let [requests, scans] = [REQUESTS_MAX, SCANS_MAX].map(|n| Arc::new(Semaphore::new(n)));
-        let server = Arc::new(Server { sessions, requests, scans });
+        let (pools, polled) = (Pools::new(), Arc::default());
+        let server = Arc::new(Server { sessions, pools, polled });
+        runtime.spawn(expire_leases(Arc::downgrade(&server.polled)));
         let acceptor = runtime.spawn(accept(server.clone(), CloseOnFork::new(listener)));
         Ok(Console { url, server, runtime, acceptor })
     }
@@ -103,8 +112,9 @@ impl Drop for Console {
         self.acceptor.abort();
         self.runtime.block_on(async {
             let _ = (&mut self.acceptor).await;
+            self.server.polled.cancel_all();
             // A query may be running in the host's Python interpreter, which is about to exit.
-            let _ = timeout(CLOSE_TIMEOUT, self.server.scans.acquire_many(SCANS_MAX as u32)).await;
+            let _ = timeout(CLOSE_TIMEOUT, self.server.pools.wait_for_queries()).await;
         });
     }
 }
@@ -141,6 +151,13 @@ async fn accept(server: Arc<Server>, listener: CloseOnFork<TcpListener>) {
     }
 }
 
+async fn expire_leases(polled: Weak<PolledScans>) {
+    while let Some(polled) = polled.upgrade() {
+        polled.expire();
+        tokio::time::sleep(LEASE_CHECK_INTERVAL).await;
+    }
+}
+
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
@@ -165,55 +182,106 @@ async fn connection(server: Arc<Server>, stream: TcpStream) -> Option<()> {
 
 async fn respond(server: Arc<Server>, request: Request<Incoming>) -> Response<Body> {
     let refuse = |status, why: &'static str| response(status, TEXT, Body::whole(why));
-    if let Err(why) = guard::check_host(request.headers(), &server.sessions.options.hosts) {
+    if let Err(why) = guard::check_host(request.headers(), &server.sessions.options) {
         return refuse(StatusCode::FORBIDDEN, why);
     }
     let path = request.uri().path();
-    match (request.method(), FILES.iter().find(|file| file.0 == path), Route::find(path)) {
+    // A proxy may leave its prefix in the path.
+    let file = FILES.iter().find(|file| path.ends_with(file.0));
+    let endpoint = path.rsplit_once("/api/").and_then(|(_, name)| match name {
+        "scan/poll" => Some(Endpoint::Poll),
+        "scan/cancel" => Some(Endpoint::Cancel),
+        _ => Route::find(name).map(Endpoint::Route),
+    });
+    match (request.method(), file, endpoint) {
         (&Method::GET | &Method::HEAD, Some((_, content_type, content)), _) => {
             response(StatusCode::OK, content_type, Body::whole(*content))
         }
-        (&Method::POST, _, Some(route)) => {
+        (&Method::POST, _, Some(endpoint)) => {
             if let Err(why) = guard::check_same_origin(request.headers()) {
                 return refuse(StatusCode::FORBIDDEN, why);
             }
-            match call(server, route, request).await {
-                Ok(body) => response(StatusCode::OK, route.content_type(), body),
-                Err(e) => response(
-                    failure::status(&e),
-                    JSON,
-                    Body::whole(failure::to_json(&e).to_string()),
-                ),
-            }
+            call(server, endpoint, request).await.unwrap_or_else(|e| {
+                response(failure::status(&e), JSON, Body::whole(failure::to_json(&e).to_string()))
+            })
         }
         (_, None, None) => refuse(StatusCode::NOT_FOUND, "Not found."),
         _ => refuse(StatusCode::METHOD_NOT_ALLOWED, "Use GET for files and POST for the API."),
     }
 }
 
-async fn call(server: Arc<Server>, route: Route, request: Request<Incoming>) -> Result<Body> {
+async fn call(
+    server: Arc<Server>,
+    endpoint: Endpoint,
+    request: Request<Incoming>,
+) -> Result<Response<Body>> {
     let (head, body) = request.into_parts();
     let Ok(Ok(body)) = timeout(READ_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await
     else {
         let why = format!("the request is incomplete, or larger than {BODY_BYTES_MAX} bytes");
         return Err(Error::invalid_arg(why));
     };
-    let slots = if route.is_scan() { &server.scans } else { &server.requests };
-    let Ok(Ok(slot)) = timeout(QUEUE_TIMEOUT, slots.clone().acquire_owned()).await else {
-        let why = "the console is busy: stop a search or query, or try again later";
-        return Err(Error::new(Code::QUEUE_FULL, why));
-    };
-    let (output, receiver) = Output::channel();
+    let header = |name| guard::text(&head.headers, HeaderName::from_static(name));
+    let (token, body) = (header("x-wellhead-token"), body.to_bytes());
+    match endpoint {
+        Endpoint::Route(route) => {
+            let is_polled = route.is_scan() && header("prefer") == "respond-async";
+            run(server, route, token, body, is_polled).await
+        }
+        Endpoint::Poll => server.polled.poll(token, parse(&body)?).await.map(poll_response),
+        Endpoint::Cancel => {
+            server.polled.cancel(token, &parse(&body)?);
+            Ok(response(StatusCode::OK, JSON, Body::whole("{}")))
+        }
+    }
+}
+
+async fn run(
+    server: Arc<Server>,
+    route: Route,
+    token: &str,
+    body: Bytes,
+    is_polled: bool,
+) -> Result<Response<Body>> {
+    let pool = if route.is_scan() { Pool::Scans } else { Pool::Requests };
+    let slot = Arc::new(wait_for_slot(&server, pool).await?);
+    let leased_slot = is_polled.then(|| slot.clone());
+    let (output, parts) = Output::channel(leased_slot.clone());
+    let (polled, session_token) = (server.polled.clone(), token.to_owned());
     let thread =
         std::thread::Builder::new().name("wellhead-console".into()).stack_size(STACK_BYTES);
     let spawned = thread.spawn(move || {
-        let token = guard::text(&head.headers, HeaderName::from_static("x-wellhead-token"));
-        let outcome = route.run(&server.sessions, token, &body.to_bytes(), &output);
+        let outcome = route.run(&server.sessions, &session_token, &body, &output);
         output.finish(outcome);
         drop(slot);
     });
     spawned.map_err(|e| Error::new(Code::FAIL, format!("cannot start a thread: {e}")))?;
-    Body::streamed(receiver).await
+    match leased_slot {
+        Some(slot) => polled.start(token, parts, slot).await.map(poll_response),
+        None => Ok(response(StatusCode::OK, route.content_type(), Body::streamed(parts).await?)),
+    }
+}
+
+async fn wait_for_slot(server: &Server, pool: Pool) -> Result<Slot> {
+    let (started, mut queued) = (Instant::now(), std::pin::pin!(server.pools.acquire(pool)));
+    while started.elapsed() < QUEUE_TIMEOUT {
+        match timeout(LEASE_CHECK_INTERVAL, &mut queued).await {
+            Ok(slot) => return Ok(slot),
+            Err(_) => server.polled.reclaim(pool),
+        }
+    }
+    let why = "the console is busy: stop a search or query, or try again later";
+    Err(Error::new(Code::QUEUE_FULL, why))
+}
+
+fn poll_response(PollResponse { bytes, id }: PollResponse) -> Response<Body> {
+    let status = if id.is_some() { StatusCode::ACCEPTED } else { StatusCode::OK };
+    let mut response = response(status, "application/octet-stream", Body::whole(bytes));
+    if let Some(id) = id {
+        let id = HeaderValue::try_from(id).expect("an id is hexadecimal");
+        response.headers_mut().insert("x-wellhead-scan", id);
+    }
+    response
 }
 
 fn response(status: StatusCode, content_type: &'static str, body: Body) -> Response<Body> {

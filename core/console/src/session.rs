@@ -130,11 +130,8 @@ impl Session {
         let alias = registry.as_ref().map(|registry| (REGISTRY_URL, registry.alias()));
         let mut names = Namespace::new(&with(&properties, alias.as_slice()), TIMEOUT)?;
         names.uses_cluster_registry = false;
-        let mut token = [0; 24];
-        getrandom::fill(&mut token)
-            .map_err(|e| Error::new(Code::FAIL, format!("cannot generate a token: {e}")))?;
         Ok(Session {
-            token: data_encoding::HEXLOWER.encode(&token),
+            token: random_token()?,
             admin: Admin::new(properties.clone())?,
             // That registry's client may have the credentials of a node in this process.
             names,
@@ -165,6 +162,13 @@ impl Session {
         ];
         Consumer::new(with(&self.properties, &[&defaults, overrides].concat()))
     }
+}
+
+pub fn random_token() -> Result<String> {
+    let mut token = [0; 24];
+    getrandom::fill(&mut token)
+        .map_err(|e| Error::new(Code::FAIL, format!("cannot generate a token: {e}")))?;
+    Ok(data_encoding::HEXLOWER.encode(&token))
 }
 
 fn last<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {

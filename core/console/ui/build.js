@@ -1,4 +1,5 @@
 // Bundles src/ into dist/, which the Rust crate embeds. With --check, fails if dist/ is outdated.
+import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { buildSync } from "esbuild";
@@ -18,7 +19,14 @@ const { outputFiles } = buildSync({
 const licenses = Object.entries(JSON.parse(read("package.json")).dependencies).map(
   ([name, version]) => `${name} ${version}\n\n${read(`node_modules/${name}/LICENSE`).trim()}\n`,
 );
-for (const file of [...outputFiles, { path: "licenses.txt", text: licenses.join("\n\n") }]) {
+// The content security policy allows this one inline script.
+const [, inlineScript] = /<script type="module">(.*?)<\/script>/s.exec(read("src/index.html"));
+const hash = createHash("sha256").update(inlineScript).digest("base64");
+for (const file of [
+  ...outputFiles,
+  { path: "licenses.txt", text: licenses.join("\n\n") },
+  { path: "inline-script-hash.txt", text: `'sha256-${hash}'` },
+]) {
   const path = `dist/${basename(file.path)}`;
   if (!process.argv.includes("--check")) {
     writeFileSync(path, file.text);

@@ -5,7 +5,7 @@ use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use wellhead_base::Result;
-use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
+use wellhead_client::admin::{AlterOp, ConfigChange, ConfigEntry, ConfigResource, ResourceType};
 
 /// Kafka's id of the config source `DEFAULT_CONFIG`.
 const DEFAULT_SOURCE: i8 = 5;
@@ -46,6 +46,21 @@ pub fn describe(request: &Request<'_>) -> Result<Value> {
         })
     });
     Ok(json!({ "configs": configs.collect::<Value>() }))
+}
+
+/// One config of many topics.
+pub fn of_topics(
+    request: &Request<'_>,
+    topics: &[&str],
+    name: &'static str,
+) -> Result<Vec<(String, Result<String>)>> {
+    let resource = |t: &&str| ConfigResource { kind: ResourceType::Topic, name: (*t).to_owned() };
+    let resources: Vec<_> = topics.iter().map(resource).collect();
+    let described = request.admin().describe_config(&resources, name, TIMEOUT)?;
+    let value = |entries: Vec<ConfigEntry>| {
+        entries.into_iter().find(|e| e.name == name).and_then(|e| e.value).unwrap_or_default()
+    };
+    Ok(described.into_iter().map(|(topic, entries)| (topic.name, entries.map(value))).collect())
 }
 
 /// Sets or removes one override, and leaves the others unchanged.

@@ -1,7 +1,8 @@
-//! Consumer groups: members, lag and offset resets.
+//! Consumer groups: members, lag, offset resets and deletion.
 
-use super::consumers::{committed, for_each, is_queue, listings, member_json};
+use super::consumers::{self, committed, is_queue, listings, member_json};
 use super::lag::Lags;
+use super::queries;
 use crate::offsets::{self, Position};
 use crate::request::{Request, single};
 use crate::session::TIMEOUT;
@@ -9,30 +10,33 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{OFFSET_INVALID, TopicPartitionOffset};
+use wellhead_client::TopicPartitionOffset;
 
 pub fn list(request: &Request<'_>) -> Result<Value> {
     let mut groups = listings(request)?;
     groups.retain(|group| !is_queue(group));
-    let offsets = for_each(request, &groups, |group| committed(request, &group.group_id));
+    let names: Vec<_> = groups.iter().map(|group| &*group.group_id).collect();
+    let offsets = consumers::positions(request, &names)?;
     let lags = Lags::measure(request, &offsets.iter().flatten().collect::<Vec<_>>())?;
     let rows = groups.iter().zip(&offsets).map(|(group, offsets)| {
         let mut row = summary(&group.group_id, &group.state, offsets, &lags);
         row["type"] = json!(group.group_type);
         row
     });
-    Ok(json!({ "groups": rows.collect::<Value>() }))
+    Ok(json!({ "groups": rows.collect::<Value>(), "query_names": queries::names(request, &names) }))
 }
 
-/// A total is null unless it is known for every partition with an offset.
+/// A total is null unless it is known for every partition.
 fn summary(name: &str, state: &str, offsets: &[TopicPartitionOffset], lags: &Lags) -> Value {
-    let rows: Vec<_> = offsets.iter().map(|o| lags.of(o)).filter(|p| p.offset.is_some()).collect();
+    let rows: Vec<_> = offsets.iter().map(|o| lags.of(o)).collect();
     let ages: Option<Vec<i64>> = rows.iter().map(|p| p.lag_ms).collect();
     json!({
         "name": name,
         "state": state,
         "topics": offsets.iter().map(|o| &*o.topic).collect::<BTreeSet<_>>(),
         "lag": rows.iter().map(|p| p.lag).sum::<Option<i64>>().filter(|_| !rows.is_empty()),
+        "known_lag": rows.iter().filter_map(|p| p.lag).sum::<i64>(),
+        "problems": rows.iter().filter_map(|p| p.problem).collect::<BTreeSet<_>>(),
         "lag_ms": ages.into_iter().flatten().max(),
     })
 }
@@ -40,19 +44,29 @@ fn summary(name: &str, state: &str, offsets: &[TopicPartitionOffset], lags: &Lag
 pub fn describe(request: &Request<'_>) -> Result<Value> {
     let name = request.name()?;
     let group = single(request.admin().describe_groups(&[&name], TIMEOUT))?;
-    let mut offsets = committed(request, &name)?;
+    let mut offsets = consumers::committed_or_assigned(request, &name, &group.members)?;
     if group.state == "Dead" && offsets.is_empty() {
         return Err(Error::new(Code::GROUP_ID_NOT_FOUND, format!("there is no group {name}")));
     }
-    let with_offset: BTreeSet<_> = offsets.iter().map(TopicPartitionOffset::tp).collect();
-    let assigned = group.members.iter().flat_map(|member| &member.assignment);
-    offsets.extend(assigned.filter(|tp| !with_offset.contains(tp)).map(|tp| tp.at(OFFSET_INVALID)));
-    offsets.sort_by_key(TopicPartitionOffset::tp);
+    consumers::add_other_partitions(request, std::slice::from_mut(&mut offsets))?;
     let lags = Lags::measure(request, &offsets.iter().collect::<Vec<_>>())?;
     let mut found = summary(&name, &group.state, &offsets, &lags);
     found["members"] = group.members.iter().map(member_json).collect();
     found["partitions"] = offsets.iter().map(|offset| json!(lags.of(offset))).collect();
+    found["query_names"] = queries::names(request, &[&name]);
     Ok(found)
+}
+
+/// Also deletes a queue's share group.
+pub fn delete(request: &Request<'_>) -> Result<Value> {
+    let name = request.name()?;
+    queries::check_not_owned(&name)?;
+    match single(request.admin().delete_groups(&[&name], TIMEOUT)) {
+        Err(e) if e.code == Code::NON_EMPTY_GROUP => {
+            Err(Error::new(e.code, format!("the group {name} has active members: stop them first")))
+        }
+        deleted => deleted.map(|()| json!({})),
+    }
 }
 
 pub fn preview_reset(request: &Request<'_>) -> Result<Value> {

@@ -31,6 +31,18 @@ pub struct PartitionLag<'a> {
     end: Option<i64>,
     pub lag: Option<i64>,
     pub lag_ms: Option<i64>,
+    pub problem: Option<LagProblem>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LagProblem {
+    /// The consumer's position depends on its `auto.offset.reset`, which brokers do not know.
+    NoOffset,
+    BeyondEnd,
+    /// Records were deleted before the group consumed them. The lag counts the remaining ones.
+    BeforeStart,
+    Unavailable,
 }
 
 impl Lags {
@@ -73,11 +85,24 @@ impl Lags {
             end: self.ranges.get(&tp).map(|range| range.end),
             lag: lag.map(|(records, _)| records),
             lag_ms: lag.and_then(|(_, ms)| ms),
+            problem: self.problem(committed),
+        }
+    }
+
+    fn problem(&self, committed: &TopicPartitionOffset) -> Option<LagProblem> {
+        let Some(log) = self.ranges.get(&committed.tp()) else {
+            return Some(LagProblem::Unavailable);
+        };
+        match committed.offset {
+            ..0 => (!log.is_empty()).then_some(LagProblem::NoOffset),
+            offset if offset > log.end => Some(LagProblem::BeyondEnd),
+            offset => (offset < log.start).then_some(LagProblem::BeforeStart),
         }
     }
 
     fn unconsumed(&self, committed: &TopicPartitionOffset) -> Option<Range<i64>> {
-        let log = self.ranges.get(&committed.tp()).filter(|_| committed.offset >= 0)?;
+        let is_known = matches!(self.problem(committed), None | Some(LagProblem::BeforeStart));
+        let log = self.ranges.get(&committed.tp()).filter(|_| is_known)?;
         Some(committed.offset.max(log.start)..log.end)
     }
 

@@ -8,8 +8,13 @@ use crate::session::TIMEOUT;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::{Code, Result};
+use std::time::Duration;
+use wellhead_base::{Code, Error, Result};
+use wellhead_session::stored::protocol::PREFIX;
 use wellhead_streams::run::admin::{Applications, committed_watermark};
+
+/// Short, since a view can do without the names.
+const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn stored(request: &Request<'_>) -> Result<Value> {
     let queries = match request.session.names.client.describe_queries(TIMEOUT) {
@@ -19,13 +24,29 @@ pub fn stored(request: &Request<'_>) -> Result<Value> {
     Ok(json!({ "queries": queries }))
 }
 
+/// The names of the user's stored queries by group id, if one of these topics or groups needs them.
+pub fn names(request: &Request<'_>, resources: &[&str]) -> Value {
+    if !resources.iter().any(|name| name.starts_with(PREFIX)) {
+        return json!({});
+    }
+    let queries = request.session.names.client.describe_queries(NAMES_TIMEOUT).unwrap_or_default();
+    queries.iter().filter_map(|q| Some((q["group"].as_str()?, q["name"].as_str()?))).collect()
+}
+
+/// Refuses a topic or group that holds a stored query's state.
+pub fn check_not_owned(name: &str) -> Result<()> {
+    if name.starts_with(PREFIX) {
+        let why = format!("{name} belongs to a stored query: replace or drop the query instead");
+        return Err(Error::invalid_arg(why));
+    }
+    Ok(())
+}
+
 /// The programs that have recorded their topology in the cluster.
 pub fn applications(request: &Request<'_>) -> Result<Value> {
     let topics = request.admin().metadata(None, TIMEOUT)?.topics;
     let names = topics.iter().filter_map(|topic| topic.name.strip_suffix("-streams-plan"));
-    let names: Vec<_> = names
-        .filter(|name| !name.starts_with(wellhead_session::stored::protocol::PREFIX))
-        .collect();
+    let names: Vec<_> = names.filter(|name| !name.starts_with(PREFIX)).collect();
     let client = Applications::new(&request.session.properties, TIMEOUT)?;
     let found = consumers::for_each(request, &names, |name| {
         request.check_readable(&format!("{name}-streams-plan"))?;
@@ -57,14 +78,15 @@ pub fn progress(request: &Request<'_>) -> Result<Value> {
         topics: BTreeSet<String>,
     }
     let Graph { groups, topics } = request.args()?;
-    let mut committed = consumers::for_each(request, &groups, |g| consumers::committed(request, g));
+    let names: Vec<_> = groups.iter().map(String::as_str).collect();
+    let mut committed = consumers::positions(request, &names)?;
     committed.iter_mut().for_each(|offsets| offsets.retain(|o| topics.contains(&*o.topic)));
     let lags = Lags::measure(request, &committed.iter().flatten().collect::<Vec<_>>())?;
     let started = groups.iter().zip(&committed).filter(|(_, offsets)| !offsets.is_empty());
     let groups = started.map(|(group, offsets)| {
         let progress = json!({
-            "end": offsets.iter().map(|o| o.offset).fold(0, i64::saturating_add),
-            "partitions": offsets.len(),
+            "end": offsets.iter().map(|o| o.offset.max(0)).fold(0, i64::saturating_add),
+            "partitions": offsets.iter().filter(|o| o.offset >= 0).count(),
             "lag": offsets.iter().map(|o| lags.of(o).lag).sum::<Option<i64>>(),
             "watermark": offsets.iter().filter_map(committed_watermark).min(),
         });

@@ -30,6 +30,7 @@ pub fn describe(request: &Request<'_>) -> Result<Value> {
         "state": group.state,
         "members": group.members.iter().map(consumers::member_json).collect::<Value>(),
         "partitions": partitions(request, &name)?,
+        "dead_letters_known": topic.is_some(),
         "dead_letter_topic": topic,
     }))
 }

@@ -1,16 +1,16 @@
 //! Topics: lists, statistics, partitions and changes.
 
 use super::cluster::partition_json;
-use super::consumers;
+use super::{configs, consumers, queries};
 use crate::offsets;
 use crate::request::{Request, single};
 use crate::session::TIMEOUT;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap};
-use wellhead_base::{Error, Result};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartition;
-use wellhead_client::admin::NewTopic;
+use wellhead_client::admin::{NewTopic, OffsetSpec};
 
 pub fn list(request: &Request<'_>) -> Result<Value> {
     let metadata = request.admin().metadata(None, TIMEOUT)?;
@@ -20,6 +20,8 @@ pub fn list(request: &Request<'_>) -> Result<Value> {
             "name": &*topic.name,
             "partitions": partitions().len(),
             "replicas": partitions().map(|p| p.replicas.len()).min(),
+            // Without a controller, the metadata may be stale.
+            "unknown": topic.error.is_some() || metadata.controller().is_none(),
             "offline": partitions().any(|p| p.leader < 0),
             "under_replicated": partitions().any(|p| p.isr.len() < p.replicas.len()),
         })
@@ -30,6 +32,7 @@ pub fn list(request: &Request<'_>) -> Result<Value> {
 #[derive(Default, Serialize)]
 struct Stats {
     records: i64,
+    may_be_compacted: bool,
     /// The sum of the high watermarks, from which the browser derives the rate.
     end: i64,
     /// The number of partitions in these sums.
@@ -46,12 +49,26 @@ pub fn stats(request: &Request<'_>) -> Result<Value> {
         let stats = topics.entry(&tp.topic).or_default();
         stats.records += range.end - range.start;
         stats.end += range.end;
+        let bytes = if stats.partitions == 0 { Some(0) } else { stats.bytes };
+        stats.bytes = bytes.zip(sizes.get(tp)).map(|(sum, size)| sum + size);
         stats.partitions += 1;
-        if let Some(bytes) = sizes.get(tp) {
-            *stats.bytes.get_or_insert(0) += bytes;
-        }
     }
-    Ok(json!({ "topics": topics, "consumers": consumers::by_topic(request) }))
+    let filled: Vec<_> = topics.iter().filter(|(_, s)| s.records > 0).map(|(t, _)| *t).collect();
+    let uncompacted = uncompacted(request, &filled);
+    for (name, stats) in &mut topics {
+        stats.may_be_compacted = stats.records > 0 && !uncompacted.contains(*name);
+    }
+    let consumers = consumers::by_topic(request);
+    let groups = consumers.values().flatten().filter_map(|consumer| consumer["name"].as_str());
+    let names = queries::names(request, &groups.chain(topics.keys().copied()).collect::<Vec<_>>());
+    Ok(json!({ "topics": topics, "consumers": consumers, "query_names": names }))
+}
+
+/// Those of the topics that are known not to be compacted.
+fn uncompacted(request: &Request<'_>, topics: &[&str]) -> HashSet<String> {
+    let mut policies = configs::of_topics(request, topics, "cleanup.policy").unwrap_or_default();
+    policies.retain(|(_, policy)| policy.as_ref().is_ok_and(|policy| !policy.contains("compact")));
+    policies.into_iter().map(|(topic, _)| topic).collect()
 }
 
 /// The size of each partition's largest replica.
@@ -70,14 +87,23 @@ pub fn describe(request: &Request<'_>) -> Result<Value> {
     let topic = request.topic(&request.name()?)?;
     let online = offsets::online(request, std::slice::from_ref(&topic));
     let (ranges, sizes) = (offsets::ranges(request, &online, false)?, sizes(request));
+    // After the high watermarks, so that a concurrent append cannot look like an open transaction.
+    let stable = offsets::list(request, &online, OffsetSpec::Latest, true)?;
+    let blocked = stable.iter().filter_map(|(tp, lso)| Some((ranges.get(tp)?.end - lso).max(0)));
     let partitions = topic.partitions.iter().map(|p| {
         let tp = TopicPartition::new(topic.name.clone(), p.id);
         let mut row = partition_json(&topic.name, p);
         row["offsets"] = json!(ranges.get(&tp));
+        row["last_stable"] = json!(stable.get(&tp));
         row["bytes"] = json!(sizes.get(&tp));
         row
     });
-    Ok(json!({ "partitions": partitions.collect::<Value>() }))
+    Ok(json!({
+        "partitions": partitions.collect::<Value>(),
+        "blocked": blocked.sum::<i64>(),
+        "may_be_compacted": uncompacted(request, &[&topic.name]).is_empty(),
+        "query_names": queries::names(request, &[&topic.name]),
+    }))
 }
 
 pub fn create(request: &Request<'_>) -> Result<Value> {
@@ -113,6 +139,38 @@ pub fn delete(request: &Request<'_>) -> Result<Value> {
     check_not_system(&name)?;
     single(request.admin().delete_topics(&[&name], TIMEOUT))?;
     Ok(json!({}))
+}
+
+/// Deletes the records up to the high watermarks (KIP-107).
+pub fn empty(request: &Request<'_>) -> Result<Value> {
+    const HIGH_WATERMARK: i64 = -1;
+    let name = request.name()?;
+    check_not_managed(&name)?;
+    let topic = request.topic(&name)?;
+    let online = offsets::online(request, std::slice::from_ref(&topic));
+    if online.len() < topic.partitions.len() {
+        let why = format!("nothing was deleted, because a partition of {name} has no leader");
+        return Err(Error::new(Code::LEADER_NOT_AVAILABLE, why));
+    }
+    let ends: Vec<_> = online.iter().map(|tp| tp.at(HIGH_WATERMARK)).collect();
+    let results = request.admin().delete_records(&ends, TIMEOUT)?;
+    let errors: Vec<_> = results.iter().filter_map(|result| result.error.as_ref()).collect();
+    match errors.first() {
+        None => Ok(json!({})),
+        Some(e) if e.code == Code::POLICY_VIOLATION => Err(Error::invalid_arg(format!(
+            "the topic {name} is compacted: set cleanup.policy=compact,delete while you empty it"
+        ))),
+        Some(e) => {
+            let (failed, all, why) = (errors.len(), ends.len(), e.message());
+            let why = format!("emptying {name} failed in {failed} of {all} partition(s): {why}");
+            Err(Error::new(e.code, why))
+        }
+    }
+}
+
+/// Refuses a topic whose records only the cluster may change.
+pub fn check_not_managed(topic: &str) -> Result<()> {
+    check_not_system(topic).and_then(|()| queries::check_not_owned(topic))
 }
 
 fn check_not_system(topic: &str) -> Result<()> {

@@ -1,8 +1,11 @@
 //! Turns keys and values into text. JSON stays text too, since JavaScript rounds 64-bit integers.
 
+use super::binary::{self, GUESSED_WIDTHS, INTEGER_WIDTHS};
+use super::escapes::unescape;
 use crate::session::Session;
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::borrow::Cow;
 use wellhead_base::Result;
 use wellhead_sql::SqlType;
@@ -19,6 +22,28 @@ pub enum Format {
     Auto,
     Text,
     Hex,
+    /// This and `Uuid` show a payload of another length as text or hexadecimal.
+    Integer,
+    Uuid,
+}
+
+#[derive(Deserialize)]
+pub struct Formats {
+    /// For headers, and the default of the other two.
+    #[serde(default)]
+    pub format: Format,
+    key_format: Option<Format>,
+    value_format: Option<Format>,
+}
+
+impl Formats {
+    /// For keys and for values.
+    pub fn decoders(&self, session: &Session, topic: &str) -> Result<(Decoder, Decoder)> {
+        let decoder = |part, format: Option<Format>| {
+            Decoder::new(session, format!("{topic}-{part}"), format.unwrap_or(self.format))
+        };
+        Ok((decoder("key", self.key_format)?, decoder("value", self.value_format)?))
+    }
 }
 
 /// Decodes either the keys or the values of one topic.
@@ -35,14 +60,16 @@ pub struct Decoder {
 #[derive(Serialize)]
 pub struct Payload<'a> {
     pub text: Cow<'a, str>,
-    format: &'static str,
+    #[serde(skip)]
+    pub raw: &'a [u8],
+    pub format: &'static str,
     pub schema_id: Option<u32>,
     bytes: usize,
     truncated: bool,
 }
 
 impl Decoder {
-    pub fn new(session: &Session, subject: String, format: Format) -> Result<Decoder> {
+    fn new(session: &Session, subject: String, format: Format) -> Result<Decoder> {
         let registry = session.registry.as_ref().filter(|_| format == Format::Auto);
         let renderer = registry.map(|r| JsonRenderer::new(r.alias())).transpose()?;
         let (decoded_ids, unknown_ids, problem) = Default::default();
@@ -51,19 +78,43 @@ impl Decoder {
 
     pub fn decode<'a>(&mut self, bytes: &'a [u8]) -> Payload<'a> {
         match self.by_registry(bytes) {
-            Some((id, json)) => {
-                Payload { schema_id: Some(id), ..Payload::new(bytes, json.into(), "json") }
-            }
+            Some((id, json)) => Payload {
+                schema_id: Some(id),
+                ..Payload::new(bytes, readable(json.into()), "json")
+            },
             None => Payload::plain(bytes, self.format),
         }
     }
 
-    /// The payloads that may be displayed as this text. None if they cannot be listed.
+    /// A payload for the browser.
+    pub fn display(&mut self, bytes: Option<&[u8]>, chars_max: usize) -> Value {
+        let Some(payload) = bytes.map(|bytes| self.decode(bytes)) else { return Value::Null };
+        let mut shown = json!(payload.display(chars_max));
+        if let Some(guess) = payload.guess().filter(|_| self.format == Format::Auto) {
+            shown["guess"] = guess.into();
+        }
+        shown
+    }
+
+    /// The payloads that a user can mean by this text.
+    pub fn parse(&self, text: &str) -> Vec<Vec<u8>> {
+        let mut all = match self.format {
+            Format::Text => Vec::new(),
+            Format::Auto => binary::parse(text, &GUESSED_WIDTHS),
+            Format::Integer => binary::parse(text, &INTEGER_WIDTHS),
+            Format::Hex | Format::Uuid => binary::parse(text, &[]),
+        };
+        all.extend((self.format != Format::Hex).then(|| text.into()));
+        all
+    }
+
+    /// Those, and the payloads that may be displayed as the text. None if they cannot be listed.
     pub fn encodings(&self, text: &str) -> Option<Vec<Vec<u8>>> {
-        let may_have_schema = self.renderer.is_some() && check_json(text).is_ok();
+        let is_ambiguous =
+            (self.renderer.is_some() || !text.is_ascii()) && check_json(text).is_ok();
         let binary = HEXLOWER.decode(text.as_bytes()).ok();
-        (!may_have_schema && !text.contains(char::REPLACEMENT_CHARACTER))
-            .then(|| binary.into_iter().chain([text.into()]).collect())
+        (!is_ambiguous && !text.contains(char::REPLACEMENT_CHARACTER))
+            .then(|| binary.into_iter().chain(self.parse(text)).collect())
     }
 
     /// The columns of a schema that decoded a payload.
@@ -100,23 +151,35 @@ impl Decoder {
 }
 
 impl<'a> Payload<'a> {
-    fn new(bytes: &[u8], text: Cow<'a, str>, format: &'static str) -> Self {
-        Payload { text, format, schema_id: None, bytes: bytes.len(), truncated: false }
+    fn new(raw: &'a [u8], text: Cow<'a, str>, format: &'static str) -> Self {
+        Payload { text, raw, format, schema_id: None, bytes: raw.len(), truncated: false }
     }
 
     /// Decodes without a registry.
     pub fn plain(bytes: &'a [u8], format: Format) -> Self {
         // Control characters below the tab mark binary data. Logs contain others, such as ESC.
         let is_text = |_: &&str| bytes.iter().fold(u8::MAX, |least, b| least.min(*b)) >= b'\t';
-        let text = match format {
-            Format::Auto => str::from_utf8(bytes).ok().filter(is_text).map(Cow::from),
-            Format::Text => Some(String::from_utf8_lossy(bytes)),
+        let text = || Some((readable(str::from_utf8(bytes).ok().filter(is_text)?.into()), "text"));
+        let or_text = |id: Option<String>, name| id.map(|id| (id.into(), name)).or_else(text);
+        let decoded = match format {
+            Format::Auto => text(),
+            Format::Text => Some((String::from_utf8_lossy(bytes), "text")),
             Format::Hex => None,
+            Format::Integer => or_text(binary::integer(bytes, &INTEGER_WIDTHS), "integer"),
+            Format::Uuid => or_text(binary::uuid(bytes), "uuid"),
         };
-        match text {
-            Some(text) => Payload::new(bytes, text, "text"),
-            None => Payload::new(bytes, HEXLOWER.encode(bytes).into(), "hex"),
-        }
+        let (text, format) = decoded.unwrap_or_else(|| (HEXLOWER.encode(bytes).into(), "hex"));
+        Payload::new(bytes, text, format)
+    }
+
+    pub fn is_binary(&self) -> bool {
+        self.format == "hex"
+    }
+
+    /// Binary data as the integer or UUID that its length suggests.
+    pub fn guess(&self) -> Option<String> {
+        let bytes = self.is_binary().then_some(self.raw)?;
+        binary::integer(bytes, &GUESSED_WIDTHS).or_else(|| binary::uuid(bytes))
     }
 
     /// Recognizes JSON, and truncates the text.
@@ -131,4 +194,10 @@ impl<'a> Payload<'a> {
             ..*self
         }
     }
+}
+
+/// Unescapes the characters beyond ASCII, which leaves JSON valid.
+fn readable(text: Cow<'_, str>) -> Cow<'_, str> {
+    let resolve = || unescape(&text, |c| !c.is_ascii() && !c.is_control());
+    text.contains("\\u").then(resolve).flatten().map_or(text, Cow::from)
 }

@@ -25,12 +25,15 @@ impl<T> Page<T> {
         Page { direction, rows: BTreeMap::new(), evicted: BTreeMap::new() }
     }
 
-    pub fn is_full(&self) -> bool {
-        self.rows.len() >= PAGE_RECORDS
+    /// Of a full page: the last row's partition, and the timestamp that a match must beat.
+    pub fn edge(&mut self) -> Option<(i32, i64)> {
+        let (partition, _) = *self.trim().get(PAGE_RECORDS - 1)?;
+        let worst = self.rows.values().map(|((_, timestamp), _)| *timestamp).max()?;
+        Some((partition, worst.saturating_mul(self.direction)))
     }
 
-    /// A partition's matches must arrive in ascending order, except that a page that is not full
-    /// may continue with an earlier range.
+    /// A partition's matches must arrive in ascending order, except that they may continue with an
+    /// earlier range while none is evicted.
     pub fn add(&mut self, partition: i32, offset: i64, rank: Rank, row: impl FnOnce() -> T) {
         let directed = |n: i64| n.saturating_mul(self.direction);
         let (position, rank) = (directed(offset), (directed(rank.0), directed(rank.1)));
@@ -44,6 +47,13 @@ impl<T> Page<T> {
 
     pub fn rows(&mut self) -> Vec<&T> {
         self.trim().iter().map(|id| &self.rows[id].1).collect()
+    }
+
+    /// Grouped by partition, with ascending offsets.
+    pub fn rows_by_offset(&mut self) -> Vec<&mut T> {
+        self.trim();
+        let rows = self.rows.values_mut().map(|(_, row)| row);
+        if self.direction < 0 { rows.rev().collect() } else { rows.collect() }
     }
 
     /// The offset of the partition's first match that is not on the page.

@@ -1,151 +1,102 @@
 //! Scans a topic for one page of matching records, and streams its progress.
 //!
-//! Kafka only reads forwards, so the scan works in rounds. Each round reads a window of every
-//! partition, before or after the previous one. Windows grow, which also crosses compacted gaps.
+//! Kafka only reads forwards, so the scan works in rounds. Each round reads a window of the
+//! partitions, before or after the previous one. Windows grow, which also crosses compacted gaps.
+//! Partitions differ in rate, so a full page is final only when each has been read to its time.
 
-use super::decode::{Decoder, Format};
-use super::filter::Filter;
+use super::matcher::Matcher;
 use super::page::{PAGE_RECORDS, Page};
-use crate::offsets::{self, Position};
+use super::scan::{Ranges, ScanSink, Scanner, Scope};
+use super::visibility::{Visibility, VisibilityReader};
+use crate::offsets::Position;
 use crate::request::Request;
 use crate::session::TIMEOUT;
-use serde::Deserialize;
+use crate::slots::Pool;
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use wellhead_base::env::{Clock, SystemClock};
-use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Consumer, Event, RecordSet, TopicPartition};
-use wellhead_streams::run::selection::KeyLookup;
+use wellhead_base::Result;
+use wellhead_client::RecordSet;
 
 const PREVIEW_CHARS: usize = 400;
-const POLL_RECORDS: usize = 4_096;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Offset ranges by partition.
-type Ranges = BTreeMap<i32, Range<i64>>;
-
-#[derive(Deserialize)]
-struct Args {
-    topic: String,
-    /// `Latest` reads backwards.
-    from: Position,
-    partition: Option<i32>,
-    key: Option<String>,
-    filter: Option<String>,
-    /// What the previous page left unread.
-    cursor: Option<Ranges>,
-    #[serde(default)]
-    live: bool,
-    #[serde(default)]
-    uncommitted: bool,
-    #[serde(default)]
-    format: Format,
-}
-
 pub fn search(request: &Request<'_>) -> Result<()> {
-    let args: Args = request.args()?;
-    let filter =
-        args.filter.as_deref().map(|text| Filter::new(text, SystemClock::default().wall_ms()));
-    request.check_readable(&args.topic)?;
-    let unread = ranges(request, &args)?;
-    let isolation = if args.uncommitted { "read_uncommitted" } else { "read_committed" };
-    let mut properties = vec![("isolation.level", isolation)];
-    properties.extend(args.live.then_some(("fetch.wait.max.ms", "500")));
-    let decoder =
-        |part| Decoder::new(&request.session, format!("{}-{part}", args.topic), args.format);
-    let keys = decoder("key")?;
-    let committed_key = args.key.as_ref().filter(|_| !args.uncommitted);
+    let scope: Scope = request.args()?;
+    let matcher = Matcher::new(request, &scope.topic)?;
+    let mut scanner = Scanner::new(request, &scope, matcher.possible_keys())?;
+    let unread = scope.ranges(request)?;
     let mut search = Search {
         request,
-        consumer: request.session.consumer(&properties)?,
-        indexed_keys: committed_key.and_then(|key| keys.encodings(key)),
-        keys,
-        values: decoder("value")?,
-        filter,
-        page: Page::new(args.is_newest_first()),
+        scope: &scope,
+        matcher,
+        page: Page::new(scope.is_newest_first()),
         total: unread.values().map(|range| range.end - range.start).sum(),
+        unread,
+        read_times: BTreeMap::new(),
         scanned: 0,
         matched: 0,
         reported: Instant::now(),
-        unread,
-        args,
+        has_news: true,
     };
-    if search.args.live { search.follow() } else { search.fill_page() }
-}
-
-impl Args {
-    fn is_newest_first(&self) -> bool {
-        self.live || self.from == Position::Latest
-    }
-}
-
-/// The offsets to search.
-fn ranges(request: &Request<'_>, args: &Args) -> Result<Ranges> {
-    let mut topic = request.topic(&args.topic)?;
-    topic.partitions.retain(|p| args.partition.is_none_or(|wanted| wanted == p.id));
-    if topic.partitions.is_empty() {
-        return Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, "the topic has no such partition"));
-    }
-    let logs = offsets::ranges(request, &offsets::online(request, &[topic]), !args.uncommitted)?;
-    let from = if args.is_newest_first() { Position::Earliest } else { args.from };
-    let ranges = from.resolve(request, &logs)?.into_iter().filter_map(|(tp, start)| {
-        let end = logs[&tp].end;
-        let Some(cursor) = &args.cursor else { return Some((tp.partition, start..end)) };
-        let rest = cursor.get(&tp.partition)?;
-        let start = rest.start.clamp(start, end);
-        Some((tp.partition, start..rest.end.clamp(start, end)))
-    });
-    Ok(ranges.collect())
+    if scope.live { search.follow(&mut scanner) } else { search.fill_page(&mut scanner) }
 }
 
 struct Search<'a> {
     request: &'a Request<'a>,
-    args: Args,
-    consumer: Consumer,
-    keys: Decoder,
-    values: Decoder,
-    filter: Option<Filter>,
-    /// The record keys to look up, until a partition turns out to have no key index.
-    indexed_keys: Option<Vec<Vec<u8>>>,
-    page: Page<Value>,
+    scope: &'a Scope,
+    matcher: Matcher,
+    page: Page<Row>,
+    /// In a live search, the logs at its start.
     unread: Ranges,
+    /// The timestamps of the first and the last record read from each partition.
+    read_times: BTreeMap<i32, (i64, i64)>,
     /// `total` and `scanned` count offsets, including those without a record.
     total: i64,
     scanned: i64,
     matched: usize,
     reported: Instant,
+    has_news: bool,
+}
+
+#[derive(Serialize)]
+struct Row {
+    partition: i32,
+    offset: i64,
+    timestamp: i64,
+    key: Value,
+    value: Value,
+    visibility: Visibility,
+    /// Whether it arrived after the start of a live search.
+    #[serde(skip)]
+    is_new: bool,
 }
 
 impl Search<'_> {
-    fn fill_page(&mut self) -> Result<()> {
-        let (mut size, backwards) = (PAGE_RECORDS as i64, self.args.is_newest_first());
-        while !self.page.is_full() && self.unread.values().any(|range| !range.is_empty()) {
-            let windows = self.unread.iter_mut().map(|(partition, unread)| {
-                let size = size.min(unread.end - unread.start);
-                if backwards {
-                    unread.end -= size;
-                    (*partition, unread.end..unread.end + size)
+    fn fill_page(&mut self, scanner: &mut Scanner<'_>) -> Result<()> {
+        let (mut size, backwards) = (PAGE_RECORDS as i64, self.scope.is_newest_first());
+        loop {
+            let mut windows = self.unsettled()?;
+            if windows.is_empty() {
+                break;
+            }
+            for (partition, window) in &mut windows {
+                let Range { start, end } = *window;
+                let size = size.min(end - start);
+                let rest;
+                (*window, rest) = if backwards {
+                    (end - size..end, start..end - size)
                 } else {
-                    unread.start += size;
-                    (*partition, unread.start - size..unread.start)
-                }
-            });
-            let mut windows = windows.collect();
-            self.look_up(&mut windows)?;
-            windows.retain(|_, window| !window.is_empty());
-            self.read(windows)?;
+                    (start..start + size, start + size..end)
+                };
+                self.unread.insert(*partition, rest);
+            }
+            scanner.scan(windows, self)?;
             size = size.saturating_mul(4);
         }
-        self.filter.iter().try_for_each(Filter::check)?;
-        for field in self.filter.iter().flat_map(Filter::unseen_fields).filter(|_| self.scanned > 0)
-        {
-            self.request.warn(format!(
-                "No scanned record has the JSON field {field}. The whole key and value are _key \
-                 and _value, and text needs 'single quotes'"
-            ));
-        }
+        self.matcher.finish(self.request)?;
         let mut result = self.snapshot();
         for (partition, unread) in &mut self.unread {
             match self.page.first_evicted(*partition) {
@@ -159,124 +110,114 @@ impl Search<'_> {
         self.request.send(result)
     }
 
-    /// Removes from the windows what the key index answers.
-    fn look_up(&mut self, windows: &mut Ranges) -> Result<()> {
-        for (partition, window) in windows {
-            let Some(keys) = self.indexed_keys.clone() else { break };
-            let tp = TopicPartition::new(&*self.args.topic, *partition);
-            let (mut lookup, start) = (KeyLookup::new(tp, keys), window.start);
-            while let Some(sets) = lookup.next(self.request.admin(), window, TIMEOUT) {
-                self.request.check_active()?;
-                sets.iter().try_for_each(|set| self.examine(set))?;
+    /// The unread ranges that may have a match which belongs on the page.
+    fn unsettled(&mut self) -> Result<Ranges> {
+        let mut ranges = self.unread.clone();
+        ranges.retain(|_, range| !range.is_empty());
+        let Some((last_partition, edge_ms)) = self.page.edge() else { return Ok(ranges) };
+        ranges.retain(|p, _| *p != last_partition && self.page.first_evicted(*p).is_none());
+        let backwards = self.scope.is_newest_first();
+        let by_tp = ranges.iter().map(|(p, range)| (self.scope.tp(*p), range.clone())).collect();
+        // All records before these offsets are older, even if timestamps are out of order.
+        let time = Position::Time(edge_ms.saturating_add(backwards.into()));
+        let bounds = time.resolve(self.request, &by_tp)?;
+        ranges.retain(|partition, range| match bounds.get(&self.scope.tp(*partition)) {
+            None => true,
+            Some(bound) if backwards => *bound < range.end,
+            // One record from the future makes the bound too early.
+            Some(bound) => {
+                let times = self.read_times.get(partition);
+                *bound > range.start || times.is_none_or(|(_, last_ms)| *last_ms < edge_ms)
             }
-            self.scanned += window.start - start;
-            self.indexed_keys.take_if(|_| !window.is_empty());
-        }
-        Ok(())
+        });
+        Ok(ranges)
     }
 
     /// Shows the last records, then new ones until the request is cancelled.
-    fn follow(&mut self) -> Result<()> {
-        let tail = |log: &Range<i64>| log.start.max(log.end - PAGE_RECORDS as i64)..i64::MAX;
-        self.read(self.unread.iter().map(|(partition, log)| (*partition, tail(log))).collect())
+    fn follow(&mut self, scanner: &mut Scanner<'_>) -> Result<()> {
+        self.request.output.set_live(Pool::LiveSearches);
+        let tails = self.unread.iter().map(|(p, log)| (*p, tail_start(log)..i64::MAX));
+        scanner.scan(tails.collect(), self)
     }
 
-    fn read(&mut self, mut windows: Ranges) -> Result<()> {
-        let topic = self.args.topic.clone();
-        let tp = |partition| TopicPartition::new(&*topic, partition);
-        let starts: Vec<_> = windows.iter().map(|(p, window)| tp(*p).at(window.start)).collect();
-        self.consumer.assign(&starts)?;
-        let (mut progressed, mut has_news) = (Instant::now(), true);
-        while !windows.is_empty() {
-            self.request.check_active()?;
-            for event in self.consumer.poll(POLL_RECORDS, REPORT_INTERVAL / 2)? {
-                let (partition, position, records) = match event {
-                    Event::Records(set) => (set.partition, set.last_offset() + 1, Some(set)),
-                    // The last offsets may be transaction markers, or compacted.
-                    Event::PartitionEof { partition, .. } if !self.args.live => {
-                        (partition, i64::MAX, None)
-                    }
-                    Event::Error(e) if !is_transient(&e) => return Err(e),
-                    _ => continue,
-                };
-                let Some(window) = windows.get_mut(&partition) else { continue };
-                if let Some(set) = records {
-                    let inside = set.offsets().partition_point(|offset| *offset < window.end);
-                    if inside > 0 {
-                        self.examine(&set.slice(0..inside))?;
-                    }
-                }
-                let position = position.clamp(window.start, window.end);
-                self.scanned += position - std::mem::replace(&mut window.start, position);
-                let is_satisfied =
-                    !self.args.is_newest_first() && self.page.first_evicted(partition).is_some();
-                if window.is_empty() || is_satisfied {
-                    windows.remove(&partition);
-                    self.consumer.incremental_unassign(&[tp(partition)])?;
-                }
-                (progressed, has_news) = (Instant::now(), true);
-            }
-            if !self.args.live && progressed.elapsed() > 3 * TIMEOUT {
-                let why = format!("{} partition(s) of {topic} do not respond", windows.len());
-                return Err(Error::new(Code::TIMED_OUT, why));
-            }
-            // An idle search reports too, so that proxies keep its connection.
-            if self.reported.elapsed() >= if has_news { REPORT_INTERVAL } else { TIMEOUT } {
-                self.request.send(self.snapshot())?;
-                (self.reported, has_news) = (Instant::now(), false);
-            }
-        }
-        Ok(())
+    /// The time since which a filtered live search has read all partitions. An older match of a
+    /// quiet partition would pass for the newest one.
+    fn horizon_ms(&self) -> Option<i64> {
+        let partial = self.unread.iter().filter(|(_, log)| tail_start(log) > log.start);
+        let firsts = partial.filter_map(|(partition, _)| Some(self.read_times.get(partition)?.0));
+        firsts.max().filter(|_| self.scope.live && self.matcher.reads_values())
     }
 
-    fn examine(&mut self, set: &RecordSet) -> Result<()> {
-        let keys: Vec<_> = set.keys().map(|key| Some(self.keys.decode(key?))).collect();
-        let mut matches: Vec<usize> = (0..set.len()).collect();
-        if let Some(wanted) = &self.args.key {
-            matches.retain(|i| keys[*i].as_ref().is_some_and(|key| key.text == *wanted));
+    fn resolve_visibility(&mut self) {
+        let mut rows = self.page.rows_by_offset();
+        rows.retain(|row| row.visibility == Visibility::Pending);
+        for rows in rows.chunk_by_mut(|a, b| a.partition == b.partition) {
+            let mut reader = VisibilityReader::new(self.request, self.scope.tp(rows[0].partition));
+            for row in rows {
+                row.visibility = reader.of(row.offset);
+            }
         }
-        if let Some(filter) = self.filter.as_mut().filter(|_| !matches.is_empty()) {
-            let values: Vec<_> = set.values().map(|v| Some(self.values.decode(v?))).collect();
-            let verdicts = filter.evaluate(set, &keys, &values, &self.values)?;
-            matches.retain(|i| verdicts[*i]);
+    }
+
+    fn snapshot(&mut self) -> Value {
+        self.matcher.warn(self.request);
+        self.resolve_visibility();
+        let (horizon_ms, mut rows) = (self.horizon_ms(), self.page.rows());
+        let kept = rows.len();
+        rows.retain(|row| row.is_new || Some(row.timestamp) >= horizon_ms);
+        json!({
+            "records": rows,
+            "scanned": self.scanned,
+            "total": self.total,
+            "matched": self.matched - (kept - rows.len()),
+        })
+    }
+}
+
+impl ScanSink for Search<'_> {
+    fn records(&mut self, set: &RecordSet) -> Result<()> {
+        let (partition, times) = (set.partition, set.timestamps());
+        if let Some((first, last)) = times.first().zip(times.last()) {
+            self.read_times.entry(partition).or_insert((*first, *last)).1 = *last;
         }
+        let mut matches = self.matcher.select(set)?;
         self.matched += matches.len();
-        if self.args.is_newest_first() {
+        if self.scope.is_newest_first() {
             // One more than fits, so that the page knows where the next one begins.
             matches.drain(..matches.len().saturating_sub(PAGE_RECORDS + 1));
         }
-        for (key, record) in matches.into_iter().filter_map(|i| Some((&keys[i], set.get(i)?))) {
-            let is_new = self.args.live && record.offset >= self.unread[&set.partition].end;
-            let rank = (if is_new { self.scanned + 1 } else { 0 }, record.timestamp);
-            self.page.add(set.partition, record.offset, rank, || {
-                let value = record.value.map(|value| self.values.decode(value));
-                json!({
-                    "partition": set.partition,
-                    "offset": record.offset,
-                    "timestamp": record.timestamp,
-                    "key": key.as_ref().map(|key| key.display(PREVIEW_CHARS)),
-                    "value": value.as_ref().map(|value| value.display(PREVIEW_CHARS)),
-                })
+        let Matcher { keys, values, .. } = &mut self.matcher;
+        let visibility =
+            if self.scope.uncommitted { Visibility::Pending } else { Visibility::Committed };
+        for record in matches.into_iter().filter_map(|i| set.get(i)) {
+            let (offset, timestamp) = (record.offset, record.timestamp);
+            let is_new = self.scope.live && offset >= self.unread[&partition].end;
+            let rank = (if is_new { self.scanned + 1 } else { 0 }, timestamp);
+            self.page.add(partition, offset, rank, || {
+                let key = keys.display(record.key, PREVIEW_CHARS);
+                let value = values.display(record.value, PREVIEW_CHARS);
+                Row { partition, offset, timestamp, key, value, visibility, is_new }
             });
         }
         Ok(())
     }
 
-    fn snapshot(&mut self) -> Value {
-        for problem in self.keys.problem.iter().chain(&self.values.problem) {
-            self.request.warn(problem.clone());
+    fn is_satisfied(&self, partition: i32) -> bool {
+        !self.scope.is_newest_first() && self.page.first_evicted(partition).is_some()
+    }
+
+    fn progress(&mut self, offsets: i64) -> Result<()> {
+        self.scanned += offsets;
+        self.has_news |= offsets > 0;
+        // An idle search reports too, so that proxies keep its connection.
+        if self.reported.elapsed() >= if self.has_news { REPORT_INTERVAL } else { TIMEOUT } {
+            self.request.send(self.snapshot())?;
+            (self.reported, self.has_news) = (Instant::now(), false);
         }
-        self.filter.iter().flat_map(Filter::warnings).for_each(|text| self.request.warn(text));
-        json!({
-            "records": self.page.rows(),
-            "scanned": self.scanned,
-            "total": self.total,
-            "matched": self.matched,
-        })
+        Ok(())
     }
 }
 
-/// Whether the consumer recovers from this error by itself.
-pub fn is_transient(e: &Error) -> bool {
-    matches!(e.code, Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT)
+fn tail_start(log: &Range<i64>) -> i64 {
+    log.start.max(log.end - PAGE_RECORDS as i64)
 }

@@ -1,9 +1,6 @@
 //! Streams a query's whole result as CSV, JSON lines or Parquet.
-//!
-//! The file is followed by a JSON trailer with the warnings or the error, and by its length as four
-//! big-endian bytes. Browsers cannot read HTTP trailers.
 
-use crate::failure;
+use crate::download;
 use crate::request::Request;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
@@ -19,7 +16,6 @@ use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::{Chunk, Field, Type};
 
 const ROW_GROUP_BYTES: usize = 16 << 20;
-const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -53,12 +49,8 @@ impl<'a> Export<'a> {
 
     pub fn finish(mut self, outcome: Result<()>) -> Result<()> {
         self.warnings.drain(..).for_each(|warning| self.request.warn(warning));
-        let trailer = match outcome.and_then(|()| self.end_file()) {
-            Ok(()) => serde_json::json!({ "warnings": self.request.warnings() }).to_string(),
-            Err(e) => failure::to_json(&e).to_string(),
-        };
-        self.buffer.extend(trailer.bytes().chain((trailer.len() as u32).to_be_bytes()));
-        self.request.output.bytes(self.buffer)
+        let outcome = outcome.and_then(|()| self.end_file());
+        download::finish(self.request, self.buffer, outcome)
     }
 
     fn end_file(&mut self) -> Result<()> {
@@ -134,10 +126,7 @@ impl RowSink for Export<'_> {
             Format::Csv | Format::Jsonl => self.write_text(chunk)?,
         }
         self.has_columns = true;
-        if self.buffer.len() >= BUFFER_BYTES {
-            self.request.output.bytes(std::mem::take(&mut self.buffer))?;
-        }
-        Ok(())
+        download::flush_if_full(self.request, &mut self.buffer)
     }
 
     fn message(&mut self, _text: String) -> Result<()> {

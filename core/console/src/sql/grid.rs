@@ -2,6 +2,7 @@
 //! cannot flood the page.
 
 use crate::request::Request;
+use crate::slots::Pool;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -160,6 +161,7 @@ impl RowSink for Grid<'_> {
     }
 
     fn set_live(&mut self, is_table: bool) {
+        self.request.output.set_live(Pool::PushQueries);
         self.mode = if is_table { Mode::Table } else { Mode::Stream };
     }
 }

@@ -4,6 +4,7 @@ import { useErrorBoundary, useLayoutEffect, useState } from "preact/hooks";
 import { Empty, Failure, Notice, Page } from "./components/layout";
 import { applyTheme, Sidebar } from "./components/sidebar";
 import { own, setToken } from "./lib/api";
+import { escapeRenderedText } from "./lib/bidi";
 import { type Session, SessionContext, useApi } from "./lib/hooks";
 import { route, setParams } from "./lib/router";
 import { Broker, Cluster } from "./views/cluster";
@@ -137,4 +138,5 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   document.querySelector<HTMLElement>("input[type=search], .editor textarea")?.focus();
 });
+escapeRenderedText();
 update();

@@ -1,4 +1,5 @@
 // Syntax highlighting. Tokens become text nodes, never markup.
+import { escapeBidi } from "../lib/bidi";
 import { KEYWORDS } from "../lib/sql";
 
 const HIGHLIGHTED_CHARS_MAX = 100_000;
@@ -18,10 +19,12 @@ function tokenClass(token: string, language: string): string | undefined {
 
 export function Highlighted({ text, language }: { text: string; language: string }) {
   if ((language !== "json" && language !== "sql") || text.length > HIGHLIGHTED_CHARS_MAX)
-    return text;
+    return escapeBidi(text);
   return text
     .split(TOKENS[language])
-    .map((part, i) => (i % 2 ? <span class={tokenClass(part, language)}>{part}</span> : part));
+    .map((part, i) =>
+      i % 2 ? <span class={tokenClass(part, language)}>{part}</span> : escapeBidi(part),
+    );
 }
 
 export function Code({ text, language = "text" }: { text: string; language?: string }) {

@@ -3,7 +3,7 @@ import type { ComponentChildren as Children } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError, asApiError } from "../lib/api";
 import { refresh, useSession } from "../lib/hooks";
-import { Failure } from "./layout";
+import { Failure, Notice } from "./layout";
 
 export type Values = Record<string, string | undefined>;
 
@@ -221,5 +221,26 @@ export function Action(props: Step & { label: string; title?: string; primary?: 
         </Dialog>
       )}
     </>
+  );
+}
+
+/** An action that cannot be undone. The user confirms it by typing the resource's name. */
+export function DestructiveAction(props: {
+  verb: string;
+  kind: string;
+  name: string;
+  run: () => Promise<string>;
+  children: Children;
+}) {
+  const { verb, kind, name } = props;
+  const run = async ({ confirmation }: Values) => {
+    if (confirmation !== name) throw new ApiError("The name does not match.", 400);
+    return props.run();
+  };
+  return (
+    <Action label={verb} title={`${verb} ${name}`} submit={`${verb} ${kind}`} danger run={run}>
+      <Notice tone="warn">{props.children}</Notice>
+      <Field label={`Type the ${kind}'s name to confirm`} name="confirmation" required={!!name} />
+    </Action>
   );
 }

@@ -1,5 +1,6 @@
 // Links, states and tables of Kafka's resources that several views show.
 import { capitalize, UNKNOWN } from "../lib/format";
+import { displayName } from "../lib/query-names";
 import { href } from "../lib/router";
 import type { Consumer, Member, Partition } from "../lib/types";
 import { Badge, Empty, type Tone } from "./layout";
@@ -10,8 +11,9 @@ const LINKS_MAX = 3;
 export function linked<T>(title: string, view: string, name: (row: T) => string): Column<T> {
   return {
     title,
-    value: name,
-    cell: (row) => <a href={href(view, { name: name(row) })}>{name(row) || '""'}</a>,
+    // The filter finds both names.
+    value: (row) => `${displayName(name(row))}\n${name(row)}`,
+    cell: (row) => <a href={href(view, { name: name(row) })}>{displayName(name(row)) || '""'}</a>,
   };
 }
 
@@ -19,9 +21,11 @@ export function linked<T>(title: string, view: string, name: (row: T) => string)
 export function Links({ to }: { to: (string | Consumer)[] }) {
   const links = to.map((target) =>
     typeof target === "string" ? (
-      <a href={href("topic", { name: target })}>{target}</a>
+      <a href={href("topic", { name: target })}>{displayName(target)}</a>
     ) : (
-      <a href={href(target.queue ? "queue" : "group", { name: target.name })}>{target.name}</a>
+      <a href={href(target.queue ? "queue" : "group", { name: target.name })}>
+        {displayName(target.name)}
+      </a>
     ),
   );
   const more = links.splice(LINKS_MAX);

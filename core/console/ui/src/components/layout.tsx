@@ -2,6 +2,7 @@
 import type { ComponentChildren as Children } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import type { ApiError, Reply } from "../lib/api";
+import { escapeBidi } from "../lib/bidi";
 import { capitalize } from "../lib/format";
 import type { Resource } from "../lib/hooks";
 import { href, route } from "../lib/router";
@@ -15,7 +16,7 @@ export function Page(props: {
   children: Children;
 }) {
   useLayoutEffect(() => {
-    document.title = `${props.title} · Wellhead`;
+    document.title = `${escapeBidi(props.title)} · Wellhead`;
   }, [props.title]);
   return (
     <>

@@ -2,6 +2,7 @@
 import { createContext } from "preact";
 import { useContext, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type ApiError, asApiError, call, own, type Reply, stream } from "./api";
+import { rememberQueryNames } from "./query-names";
 
 export interface Session {
   authenticated: boolean;
@@ -21,6 +22,7 @@ export interface Resource<T> {
 }
 
 const POLL_MS = 3000;
+const LEASE_MS = 30_000;
 const RATE_WINDOW_MS = 15_000;
 
 /** Reloads everything on the page, after a change. */
@@ -58,6 +60,7 @@ export function useApi<T>(
       const started = performance.now();
       try {
         data = await call<T>(route, args, signal);
+        rememberQueryNames(data.query_names);
         setState({ key, data });
         // One slow response may just have waited for a failover.
         const usualMs = Math.min(lastMs, performance.now() - started);
@@ -105,8 +108,12 @@ export function useStream<T>(route: string) {
     try {
       for await (const data of stream<T>(route, args, signal)) update({ data });
       update({ phase: "done" });
-    } catch (error) {
-      update({ phase: "stopped", error: asApiError(error) });
+    } catch (thrown) {
+      const error = asApiError(thrown);
+      // The scan's lease expired while the tab or the computer was asleep.
+      const hasSlept = error.status === 410 && performance.now() - started > LEASE_MS;
+      if (hasSlept && !signal.aborted) start(args);
+      else update({ phase: "stopped", error });
     }
   };
   const stop = () => {

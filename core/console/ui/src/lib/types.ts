@@ -22,7 +22,9 @@ export interface Member {
 
 export interface Payload {
   text: string;
-  format: "json" | "text" | "hex";
+  format: "json" | "text" | "hex" | "integer" | "uuid";
+  /** Binary data as an integer or a UUID. */
+  guess?: string;
   schema_id: number | null;
   bytes: number;
   truncated: boolean;
@@ -34,6 +36,7 @@ export interface KafkaRecord {
   timestamp: number;
   key: Payload | null;
   value: Payload | null;
+  visibility: "committed" | "aborted" | "pending" | "unknown";
 }
 
 export interface SqlColumn {

@@ -32,10 +32,12 @@ interface FailureCost {
   offline: number;
   unwritable: number;
   loses_quorum: boolean;
+  is_last_broker: boolean;
 }
 
 interface Failures {
   costs: Record<string, FailureCost>;
+  unknown: string[];
   voters: number[];
   controller: number | null;
   below_min_isr: number;
@@ -56,20 +58,34 @@ export function Cluster() {
   const failures = useApi<Failures>("cluster/failures", after, 10_000);
   const storage = useApi<{ disks: Disk[] }>("cluster/disks", after, 10_000);
   const disks = storage.data?.disks ?? [];
+  const hasAllDisks = !storage.error && storage.data?.warnings.length === 0;
+  const unknown = [...(failures.data?.unknown ?? [])];
+  if (failures.error || storage.error || (storage.data && !hasAllDisks && !unknown.length))
+    unknown.push("Some checks failed.");
+  const isComplete = !!failures.data && hasAllDisks && !unknown.length && !health.error;
+  const problemCount = (n: number) => count(n || isComplete ? n : null);
   return (
     <Page title="Cluster" actions={<span class="muted mono">{health.data?.id}</span>}>
       <Loaded from={health} also={[failures, storage]}>
         {(cluster) => (
           <>
-            {!health.error && <Verdict cluster={cluster} failures={failures.data} disks={disks} />}
+            {!health.error && (
+              <Verdict
+                cluster={cluster}
+                failures={failures.data}
+                disks={disks}
+                unknown={unknown}
+                isComplete={isComplete}
+              />
+            )}
             <Stats
               items={{
                 "Brokers online": Object.values(cluster.brokers).filter((b) => b.address).length,
                 Topics: count(cluster.topics),
                 Partitions: count(cluster.partitions),
-                "Under-replicated": count(cluster.under_replicated),
-                Offline: count(cluster.offline),
-                "Size on disk": bytes(disks.length ? sum(disks.map((disk) => disk.bytes)) : null),
+                "Under-replicated": problemCount(cluster.under_replicated),
+                Offline: problemCount(cluster.offline),
+                "Size on disk": bytes(hasAllDisks ? sum(disks.map((disk) => disk.bytes)) : null),
               }}
             />
             <Section title="Brokers">
@@ -77,7 +93,10 @@ export function Cluster() {
             </Section>
             {failures.data && (
               <Section title="If one more broker fails">
-                <Costs costs={failures.data.costs} />
+                <Costs
+                  costs={failures.data.costs}
+                  isComplete={isComplete && cluster.has_controller}
+                />
               </Section>
             )}
             {cluster.unhealthy.length > 0 && (
@@ -118,10 +137,14 @@ function Verdict({
   cluster,
   failures,
   disks,
+  unknown,
+  isComplete,
 }: {
   cluster: Health;
   failures?: Failures;
   disks: Disk[];
+  unknown: string[];
+  isComplete: boolean;
 }) {
   const ids = new Set([...Object.keys(cluster.brokers).map(Number), ...(failures?.voters ?? [])]);
   const down = [...ids].filter((id) => !cluster.brokers[id]?.address);
@@ -140,13 +163,25 @@ function Verdict({
   if (outages.length)
     return (
       <Notice tone="bad" title="Partly unavailable">
-        {[...outages, ...risks].join(" ")}
+        {[...outages, ...risks, ...unknown].join(" ")}
       </Notice>
     );
   if (risks.length)
     return (
       <Notice tone="warn" title="Degraded">
-        {risks.join(" ")}
+        {[...risks, ...unknown].join(" ")}
+      </Notice>
+    );
+  if (unknown.length)
+    return (
+      <Notice tone="warn" title="Health unknown">
+        {unknown.join(" ")}
+      </Notice>
+    );
+  if (!isComplete)
+    return (
+      <Notice tone="plain" title="Checking…">
+        Reading the state of the quorum and the disks.
       </Notice>
     );
   return (
@@ -187,15 +222,20 @@ function Brokers({ cluster, failures }: { cluster: Health; failures?: Failures }
   );
 }
 
-function Costs({ costs }: { costs: Failures["costs"] }) {
-  const consequences = ({ offline, unwritable, loses_quorum }: FailureCost) => (
+function Costs({ costs, isComplete }: { costs: Failures["costs"]; isComplete: boolean }) {
+  const consequences = ({ offline, unwritable, loses_quorum, is_last_broker }: FailureCost) => (
     <div class="list">
+      {is_last_broker && <Badge tone="bad">No broker would remain</Badge>}
       {offline > 0 && <Badge tone="bad">{plural(offline, "partition")} would go offline</Badge>}
       {unwritable > 0 && (
         <Badge tone="warn">{plural(unwritable, "partition")} would reject writes</Badge>
       )}
       {loses_quorum && <Badge tone="bad">The metadata quorum would be lost</Badge>}
-      {!offline && !unwritable && !loses_quorum && <Badge tone="good">No outage</Badge>}
+      {!offline &&
+        !unwritable &&
+        !loses_quorum &&
+        !is_last_broker &&
+        (isComplete ? <Badge tone="good">No outage</Badge> : <Badge>Unknown</Badge>)}
     </div>
   );
   return (

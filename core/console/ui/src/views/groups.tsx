@@ -1,8 +1,9 @@
-// Consumer groups: lag, members and offset resets.
+// Consumer groups: lag, members, offset resets and deletion.
 import { useMemo, useState } from "preact/hooks";
 import { Chart } from "../components/chart";
 import {
   Action,
+  DestructiveAction,
   PositionField,
   position,
   Select,
@@ -10,16 +11,49 @@ import {
   type Values,
 } from "../components/forms";
 import { Links, linked, Members, State, stateColumn } from "../components/kafka";
-import { Empty, Loaded, Page, Section, Stats, Tabs, Warnings } from "../components/layout";
+import {
+  Badge,
+  Empty,
+  Loaded,
+  Notice,
+  Page,
+  Section,
+  Stats,
+  Tabs,
+  Warnings,
+} from "../components/layout";
 import { numeric, Table } from "../components/table";
 import { call } from "../lib/api";
 import { count, duration, plural } from "../lib/format";
 import { useApi } from "../lib/hooks";
 import { type Lag, lagHistory, recordLag } from "../lib/lag-history";
-import { href } from "../lib/router";
+import { displayName } from "../lib/query-names";
+import { href, navigate } from "../lib/router";
 import type { Member } from "../lib/types";
 
+const PROBLEMS = {
+  no_offset: [
+    "No offset",
+    "A partition has records but no committed offset. The consumer may be stuck at the first one.",
+  ],
+  beyond_end: [
+    "Offset beyond the end",
+    "A committed offset is beyond the end of its log, so the consumer may skip or repeat records.",
+  ],
+  before_start: [
+    "Unread records deleted",
+    "Records were deleted before the group consumed them. The lag counts the remaining ones.",
+  ],
+  unavailable: [
+    "Partition unavailable",
+    "A partition is offline or deleted, or you may not describe it.",
+  ],
+};
+type Problem = keyof typeof PROBLEMS;
+
 interface Summary extends Lag {
+  known_lag: number;
+  problems: Problem[];
   state: string;
   type?: string;
   topics: string[];
@@ -30,6 +64,7 @@ interface PartitionLag extends Omit<Lag, "name"> {
   partition: number;
   offset: number | null;
   end: number | null;
+  problem: Problem | null;
 }
 
 interface Detail extends Summary {
@@ -41,6 +76,13 @@ interface Change {
   partition: number;
   from: number | null;
   to: number;
+}
+
+const problemBadge = (problem: Problem) => <Badge tone="warn">{PROBLEMS[problem][0]}</Badge>;
+
+function totalLag({ lag, known_lag }: Pick<Summary, "lag" | "known_lag">) {
+  if (lag !== null) return count(lag);
+  return known_lag ? `at least ${count(known_lag)}` : "Unknown";
 }
 
 export const Groups = () => (
@@ -66,14 +108,22 @@ export function GroupTable({ topic }: { topic?: string }) {
           }
           columns={[
             linked("Group", "group", (g) => g.name),
-            stateColumn,
+            {
+              ...stateColumn,
+              cell: (g) => (
+                <div class="list">
+                  <State state={g.state} />
+                  {g.problems.map(problemBadge)}
+                </div>
+              ),
+            },
             { title: "Protocol", value: (g) => g.type || null },
             {
               title: "Topics",
               value: (g) => g.topics.join(),
               cell: (g) => <Links to={g.topics} />,
             },
-            numeric("Total lag", (g) => g.lag),
+            { ...numeric("Total lag", (g: Summary) => g.lag ?? Infinity), cell: totalLag },
             numeric("Time lag", (g) => g.lag_ms, duration),
           ]}
         />
@@ -105,18 +155,28 @@ export function Group({ name }: { name: string }) {
     );
   return (
     <Page
-      title={name}
+      title={displayName(name)}
       parent={["groups", "Consumer groups"]}
-      actions={!!group.data?.topics.length && <Reset {...group.data} />}
+      actions={
+        group.data && (
+          <>
+            {group.data.topics.length > 0 && <Reset {...group.data} />}
+            <DeleteGroup name={name} />
+          </>
+        )
+      }
     >
       <Loaded from={group}>
-        {({ state, members, lag, lag_ms, partitions }) => (
+        {({ state, members, lag, known_lag, lag_ms, problems, partitions }) => (
           <>
+            {problems.map((problem) => (
+              <Notice tone="warn">{PROBLEMS[problem][1]}</Notice>
+            ))}
             <Stats
               items={{
                 State: <State state={state} />,
                 Members: members.length,
-                Lag: count(lag),
+                Lag: totalLag({ lag, known_lag }),
                 "Time lag": duration(lag_ms),
               }}
             />
@@ -149,7 +209,14 @@ export function Group({ name }: { name: string }) {
                         class: "number",
                       },
                       numeric("High watermark", (p) => p.end),
-                      numeric("Lag", (p) => p.lag),
+                      {
+                        ...numeric("Lag", (p: PartitionLag) => p.lag),
+                        cell: (p) => (
+                          <>
+                            {p.problem && problemBadge(p.problem)} {count(p.lag)}
+                          </>
+                        ),
+                      },
                       numeric("Time lag", (p) => p.lag_ms, duration),
                     ]}
                   />
@@ -161,6 +228,20 @@ export function Group({ name }: { name: string }) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function DeleteGroup({ name }: { name: string }) {
+  const remove = async () => {
+    await call("group/delete", { name });
+    navigate(href("groups"));
+    return `Deleted ${name}`;
+  };
+  return (
+    <DestructiveAction verb="Delete" kind="group" name={name} run={remove}>
+      This permanently deletes the group's offsets. A consumer that joins it later starts at its{" "}
+      <code>auto.offset.reset</code>.
+    </DestructiveAction>
   );
 }
 

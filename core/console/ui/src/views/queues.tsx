@@ -1,11 +1,12 @@
 // Queues (share groups), their dead letters, and redrive.
-import { Action, Field, type Step, type Values } from "../components/forms";
+import { Action, DestructiveAction, Field, type Step, type Values } from "../components/forms";
 import { Links, linked, Members, State, stateColumn } from "../components/kafka";
-import { Empty, Loaded, Page, Stats, Tabs } from "../components/layout";
+import { Badge, Empty, Loaded, Page, Stats, Tabs } from "../components/layout";
 import { numeric, Table } from "../components/table";
 import { ApiError, call } from "../lib/api";
 import { count, plural, sum } from "../lib/format";
 import { useApi } from "../lib/hooks";
+import { href, navigate } from "../lib/router";
 import { literal } from "../lib/sql";
 import type { Member } from "../lib/types";
 import { Configs } from "./configs";
@@ -29,6 +30,7 @@ interface Summary {
 
 interface Detail extends Summary {
   members: Member[];
+  dead_letters_known: boolean;
   dead_letter_topic: string | null;
 }
 
@@ -40,6 +42,14 @@ interface Report {
 const topicsOf = (queue: Summary) => [...new Set(queue.partitions.map((p) => p.topic))];
 const total = ({ partitions }: Summary, of: Count) =>
   partitions.length ? sum(partitions.map((p) => p[of])) : null;
+
+/** Kafka's state `Empty` is about members, not jobs. */
+const queueState = (queue: Summary) =>
+  queue.state === "Empty" ? (
+    <Badge tone={total(queue, "lag") === 0 ? "plain" : "warn"}>No workers</Badge>
+  ) : (
+    <State state={queue.state} />
+  );
 
 export const Queues = () => (
   <Page title="Queues">
@@ -58,14 +68,14 @@ export function QueueTable({ topic }: { topic?: string }) {
           empty={
             !topic && (
               <Empty title="No queues">
-                A queue is a share group, whose workers acknowledge each record. It appears when the
-                first worker joins.
+                A queue is a share group, whose workers acknowledge each record. It appears here if
+                you may describe it.
               </Empty>
             )
           }
           columns={[
             linked("Queue", "queue", (queue) => queue.name),
-            stateColumn,
+            { ...stateColumn, cell: queueState },
             { title: "Topics", cell: (queue) => <Links to={topicsOf(queue)} /> },
             ...TOTALS.map(([title, of]) => numeric(title, (queue: Summary) => total(queue, of))),
           ]}
@@ -81,14 +91,21 @@ export function Queue({ name }: { name: string }) {
     <Page
       title={name}
       parent={["queues", "Queues"]}
-      actions={detail.data?.dead_letter_topic && <Redrive name={name} />}
+      actions={
+        detail.data && (
+          <>
+            {detail.data.dead_letter_topic && <Redrive name={name} />}
+            <DeleteQueue name={name} />
+          </>
+        )
+      }
     >
       <Loaded from={detail}>
         {(queue) => (
           <>
             <Stats
               items={{
-                State: <State state={queue.state} />,
+                State: queueState(queue),
                 Workers: queue.members.length,
                 ...Object.fromEntries(
                   TOTALS.map(([title, of]) => [title, count(total(queue, of))]),
@@ -118,7 +135,13 @@ export function Queue({ name }: { name: string }) {
                     scope={`_headers['__dlq.errors.group'] = ${literal(name)}`}
                   />
                 ) : (
-                  <Empty title="No dead-letter topic">
+                  <Empty
+                    title={
+                      queue.dead_letters_known
+                        ? "No dead-letter topic"
+                        : "The dead-letter topic is unknown"
+                    }
+                  >
                     The group config <code>errors.deadletterqueue.topic.name</code> keeps the
                     records that fail.
                   </Empty>
@@ -131,6 +154,20 @@ export function Queue({ name }: { name: string }) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function DeleteQueue({ name }: { name: string }) {
+  const remove = async () => {
+    await call("group/delete", { name });
+    navigate(href("queues"));
+    return `Deleted ${name}`;
+  };
+  return (
+    <DestructiveAction verb="Delete" kind="queue" name={name} run={remove}>
+      This deletes the share group. Its topics remain, but their retention may then delete
+      unfinished jobs.
+    </DestructiveAction>
   );
 }
 

@@ -2,34 +2,65 @@
 import { useState } from "preact/hooks";
 import { Code } from "../components/code";
 import { Dialog, Select, toast } from "../components/forms";
-import { Loaded, Section } from "../components/layout";
+import { Badge, Loaded, Section } from "../components/layout";
 import { Table } from "../components/table";
 import { bytes, indentJson, time } from "../lib/format";
 import { useApi } from "../lib/hooks";
 import { route, setParams } from "../lib/router";
 import type { KafkaRecord, Payload } from "../lib/types";
+import { Resend } from "./topic-actions";
 
 type Detail = KafkaRecord & { headers: [string, Payload | null][] };
 
-export function FormatSelect(props: { value?: string; onChange: (value: string) => void }) {
-  return (
+const FORMAT_LABELS = {
+  key_format: "Key format",
+  value_format: "Value format",
+  format: "Header format",
+};
+type FormatName = keyof typeof FORMAT_LABELS;
+type Formats = Record<FormatName, string>;
+
+export function formatsInUrl(): Formats {
+  const { format = "auto", key_format = format, value_format = format } = route().params;
+  return { format, key_format, value_format };
+}
+
+export function FormatSelects(props: {
+  names: FormatName[];
+  formats: Formats;
+  onChange: (change: Partial<Formats>) => void;
+}) {
+  return props.names.map((name) => (
     <Select
-      label="Decode as"
-      value={props.value ?? "auto"}
-      onChange={props.onChange}
+      label={FORMAT_LABELS[name]}
+      value={props.formats[name]}
+      onChange={(value) => props.onChange({ [name]: value })}
       options={[
         ["auto", "Auto"],
         ["text", "Text"],
         ["hex", "Hex"],
+        ["integer", "Integer"],
+        ["uuid", "UUID"],
       ]}
     />
-  );
+  ));
 }
 
+export function Visibility({ of }: { of: KafkaRecord }) {
+  return {
+    committed: null,
+    aborted: <Badge tone="bad">Aborted</Badge>,
+    pending: <Badge tone="warn">Pending</Badge>,
+    unknown: <Badge>Outcome unknown</Badge>,
+  }[of.visibility];
+}
+
+export const guessedType = ({ bytes }: Payload) => (bytes === 16 ? "uuid" : `int${8 * bytes}`);
+
 export function RecordDetail({ topic, id }: { topic: string; id: string }) {
-  const [partition, offset] = id.split(".").map(Number);
-  const [format, setFormat] = useState(route().params.format);
-  const record = useApi<Detail>("record", { topic, partition, offset, format }, Infinity);
+  const [partition = 0, offset = -1] = id.split(".").map(Number);
+  const [formats, setFormats] = useState(formatsInUrl);
+  const record = useApi<Detail>("record", { topic, partition, offset, ...formats }, Infinity);
   const close = () => setParams({ record: null });
   return (
     <Dialog title={`Partition ${partition}, offset ${offset}`} class="drawer" onClose={close}>
@@ -37,8 +68,18 @@ export function RecordDetail({ topic, id }: { topic: string; id: string }) {
         Close
       </button>
       <div class="toolbar fields">
-        <FormatSelect value={format} onChange={setFormat} />
-        <span class="actions muted">{record.data && `${time(record.data.timestamp)} UTC`}</span>
+        <FormatSelects
+          names={["key_format", "value_format", "format"]}
+          formats={formats}
+          onChange={(change) => setFormats({ ...formats, ...change })}
+        />
+        {record.data && (
+          <div class="actions">
+            <Visibility of={record.data} />
+            <span class="muted">{time(record.data.timestamp)} UTC</span>
+            <Resend topic={topic} record={{ ...record.data, partition, offset }} />
+          </div>
+        )}
       </div>
       <Loaded from={record}>
         {({ key, value, headers }) => (
@@ -77,6 +118,7 @@ function Part({ title, payload }: { title: string; payload: Payload | null }) {
     );
   const { text, format, schema_id, truncated } = payload;
   const facts = [
+    payload.guess && `${guessedType(payload)} ${payload.guess}`,
     schema_id ? `schema ${schema_id}` : format,
     bytes(payload.bytes),
     truncated && "truncated",
@@ -96,7 +138,9 @@ function Part({ title, payload }: { title: string; payload: Payload | null }) {
       )}
     </>
   );
-  const layout = { json: indentJson, hex: hexDump, text: String }[format];
+  const layout = { json: indentJson, hex: hexDump, text: String, integer: String, uuid: String }[
+    format
+  ];
   return (
     <Section title={title} actions={actions}>
       <Code text={layout(text)} language={format} />

@@ -1,6 +1,7 @@
 // The record browser. The search, its page and the open record are all in the URL.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Highlighted } from "../components/code";
+import { DownloadButtons, useDownload } from "../components/download";
 import {
   Checkbox,
   Field,
@@ -17,7 +18,7 @@ import { count, duration, plural, time } from "../lib/format";
 import { type Streamed, useStream } from "../lib/hooks";
 import { hrefWith, navigate, route, setParams } from "../lib/router";
 import type { KafkaRecord, Payload } from "../lib/types";
-import { FormatSelect, RecordDetail } from "./record";
+import { FormatSelects, formatsInUrl, guessedType, RecordDetail, Visibility } from "./record";
 
 /** The unread offsets, by partition. */
 type Cursor = Record<string, { start: number; end: number }>;
@@ -42,15 +43,22 @@ function decodeCursor(text: string): Cursor {
   return Object.fromEntries(ranges.map(([id, start, end]) => [id, { start, end }]));
 }
 
-/** `scope` is a condition that applies in addition to the user's. */
-export function Records({ topic, scope }: { topic: string; scope?: string }) {
+interface Props {
+  topic: string;
+  /** A condition that applies in addition to the user's. */
+  scope?: string;
+  /** A live search restarts when this changes, to follow the partitions that it lacks. */
+  onlinePartitions?: number;
+}
+
+export function Records({ topic, scope, onlinePartitions }: Props) {
   const {
     from = "latest",
     at,
     partition,
     key,
     filter,
-    format,
+    text,
     uncommitted,
     cursor,
     record,
@@ -60,7 +68,8 @@ export function Records({ topic, scope }: { topic: string; scope?: string }) {
     topic,
     live,
     key,
-    format,
+    text,
+    ...formatsInUrl(),
     from: live ? "latest" : position(from, at),
     partition: optionalNumber(partition),
     filter: scope && filter ? `(${filter}) AND ${scope}` : (filter ?? scope),
@@ -73,20 +82,33 @@ export function Records({ topic, scope }: { topic: string; scope?: string }) {
     restart();
     addEventListener("refresh", restart);
     return () => removeEventListener("refresh", restart);
-  }, [JSON.stringify(args)]);
+  }, [JSON.stringify(args), live && onlinePartitions]);
   useLayoutEffect(() => {
-    if (!live || !search.error || ![0, 503].includes(search.error.status)) return;
+    if (!live || !search.error || ![0, 410, 503].includes(search.error.status)) return;
     const timer = setTimeout(restart, RECONNECT_MS);
     return () => clearTimeout(timer);
   }, [search.error]);
 
+  const download = useDownload("records/download", topic, (file_format) => ({
+    ...args,
+    cursor: undefined,
+    file_format,
+  }));
+  const foundNothing =
+    search.error?.status === 400 || (search.phase === "done" && !search.data?.records.length);
+  const mayBeText = foundNothing && filter && !/[=<>(']/.test(filter);
   const next = search.data?.cursor;
-  const isNarrowed = filter || key || at || partition || cursor;
+  const isNarrowed = filter || text || key || at || partition || cursor;
   return (
     <>
       <SearchForm onRepeat={restart} />
-      <Failure error={search.error} />
-      <Warnings of={[{ data: search.data }]} />
+      <Failure error={search.error ?? download.error} />
+      <Warnings of={[{ data: search.data }, { data: download.data }]} />
+      {mayBeText && (
+        <a href={hrefWith({ filter: null, text: filter, cursor: null })}>
+          Search for the text “{filter}” instead
+        </a>
+      )}
       <div class="toolbar">
         <Progress search={search} live={live} />
         {search.phase === "running" && (
@@ -100,6 +122,9 @@ export function Records({ topic, scope }: { topic: string; scope?: string }) {
             checked={!!uncommitted}
             onChange={(on) => setParams({ uncommitted: on ? 1 : null, cursor: null })}
           />
+          {!live && (
+            <DownloadButtons label="Export all" formats={["csv", "jsonl"]} download={download} />
+          )}
           {cursor && (
             <a class="button" href={hrefWith({ cursor: null })}>
               First page
@@ -141,12 +166,23 @@ export function Records({ topic, scope }: { topic: string; scope?: string }) {
           },
           {
             title: "Key",
-            cell: (r) => <Preview payload={r.key} missing="null" />,
+            cell: (r) =>
+              r.key?.guess ? (
+                <>
+                  {r.key.guess} <span class="muted">{guessedType(r.key)}</span>
+                </>
+              ) : (
+                <Preview payload={r.key} missing="null" />
+              ),
             class: "mono key",
           },
           {
             title: "Value",
-            cell: (r) => <Preview payload={r.value} missing="tombstone" />,
+            cell: (r) => (
+              <>
+                <Visibility of={r} /> <Preview payload={r.value} missing="tombstone" />
+              </>
+            ),
             class: "mono fill",
           },
         ]}
@@ -157,7 +193,7 @@ export function Records({ topic, scope }: { topic: string; scope?: string }) {
 }
 
 function SearchForm({ onRepeat }: { onRepeat: () => void }) {
-  const { from = "latest", at, partition, key, filter, format } = route().params;
+  const { from = "latest", at, partition, key, text, filter } = route().params;
   const [kind, setKind] = useState(from);
   const form = useRef<HTMLFormElement>(null);
   // Follows the browser's history.
@@ -165,7 +201,7 @@ function SearchForm({ onRepeat }: { onRepeat: () => void }) {
     setKind(from);
     for (const input of form.current?.querySelectorAll("input") ?? [])
       input.value = input.defaultValue;
-  }, [from, at, partition, key, filter]);
+  }, [from, at, partition, key, text, filter]);
   const submit = (changes = {}) => {
     const values: Values = {
       at: "",
@@ -214,15 +250,20 @@ function SearchForm({ onRepeat }: { onRepeat: () => void }) {
         class="short"
       />
       <Field label="Key" name="key" initial={key ?? ""} placeholder="Any" class="short" />
+      <Field label="Text" name="text" initial={text ?? ""} placeholder="Anywhere" class="short" />
       <Field
         label="SQL filter"
         name="filter"
         type="search"
         initial={filter ?? ""}
-        placeholder="price > 100 AND _value LIKE '%error%'"
+        placeholder="price > 100 AND paid"
         class="grow"
       />
-      <FormatSelect value={format} onChange={(value) => setParams({ format: value })} />
+      <FormatSelects
+        names={["key_format", "value_format"]}
+        formats={formatsInUrl()}
+        onChange={setParams}
+      />
       <button type="submit" class="primary">
         Search
       </button>
@@ -243,7 +284,7 @@ function Progress({ search, live }: { search: Streamed<Results>; live: boolean }
       {phase === "running" &&
         (live ? (
           <>
-            <Badge tone="good">Live</Badge>
+            {data ? <Badge tone="good">Live</Badge> : <Badge>Connecting</Badge>}
             {plural(data?.matched ?? 0, "record")} received
           </>
         ) : (

@@ -1,22 +1,19 @@
 // A query's result as a table or a chart, and its downloads.
-import { useLayoutEffect, useState } from "preact/hooks";
 import { Chart, COLORS, type Series } from "../components/chart";
 import { Code } from "../components/code";
+import { DownloadButtons, useDownload } from "../components/download";
 import { Select } from "../components/forms";
 import { Badge, Empty, Failure, Notice, Warnings } from "../components/layout";
 import { type Column, Table } from "../components/table";
-import { asApiError, fetchFile } from "../lib/api";
 import { duration, plural, time } from "../lib/format";
-import type { Resource, Streamed } from "../lib/hooks";
+import type { Streamed } from "../lib/hooks";
 import { route, setParams } from "../lib/router";
 import { isNumeric } from "../lib/sql";
 import type { SqlColumn, SqlResult, SqlRow } from "../lib/types";
 
-const FORMATS = { csv: "CSV", jsonl: "JSON lines", parquet: "Parquet" };
-
 export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string }) {
   const { data, phase } = query;
-  const download = useDownload(sql);
+  const download = useDownload("sql/download", "result", (format) => ({ sql, format }));
   if (!data?.columns.length) {
     if (phase === "running")
       return (
@@ -47,18 +44,11 @@ export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string
           {phase === "done" && ` in ${duration(query.elapsedMs)}`}
         </span>
         <div class="actions">
-          <span class="muted">{download.format ? "Downloading…" : "Download"}</span>
-          {download.format ? (
-            <button type="button" onClick={() => download.setFormat("")}>
-              Cancel
-            </button>
-          ) : (
-            Object.entries(FORMATS).map(([format, label]) => (
-              <button type="button" onClick={() => download.setFormat(format)}>
-                {label}
-              </button>
-            ))
-          )}
+          <DownloadButtons
+            label="Download"
+            formats={["csv", "jsonl", "parquet"]}
+            download={download}
+          />
         </div>
       </div>
       <Failure error={download.error} />
@@ -93,29 +83,6 @@ function tableColumn(column: SqlColumn, index: number): Column<SqlRow> {
     cell: ({ [index]: cell }) =>
       (cell && isTime ? time(Number(cell)) : cell) ?? <i class="muted">null</i>,
   };
-}
-
-/** Runs the query again while a format is set, and saves the file only if it is complete. */
-function useDownload(sql: string) {
-  const [format, setFormat] = useState("");
-  const [outcome, setOutcome] = useState<Resource<object>>({});
-  useLayoutEffect(() => {
-    if (!format) return;
-    const request = new AbortController();
-    const save = ({ file, warnings }: { file: Blob; warnings: string[] }) => {
-      setOutcome({ data: { warnings } });
-      const href = URL.createObjectURL(file);
-      Object.assign(document.createElement("a"), { href, download: `result.${format}` }).click();
-      setTimeout(() => URL.revokeObjectURL(href), 60_000);
-    };
-    setOutcome({});
-    fetchFile("sql/download", { sql, format }, request.signal)
-      .then(save)
-      .catch((thrown) => request.signal.aborted || setOutcome({ error: asApiError(thrown) }))
-      .finally(() => setFormat(""));
-    return () => request.abort();
-  }, [format]);
-  return { format, setFormat, ...outcome };
 }
 
 function ResultChart({ columns, rows }: SqlResult) {

@@ -1,8 +1,17 @@
 // The dialogs that change a topic.
-import { Action, Field, optionalNumber, pairs, Select, type Values } from "../components/forms";
+import {
+  Action,
+  DestructiveAction,
+  Field,
+  optionalNumber,
+  pairs,
+  Select,
+  type Values,
+} from "../components/forms";
 import { Notice } from "../components/layout";
-import { ApiError, call } from "../lib/api";
-import { href, navigate } from "../lib/router";
+import { call } from "../lib/api";
+import { href, navigate, setParams } from "../lib/router";
+import type { KafkaRecord } from "../lib/types";
 
 export function CreateTopic() {
   const create = async ({ name, partitions, replicas, configs }: Values) => {
@@ -67,16 +76,74 @@ export function AddPartitions({ name, current }: { name: string; current: number
 }
 
 export function DeleteTopic({ name }: { name: string }) {
-  const remove = async ({ confirmation }: Values) => {
-    if (confirmation !== name) throw new ApiError("The name does not match.", 400);
+  const remove = async () => {
     await call("topic/delete", { name });
     navigate(href("topics"));
     return `Deleted ${name}`;
   };
   return (
-    <Action label="Delete" title={`Delete ${name}`} submit="Delete topic" danger run={remove}>
-      <Notice tone="warn">This permanently deletes the topic and all its records.</Notice>
-      <Field label="Type the topic's name to confirm" name="confirmation" required />
+    <DestructiveAction verb="Delete" kind="topic" name={name} run={remove}>
+      This permanently deletes the topic and all its records.
+    </DestructiveAction>
+  );
+}
+
+export function EmptyTopic({ name }: { name: string }) {
+  const empty = async () => {
+    await call("topic/empty", { name });
+    return `Emptied ${name}`;
+  };
+  return (
+    <DestructiveAction verb="Empty" kind="topic" name={name} run={empty}>
+      This permanently deletes all records, including those that no consumer has read. The topic
+      keeps its configs, and its offsets continue.
+    </DestructiveAction>
+  );
+}
+
+const Partitioner = ({ label }: { label: string }) => (
+  <Select
+    label={label}
+    name="partitioner"
+    options={[
+      ["consistent_random", "CRC-32 (Wellhead, librdkafka)"],
+      ["murmur2_random", "Murmur2 (Java)"],
+    ]}
+  />
+);
+
+interface Written {
+  partition: number;
+  offset: number;
+}
+
+export function Resend({ topic, record }: { topic: string; record: KafkaRecord }) {
+  const { partition, offset, timestamp, value, visibility } = record;
+  const resend = async (target: Values) => {
+    const copy = await call<Written>("record/resend", {
+      topic,
+      partition,
+      offset,
+      timestamp,
+      ...target,
+    });
+    setParams({ record: null });
+    return `Resent to ${target.to}, partition ${copy.partition} at offset ${copy.offset}`;
+  };
+  return (
+    <Action label="Resend" title="Resend this record" submit="Resend record" run={resend}>
+      <p>
+        The copy has the same key, value and headers, and the current time. In the same topic, it
+        goes to the same partition. Every consumer will receive it.
+      </p>
+      {!value && <Notice tone="warn">This is a tombstone: it deletes its key from tables.</Notice>}
+      {visibility !== "committed" && (
+        <Notice tone="warn">This record is not known to be committed, but its copy will be.</Notice>
+      )}
+      <div class="columns">
+        <Field label="To topic" name="to" initial={topic} required />
+        <Partitioner label="Partitioner, for another topic" />
+      </div>
     </Action>
   );
 }
@@ -92,7 +159,7 @@ export function Produce({ topic }: { topic: string }) {
       partitioner,
     };
     const run = async () => {
-      const written = await call<{ partition: number; offset: number }>("record/produce", record);
+      const written = await call<Written>("record/produce", record);
       return `Produced to partition ${written.partition} at offset ${written.offset}`;
     };
     const children = (
@@ -115,14 +182,7 @@ export function Produce({ topic }: { topic: string }) {
       <Field label="Headers, one per line" name="headers" rows={2} placeholder="name=value" />
       <div class="columns">
         <Field label="Partition" name="partition" type="number" min={0} placeholder="By key" />
-        <Select
-          label="Partitioner"
-          name="partitioner"
-          options={[
-            ["consistent_random", "CRC-32 (Wellhead, librdkafka)"],
-            ["murmur2_random", "Murmur2 (Java)"],
-          ]}
-        />
+        <Partitioner label="Partitioner" />
       </div>
     </Action>
   );

@@ -1,37 +1,54 @@
 // The list of topics, and one topic.
-import { useMemo } from "preact/hooks";
+import { useMemo, useRef } from "preact/hooks";
 import { Checkbox } from "../components/forms";
 import { Links, linked, partitionColumns } from "../components/kafka";
-import { Badge, Empty, Loaded, Page, Stats, Tabs } from "../components/layout";
+import { Badge, Empty, Loaded, Notice, Page, Stats, Tabs } from "../components/layout";
 import { numeric, Table } from "../components/table";
 import { own } from "../lib/api";
-import { bytes, count, rate, sum } from "../lib/format";
+import { bytes, count, type Maybe, plural, rate, sum } from "../lib/format";
 import { type Counter, useApi, useRates } from "../lib/hooks";
+import { displayName } from "../lib/query-names";
 import { href, route, setParams } from "../lib/router";
 import type { Consumer, Partition } from "../lib/types";
 import { Configs } from "./configs";
 import { GroupTable } from "./groups";
 import { QueueTable } from "./queues";
 import { Records } from "./records";
-import { AddPartitions, CreateTopic, DeleteTopic, Produce } from "./topic-actions";
+import { AddPartitions, CreateTopic, DeleteTopic, EmptyTopic, Produce } from "./topic-actions";
 
 interface Summary {
   name: string;
   partitions: number;
   replicas: number | null;
+  unknown: boolean;
   offline: boolean;
   under_replicated: boolean;
 }
 
 interface TopicStats {
-  topics: Record<string, Counter & { records: number; bytes: number | null }>;
+  topics: Record<
+    string,
+    Counter & { records: number; may_be_compacted: boolean; bytes: number | null }
+  >;
   consumers: Record<string, Consumer[]>;
 }
 
 interface PartitionDetail extends Partition {
+  last_stable: number | null;
   offsets: { start: number; end: number } | null;
   bytes: number | null;
 }
+
+interface Detail {
+  partitions: PartitionDetail[];
+  /** The offsets at or after the last stable offsets. */
+  blocked: number;
+  may_be_compacted: boolean;
+}
+
+/** Compaction leaves offsets without a record. */
+const recordCount = (offsets: Maybe<number>, topic?: { may_be_compacted: boolean }) =>
+  `${offsets && topic?.may_be_compacted ? "at most " : ""}${count(offsets)}`;
 
 export const isInternal = (topic: string) =>
   /^(_|wellhead-(query|sql)-)|-(changelog|repartition|streams-(plan|commits|endpoints))$/.test(
@@ -43,8 +60,13 @@ export function Topics() {
   const stats = useApi<TopicStats>("topics/stats", list.data ? {} : null);
   const rateOf = useRates(stats.data?.topics);
   const { internal, q } = route().params;
+  const complete = (topic: Summary) => {
+    const found = own(stats.data?.topics, topic.name);
+    return !stats.error && found?.partitions === topic.partitions ? found : undefined;
+  };
   const status = (topic: Summary) => {
     if (topic.offline) return <Badge tone="bad">Offline</Badge>;
+    if (topic.unknown || list.error) return <Badge>Unknown</Badge>;
     return topic.under_replicated ? (
       <Badge tone="warn">Under-replicated</Badge>
     ) : (
@@ -81,9 +103,12 @@ export function Topics() {
               },
               numeric("Partitions", (t) => t.partitions),
               numeric("Replicas", (t) => t.replicas),
-              numeric("Records", (t) => own(stats.data?.topics, t.name)?.records),
-              numeric("Size", (t) => own(stats.data?.topics, t.name)?.bytes, bytes),
-              numeric("Rate", (t) => rateOf(t.name), rate),
+              {
+                ...numeric("Records", (t: Summary) => complete(t)?.records),
+                cell: (t) => recordCount(complete(t)?.records, complete(t)),
+              },
+              numeric("Size", (t) => complete(t)?.bytes, bytes),
+              numeric("Rate", (t) => complete(t) && rateOf(t.name), rate),
               {
                 title: "Consumers",
                 cell: (t) => <Links to={own(stats.data?.consumers, t.name) ?? []} />,
@@ -97,13 +122,21 @@ export function Topics() {
 }
 
 export function Topic({ name }: { name: string }) {
-  const topic = useApi<{ partitions: PartitionDetail[] }>("topic", { name });
+  const topic = useApi<Detail>("topic", { name });
   const partitions = topic.data?.partitions ?? [];
   const counters = useMemo(() => {
     const end = topic.data && sum(partitions.map((p) => p.offsets?.end));
     return end === undefined ? undefined : { topic: { end, partitions: partitions.length } };
   }, [topic.data]);
   const rateOf = useRates(counters);
+  // Short transactions come and go. Only one that outlasts a refresh gets a notice.
+  const blockedAt = useRef(new Set<string>());
+  const isStalled = useMemo(() => {
+    const before = blockedAt.current;
+    const blocked = partitions.filter((p) => (p.last_stable ?? Infinity) < (p.offsets?.end ?? 0));
+    blockedAt.current = new Set(blocked.map((p) => `${p.id}@${p.last_stable}`));
+    return [...blockedAt.current].some((position) => before.has(position));
+  }, [topic.data]);
   const records = (p: PartitionDetail) => p.offsets && p.offsets.end - p.offsets.start;
   const actions = topic.data && (
     <>
@@ -111,27 +144,40 @@ export function Topic({ name }: { name: string }) {
         Query with SQL
       </a>
       <AddPartitions name={name} current={partitions.length} />
+      <EmptyTopic name={name} />
       <DeleteTopic name={name} />
       <Produce topic={name} />
     </>
   );
   return (
-    <Page title={name} parent={["topics", "Topics"]} actions={actions}>
+    <Page title={displayName(name)} parent={["topics", "Topics"]} actions={actions}>
       <Loaded from={topic}>
-        {() => (
+        {({ blocked }) => (
           <>
             <Stats
               items={{
-                Records: count(sum(partitions.map(records))),
+                Records: recordCount(sum(partitions.map(records)), topic.data),
                 Size: bytes(sum(partitions.map((p) => p.bytes))),
                 Rate: rate(rateOf("topic")),
                 Partitions: count(partitions.length),
                 Replicas: count(partitions[0]?.replicas.length),
               }}
             />
+            {isStalled && (
+              <Notice tone="warn">
+                An <a href={href("transactions")}>open transaction</a> hides{" "}
+                {plural(blocked, "record")} from searches and from consumers with{" "}
+                <code>read_committed</code>.
+              </Notice>
+            )}
             <Tabs
               tabs={{
-                Records: <Records topic={name} />,
+                Records: (
+                  <Records
+                    topic={name}
+                    onlinePartitions={partitions.filter((p) => p.leader !== null).length}
+                  />
+                ),
                 Partitions: (
                   <Table<PartitionDetail>
                     label="Partitions"
@@ -140,7 +186,7 @@ export function Topic({ name }: { name: string }) {
                       ...partitionColumns,
                       numeric("Start offset", (p) => p.offsets?.start),
                       numeric("High watermark", (p) => p.offsets?.end),
-                      numeric("Records", records),
+                      numeric("Records", records, (n) => recordCount(n, topic.data)),
                       numeric("Size", (p) => p.bytes, bytes),
                     ]}
                   />

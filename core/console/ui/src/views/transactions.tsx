@@ -32,7 +32,7 @@ export function Transactions() {
   return (
     <Page title="Open transactions">
       <Loaded from={open}>
-        {() =>
+        {({ warnings }) =>
           oldestFirst.length ? (
             <>
               <p class="muted">
@@ -43,9 +43,14 @@ export function Transactions() {
                 <Open key={producer} producer={producer} {...transaction} />
               ))}
             </>
+          ) : warnings.length || open.error ? (
+            <Empty title="Open transactions are unknown">
+              Some partitions or coordinators could not be checked.
+            </Empty>
           ) : (
             <Empty title="No open transactions">
-              Nothing blocks consumers with <code>read_committed</code>.
+              Nothing blocks consumers with <code>read_committed</code> in the topics that you may
+              describe.
             </Empty>
           )
         }
