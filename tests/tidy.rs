@@ -181,6 +181,7 @@ const BROKER_LAYERS: &[&str] = &[
     "server::registry",
     "server::ingest",
     "server::broker",
+    "server::shared",
     "api",
     "lib",
 ];
@@ -284,7 +285,7 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("core/net/src/sigpipe.rs", 1),
     ("ffi/src/admin.rs", 4),
     ("ffi/src/boundary.rs", 7),
-    ("ffi/src/broker.rs", 3),
+    ("ffi/src/broker.rs", 4),
     ("ffi/src/consumer.rs", 14),
     ("ffi/src/deprecated.rs", 4),
     ("ffi/src/driver.rs", 10),

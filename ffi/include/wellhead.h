@@ -947,8 +947,8 @@ const char *wh_version(void);
 const char *wh_commit(void);
 
 // Starts an embedded broker on a data directory, creating the directory if needed. Properties use
-// Kafka's broker names. Without `listeners`, the broker opens no port and only this process can
-// reach it. Blocks until the broker is ready.
+// Kafka's broker names. Without `listeners`, the broker opens no port. Fails if the directory is
+// in use. Blocks until the broker is ready.
 //
 // # Safety
 // Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
@@ -959,6 +959,19 @@ int32_t wh_broker_open(const uint8_t *dir,
                        size_t property_count,
                        uint64_t *broker,
                        struct wh_error *err);
+
+// Like wh_broker_open, but attaches to the process that has the directory open, if there is one,
+// and may take over when that ends. The properties apply if this process runs the broker.
+//
+// # Safety
+// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
+// a wh_error.
+int32_t wh_broker_open_shared(const uint8_t *dir,
+                              size_t dir_len,
+                              const struct wh_property *properties_ptr,
+                              size_t property_count,
+                              uint64_t *broker,
+                              struct wh_error *err);
 
 // Returns the bootstrap.servers value for this broker in the batch's arena.
 //

@@ -9,7 +9,34 @@ use crate::log;
 use std::ffi::c_char;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
-use wellhead::Broker;
+use wellhead::{Result, SharedBroker};
+
+/// The object behind a broker handle.
+pub enum Broker {
+    Exclusive(wellhead::Broker),
+    Shared(SharedBroker),
+}
+
+impl Broker {
+    fn bootstrap_servers(&self) -> String {
+        match self {
+            Self::Exclusive(broker) => broker.bootstrap_servers(),
+            Self::Shared(broker) => broker.bootstrap_servers(),
+        }
+    }
+    fn registry_url(&self) -> Option<String> {
+        match self {
+            Self::Exclusive(broker) => broker.registry_url(),
+            Self::Shared(broker) => broker.registry_url(),
+        }
+    }
+    fn close(&self) -> Result<()> {
+        match self {
+            Self::Exclusive(broker) => broker.close(),
+            Self::Shared(broker) => broker.close(),
+        }
+    }
+}
 
 /// Returns the library version as a static string.
 #[unsafe(no_mangle)]
@@ -25,8 +52,8 @@ pub extern "C" fn wh_commit() -> *const c_char {
 }
 
 /// Starts an embedded broker on a data directory, creating the directory if needed. Properties use
-/// Kafka's broker names. Without `listeners`, the broker opens no port and only this process can
-/// reach it. Blocks until the broker is ready.
+/// Kafka's broker names. Without `listeners`, the broker opens no port. Fails if the directory is
+/// in use. Blocks until the broker is ready.
 ///
 /// # Safety
 /// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
@@ -51,7 +78,39 @@ pub unsafe extern "C" fn wh_broker_open(
         };
         log::init();
         wellhead_base::build_info::set_commit(wellhead::COMMIT);
-        let opened = Broker::open(Path::new(dir), &props)?;
+        let opened = Broker::Exclusive(wellhead::Broker::open(Path::new(dir), &props)?);
+        out.put(handle::insert(Object::Broker(Arc::new(opened)))?);
+        Ok(())
+    })
+}
+
+/// Like wh_broker_open, but attaches to the process that has the directory open, if there is one,
+/// and may take over when that ends. The properties apply if this process runs the broker.
+///
+/// # Safety
+/// Pointers are valid for their lengths; `broker` points to a uint64_t; `err` is null or points to
+/// a wh_error.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_broker_open_shared(
+    dir: *const u8,
+    dir_len: usize,
+    properties_ptr: *const wh_property,
+    property_count: usize,
+    broker: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
+    ffi_call(err, || {
+        // SAFETY: guaranteed by the caller (tested: table.c).
+        let (dir, props, out) = unsafe {
+            (
+                text(dir, dir_len, "the directory")?,
+                properties(properties_ptr, property_count)?,
+                OutParam::new(broker, "the broker")?,
+            )
+        };
+        log::init();
+        wellhead_base::build_info::set_commit(wellhead::COMMIT);
+        let opened = Broker::Shared(SharedBroker::open(Path::new(dir), &props)?);
         out.put(handle::insert(Object::Broker(Arc::new(opened)))?);
         Ok(())
     })

@@ -10,12 +10,13 @@
 //! Each call holds a reference to its object, so a concurrent close cannot free it.
 
 use crate::batch::Batch;
+use crate::broker::Broker;
 use crate::driver_handle::Driver;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead::streams::run::App;
-use wellhead::{Admin, Broker, Consumer, EventStore, Producer, ShareConsumer};
+use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 

@@ -25,6 +25,8 @@ static ONCE: Once = Once::new();
 pub fn init() {
     ONCE.call_once(|| {
         let _ = tracing::subscriber::set_global_default(StderrLogger);
+        // Every constructor of a client comes here first.
+        wellhead::SharedBroker::register_scheme();
     });
 }
 

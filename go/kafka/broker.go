@@ -21,14 +21,26 @@ type Broker struct {
 }
 
 // NewBroker starts a broker on a data directory, creating the directory if needed. conf holds Kafka
-// broker properties and may be nil. Without listeners, the broker opens no port. Only one broker
-// can use a directory at a time.
+// broker properties and may be nil. Without listeners, the broker opens no port. It fails if the
+// directory is in use; see NewSharedBroker.
 func NewBroker(dir string, conf *ConfigMap) (*Broker, error) {
+	return newBroker(cabi.BrokerOpen, dir, conf)
+}
+
+// NewSharedBroker is like NewBroker, but attaches to the process that has the directory open, if
+// there is one, and may take over when that ends. conf applies if this process runs the broker.
+// A client whose bootstrap.servers is embedded://DIR does the same by itself.
+func NewSharedBroker(dir string, conf *ConfigMap) (*Broker, error) {
+	return newBroker(cabi.BrokerOpenShared, dir, conf)
+}
+
+func newBroker(open func(string, []cabi.Property) (uint64, *cabi.Error), dir string,
+	conf *ConfigMap) (*Broker, error) {
 	s, err := readConfig(conf)
 	if err != nil {
 		return nil, err
 	}
-	handle, e := cabi.BrokerOpen(dir, s.list())
+	handle, e := open(dir, s.list())
 	if e != nil {
 		return nil, check(e)
 	}

@@ -121,6 +121,12 @@ func NewBrokerContext(ctx context.Context, dir string, conf *ConfigMap) (*Broker
 	return openContext(ctx, func() (*Broker, error) { return NewBroker(dir, own) })
 }
 
+// NewSharedBrokerContext is like NewSharedBroker, with the cancellation of NewBrokerContext.
+func NewSharedBrokerContext(ctx context.Context, dir string, conf *ConfigMap) (*Broker, error) {
+	own := configCopy(conf)
+	return openContext(ctx, func() (*Broker, error) { return NewSharedBroker(dir, own) })
+}
+
 // JoinBrokerContext is like JoinBroker, with the cancellation of NewBrokerContext. The node may
 // join the cluster even if the call is cancelled.
 func JoinBrokerContext(ctx context.Context, dir, join, token string,

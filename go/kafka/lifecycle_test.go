@@ -206,3 +206,22 @@ func TestUnreachableClusterIsLogged(t *testing.T) {
 		t.Error("there is a level 99")
 	}
 }
+
+func TestClientsOfASharedDirectoryOutliveItsOwner(t *testing.T) {
+	dir := t.TempDir()
+	owner, err := NewBroker(dir, nil)
+	must(t, err)
+	p, err := NewProducer(&ConfigMap{"bootstrap.servers": "embedded://" + dir})
+	must(t, err)
+	defer p.Close()
+	shared, err := NewSharedBrokerContext(context.Background(), dir, nil)
+	must(t, err)
+	for offset, broker := range []*Broker{owner, shared} {
+		must(t, broker.Close())
+		sent, err := p.ProduceSync(context.Background(), &Message{TopicPartition: to("t", 0)})
+		must(t, err)
+		if got := sent.TopicPartition.Offset; got != Offset(offset) {
+			t.Errorf("offset %v, expected %v", got, offset)
+		}
+	}
+}

@@ -1,6 +1,6 @@
 //! The native base of `wellhead.Console`.
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Engine};
 use crate::wait::{self, ForkGuard, lock};
 use crate::{errors, query_engine};
 use pyo3::prelude::*;
@@ -25,7 +25,11 @@ impl Console {
         engine.check("broker")?;
         let options =
             NodeConsole { console: Some(listen), console_write: write, console_host: hosts };
-        let server = options.start(engine.get()).map_err(|e| errors::raise(&e))?;
+        let server = match engine.get() {
+            Engine::Exclusive(broker) => options.start(broker),
+            Engine::Shared(broker) => options.start_shared(broker),
+        };
+        let server = server.map_err(|e| errors::raise(&e))?;
         let url = server.iter().map(console::Console::url).collect();
         Ok(Self { server: Mutex::new(server.map(ForkGuard::new)), url })
     }

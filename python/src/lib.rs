@@ -116,6 +116,7 @@ mod _wellhead {
         m.add("__version__", wellhead::VERSION)?;
         m.add("__commit__", wellhead::COMMIT)?;
         wellhead_base::build_info::set_commit(wellhead::COMMIT);
+        wellhead::SharedBroker::register_scheme();
         errors::register(m)
     }
 }

@@ -80,16 +80,17 @@ thread_local! {
 }
 
 /// Creates a client, and sends the warnings about its properties to its logger.
-pub fn create_client<T>(
+pub fn create_client<T: Send>(
     logger: Option<&Py<PyAny>>,
-    create: impl FnOnce() -> wellhead::Result<T>,
+    create: impl FnOnce() -> wellhead::Result<T> + Send,
 ) -> PyResult<T> {
     install_subscriber();
     if logger.is_some() {
         wellhead::reset_property_warnings();
     }
     CREATING.set(Some(VecDeque::new()));
-    let client = create();
+    // An `embedded://` address may have to wait for log recovery.
+    let client = Python::attach(|py| py.detach(create));
     if let Some(lines) = CREATING.take().filter(|lines| !lines.is_empty()) {
         Python::attach(|py| emit(py, logger, &lines))?;
     }

@@ -56,6 +56,7 @@ pub use server::broker::{Broker, ExtendedBroker};
 #[doc(hidden)]
 pub use server::ingest::otlp_rows;
 pub use server::lifecycle::Env;
+pub use server::shared::{ExtendedSharedBroker, SharedBroker};
 pub use storage::identity::DATA_FORMAT;
 pub use task::blocking::Blocking;
 pub use wellhead_log::raise_open_files_limit;

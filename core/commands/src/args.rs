@@ -502,7 +502,7 @@ pub struct Sql {
     /// $WELLHEAD_SQL_CACHE, or off]
     #[arg(long, value_name = "MODE", value_parser = ["on", "off"])]
     pub cache: Option<String>,
-    /// Use an embedded broker on this directory instead of --bootstrap
+    /// Open this data directory, or attach to the process that has it, instead of --bootstrap
     #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
     pub data: Option<PathBuf>,
     /// Store state snapshots in this directory, for faster restarts [default: nowhere]

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use wellhead::streams::registry;
-use wellhead::{Admin, Broker, Code, Error};
+use wellhead::{Admin, Broker, Code, Error, SharedBroker};
 use wellhead_base::props;
 
 /// The connection settings of a command.
@@ -22,6 +22,8 @@ pub struct Cluster {
     may_be_owner: bool,
     /// The last probe after a timeout, and its time.
     last_probe: Arc<Mutex<Option<(ProbeResult, Instant)>>>,
+    /// The directory of an `embedded://DIR` address, which stays open for the whole command.
+    shared: Option<Arc<wellhead::Result<SharedBroker>>>,
 }
 
 /// The state of the cluster as one node reports it.
@@ -100,7 +102,14 @@ impl Cluster {
             properties.extend(owner);
         }
         let timeout = Duration::from_secs(global.timeout);
-        Self { bootstrap, properties, registry, timeout, may_be_owner, last_probe: Arc::default() }
+        let dir = bootstrap.strip_prefix("embedded://");
+        let shared = dir.map(|dir| Arc::new(SharedBroker::open(Path::new(dir), &[])));
+        let bootstrap = match shared.as_deref() {
+            Some(Ok(broker)) => broker.bootstrap_servers(),
+            _ => bootstrap,
+        };
+        let last_probe = Arc::default();
+        Self { bootstrap, properties, registry, timeout, may_be_owner, last_probe, shared }
     }
 
     /// The same with other properties.
@@ -114,7 +123,8 @@ impl Cluster {
     pub fn registry(&self, given: Option<&String>) -> Result<Option<String>> {
         let property = self.registry.iter().rev().find(|(k, _)| k == REGISTRY).map(|(_, v)| v);
         let env = || std::env::var("WELLHEAD_REGISTRY").ok().filter(|s| !s.is_empty());
-        let url = given.or(property).cloned().or_else(env);
+        let embedded = || self.shared.as_deref()?.as_ref().ok()?.registry_url();
+        let url = given.or(property).cloned().or_else(env).or_else(embedded);
         if let Some(url) = &url {
             registry::configure(url, &self.registry_properties(url))?;
         } else if let Some((name, _)) = self.registry.first() {
@@ -154,6 +164,9 @@ impl Cluster {
 
     /// Fails at once when nothing listens at any of the addresses: a client would go on trying.
     pub fn check_reachable(&self) -> CommandResult {
+        if let Some(Err(e)) = self.shared.as_deref() {
+            return Err(e.clone().into());
+        }
         let all = self.addresses();
         if all.is_empty() {
             return Err(Failure::new("No broker's address is given")

@@ -167,6 +167,25 @@ impl NodeConsole {
         });
         console.map(Some)
     }
+
+    /// Like [`Self::start`], for a shared directory. The console connects as its owner.
+    pub fn start_shared(&self, broker: &wellhead::SharedBroker) -> Result<Option<Console>> {
+        let Some(listen) = self.console.clone() else { return Ok(None) };
+        let mut properties = vec![
+            ("bootstrap.servers".to_owned(), broker.bootstrap_servers()),
+            (CLIENT_ID.0.to_owned(), CLIENT_ID.1.to_owned()),
+        ];
+        properties.extend(broker.registry_url().map(|url| (REGISTRY_URL.to_owned(), url)));
+        let console = Console::start(Options {
+            listen,
+            hosts: self.console_host.clone(),
+            write: self.console_write,
+            access: Access::Token,
+            properties: Box::new(move || Ok(properties.clone())),
+            tls: None,
+        });
+        console.map(Some)
+    }
 }
 
 fn password_mechanisms(enabled: &[String]) -> Vec<String> {

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 #[derive(Args, Debug, Clone, Default)]
 pub struct Global {
-    /// The bootstrap brokers, separated by commas [default: $WELLHEAD_BOOTSTRAP, or localhost:9092]
+    /// The bootstrap brokers, separated by commas, or embedded://DIR for a data directory
+    /// [default: $WELLHEAD_BOOTSTRAP, or localhost:9092]
     #[arg(
         short = 'b',
         long,

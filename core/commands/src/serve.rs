@@ -89,7 +89,7 @@ fn open(plan: &Plan, signal: &stop::Signal) -> Result<Broker> {
     let opened = if plan.joins {
         let (data, properties) = (plan.data.clone(), plan.properties.clone());
         let (done, wait) = std::sync::mpsc::sync_channel(1);
-        std::thread::spawn(move || drop(done.send(Broker::open(&data, &properties))));
+        std::thread::spawn(move || drop(done.send(Broker::open_server(&data, &properties))));
         loop {
             match wait.recv_timeout(std::time::Duration::from_millis(50)) {
                 Ok(opened) => break opened,
@@ -103,7 +103,7 @@ fn open(plan: &Plan, signal: &stop::Signal) -> Result<Broker> {
             }
         }
     } else {
-        Broker::open(&plan.data, &plan.properties)
+        Broker::open_server(&plan.data, &plan.properties)
     };
     opened.map_err(|e| explain(plan, e.message()))
 }

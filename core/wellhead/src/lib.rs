@@ -20,17 +20,20 @@ pub const VERSION_AND_COMMIT: &str =
     concat!(env!("CARGO_PKG_VERSION"), " (", env!("WELLHEAD_BUILD_COMMIT"), ")");
 
 pub use wellhead_base::{Code, Error, ErrorLocation, Properties, Result, TopicId};
-#[cfg(all(feature = "broker", not(feature = "pipelines")))]
-pub use wellhead_broker::Broker;
 /// Replica placement, for the command. It is not a stable interface.
 #[cfg(feature = "broker")]
 #[doc(hidden)]
 pub use wellhead_broker::placement;
+#[cfg(all(feature = "broker", not(feature = "pipelines")))]
+pub use wellhead_broker::{Broker, SharedBroker};
 #[cfg(feature = "broker")]
 pub use wellhead_broker::{raise_open_files_limit, repair};
 /// A running broker, which also runs [stored queries](pipelines). Dropping it closes it.
 #[cfg(feature = "pipelines")]
 pub type Broker = wellhead_broker::ExtendedBroker<pipelines::QueryServer>;
+/// The broker of a directory that several processes share. Dropping the handle closes it.
+#[cfg(feature = "pipelines")]
+pub type SharedBroker = wellhead_broker::ExtendedSharedBroker<pipelines::QueryServer>;
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{

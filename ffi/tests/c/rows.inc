@@ -1,5 +1,6 @@
 /* ROW(function, accepted handle types, whether it closes the handle, arguments before the error).
    `h` is the handle and `o` holds the outputs. table.c includes this file twice. */
+ROW(wh_broker_open_shared, 0, 0, T, 1, NULL, 0, &o->b)
 ROW(wh_broker_open, 0, 0, T, 1, NULL, 0, &o->b)
 ROW(wh_broker_bootstrap_servers, BROKER, 0, h, &o->b, &o->v)
 ROW(wh_broker_registry_url, BROKER, 0, h, &o->b, &o->v)

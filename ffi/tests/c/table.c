@@ -140,6 +140,8 @@ static void every_bad_argument(const world *w) {
     BAD(wh_set_credentials, INVALID_ARG, producer, NULL, 0);
     for (int i_ = 0; i_ < 4; i_++)
         BAD(wh_set_credentials, INVALID_ARG, admin, props[i_], 1);
+    BAD(wh_broker_open_shared, INVALID_ARG, NULL, 3, NULL, 0, &o.b);
+    BAD(wh_broker_open_shared, INVALID_ARG, T, 1, NULL, 0, NULL);
     BAD(wh_broker_open, INVALID_ARG, NULL, 3, NULL, 0, &o.b);
     BAD(wh_broker_open, INVALID_ARG, T, SIZE_MAX, NULL, 0, &o.b);
     BAD(wh_broker_open, INVALID_ARG, bad_text, 2, NULL, 0, &o.b);

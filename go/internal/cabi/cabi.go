@@ -292,6 +292,16 @@ func BrokerOpen(dir string, props []Property) (uint64, *Error) {
 	return uint64(h), errorFromC(code, &e)
 }
 
+// BrokerOpenShared starts the broker of a directory, or attaches to it.
+func BrokerOpenShared(dir string, props []Property) (uint64, *Error) {
+	var e C.wh_error
+	var h C.uint64_t
+	p, n := properties(props)
+	defer C.free(unsafe.Pointer(p))
+	code := C.wh_broker_open_shared(textPtr(dir), C.size_t(len(dir)), p, n, &h, &e)
+	return uint64(h), errorFromC(code, &e)
+}
+
 // BrokerBootstrap returns the broker's bootstrap.servers value.
 func BrokerBootstrap(h uint64) (string, *Error) {
 	b, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {

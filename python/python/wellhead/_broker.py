@@ -1,7 +1,9 @@
 """`Broker`: the log itself, in this process."""
 
 import os
+import sys
 from typing import TYPE_CHECKING, Any, Dict, Iterable, List, Optional, Tuple, Type, TypeVar, Union
+from weakref import WeakValueDictionary
 
 from . import _live
 from ._conf import _text
@@ -25,8 +27,7 @@ def _for_reloaders(e: KafkaException) -> KafkaException:
         return e
     why = (
         f"{error.str()}. {RELOADERS[name]} runs the program twice, and the first process has "
-        f'locked the directory. Open the broker only under `if os.environ.get("{name}") == '
-        '"true":`, or disable the reloader'
+        "locked the directory. Pass shared=True, or disable the reloader"
     )
     return KafkaException(KafkaError(error.code(), why))
 
@@ -35,6 +36,9 @@ def _for_reloaders(e: KafkaException) -> KafkaException:
 #: on that directory.
 Bootstrap = Union[str, "Broker"]
 EMBEDDED = "embedded://"
+
+#: The latest console of each directory and `listen`.
+_last_consoles: "WeakValueDictionary[Tuple[str, str], Console]" = WeakValueDictionary()
 
 
 class Broker:
@@ -46,7 +50,11 @@ class Broker:
     It opens a port only if `listen` is set, as in "127.0.0.1:9092"; port 0 picks a free one.
     `config` takes Kafka broker properties, which can also be keywords with underscores
     (`auto_create_topics_enable=False`). Raises KafkaException if another broker, in any process, is
-    using the directory.
+    using the directory, unless `shared` is set.
+
+    With `shared=True`, it attaches to the process that has the directory open, and may take over
+    when that one ends. Use it in notebooks and web workers. The properties apply if this process
+    runs the broker. The address `embedded://./data` does the same for a single client.
 
     To join a cluster, pass one or more of its nodes as `join`:
 
@@ -67,6 +75,7 @@ class Broker:
         *,
         join: Union[str, Iterable[str], None] = None,
         token: Optional[str] = None,
+        shared: bool = False,
         **properties: Any,
     ) -> None:
         given: Dict[str, Any] = dict(config or {})
@@ -81,18 +90,37 @@ class Broker:
         if token is not None:
             given["wellhead.cluster.token"] = token
         self._directory = os.path.realpath(data)
+        self._properties = [(str(k), _text(v)) for k, v in given.items() if v is not None]
+        self._shared = shared
+        self.data = os.fspath(data)
+        self._open(self.data)
+
+    def _open(self, directory: str) -> None:
         try:
-            self._broker = _Broker(os.fspath(data), [(str(k), _text(v)) for k, v in given.items() if v is not None])
+            start = _Broker.shared if self._shared else _Broker
+            self._broker = start(directory, self._properties)
         except KafkaException as e:
             raise _for_reloaders(e) from None
-        self.data = os.fspath(data)
+        self._pid = os.getpid()
         self._consoles: List["Console"] = []
         _live.brokers.add(self)
 
+    def _native(self) -> _Broker:
+        """A forked child attaches to a shared directory when it first uses it."""
+        if self._shared and self._pid != os.getpid() and not self.closed:
+            self._open(self._directory)
+        return self._broker
+
     @property
     def bootstrap_servers(self) -> str:
-        """The `bootstrap.servers` for clients: the listener, or else an in-process address."""
-        return self._broker.bootstrap_servers()
+        """The `bootstrap.servers` for clients: the listener, or else an in-process address.
+        A shared broker always has the latter, which stays valid through takeovers."""
+        return self._native().bootstrap_servers()
+
+    @property
+    def owner_pid(self) -> Optional[int]:
+        """The process that runs the broker, or None during a takeover and after `close`."""
+        return self._native().owner_pid()
 
     @property
     def listen(self) -> Optional[str]:
@@ -120,14 +148,19 @@ class Broker:
         """Starts a web console, which runs until it or the broker is closed.
 
         `listen` is "HOST:PORT" or a port on loopback; 0 picks a free one. `write` allows changes.
-        `hosts` are further host names by which browsers reach it.
+        `hosts` are further host names by which browsers reach it. In an interactive session, it
+        replaces the directory's earlier console with the same `listen`.
         """
         from ._console import Console
         from ._wellhead import _Console
 
         names = [hosts] if isinstance(hosts, str) else list(hosts)
-        console = Console(_Console(self._broker, str(listen), write, names))
+        earlier = _last_consoles.get((self._directory, str(listen)))
+        if earlier is not None and hasattr(sys, "ps1"):
+            earlier.close()
+        console = Console(_Console(self._native(), str(listen), write, names))
         self._consoles.append(console)
+        _last_consoles[self._directory, str(listen)] = console
         return console
 
     @property
@@ -168,26 +201,31 @@ def resolve_bootstrap(bootstrap: Bootstrap) -> Bootstrap:
 
 
 def borrow(bootstrap: Bootstrap) -> Tuple[str, Optional[Broker]]:
-    """Where clients reach what `bootstrap` names. `embedded://DIR` opens a broker on the directory,
-    unless one of this process has it; what is returned beside the address wants `give_back`."""
+    """The address of `bootstrap` for clients, and the broker to `give_back` afterwards, if any.
+    `embedded://DIR` shares the directory, unless this process has opened it exclusively."""
     if not isinstance(bootstrap, str):
         return _require_broker(bootstrap).bootstrap_servers, None
     if not bootstrap.startswith(EMBEDDED):
         return bootstrap, None
     data = bootstrap[len(EMBEDDED) :]
     known = _open_on(data)
-    if known is not None and known._lent == 0:
-        return known.bootstrap_servers, None  # who opened it by hand closes it by hand
-    broker = Broker(data) if known is None else known
+    if known is not None and not known._shared:
+        return known.bootstrap_servers, None
+    broker = known if known is not None and known._lent else Broker(data, shared=True)
     broker._lent += 1
     return broker.bootstrap_servers, broker
 
 
+def _open_brokers() -> List[Broker]:
+    """This process's brokers whose directories are still in place, the borrowed ones first."""
+    found = (b for b in list(_live.brokers) if not (b.closed or b._broker.is_directory_removed()))
+    return sorted(found, key=lambda broker: not broker._lent)
+
+
 def _open_on(data: str) -> Optional[Broker]:
-    """The broker of this process that has a directory."""
+    """A broker of this process on a directory."""
     wanted = os.path.realpath(data)
-    found = (b for b in list(_live.brokers) if not b.closed and b._directory == wanted)
-    return next(found, None)
+    return next((b for b in _open_brokers() if b._directory == wanted), None)
 
 
 def registry_of(bootstrap: Bootstrap) -> Optional[str]:
@@ -234,5 +272,7 @@ def nearest_cluster() -> Bootstrap:
     command, $WELLHEAD_BOOTSTRAP or localhost:9092."""
     if _said is not None:
         return _said
-    here = [b for b in list(_live.brokers) if not b.closed]
-    return here[0] if len(here) == 1 else os.environ.get("WELLHEAD_BOOTSTRAP") or "localhost:9092"
+    here = _open_brokers() or [b for b in list(_live.brokers) if not b.closed]
+    if len({broker._directory for broker in here}) == 1:
+        return here[-1]  # One that the user opened outlives a borrowed one.
+    return os.environ.get("WELLHEAD_BOOTSTRAP") or "localhost:9092"

@@ -1,6 +1,6 @@
 //! A request as its handler sees it, and the ways to respond.
 
-use crate::coordinator::group::EMBEDDED_HOST;
+use crate::coordinator::group::{EMBEDDED_HOST, attached_host};
 use crate::node::Node;
 use crate::security::quotas::{Quota, QuotaType};
 use bytes::{Bytes, BytesMut};
@@ -34,6 +34,8 @@ impl RequestContext {
         // A client in this process dies with the broker, even if it connects over TCP.
         if self.peer.in_this_process() {
             EMBEDDED_HOST.to_owned()
+        } else if let Some(process) = self.peer.attached_process {
+            attached_host(process)
         } else {
             format!("/{}", self.peer.host())
         }

@@ -8,6 +8,7 @@ use crate::network::request_metrics::metered;
 use crate::node::NodeService;
 use crate::security::authorizer::operator;
 use crate::security::quotas::QuotaType;
+use crate::server::attached;
 use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
@@ -39,6 +40,9 @@ impl Service for NodeService {
         })
     }
     fn connected(&self, peer: &Peer) {
+        if let Some(process) = peer.attached_process {
+            attached::on_connect(&self.0, process);
+        }
         let security = match &peer.local {
             Endpoint::Embedded(_) => return peer.set_principal(operator()),
             Endpoint::Tcp(_) => self.0.config.listener_security.get(peer.listener),
@@ -55,6 +59,9 @@ impl Service for NodeService {
         self.0.charge(peer, "", QuotaType::Connection, 1.0);
     }
     fn disconnected(&self, peer: &Peer) {
+        if let Some(process) = peer.attached_process {
+            attached::on_disconnect(&self.0, process);
+        }
         self.0.sasl_exchanges.forget(peer);
         self.0.metadata.revocation.forget(peer);
         self.0.shares.on_disconnect(peer.id);

@@ -22,7 +22,7 @@ pub(crate) trait LeadershipListener: Send + Sync {
     fn on_resignation(&self, partition: i32);
     /// Called for all topics, not only the listener's.
     fn on_topics_deleted(&self, topics: &Arc<DeletedTopics>);
-    /// A node was removed, or has registered from another process.
+    /// A node was removed or has registered from another process, or an attached process ended.
     fn on_process_ended(&self);
 }
 
@@ -66,8 +66,12 @@ impl Membership {
     pub(super) fn update_processes(&self) {
         let has_ended = self.is_member() && self.processes.update(&self.local.metadata.image());
         if has_ended {
-            self.all_listeners().iter().for_each(|listener| listener.on_process_ended());
+            self.on_process_ended();
         }
+    }
+
+    pub(crate) fn on_process_ended(&self) {
+        self.all_listeners().iter().for_each(|listener| listener.on_process_ended());
     }
 
     fn all_listeners(&self) -> Vec<Arc<dyn LeadershipListener>> {

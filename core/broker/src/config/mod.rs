@@ -265,6 +265,33 @@ impl Config {
         self.working_dir.resolve(dir)
     }
 
+    /// The given properties, for a process with another working directory that opens `dir` as
+    /// `canonical`. Call it after [`Self::resolve_dirs`].
+    pub(crate) fn portable_properties(
+        &self,
+        dir: &Path,
+        canonical: &str,
+    ) -> std::collections::BTreeMap<String, String> {
+        let text = |path: &PathBuf| {
+            if path == dir { canonical.to_owned() } else { path.to_string_lossy().into_owned() }
+        };
+        let mut all = std::collections::BTreeMap::new();
+        all.extend(self.connections.iter().cloned());
+        for (name, value) in self.properties.iter() {
+            let value = match name {
+                "log.dir" | "log.dirs" => {
+                    self.log_dirs.iter().map(text).collect::<Vec<_>>().join(",")
+                }
+                "metadata.log.dir" | "wellhead.cluster.token.file" | audit::PROPERTY => {
+                    text(&self.working_dir.resolve(value))
+                }
+                _ => value.to_owned(),
+            };
+            all.insert(name.to_owned(), value);
+        }
+        all
+    }
+
     fn warn_ineffective(&self, names: &[String]) {
         for policy in POLICIES {
             if let Some(class) = self.given(policy) {

@@ -131,6 +131,11 @@ impl Node {
     pub fn member(&self) -> bool {
         self.membership.is_member()
     }
+    /// Whether any listener's clients are subject to TLS, authentication or ACLs.
+    pub(crate) fn restricts_clients(&self) -> bool {
+        let has_acls = self.config.authorizer.enforces(&self.metadata);
+        self.config.listeners.iter().any(|l| l.protocol.tls || l.protocol.sasl || has_acls)
+    }
     /// None for a standalone node.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.membership.cluster()

@@ -123,7 +123,7 @@ impl Authorizer {
         is_operator(principal) || self.super_users.contains(principal.as_str())
     }
 
-    fn enforces(&self, metadata: &MetadataStore) -> bool {
+    pub(crate) fn enforces(&self, metadata: &MetadataStore) -> bool {
         self.always || metadata.has_acls()
     }
 

@@ -2,6 +2,7 @@
 
 pub mod admin;
 mod admission;
+pub(crate) mod attached;
 mod background;
 pub mod broker;
 mod hanging_transactions;
@@ -11,3 +12,4 @@ mod key_indexer;
 pub mod lifecycle;
 mod registry;
 mod replica_mover;
+pub mod shared;

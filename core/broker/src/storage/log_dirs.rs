@@ -8,6 +8,7 @@
 //! directory. New replicas are placed round-robin and reported to the controller
 //! (`cluster::dir_assignments`).
 
+use super::process_files::OwnerRecord;
 use crate::config::Config;
 use crate::storage::identity::{DataFormat, DirIdentity, FORMAT_KEY, backup, new_id};
 use crate::storage::moves::ReplicaMoves;
@@ -640,17 +641,26 @@ fn duplicate_error(topic: &str, partition: i32, one: &Path, other: &Path) -> Err
     ))
 }
 
+fn in_use_error(dir: &Path) -> Error {
+    let owner = OwnerRecord::current(dir);
+    let (dir, mut advice) = (dir.display(), "");
+    if owner.as_ref().is_some_and(|owner| owner.socket.is_ok()) {
+        advice = ". To share it, use the address embedded://DIR, or Broker(DIR, shared=True) in \
+                  Python, NewSharedBroker in Go or SharedBroker in Rust";
+    }
+    let process = owner.map_or_else(|| "this process or another one".into(), |o| o.to_string());
+    let message = format!(
+        "the data directory {dir} is in use by another broker, in {process}; close that one or \
+         choose another directory{advice}"
+    );
+    Error::new(Code::CONFLICT, message)
+}
+
 /// A user-facing error for a directory that cannot be opened.
 pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
-    let dir = dir.display();
+    let (root, dir) = (dir, dir.display());
     match e {
-        LogError::Locked(_) => Error::new(
-            Code::CONFLICT,
-            format!(
-                "the data directory {dir} is in use by another broker (this process or another \
-                 one); close that one or choose another directory"
-            ),
-        ),
+        LogError::Locked(_) => in_use_error(root),
         LogError::Io { source, what, path } => {
             // "cannot open" is reserved for errors that choosing another directory would fix.
             let (cannot, hint) = match source.kind() {

@@ -604,7 +604,7 @@ mod tests {
     #[test]
     fn the_producer_queue_is_small_unless_the_user_sets_it() {
         let directory = tempfile::tempdir().unwrap();
-        let servers = format!("embedded://{}", directory.path().display());
+        let servers = format!("embedded:{}", directory.path().display());
         let properties = vec![("bootstrap.servers".into(), servers)];
         let mut job = Job { properties, ..Job::default() };
         let default = producer(&job).unwrap();

@@ -27,7 +27,7 @@ use signals::Signals;
 use std::io::{IsTerminal, Read, stdin, stdout};
 use std::path::Path;
 use std::time::Duration;
-use wellhead::Broker;
+use wellhead::SharedBroker;
 use wellhead::streams::sql::memory::MemoryLimit;
 use wellhead_session::{Namespace, Parameter, Parameters, SessionOptions};
 
@@ -58,16 +58,16 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let (script, parameters) = (script(args)?, parameters(&args.param)?);
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
-    let embedded = args.data.as_deref().map(|d| Broker::open(d, &ours)).transpose()?;
+    let embedded = args.data.as_deref().map(|d| SharedBroker::open(d, &ours)).transpose()?;
     let cluster = match &embedded {
-        Some(b) => Cluster::at(b.bootstrap_servers(), global),
+        Some(b) => Cluster::at(embedded_address(b), global),
         None => Cluster::new(global),
     };
     let signals = Signals::listen()?;
     let json = global.json || !stdout().is_terminal();
     let registry = cluster
         .registry(args.registry.as_ref())?
-        .or_else(|| embedded.as_ref().and_then(Broker::registry_url));
+        .or_else(|| embedded.as_ref().and_then(SharedBroker::registry_url));
     let mut options = SessionOptions::default();
     (options.memory_limit, options.keeps_physical) = (memory_limit, json);
     options.cache = args.cache.as_ref().map(|mode| mode == "on");
@@ -150,6 +150,14 @@ fn read_file(path: &Path) -> Result<String> {
     let mut file = std::fs::File::open(path)
         .map_err(|e| Failure::new(format!("Cannot read {}: {e}", path.display())))?;
     read(&mut file, &path.display().to_string())
+}
+
+/// The command's own listener, if it runs the broker. Statements then have an anonymous client's
+/// ACLs, and stored queries that principal.
+fn embedded_address(broker: &SharedBroker) -> String {
+    let is_owner = broker.owner_pid() == Some(std::process::id());
+    let listener = broker.listen_addrs().into_iter().find(|_| is_owner);
+    listener.map_or_else(|| broker.bootstrap_servers(), |address| address.to_string())
 }
 
 /// Waits until the script's queries have caught up or, with `keep_running`, for a signal.

@@ -6,4 +6,5 @@ mod aio;
 mod consume;
 mod produce;
 mod security;
+mod shared;
 mod topics_come_and_go;

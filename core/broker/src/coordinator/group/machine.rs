@@ -26,6 +26,11 @@ use wellhead_state::image::OFFSETS_TOPIC;
 pub(crate) const EMBEDDED_HOST: &str = "/embedded";
 const HANDOVER_MS: i64 = 500;
 
+/// The stored client host of the members of an attached process.
+pub(crate) fn attached_host(process: u64) -> String {
+    format!("/attached-{process:016x}")
+}
+
 /// State that all group shards of a node share.
 #[derive(Default)]
 pub(crate) struct GroupContext {
@@ -233,6 +238,14 @@ impl StateMachine for GroupMachine {
         let standalone = || self.context.membership.upgrade().is_some_and(|m| !m.is_member());
         if self.context.evict_embedded.load(Ordering::Acquire) && standalone() {
             self.groups.evict_host(EMBEDDED_HOST, now, &mut self.effects);
+        }
+        self.on_process_ended(now);
+    }
+
+    fn on_process_ended(&mut self, now: Now) {
+        let ended = self.context.membership.upgrade().map(|m| m.processes.ended());
+        for process in ended.unwrap_or_default() {
+            self.groups.evict_host(&attached_host(process), now, &mut self.effects);
         }
         self.touched = self.groups.iter().map(|group| group.id.clone()).collect();
     }

@@ -70,7 +70,7 @@ impl StateMachine for TransactionMachine {
         for id in self.transactions.abort_orphans(now, &self.context.processes.running()) {
             tracing::warn!(
                 transactional_id = &*id,
-                "aborting a transaction that a broker's previous process left open"
+                "aborting a transaction that an ended process left open"
             );
         }
     }

@@ -2,6 +2,7 @@
 //! down gracefully.
 
 mod exposure;
+pub(super) mod ownership;
 
 use crate::authentication::owner::{self, Access};
 use crate::cluster::certificate::{self, Ca, Certificate};
@@ -18,9 +19,13 @@ use crate::node::{Node, NodeService};
 use crate::server::admin;
 use crate::server::lifecycle::Env;
 use crate::server::registry;
+use crate::storage::guarded_disk::GuardedDisk;
+use crate::storage::log_dirs::LogDirPaths;
+use crate::storage::process_files::OwnerRecord;
 use crate::task::blocking::Blocking;
+use ownership::{Greeting, Ownership};
 use parking_lot::Mutex;
-use std::collections::HashSet;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -47,16 +52,35 @@ pub type Broker = ExtendedBroker<()>;
 
 /// A running broker that hosts the extension `E`. Dropping it closes it.
 pub struct ExtendedBroker<E: Extension> {
-    inner: Instance,
+    inner: Arc<Instance>,
     extension: PhantomData<fn() -> E>,
 }
 
+pub(super) type InstallExtension = fn(&Arc<Node>) -> Result<()>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BrokerKind {
+    Embedded,
+    /// Attached processes wait for its restart instead of taking over.
+    Server,
+}
+
+/// A running broker, as the processes that share its directory know it.
+#[derive(Clone)]
+pub(super) struct Owner {
+    pub record: OwnerRecord,
+    pub greeting: Greeting,
+}
+
 /// Not generic, so that startup and shutdown are compiled in this crate instead of in every caller.
-struct Instance {
+pub(super) struct Instance {
     node: Arc<Node>,
     name: String,
     listening: Vec<SocketAddr>,
     admin: Option<SocketAddr>,
+    owner: Owner,
+    dir: PathBuf,
+    disk: Arc<GuardedDisk>,
 
     running: Arc<Mutex<Option<Running>>>,
     /// Set once the broker has shut down after a fatal error.
@@ -71,6 +95,7 @@ struct Running {
     tasks: Vec<Task<()>>,
     /// Reports metadata changes to the extension, if there is one.
     notifier: Option<Task<()>>,
+    ownership: Ownership,
 }
 
 impl Running {
@@ -112,10 +137,18 @@ async fn shut_down_on_failure(
 impl<E: Extension> ExtendedBroker<E> {
     /// Starts a broker on `dir`, which is created if needed, with Kafka's broker properties. It
     /// serves `embedded:<dir>` in this process and the addresses in `listeners`. Blocks until it is
-    /// ready, which takes milliseconds after a clean shutdown.
+    /// ready, which takes milliseconds after a clean shutdown. Fails with `CONFLICT` if the
+    /// directory is in use; [`crate::SharedBroker`] attaches instead.
     pub fn open(dir: &Path, properties: &[(String, String)]) -> Result<Self> {
         let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
-        Self::open_with(dir, config)
+        Self::open_with(dir, config, BrokerKind::Embedded)
+    }
+
+    /// Like [`Self::open`], for `wellhead serve`: no attached process takes the directory over.
+    #[doc(hidden)]
+    pub fn open_server(dir: &Path, properties: &[(String, String)]) -> Result<Self> {
+        let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        Self::open_with(dir, config, BrokerKind::Server)
     }
 
     /// Like [`Self::open`], with generic argument types.
@@ -123,11 +156,11 @@ impl<E: Extension> ExtendedBroker<E> {
         dir: impl AsRef<Path>,
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Self> {
-        Self::open_with(dir.as_ref(), Config::read(properties)?)
+        Self::open_with(dir.as_ref(), Config::read(properties)?, BrokerKind::Embedded)
     }
 
-    fn open_with(dir: &Path, config: Config) -> Result<Self> {
-        let inner = Instance::open(dir, config, extension::install::<E>)?;
+    fn open_with(dir: &Path, config: Config, kind: BrokerKind) -> Result<Self> {
+        let inner = Instance::open(dir, config, extension::install::<E>, kind)?;
         Ok(Self { inner, extension: PhantomData })
     }
 
@@ -242,9 +275,11 @@ impl<E: Extension> ExtendedBroker<E> {
     }
     /// The base URL of HTTP ingest, if `wellhead.ingest.listeners` is set.
     pub fn ingest_url(&self) -> Option<String> {
-        Some(
-            self.inner.node.config.ingest.first()?.http_url(*self.inner.node.ingest_address.get()?),
-        )
+        self.inner.owner.greeting.ingest_url.clone()
+    }
+    /// Whether the directory was deleted or replaced since it was opened. Writes then fail.
+    pub fn is_directory_removed(&self) -> bool {
+        self.inner.is_directory_removed()
     }
     /// The cluster's id, as clients see it.
     pub fn cluster_id(&self) -> String {
@@ -282,17 +317,22 @@ impl<E: Extension> std::fmt::Debug for ExtendedBroker<E> {
 }
 
 impl Instance {
-    fn open(
+    pub(super) fn open(
         dir: &Path,
         mut config: Config,
-        install_extension: fn(&Arc<Node>) -> Result<()>,
-    ) -> Result<Self> {
+        install_extension: InstallExtension,
+        kind: BrokerKind,
+    ) -> Result<Arc<Self>> {
         let dir = &config.resolve_dirs(dir);
+        close_if_removed(&canonical(dir).to_string_lossy());
         check_ports_free(&config)?;
         let runtime = runtime()?;
         join::prepare(dir, &mut config, &runtime)?;
+        let paths = LogDirPaths::new(dir, &config);
+        let disk = GuardedDisk::new(real_disk(), &paths.all().map(|d| d.0).collect::<Vec<_>>());
+        let process = in_process::init_host_process(seed()?);
         let env = Env {
-            disk: real_disk(),
+            disk: disk.clone(),
             clock: Arc::new(SystemClock::default()),
             rng: Rng::seeded(seed()?),
             runtime: runtime.clone(),
@@ -300,9 +340,10 @@ impl Instance {
             commit: CommitMode::Thread,
             open_files: open_files_limit(),
             dial: Arc::new(TcpDialer),
-            process: Some(in_process::init_host_process(seed()?)),
+            process: Some(process),
         };
         let node = Node::open(dir, config, env)?;
+        disk.arm();
         node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
         let server = Server::new(
             Arc::new(NodeService(node.clone())),
@@ -316,7 +357,7 @@ impl Instance {
             certificate::refresh(&node, dir)?;
             warn_about_security(&node);
             install_extension(&node)?;
-            let name = canonical(dir);
+            let name = canonical(dir).to_string_lossy().into_owned();
             server.listen_in_process(in_process::listen(&name)?);
             let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
             for (number, l) in node.config.listeners.iter().enumerate() {
@@ -367,22 +408,32 @@ impl Instance {
                 return Err(e);
             }
         };
-        if is_first_open(&name) {
-            node.coordinator.evict_embedded_members_on_load();
-        }
+        let ownership = Ownership::claim(&node, dir, process, kind);
+        let greeting = Greeting::of(&node, dir, &listening);
+        let owner = Owner { record: ownership.record.clone(), greeting };
         tasks.extend(node.start());
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
-        let running =
-            Arc::new(Mutex::new(Some(Running { server, controller_server, tasks, notifier })));
+        let running = Running { server, controller_server, tasks, notifier, ownership };
+        let running = Arc::new(Mutex::new(Some(running)));
         // The task holds only weak references, so it ends with the node.
         let (sender, failed) = watch::channel(None);
         Task::spawn_on(
             &runtime,
             shut_down_on_failure(Arc::downgrade(&node), Arc::downgrade(&running), sender),
         );
-        let broker =
-            Self { node, name, listening, admin, running, failed, born: ForkGeneration::current() };
+        let broker = Arc::new(Self {
+            node,
+            name,
+            listening,
+            admin,
+            owner,
+            dir: dir.clone(),
+            disk,
+            running,
+            failed,
+            born: ForkGeneration::current(),
+        });
         if broker.node.config.joining_cluster_id.is_some() {
             broker.join(&runtime);
             // It has a new certificate now.
@@ -393,7 +444,25 @@ impl Instance {
             transactions.wait_for_recovery().await;
             Ok(())
         })?;
+        broker.accept_attachments();
         Ok(broker)
+    }
+
+    fn accept_attachments(self: &Arc<Self>) {
+        if let Some(running) = &*self.running.lock() {
+            running.ownership.listen(&running.server, &self.name, &self.owner.greeting);
+        }
+        let mut instances = instances().lock();
+        instances.retain(|_, instance| instance.strong_count() > 0);
+        instances.insert(self.name.clone(), Arc::downgrade(self));
+    }
+
+    pub(super) fn owner(&self) -> Owner {
+        self.owner.clone()
+    }
+
+    pub(super) fn is_directory_removed(&self) -> bool {
+        self.disk.is_removed(&self.dir)
     }
 
     /// Waits until the controller has unfenced a new member, so that it can host replicas. After
@@ -419,7 +488,7 @@ impl Instance {
         });
     }
 
-    fn close(&self) -> Result<()> {
+    pub(super) fn close(&self) -> Result<()> {
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         if check_not_forked(self.born).is_err() {
             // A forked child has no runtime threads, and the directory belongs to its parent.
@@ -476,7 +545,7 @@ fn warn_about_security(node: &Node) {
     rotation::warn_if_unfinished(node);
 }
 
-fn seed() -> Result<u64> {
+pub(super) fn seed() -> Result<u64> {
     let mut b = [0; 8];
     getrandom::fill(&mut b).map_err(|e| {
         Error::new(Code::FAIL, format!("cannot get random bytes from the operating system: {e}"))
@@ -484,16 +553,37 @@ fn seed() -> Result<u64> {
     Ok(u64::from_le_bytes(b))
 }
 
-/// Whether this process opens the directory for the first time. If so, the previous broker's
-/// process has exited, and its embedded clients with it.
-fn is_first_open(name: &str) -> bool {
-    static OPENED: PerProcess<Mutex<HashSet<String>>> = PerProcess::new();
-    OPENED.get_or_init(Mutex::default).lock().insert(name.to_owned())
+/// This process's brokers by embedded name.
+fn instances() -> &'static Mutex<BTreeMap<String, Weak<Instance>>> {
+    static INSTANCES: PerProcess<Mutex<BTreeMap<String, Weak<Instance>>>> = PerProcess::new();
+    INSTANCES.get_or_init(Mutex::default)
 }
 
-/// The name in `embedded:` addresses, which is unique per directory.
-fn canonical(dir: &Path) -> String {
-    dir.canonicalize().unwrap_or_else(|_| PathBuf::from(dir)).to_string_lossy().into_owned()
+fn running_instance(name: &str) -> Option<Arc<Instance>> {
+    let instance = instances().lock().get(name)?.upgrade();
+    instance.filter(|instance| instance.running.lock().is_some())
+}
+
+pub(super) fn local_owner(name: &str) -> Option<Owner> {
+    Some(running_instance(name)?.owner())
+}
+
+/// Frees the name and the ports of a broker whose directory is no longer at its path.
+pub(super) fn close_if_removed(name: &str) {
+    if let Some(broker) = running_instance(name).filter(|broker| broker.is_directory_removed()) {
+        // It logs why it cannot close cleanly.
+        let _ = broker.close();
+    }
+}
+
+/// The name in `embedded:` addresses, which is unique per directory, even one that is missing.
+pub(super) fn canonical(dir: &Path) -> PathBuf {
+    let resolve = |ancestor: &Path| {
+        let mut path = ancestor.canonicalize().ok()?;
+        path.extend(dir.strip_prefix(ancestor).ok()?);
+        Some(path)
+    };
+    dir.ancestors().find_map(resolve).unwrap_or_else(|| dir.to_owned())
 }
 
 fn server_options(config: &Config) -> ServerOptions {
