@@ -165,7 +165,8 @@ async fn run_retention(node: Arc<Node>) {
             || node.partitions.all().iter().any(|p| p.2.full_replicas(now_ms) > 0)
         {
             left = period;
-            let (blocking, queues) = (node.clone(), QueueOffsets::of_led_partitions(&node).await);
+            let (blocking, queues) =
+                (node.clone(), QueueOffsets::of_led_partitions(&node.shares.coordinator).await);
             // If the work panicked, the next round may succeed.
             let _ = node.spawn_blocking(move || apply_retention(&blocking, &queues)).await;
         }
@@ -223,7 +224,7 @@ async fn run_log_cleaner(node: Arc<Node>) {
             .spawn_blocking(move || partitions(&finding, |config| config.cleanup.compact))
             .await
             .unwrap_or_default();
-        let queues = QueueOffsets::of_compacted_replicas(&node).await;
+        let queues = QueueOffsets::of_compacted_replicas(&node.shares.coordinator).await;
         let unfinished = queues.unfinished(&node.metadata.image());
         for partition in compacted {
             let keep_from = unfinished.first_offset(&node, &partition.log);

@@ -106,12 +106,13 @@ async fn write(
         ));
     }
     let config = local.log_config(&local.metadata.image(), &topic);
+    let is_queue = local.metadata.image().is_queue(&leader.key.group);
     let batch = LetterBatch {
         group: leader.key.group.clone(),
         source: leader.partition.log.clone(),
         timestamp_ms: local.clock.wall_ms(),
         bytes_max: config.max_message_bytes.min(config.segment_bytes) as usize,
-        codec: codec_of(config.compression),
+        codec: if is_queue { codec_of(config.compression) } else { Codec::None },
         compressed: None,
         letters,
         builder: BatchBuilder::new(BuilderOptions::default()),

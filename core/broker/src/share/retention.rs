@@ -7,7 +7,6 @@ use super::queues::queue_partitions;
 use crate::config::log_config;
 use crate::coordinator::share::ShareCoordinator;
 use crate::local::LocalNode;
-use crate::node::Node;
 use crate::task::join::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,23 +23,26 @@ pub(crate) struct QueueOffsets(BTreeMap<SharePartitionKey, i64>);
 pub(crate) struct UnfinishedJobs(BTreeMap<(TopicId, i32), i64>);
 
 impl QueueOffsets {
-    pub async fn of_led_partitions(node: &Node) -> Self {
-        let keys = queue_partitions(&node.metadata.image(), &|p| p.leader == node.node_id());
-        Self::read(node, Vec::from_iter(keys)).await
+    pub async fn of_led_partitions(coordinator: &Arc<ShareCoordinator>) -> Self {
+        let local = &coordinator.membership.local;
+        let keys = queue_partitions(&local.metadata.image(), &|p| p.leader == local.node_id());
+        Self::read(coordinator, Vec::from_iter(keys)).await
     }
 
-    pub async fn of_compacted_replicas(node: &Node) -> Self {
+    pub async fn of_compacted_replicas(coordinator: &Arc<ShareCoordinator>) -> Self {
+        let local = &coordinator.membership.local;
         let keys = {
-            let image = node.metadata.image();
-            let config = |id| log_config(&node.config, &image, image.topic_by_id(id).map(|t| &**t));
-            let keys = queue_partitions(&image, &|p| p.replicas.contains(&node.node_id()));
+            let image = local.metadata.image();
+            let config =
+                |id| log_config(&local.config, &image, image.topic_by_id(id).map(|t| &**t));
+            let keys = queue_partitions(&image, &|p| p.replicas.contains(&local.node_id()));
             keys.into_iter().filter(|key| config(key.topic).cleanup.compact).collect()
         };
-        Self::read(node, keys).await
+        Self::read(coordinator, keys).await
     }
 
-    async fn read(node: &Node, keys: Vec<SharePartitionKey>) -> Self {
-        let offsets = join_all(keys, |key| start_offset(node.shares.coordinator.clone(), key));
+    async fn read(coordinator: &Arc<ShareCoordinator>, keys: Vec<SharePartitionKey>) -> Self {
+        let offsets = join_all(keys, |key| start_offset(coordinator.clone(), key));
         Self(offsets.await.into_iter().flatten().collect_btree())
     }
 
@@ -57,14 +59,14 @@ impl QueueOffsets {
 
 impl UnfinishedJobs {
     /// `i64::MAX` for a partition without a queue.
-    pub fn first_offset(&self, node: &Node, log: &PartitionLog) -> i64 {
-        let offset = node.topic(log.topic()).and_then(|t| self.0.get(&(t.id, log.partition())));
+    pub fn first_offset(&self, local: &LocalNode, log: &PartitionLog) -> i64 {
+        let offset = local.topic(log.topic()).and_then(|t| self.0.get(&(t.id, log.partition())));
         offset.copied().unwrap_or(i64::MAX)
     }
 
     /// A limit that is set on the topic itself also deletes unfinished jobs.
-    pub fn retention_bounds(&self, node: &Node, log: &PartitionLog) -> RetentionBounds {
-        let (topic, first) = (node.topic(log.topic()), self.first_offset(node, log));
+    pub fn retention_bounds(&self, local: &LocalNode, log: &PartitionLog) -> RetentionBounds {
+        let (topic, first) = (local.topic(log.topic()), self.first_offset(local, log));
         let is_set = |name: &str| topic.as_ref().is_some_and(|t| t.configs.contains_key(name));
         let bound = |name| if is_set(name) { i64::MAX } else { first };
         RetentionBounds { by_time: bound("retention.ms"), by_size: bound("retention.bytes") }

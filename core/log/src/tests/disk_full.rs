@@ -84,7 +84,7 @@ fn sealed_segments_are_deleted_although_no_file_can_be_created() {
         now_ms: None,
         is_leader: false,
         needs_space: true,
-        bounds: crate::RetentionBounds::NONE,
+        bounds: RetentionBounds::NONE,
     };
     for deleted in [2, 1] {
         assert_eq!(p.retain_replica(scope).unwrap().segments_deleted, deleted);

@@ -178,12 +178,8 @@ fn only_a_leader_with_a_trusted_clock_deletes_by_time() {
     p.append(&mut sequenced(1, 0, 0, &["a", "b"]), info()).unwrap();
     p.flush().unwrap();
     let deleted = |now_ms, is_leader| {
-        let scope = RetentionScope {
-            now_ms,
-            is_leader,
-            needs_space: false,
-            bounds: crate::RetentionBounds::NONE,
-        };
+        let scope =
+            RetentionScope { now_ms, is_leader, needs_space: false, bounds: RetentionBounds::NONE };
         p.retain_replica(scope).unwrap().segments_deleted
     };
     assert_eq!((deleted(None, true), deleted(Some(2 * NOW), false)), (0, 0));
