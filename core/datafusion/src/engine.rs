@@ -6,6 +6,7 @@
 use crate::batches::RowWidth;
 use crate::errors::user_error;
 use crate::estimates::LongestScan;
+use crate::execution::Execution;
 use crate::files::{FileTable, parquet_table};
 use crate::functions;
 use crate::table::TopicTable;
@@ -14,13 +15,13 @@ use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::TableProvider;
 use datafusion::common::internal_err;
 use datafusion::datasource::empty::EmptyTable;
+use datafusion::execution::FunctionRegistry;
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
-use datafusion::execution::{FunctionRegistry, SendableRecordBatchStream};
 use datafusion::physical_plan::{ExecutionPlan, displayable, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
-use futures::StreamExt;
 use std::sync::{Arc, LazyLock};
+use std::task::Poll;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_query::cache::ScanCache;
@@ -51,8 +52,7 @@ pub struct Engine {
 
 /// The streamed result of a query.
 pub struct QueryResult {
-    runtime: tokio::runtime::Handle,
-    stream: SendableRecordBatchStream,
+    execution: Execution,
     sink: ResultSink,
     warnings: QueryWarnings,
     memory: MemoryLimit,
@@ -113,8 +113,8 @@ impl Engine {
             execute_stream(physical_plan(&context, &sql, memory).await?, context.task_ctx())
         })?;
         let sink = ResultSink::new(&program, &stream.schema())?;
-        let runtime = self.runtime.handle().clone();
-        Ok(QueryResult { runtime, stream, sink, warnings: program.warnings, memory })
+        let execution = Execution::start(&self.runtime, stream, program.cancellation);
+        Ok(QueryResult { execution, sink, warnings: program.warnings, memory })
     }
     #[deprecated(since = "0.3.0", note = "use `execute`")]
     pub fn ask(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<QueryResult> {
@@ -153,6 +153,9 @@ impl Engine {
         }
         RowWidth::of(&config).report(program.row_bytes);
         let context = SessionContext::new_with_config_rt(config, self.env.clone());
+        if let Some(rule) = program.disabled_rule {
+            context.remove_optimizer_rule(rule);
+        }
         for input in &program.inputs {
             let (schema, warnings) = (input.schema.clone(), program.warnings.clone());
             let table: Arc<dyn TableProvider> = match input.source.clone() {
@@ -248,23 +251,20 @@ impl QueryResult {
         mut keep_waiting: impl FnMut() -> bool,
     ) -> Result<Option<Vec<ArrayRef>>> {
         loop {
-            let next = self.runtime.block_on(async {
-                tokio::time::timeout(CANCEL_POLL_INTERVAL, self.stream.next()).await
-            });
-            match next {
-                Ok(None) => return self.sink.finish(),
-                Ok(Some(Ok(batch))) => {
+            match self.execution.poll(CANCEL_POLL_INTERVAL) {
+                Poll::Ready(None) => return self.sink.finish(),
+                Poll::Ready(Some(Ok(batch))) => {
                     let rows = self.sink.push(&batch)?;
                     if rows.is_some() || !keep_waiting() {
                         return Ok(rows);
                     }
                 }
-                Ok(Some(Err(e))) => {
+                Poll::Ready(Some(Err(e))) => {
                     self.sink.abort();
                     return Err(user_error(&e, q, self.memory));
                 }
-                Err(_) if !keep_waiting() => return Ok(None),
-                Err(_) => {}
+                Poll::Pending if !keep_waiting() => return Ok(None),
+                Poll::Pending => {}
             }
         }
     }

@@ -5,6 +5,7 @@ mod batches;
 mod engine;
 mod errors;
 mod estimates;
+mod execution;
 mod files;
 mod functions;
 #[doc(hidden)]

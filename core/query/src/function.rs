@@ -1,5 +1,6 @@
 //! The functions that generated SQL calls. An executor registers each as a UDF.
 
+use crate::Cancellation;
 use crate::output::cast_exact;
 use crate::scan::normal;
 use crate::warnings::QueryWarnings;
@@ -22,11 +23,13 @@ pub struct Function {
     pub is_window: bool,
     pub(crate) description: String,
     pub(crate) kernel: Kernel,
+    pub(crate) cancellation: Cancellation,
 }
 
 impl Function {
     /// Evaluates the function, and counts its overflows and failed conversions in `warnings`.
     pub fn call(&self, arguments: &[ArrayRef], warnings: &QueryWarnings) -> Result<ArrayRef> {
+        self.cancellation.check()?;
         let typed = arguments.iter().zip(&self.arguments).map(|(a, ty)| cast_exact(a, ty));
         let scope = FailureScope::enter();
         let result = (self.kernel)(&typed.collect::<Result<Vec<_>>>()?)?;

@@ -1,5 +1,6 @@
 //! A one-off query in the form that an executor runs.
 
+use crate::Cancellation;
 use crate::catalog::QueryCatalog;
 use crate::executor::{Executor, SETTINGS};
 use crate::export::Export;
@@ -39,6 +40,10 @@ pub struct Program {
     pub memory: MemoryLimit,
     /// Guesses about files, and the failures of constant expressions.
     pub warnings: QueryWarnings,
+    /// Makes its functions fail, and with them its joins.
+    pub cancellation: Cancellation,
+    /// An optimizer rule that the executor must remove.
+    pub disabled_rule: Option<&'static str>,
 }
 
 impl Program {

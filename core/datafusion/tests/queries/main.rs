@@ -3,6 +3,7 @@
 
 mod aggregates;
 mod cache;
+mod cancellation;
 mod clauses;
 #[path = "../common/mod.rs"]
 mod common;

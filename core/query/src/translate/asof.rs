@@ -53,10 +53,7 @@ impl Translator<'_> {
 
     /// The left and right operand of each equality. Conditions on the right side filter it.
     fn asof_keys(&mut self, right: &mut Rows, join: &Join) -> Result<Vec<Vec<Value>>> {
-        let item = &join.right;
-        let mut ids = item.columns.clone();
-        ids.extend(item.metadata.iter().map(|(_, id)| *id));
-        ids.extend(item.window.iter().flat_map(|window| window.bounds));
+        let ids = super::from::columns_of(&join.right);
         let is_right = |e: &Expr| ColumnId::all_in(e).iter().all(|id| ids.contains(id));
         let is_left = |e: &Expr| !ColumnId::all_in(e).iter().any(|id| ids.contains(id));
         let mut keys = Vec::new();

@@ -7,7 +7,7 @@ use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, call, lit};
 use wellhead_sql::SqlType;
-use wellhead_sql::plan::{FromItem, Join, JoinKind, Select, Source};
+use wellhead_sql::plan::{ColumnId, FromItem, Join, JoinKind, Select, Source};
 use wellhead_sql::rules::SUBQUERY;
 
 impl Translator<'_> {
@@ -17,9 +17,14 @@ impl Translator<'_> {
             None => self.unit(),
         };
         self.event_time = rows.metadata.get("_timestamp").cloned();
+        if select.joins.is_empty() {
+            return Ok(rows);
+        }
+        let marker = self.marker(&mut rows);
         for (nth, join) in (1..).zip(&select.joins) {
             let pushed = self.conditions_of(select, nth, conditions);
-            self.join(&mut rows, join, pushed).map_err(|e| join.right.position.annotate(&e))?;
+            self.join(&mut rows, &marker, join, pushed)
+                .map_err(|e| join.right.position.annotate(&e))?;
         }
         Ok(rows)
     }
@@ -58,7 +63,13 @@ impl Translator<'_> {
         Ok(rows)
     }
 
-    fn join(&mut self, rows: &mut Rows, join: &Join, pushed: Vec<Expr>) -> Result<()> {
+    fn join(
+        &mut self,
+        rows: &mut Rows,
+        marker: &Value,
+        join: &Join,
+        pushed: Vec<Expr>,
+    ) -> Result<()> {
         if let Source::Unnest { lists, .. } = &join.right.source
             && lists.iter().any(|list| !list.columns().is_empty())
         {
@@ -90,6 +101,7 @@ impl Translator<'_> {
         if let Some(nearest) = &join.nearest {
             on.push(self.nearest_match(rows, &mut right, join, nearest)?);
         }
+        on.splice(..0, self.cancellation_check(rows, marker, &mut right, join));
         rows.apply_filter();
         right.apply_filter();
         rows.from = joined(&rows.from, &right.from, join, &on);
@@ -139,6 +151,14 @@ impl Translator<'_> {
         }
         Ok(columns)
     }
+}
+
+/// The columns of an item, including its metadata and window bounds.
+pub fn columns_of(item: &FromItem) -> Vec<ColumnId> {
+    let mut ids = item.columns.clone();
+    ids.extend(item.metadata.iter().map(|(_, id)| *id));
+    ids.extend(item.window.iter().flat_map(|window| window.bounds));
+    ids
 }
 
 /// Without statistics, DataFusion buffers the first side and streams the second. So the rows that

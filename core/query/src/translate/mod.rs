@@ -6,6 +6,7 @@
 
 mod aggregate;
 mod asof;
+mod cancellation;
 mod compile;
 mod condition;
 mod fold;
@@ -24,12 +25,12 @@ mod text_dates;
 mod time_windows;
 mod value;
 
-use crate::Program;
 use crate::catalog::QueryCatalog;
 use crate::export::Export;
 use crate::function::Function;
 use crate::input::Input;
 use crate::output::Output;
+use crate::{Cancellation, Program};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use text_dates::TextDates;
@@ -69,16 +70,38 @@ pub fn translate(
         functions: Vec::new(),
         row_bytes: 0,
         text_dates: TextDates::default(),
+        cancellation: Cancellation::default(),
+        disabled_rule: None,
     };
     let sql = translator.result(&bound.query, &mut output, export.as_ref())?;
     tracing::debug!("{sql}");
-    let Translator { inputs, functions, row_bytes, mut text_dates, .. } = translator;
+    let Translator {
+        inputs,
+        functions,
+        row_bytes,
+        mut text_dates,
+        cancellation,
+        disabled_rule,
+        ..
+    } = translator;
     text_dates.propagate(&mut bound.query);
     let is_text = |id| export.is_some() || text_dates.0.contains(id);
     let output = Output::new(output, bound.query.output.iter().map(is_text).collect())?;
     let (memory, warnings) = (catalog.request.memory, catalog.warnings.clone());
     let functions = functions.into_iter().map(|(_, function)| function).collect();
-    Ok(Program { sql, inputs, functions, output, export, in_order, row_bytes, memory, warnings })
+    Ok(Program {
+        sql,
+        inputs,
+        functions,
+        output,
+        export,
+        in_order,
+        row_bytes,
+        memory,
+        warnings,
+        cancellation,
+        disabled_rule,
+    })
 }
 
 struct Translator<'a> {
@@ -99,4 +122,6 @@ struct Translator<'a> {
     functions: Vec<(Option<String>, Arc<Function>)>,
     row_bytes: usize,
     text_dates: TextDates,
+    cancellation: Cancellation,
+    disabled_rule: Option<&'static str>,
 }

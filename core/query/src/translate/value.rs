@@ -142,7 +142,8 @@ impl Translator<'_> {
         let Definition { description, returns, kernel, .. } = definition;
         let name = format!("wellhead_{}", self.functions.len());
         let arguments = args.iter().map(|arg| arg.ty.clone()).collect();
-        Function { name, arguments, returns, is_window, description, kernel }
+        let cancellation = self.cancellation.clone();
+        Function { name, arguments, returns, is_window, description, kernel, cancellation }
     }
 
     pub fn constant(&mut self, value: &ArrayRef) -> Value {
