@@ -37,3 +37,5 @@ pub use topics::Topics;
 
 /// The prefix of the groups and internal topics of the queries that `wellhead sql` runs itself.
 pub const LOCAL_PREFIX: &str = "wellhead-sql-";
+/// The prefix of the groups and transactional ids of `wellhead load`.
+pub const LOAD_PREFIX: &str = "wellhead-load-";

@@ -72,7 +72,16 @@ impl Namespace {
         Ok(scope)
     }
 
-    /// Executes a statement that [`is_declaration`], and returns its confirmation.
+    /// Whether a statement is a DROP that leaves the cluster as it is.
+    pub(crate) fn is_local_drop(&self, statement: &Statement) -> Result<bool> {
+        let Statement::Drop { name, if_exists, delete_topic: false, .. } = statement else {
+            return Ok(false);
+        };
+        Ok(self.declared.name_of(name).is_some()
+            || *if_exists && self.cluster_catalog()?.name_of(name).is_none())
+    }
+
+    /// Executes a declaration or its DROP, and returns its confirmation.
     pub fn declare(&mut self, statement: &Statement) -> Result<String> {
         let mut scope = self.resolve(statement, &|_| false)?.complete()?;
         let result = scope.catalog.execute(&mut Plan::default(), statement)?;

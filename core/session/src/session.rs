@@ -37,6 +37,9 @@ pub struct SessionOptions {
     pub bounds_push_queries: bool,
     /// Whether dates and intervals stay milliseconds, as in JSON records.
     pub keeps_physical: bool,
+    /// Whether a declaration replaces the session's earlier one, as in a notebook's cell.
+    #[doc(hidden)]
+    pub replaces_declarations: bool,
 }
 
 impl Session {
@@ -78,12 +81,19 @@ impl Session {
     ) -> Result<Option<&'a ScriptStatement>> {
         let last = statements.last().filter(|last| is_read(last));
         for statement in &statements[..statements.len() - usize::from(last.is_some())] {
-            let outcome = match statement.standard().filter(|s| is_declaration(s)) {
-                Some(declaration) => self.names.declare(declaration),
-                None if is_read(statement) => Err(Error::invalid_arg(
+            let outcome = match statement.standard() {
+                Some(create @ Statement::Create { if_not_exists: false, .. })
+                    if self.options.replaces_declarations =>
+                {
+                    self.names.declare(&Statement::Replace(Box::new(create.clone())))
+                }
+                Some(local) if is_declaration(local) || self.names.is_local_drop(local)? => {
+                    self.names.declare(local)
+                }
+                _ if is_read(statement) => Err(Error::invalid_arg(
                     "a query must be last, because only one statement can have a result",
                 )),
-                None => {
+                _ => {
                     Err(Error::invalid_arg(format!("this statement changes the cluster, {remedy}")))
                 }
             };

@@ -119,7 +119,7 @@ impl Cascade<'_> {
     }
 
     /// A statement of the script runs as the caller, and a stored one as its owner.
-    fn compile(
+    pub fn compile(
         &self,
         old: &Object,
         statement: &ScriptStatement,

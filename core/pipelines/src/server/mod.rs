@@ -7,6 +7,7 @@
 //! | `leader` | drives the coordinator over the catalog topic |
 //! | `session`, `statements`, `compile`, `checks`, `show` | statements |
 //! | `replace`, `cascade`, `refill`, `readers`, `renames` | edits |
+//! | `reload` | rebuilding the readers of a topic whose records were replaced |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
 //! | `sink` | compiling and starting sinks |
 //! | `resources`, `disk_account`, `volume` | the memory and disk space of queries |
@@ -28,6 +29,7 @@ mod node;
 mod pull;
 mod readers;
 mod refill;
+mod reload;
 mod renames;
 mod replace;
 mod replication;
@@ -128,6 +130,7 @@ impl QueryServer {
             ClientRequest::Lookup(lookup) => {
                 encode(&pull::execute(&self.node, &self.views, caller, &lookup)?)
             }
+            ClientRequest::Rebuild(request) => encode(&reload::rebuild(&session()?, &request)?),
             ClientRequest::Upstream(topics) => encode(&upstream(&session()?, topics)),
             ClientRequest::CatchUp(id) => encode(&catch_up(&session()?, id)?),
         })

@@ -44,7 +44,7 @@ pub fn check_refill(session: &Session<'_>, writers: &[&Impact]) -> Result<Option
     )))
 }
 
-fn groups_of(node: &Node, topic: &str) -> Result<BTreeSet<String>> {
+pub fn groups_of(node: &Node, topic: &str) -> Result<BTreeSet<String>> {
     let client = node.admin(&Identity::node())?;
     let (groups, errors) = client.admin.list_groups(&[], &[], REQUEST_TIMEOUT)?;
     if let Some(e) = errors.first() {

@@ -76,7 +76,7 @@ pub fn plan(
 }
 
 /// Returns the affected jobs, and the lines of their report.
-fn assess(
+pub fn assess(
     cascade: &Cascade<'_>,
     feeding: &[ObjectId],
 ) -> Result<(Vec<Impact>, Vec<String>), Refusal> {
@@ -125,7 +125,7 @@ fn assess(
 }
 
 /// The objects to commit, beginning with `root`.
-fn changed_objects(
+pub fn changed_objects(
     cascade: &Cascade<'_>,
     mut jobs: Vec<Impact>,
     root: &str,

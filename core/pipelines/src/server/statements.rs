@@ -66,7 +66,7 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
 }
 
 /// The broker's threads have small stacks.
-fn on_planner_thread(
+pub fn on_planner_thread(
     session: &Session<'_>,
     run: &(dyn Fn() -> Result<Executed> + Sync),
 ) -> Result<Executed> {

@@ -3,7 +3,7 @@
 use super::definitions::sql_catalog;
 use super::protocol::{
     self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, ObjectId,
-    QueryState, Status, needs_local_engine,
+    QueryState, Rebuild, Status, needs_local_engine,
 };
 use super::script::{self, read_files};
 use super::{StatementResult, pull};
@@ -79,6 +79,43 @@ impl Client {
     pub fn execute(&self, script: &str, timeout: Duration) -> Result<Vec<StatementResult>> {
         let script = parse_script(script)?;
         (0..script.len()).map(|at| self.execute_in_script(&script, at, timeout)).collect()
+    }
+
+    /// Like [`Client::execute`], but accepts a CREATE that repeats the stored definition.
+    #[doc(hidden)]
+    pub fn execute_repeatable(
+        &self,
+        script: &str,
+        timeout: Duration,
+    ) -> Result<Vec<StatementResult>> {
+        let script = parse_script(script)?;
+        let execute = |at| match self.execute_in_script(&script, at, timeout) {
+            Err(e) if e.code == Code::INVALID_ARG => self.unchanged(&script[at], timeout).ok_or(e),
+            result => result,
+        };
+        (0..script.len()).map(execute).collect()
+    }
+
+    /// The result of a CREATE with OR REPLACE, if that would change nothing.
+    fn unchanged(&self, create: &ScriptStatement, timeout: Duration) -> Option<StatementResult> {
+        let split = create.text.split_at_checked("CREATE".len());
+        let (_, rest) = split.filter(|(verb, _)| verb.eq_ignore_ascii_case("CREATE"))?;
+        let result = self.dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
+        let line = result.message.lines().nth(1).filter(|line| line.ends_with(" is unchanged"))?;
+        Some(StatementResult { message: line.to_owned(), ..result })
+    }
+
+    /// Rebuilds the queries that read a topic whose records were replaced. Returns a report.
+    #[doc(hidden)]
+    pub fn rebuild_readers(
+        &self,
+        topic: &str,
+        is_dry_run: bool,
+        timeout: Duration,
+    ) -> Result<Vec<String>> {
+        let (topic, request_id) = (topic.to_owned(), protocol::random_id()?);
+        let request = ClientRequest::Rebuild(Rebuild { topic, request_id, is_dry_run });
+        self.writing(|| self.call(request, Deadline::after(timeout)))
     }
 
     /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.

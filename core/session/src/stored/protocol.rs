@@ -95,12 +95,23 @@ pub enum ClientRequest {
     /// Returns the ids of the running queries that feed these topics (null: any), upstream first.
     Upstream(Option<BTreeSet<String>>),
     CatchUp(ObjectId),
+    /// Returns the lines of a report. Release 0.3 refuses it.
+    Rebuild(Rebuild),
+}
+
+/// Computes the queries that read a topic again, after its records were replaced.
+#[derive(Serialize, Deserialize)]
+pub struct Rebuild {
+    pub topic: String,
+    pub request_id: u64,
+    /// Only checks that it is possible.
+    pub is_dry_run: bool,
 }
 
 /// The contents of the files that options such as `schema_file` name, by option.
 pub type Files = BTreeMap<String, String>;
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Execute {
     /// One statement, after whitespace that gives it its position in the script.
     pub text: String,

@@ -1,0 +1,137 @@
+//! Rebuilds the queries that read a topic after `load --replace`, as an edit of each would.
+
+use super::cascade::Cascade;
+use super::node::REQUEST_TIMEOUT;
+use super::session::Session;
+use super::statements::on_planner_thread;
+use super::{readers, replace};
+use crate::catalog::Object;
+use crate::edit::fallback::{Fallbacks, Refusal};
+use crate::edit::impact::{Action, Impact};
+use crate::protocol::{Execute, Executed, Files, NodeRequest};
+use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::{Kind, Operation};
+use wellhead_session::LOAD_PREFIX;
+use wellhead_session::stored::protocol::Rebuild;
+use wellhead_streams::sql::stored::parse_script;
+
+/// Returns what the user must know about the topic's readers.
+pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> {
+    let topic = &request.topic;
+    session.authorize_topic(Operation::Delete, topic)?;
+    let readers = session.catalog.jobs().filter(|(_, job)| job.reads.contains(topic));
+    let (kept, queries): (Vec<&Object>, Vec<_>) = readers
+        .map(|(object, _)| &**object)
+        .partition(|object| object.is_sink() || object.edit.backfill == Some(false));
+    let mut lines = Vec::new();
+    let is_retry = session.catalog.all().any(|object| object.revision == request.request_id);
+    if !queries.is_empty() && !is_retry {
+        let report = on_planner_thread(session, &|| rebuild_queries(session, request, &queries))?;
+        lines.extend(report.message.lines().map(str::to_owned));
+    }
+    for reader in kept.iter().filter(|reader| session.may_manage(reader)) {
+        let (kind, name) = (reader.kind(), &reader.name);
+        lines.push(format!("the {kind} {name} keeps the earlier rows of {topic} too"));
+    }
+    if !request.is_dry_run {
+        lines.extend(groups_notice(session, topic));
+    }
+    Ok(lines)
+}
+
+fn rebuild_queries(
+    session: &Session<'_>,
+    request: &Rebuild,
+    queries: &[&Object],
+) -> Result<Executed> {
+    if !session.node.host.standard_sql_enabled()? {
+        let why = "rebuilding its stored queries needs `wellhead cluster finalize`";
+        return Err(Error::invalid_arg(why));
+    }
+    let mut cascade = Cascade {
+        before: session,
+        after: session.clone(),
+        request: &Execute { request_id: request.request_id, ..Execute::default() },
+        is_edited: true,
+        fallbacks: &Fallbacks::default(),
+    };
+    let mut lines = Vec::new();
+    for query in queries {
+        session.check_may_manage(query)?;
+        lines.extend(recompile(&mut cascade, query)?);
+    }
+    for query in queries {
+        let mut stale = cascade.after.catalog.get(query.id).map_or(*query, AsRef::as_ref).clone();
+        stale.edit.has_stale_rows = true;
+        stale.edit.source_versions.insert(request.topic.clone(), request.request_id);
+        cascade.after.stage(&stale);
+    }
+    let all: Vec<_> = session.catalog.jobs().map(|(object, _)| object.id).collect();
+    let (jobs, report) = replace::assess(&cascade, &all).map_err(to_error)?;
+    lines.push(summary(&jobs));
+    lines.extend(report.into_iter().filter(|line| line.starts_with("Warning: ")));
+    if !request.is_dry_run {
+        let objects = replace::changed_objects(&cascade, jobs, &queries[0].name)?;
+        commit(session, objects, request.request_id)?;
+    }
+    Ok(Executed::message(lines.join("\n")))
+}
+
+/// Stages a query and its dependents with the topic's new schema. Returns warnings.
+fn recompile(cascade: &mut Cascade<'_>, query: &Object) -> Result<Vec<String>> {
+    let Some(statement) = parse_script(&query.statement)?.pop() else { return Ok(Vec::new()) };
+    let staged = cascade.after.clone();
+    match cascade.compile(query, &statement, &Files::new(), false).and_then(|new| cascade.run(&new))
+    {
+        Err(e) if e.code == Code::INVALID_ARG => {
+            cascade.after = staged;
+            let (name, why) = (&query.name, e.message());
+            Ok(vec![format!("{name} does not fit the new columns, and must be replaced: {why}")])
+        }
+        // The server cannot read the files of the statement again, so the query keeps its plan.
+        Err(e) if e.code == Code::POLICY_VIOLATION => Ok(Vec::new()),
+        result => result,
+    }
+}
+
+fn commit(session: &Session<'_>, mut objects: Vec<Object>, revision: u64) -> Result<()> {
+    objects.iter_mut().for_each(|object| object.revision = revision);
+    let (node, object) = (session.node, Box::new(objects.remove(0)));
+    let request = NodeRequest::Commit { base: session.version, object, dependents: objects };
+    node.call::<()>(node.leader()?, &request, REQUEST_TIMEOUT)?;
+    node.heartbeat.set();
+    Ok(())
+}
+
+fn summary(jobs: &[Impact]) -> String {
+    let rebuilt = jobs.iter().filter(|job| job.action != Action::Continue);
+    let names: Vec<_> = rebuilt.map(|job| job.object.name.as_str()).collect();
+    format!("these stored queries are rebuilt from the new records: {}", names.join(", "))
+}
+
+fn to_error(refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::Other(e) => e,
+        Refusal::Obstacle(obstacle) => Error::invalid_arg(format!(
+            "the {} {} must be computed again, but {}",
+            obstacle.kind, obstacle.name, obstacle.why
+        )),
+    }
+}
+
+fn groups_notice(session: &Session<'_>, topic: &str) -> Option<String> {
+    let groups = match readers::groups_of(session.node, topic) {
+        Ok(groups) => groups.into_iter().filter(|group| !group.starts_with(LOAD_PREFIX)),
+        Err(e) => return Some(e.message().to_owned()),
+    };
+    let is_visible = |group: &String| {
+        session.node.host.permits(session.caller, Operation::Describe, Kind::Group, group)
+    };
+    let names = groups.filter(is_visible).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "the groups that read {topic} ({names}) get the new records after the earlier ones: \
+             reset an application that keeps totals, with reset() or `wellhead streams reset`"
+        )
+    })
+}
