@@ -2,14 +2,15 @@
 //! `wellhead_commands::load`, and its report to Python objects.
 
 use crate::errors;
-use crate::wait;
+use crate::wait::{self, lock};
 use arrow_array::RecordBatchReader;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_pyarrow::FromPyArrow;
-use pyo3::exceptions::{PyTypeError, PyValueError};
+use pyo3::exceptions::{PyException, PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PyString};
 use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use wellhead::streams::Format;
 use wellhead_base::{Code, Error};
@@ -24,19 +25,46 @@ const READ_BYTES: usize = 1 << 20;
 /// The arguments `key`, `time`, `format`, `partitions`, `again` and `replace`.
 type Target = (Option<String>, Option<String>, Option<String>, Option<i32>, bool, bool);
 
+/// The exception that stops a load: that of a signal handler, a callback or a source.
+struct Interruption {
+    raised: Mutex<Option<PyErr>>,
+    last_check: Mutex<Instant>,
+}
+
+impl Interruption {
+    /// Runs the signal handlers and `callback` if that is due. Returns whether the load may go on.
+    fn poll(&self, interval: Duration, callback: &dyn Fn(Python<'_>) -> PyResult<()>) -> bool {
+        if lock(&self.raised).is_none() && lock(&self.last_check).elapsed() >= interval {
+            *lock(&self.last_check) = Instant::now();
+            let result = Python::attach(|py| py.check_signals().and_then(|()| callback(py)));
+            *lock(&self.raised) = result.err();
+        }
+        lock(&self.raised).is_none()
+    }
+
+    /// A source's failure is an error of the file, unless it is one like KeyboardInterrupt.
+    fn read_error(&self, py: Python<'_>, error: PyErr) -> io::Error {
+        if !error.is_instance_of::<PyException>(py) {
+            *lock(&self.raised) = Some(error.clone_ref(py));
+        }
+        io::Error::other(error)
+    }
+}
+
 /// Adapts a Python file object to `io::Read`. It is read on the caller's thread.
 struct PyFileReader {
     file: Py<PyAny>,
     buffer: Vec<u8>,
     position: usize,
+    interruption: Arc<Interruption>,
 }
 impl io::Read for PyFileReader {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.position == self.buffer.len() {
-            (self.buffer, self.position) = (
-                Python::attach(|py| read_chunk(self.file.bind(py))).map_err(io::Error::other)?,
-                0,
-            );
+            self.buffer = Python::attach(|py| {
+                read_chunk(self.file.bind(py)).map_err(|e| self.interruption.read_error(py, e))
+            })?;
+            self.position = 0;
         }
         let n = out.len().min(self.buffer.len() - self.position);
         out[..n].copy_from_slice(&self.buffer[self.position..self.position + n]);
@@ -64,7 +92,12 @@ fn raise(e: &Error) -> PyErr {
     }
 }
 
-fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &ReadOptions) -> PyResult<Vec<Input>> {
+fn inputs(
+    name: &str,
+    source: &Bound<'_, PyAny>,
+    options: &ReadOptions,
+    interruption: Arc<Interruption>,
+) -> PyResult<Vec<Input>> {
     let py = source.py();
     if let Ok(path) = source.cast::<PyString>() {
         let files = wellhead_files::paths(path.to_str()?).map_err(|e| raise(&e))?;
@@ -75,7 +108,8 @@ fn inputs(name: &str, source: &Bound<'_, PyAny>, options: &ReadOptions) -> PyRes
         let schema = batches.schema();
         Reader::from_table(name, &schema, Box::new(batches), options)
     } else {
-        let from = PyFileReader { file: source.clone().unbind(), buffer: Vec::new(), position: 0 };
+        let file = source.clone().unbind();
+        let from = PyFileReader { file, buffer: Vec::new(), position: 0, interruption };
         py.detach(|| Reader::from_reader(name, from, options))
     };
     Ok(vec![Input::Reader(Box::new(reader.map_err(|e| raise(&e))?))])
@@ -89,27 +123,22 @@ fn inference_to_py(f: &Finding) -> (String, String, &'static str, bool) {
 struct ProgressListener {
     progress: Option<Py<PyAny>>,
     inferred: Vec<Vec<(String, String, &'static str, bool)>>,
-    last_check: Instant,
-    raised: Option<PyErr>,
+    interruption: Arc<Interruption>,
 }
 impl LoadObserver for ProgressListener {
     fn opened(&mut self, reader: &Reader) {
         self.inferred.push(reader.findings().iter().map(inference_to_py).collect());
     }
     fn should_continue(&mut self, reader: Option<&Reader>) -> bool {
-        if self.raised.is_some() || self.last_check.elapsed() < wait::SIGNAL_CHECK_INTERVAL {
-            return self.raised.is_none();
-        }
-        self.last_check = Instant::now();
-        let result = Python::attach(|py| {
-            py.check_signals()?;
+        self.interruption.poll(wait::SIGNAL_CHECK_INTERVAL, &|py| {
             if let (Some(f), Some(r)) = (&self.progress, reader) {
                 f.call1(py, (r.name(), r.rows(), r.progress().read(), r.progress().total()))?;
             }
             Ok(())
-        });
-        self.raised = result.err();
-        self.raised.is_none()
+        })
+    }
+    fn should_commit(&mut self) -> bool {
+        self.interruption.poll(Duration::ZERO, &|_| Ok(()))
     }
 }
 
@@ -155,17 +184,32 @@ pub fn _load<'py>(
     for (name, value) in options {
         settings.set(&name, &value).map_err(|e| raise(&e))?;
     }
+    let interruption =
+        Arc::new(Interruption { raised: Mutex::default(), last_check: Instant::now().into() });
+    let signals = interruption.clone();
+    settings.stop_sampling_if(Arc::new(move || {
+        !signals.poll(wait::SIGNAL_CHECK_INTERVAL, &|_| Ok(()))
+    }));
+    let listener =
+        ProgressListener { progress, inferred: Vec::new(), interruption: interruption.clone() };
+    let result = load(py, &sources, topic, shape, properties, settings, listener);
+    lock(&interruption.raised).take().map_or(result, Err)
+}
+
+fn load<'py>(
+    py: Python<'py>,
+    sources: &[(String, Bound<'py, PyAny>)],
+    topic: Option<String>,
+    shape: Target,
+    properties: Vec<(String, String)>,
+    settings: ReadOptions,
+    mut listener: ProgressListener,
+) -> PyResult<Bound<'py, PyDict>> {
     let mut all = Vec::new();
-    for (name, source) in &sources {
-        all.extend(inputs(name, source, &settings)?);
+    for (name, source) in sources {
+        all.extend(inputs(name, source, &settings, listener.interruption.clone())?);
     }
     let out = PyDict::new(py);
-    let mut listener = ProgressListener {
-        progress,
-        inferred: Vec::new(),
-        last_check: Instant::now(),
-        raised: None,
-    };
     let Some(topic) = topic else {
         out.set_item("files", dry_run(py, all, &settings, &mut listener)?)?;
         out.set_item("understood", listener.inferred)?;
@@ -195,11 +239,12 @@ pub fn _load<'py>(
         producer: Vec::new(),
         timeout: TIMEOUT,
     };
-    let outcome = py.detach(|| run_job(&job, all, &mut listener));
-    if let Some(e) = listener.raised {
-        return Err(e);
-    }
-    let outcome = outcome.map_err(|e| raise(&e))?;
+    let remedy = if all.iter().all(|input| matches!(input, Input::File(_))) {
+        "repeat the call to resume"
+    } else {
+        "only files resume, so repeating the call without replace=True would append them again"
+    };
+    let outcome = py.detach(|| run_job(&job, all, &mut listener)).map_err(|e| raise(&e))?;
     let files = PyList::empty(py);
     for f in &outcome.files {
         files.append(file(py, f)?)?;
@@ -211,6 +256,7 @@ pub fn _load<'py>(
     out.set_item("understood", listener.inferred)?;
     outcome.notices.iter().for_each(|notice| tracing::warn!("{notice}"));
     out.set_item("notices", &outcome.notices)?;
+    out.set_item("appended", outcome.may_have_duplicated())?;
     out.set_item("created", outcome.topic_created)?;
     out.set_item("sql", outcome.statement(&job).map(|s| format!("{s};")))?;
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {
@@ -219,7 +265,7 @@ pub fn _load<'py>(
             let there: u64 = outcome.files.iter().map(|f| f.rows + f.already_present).sum();
             Err(raise(&Error::new(
                 e.code,
-                format!("{}: {there} rows were loaded; repeat the call to resume", e.message()),
+                format!("{}: {there} rows were loaded; {remedy}", e.message()),
             )))
         }
     }

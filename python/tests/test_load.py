@@ -176,7 +176,7 @@ def test_replace_deletes_earlier_records_only_after_a_complete_load(broker, tmp_
     def rows():
         return wellhead.sql("SELECT * FROM t", bootstrap=broker).to_pylist()
 
-    assert len(rows()) == 3
+    assert rows() == [{"n": 1}, {"n": 2.5}]
     for _ in range(2):
         assert wellhead.load([{"s": "x"}], "t", broker, replace=True).notices == []
     assert rows() == [{"s": "x"}]

@@ -292,3 +292,18 @@ fn a_loaded_topic_needs_no_declaration_and_its_deletion_purges_the_scan_cache() 
         assert_eq!(cached_files(), 0, "{deletion:?}");
     }
 }
+
+#[test]
+fn an_append_is_reported_and_a_failed_replacement_changes_nothing() {
+    let desk = Desk::new();
+    desk.file("t.csv", b"n\n1\n");
+    desk.file("cut.parquet", b"PAR1");
+    let count = || desk.ok(&["sql", "-e", "SELECT count(*) AS n FROM t"]).0;
+    assert!(!desk.ok(&["load", "t.csv"]).1.contains("appended"));
+    assert!(desk.ok(&["load", "t.csv", "--key", "n"]).1.contains("appended"));
+    let failed = desk.run(&["load", "t.csv", "cut.parquet", "--replace"]);
+    assert!(String::from_utf8_lossy(&failed.stderr).contains("t is unchanged"));
+    assert_eq!((failed.status.code(), count().trim()), (Some(1), r#"{"n":2}"#));
+    desk.ok(&["load", "t.csv", "--replace"]);
+    assert_eq!(count().trim(), r#"{"n":1}"#);
+}

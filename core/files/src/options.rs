@@ -141,6 +141,12 @@ impl ReadOptions {
         self.sampling.is_unbounded = true;
     }
 
+    /// Makes opening a file fail once `is_stopped`, which is polled during inference, is true.
+    #[doc(hidden)]
+    pub fn stop_sampling_if(&mut self, is_stopped: crate::sample::StopCheck) {
+        self.sampling.stop = crate::sample::Stop(Some(is_stopped));
+    }
+
     /// Identifies the options that affect the rows. `load` stores its hash, so the text must not
     /// change between releases.
     pub fn fingerprint(&self) -> String {

@@ -8,6 +8,7 @@ use crate::findings::{Finding, UnreadableRows};
 use crate::options::{DeclaredType, Format, Options, ReadOptions};
 use crate::progress::Progress;
 use crate::rows::{Column, OpenedSource, RowSource, Text, Texts};
+use crate::sample::StoppableText;
 use crate::source::{Source, describe_io_error, spool};
 use crate::{arrow, avro, csv, json, lines, parquet, unsupported};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
@@ -140,6 +141,9 @@ impl Reader {
         }
         let (format, mut opened) =
             open_format(source, options, &mut found, &late).map_err(about)?;
+        if options.sampling.stop.is_requested() {
+            return Err(about(Error::new(Code::DESTROY, "reading was cancelled")));
+        }
         found.append(&mut opened.found);
         opened.found = found;
         Reader::new(name, Some(format), opened, progress, late, options)
@@ -438,7 +442,11 @@ fn open_format(
         Box::new(BufReader::with_capacity(64 * 1024, decode))
     };
     let path = source.path.clone().filter(|path| !whole && path.is_file());
-    let reopen = || Some(decode(Source::file(String::new(), path.as_ref()?).ok()?, Arc::default()));
+    let reopen = || -> Option<Text> {
+        let text = decode(Source::file(String::new(), path.as_ref()?).ok()?, Arc::default());
+        let text = StoppableText(text, all.sampling.stop.clone());
+        Some(Box::new(BufReader::with_capacity(64 * 1024, text)))
+    };
     let from = decode(source, late.clone());
     let opened = match format {
         Format::Json => json::open(&head, whole, from, &reopen, all)?,

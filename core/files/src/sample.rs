@@ -5,6 +5,9 @@
 
 use crate::csv::ColumnStats;
 use crate::rows::Text;
+use std::fmt;
+use std::io::{self, Read};
+use std::panic::RefUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use wellhead_base::{Code, Error};
 use wellhead_formats::topic_schema::JsonFields;
@@ -21,6 +24,34 @@ pub struct Sampling {
     pub is_unbounded: bool,
     /// Set in options that belong to one file, so that opening it again gives the same columns.
     pub memo: Option<Arc<SampleMemo>>,
+    pub stop: Stop,
+}
+
+pub type StopCheck = Arc<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>;
+
+/// Lets the caller interrupt the sampling of a long file.
+#[derive(Clone, Default)]
+pub struct Stop(pub Option<StopCheck>);
+
+impl Stop {
+    pub fn is_requested(&self) -> bool {
+        self.0.as_ref().is_some_and(|is_stopped| is_stopped())
+    }
+}
+
+impl fmt::Debug for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Stop")
+    }
+}
+
+/// Ends a text once a stop is requested.
+pub struct StoppableText(pub Text, pub Stop);
+
+impl Read for StoppableText {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.1.is_requested() { Ok(0) } else { self.0.read(out) }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -82,6 +113,19 @@ mod tests {
             let error = types_and_rows(pipe).unwrap_err().to_string();
             assert!(error.contains(&line) && error.contains("option type"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_stop_ends_the_sampling() {
+        use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+        static POLLS: AtomicUsize = AtomicUsize::new(0);
+        let file = tempfile::NamedTempFile::with_suffix(".csv").unwrap();
+        std::fs::write(&file, "1,2\n".repeat(8 * HEAD_BYTES)).unwrap();
+        let mut options = crate::ReadOptions::default();
+        options.stop_sampling_if(std::sync::Arc::new(|| POLLS.fetch_add(1, Relaxed) > 0));
+        let error = Reader::open(&file, &options).err().unwrap();
+        assert!(error.message().ends_with("reading was cancelled"), "{error}");
+        assert!(POLLS.load(Relaxed) < 10);
     }
 
     #[test]

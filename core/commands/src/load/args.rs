@@ -34,7 +34,7 @@ pub struct Load {
     /// Load a file even if it was loaded before
     #[arg(long)]
     pub again: bool,
-    /// Delete the topic's earlier records once the files are loaded
+    /// Replace the topic's records, and rebuild the stored queries that read it
     #[arg(long, conflicts_with = "enabled")]
     pub replace: bool,
     /// Partitions of a new topic [default: the broker's num.partitions]

@@ -18,6 +18,7 @@ use std::time::Duration;
 use wellhead::admin::OffsetSpec;
 use wellhead::{Admin, Consumer, Event, Result, TopicPartition, TopicPartitionOffset};
 use wellhead_base::fnv::{self, Fnv};
+use wellhead_session::LOAD_PREFIX;
 
 /// Release 2 identified a file by its size and this many bytes at each end.
 const END_BYTES: u64 = 64 * 1024;
@@ -140,7 +141,7 @@ impl<'a> CheckpointStore<'a> {
         Ok((store, history))
     }
     fn group(&self, hash: u64) -> String {
-        format!("wellhead-load-{}-{hash:016x}", self.topic)
+        format!("{LOAD_PREFIX}{}-{hash:016x}", self.topic)
     }
     fn offsets(&self, of: &[TopicPartition], spec: OffsetSpec) -> Result<Vec<i64>> {
         let asked: Vec<_> = of.iter().map(|tp| (tp.clone(), spec)).collect();
@@ -197,39 +198,51 @@ impl<'a> CheckpointStore<'a> {
         checkpoint: &Checkpoint,
         properties: &[(String, String)],
     ) -> Result<DeliveredRecords> {
-        self.ends.clone_from(&checkpoint.end_offsets);
         let all: Vec<TopicPartition> = (0..self.ends.len())
             .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
             .collect();
-        let last = self.offsets(&all, OffsetSpec::Latest)?;
-        let mut open: HashMap<i32, i64> = (0..)
-            .zip(self.ends.iter().zip(&last))
-            .filter(|(_, (a, b))| a < b)
-            .map(|(p, (_, b))| (p, *b))
+        self.ends = self.offsets(&all, OffsetSpec::Latest)?;
+        let (mut sent, mut positions) =
+            (DeliveredRecords::default(), checkpoint.end_offsets.clone());
+        // The records of an aborted replacement do not count. The second pass reads those that
+        // another producer's open transaction hides.
+        for isolation in ["read_committed", "read_uncommitted"] {
+            self.read(&mut positions, isolation, properties, &mut sent)?;
+        }
+        self.ends = positions;
+        Ok(sent)
+    }
+
+    /// Advances `positions` to the partitions' ends, and adds the records in between to `sent`.
+    fn read(
+        &self,
+        positions: &mut [i64],
+        isolation: &str,
+        properties: &[(String, String)],
+        sent: &mut DeliveredRecords,
+    ) -> Result<()> {
+        let mut open: Vec<_> = (0..positions.len())
+            .filter(|p| positions[*p] < self.ends[*p])
+            .map(|p| TopicPartitionOffset::new(self.topic.as_str(), p as i32, positions[p]))
             .collect();
-        let (mut sent, ends) =
-            (DeliveredRecords::default(), std::mem::replace(&mut self.ends, last));
         if open.is_empty() {
-            return Ok(sent);
+            return Ok(());
         }
         let group = self.group(self.file.content);
         let ours = [
             ("group.id", group.as_str()),
             ("enable.auto.commit", "false"),
             ("enable.partition.eof", "true"),
-            // Another producer's open transaction must not hide the records that were delivered.
-            ("isolation.level", "read_uncommitted"),
+            ("isolation.level", isolation),
         ];
         let pairs = properties.iter().map(|(k, v)| (k.as_str(), v.as_str())).chain(ours);
         let consumer = Consumer::new(pairs)?;
-        let from = open
-            .keys()
-            .map(|p| TopicPartitionOffset::new(self.topic.as_str(), *p, ends[*p as usize]));
-        consumer.assign(&from.collect::<Vec<_>>())?;
+        consumer.assign(&open)?;
         while !open.is_empty() {
             for event in consumer.poll(10_000, self.timeout)? {
                 match event {
                     Event::Records(set) => {
+                        positions[set.partition as usize] = set.last_offset() + 1;
                         for r in set.iter() {
                             *sent
                                 .0
@@ -237,14 +250,16 @@ impl<'a> CheckpointStore<'a> {
                                 .or_default() += 1;
                         }
                     }
-                    Event::PartitionEof { partition, .. } => drop(open.remove(&partition)),
+                    Event::PartitionEof { partition, offset, .. } => {
+                        positions[partition as usize] = offset;
+                        open.retain(|from| from.partition != partition);
+                    }
                     Event::Error(e) if !e.retriable() => return Err(e),
                     _ => {}
                 }
             }
         }
-        consumer.close(self.timeout)?;
-        Ok(sent)
+        consumer.close(self.timeout)
     }
 }
 

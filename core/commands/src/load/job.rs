@@ -5,14 +5,15 @@
 
 use super::checkpoint::{Checkpoint, CheckpointStore, DeliveredRecords, FileId, History, checksum};
 use super::records::{RecordEncoder, Shape};
-use super::schema::{self, Replacement};
+use super::replacement::Replacement;
+use super::schema;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use wellhead::admin::NewTopic;
+use wellhead::admin::{NewTopic, OffsetSpec};
 use wellhead::streams::sql::Statement;
 use wellhead::streams::{Field, Format, Scalar, Type};
-use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
+use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result, TopicPartition};
 use wellhead_base::paths::WorkingDir;
 use wellhead_files::{BadRow, Column, Finding, ReadOptions, Reader, TimeUnit, UnreadableRows};
 
@@ -53,6 +54,19 @@ impl Job {
             configs,
             ..NewTopic::default()
         }
+    }
+
+    /// An offset of each of the topic's partitions.
+    pub(super) fn offsets(
+        &self,
+        admin: &Admin,
+        partitions: usize,
+        spec: OffsetSpec,
+    ) -> Result<Vec<i64>> {
+        let partition = |p| (TopicPartition::new(self.topic.as_str(), p as i32), spec);
+        let specs: Vec<_> = (0..partitions).map(partition).collect();
+        let found = admin.list_offsets(&specs, false, self.timeout)?;
+        found.into_iter().map(|(_, found)| Ok(found?.offset)).collect()
     }
 
     /// Identifies how rows become records, for the checkpoint. A registry may have several
@@ -102,6 +116,10 @@ pub trait LoadObserver {
     /// Called as the load proceeds: with the reader for its next rows, or without it while waiting
     /// for the broker. Returning false stops the load.
     fn should_continue(&mut self, reader: Option<&Reader>) -> bool;
+    /// The last chance to stop a replacement.
+    fn should_commit(&mut self) -> bool {
+        self.should_continue(None)
+    }
 }
 
 /// The result for one file.
@@ -139,6 +157,7 @@ pub struct Outcome {
     pub files: Vec<FileOutcome>,
     /// How the topic's schema changed, or why it is not stored.
     pub notices: Vec<String>,
+    had_records: bool,
     columns: Vec<Column>,
     /// Of a numeric time column, over all files.
     time_units: BTreeSet<TimeUnit>,
@@ -146,6 +165,13 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Whether it has added to records that may be the same rows. Only a file is recognized, and
+    /// only with the same options.
+    pub fn may_have_duplicated(&self) -> bool {
+        let is_new = |f: &FileOutcome| f.rows > 0 && f.already_present == 0 && f.warning.is_none();
+        self.had_records && self.files.iter().all(is_new)
+    }
+
     /// How SQL finds the rows: the statement that declares the topic.
     pub fn statement(&self, job: &Job) -> Option<Statement> {
         let key = |c: &Column| job.shape.key.as_ref() == Some(&c.field.name);
@@ -252,7 +278,7 @@ pub(crate) fn ensure_topic(
     }
 }
 
-fn producer(job: &Job) -> Result<Producer> {
+pub(super) fn producer(job: &Job, own: &[(&str, &str)]) -> Result<Producer> {
     let defaults = [
         // Retries must not create duplicates.
         ("enable.idempotence", "true"),
@@ -261,7 +287,37 @@ fn producer(job: &Job) -> Result<Producer> {
         ("queue.buffering.max.kbytes", "32768"),
     ];
     let more = job.producer.iter().chain(&job.properties).map(|(k, v)| (k.as_str(), v.as_str()));
-    Producer::new(defaults.into_iter().chain(more))
+    Producer::new(defaults.iter().chain(own).copied().chain(more))
+}
+
+/// The topic of a load.
+struct Target<'a> {
+    id: String,
+    partitions: usize,
+    replacement: Option<Replacement<'a>>,
+}
+
+impl<'a> Target<'a> {
+    fn open(admin: &'a Admin, job: &'a Job, outcome: &mut Outcome) -> Result<Target<'a>> {
+        let (id, partitions, is_new) = ensure_topic(admin, &job.new_topic(), job.timeout)?;
+        let offsets = |spec| job.offsets(admin, partitions, spec).ok();
+        outcome.topic_created = is_new;
+        outcome.had_records = !(is_new || job.again || job.replace)
+            && offsets(OffsetSpec::Earliest) != offsets(OffsetSpec::Latest);
+        let replacement =
+            (job.replace && !is_new).then(|| Replacement::begin(admin, job, partitions));
+        Ok(Target { id, partitions, replacement: replacement.transpose()? })
+    }
+}
+
+/// Reads a whole file, so that a strict load fails before it writes.
+fn validate(mut reader: Reader, observer: &mut dyn LoadObserver) -> Result<()> {
+    while observer.should_continue(None) {
+        if reader.next_batch()?.is_none() {
+            return Ok(());
+        }
+    }
+    Err(stopped())
 }
 
 pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
@@ -269,14 +325,14 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     if job.options.base.strict {
         for input in &inputs {
             if let Input::File(path) = input {
-                Reader::open_in(&working_dir, path, &job.options)?.check()?;
+                validate(Reader::open_in(&working_dir, path, &job.options)?, observer)?;
             }
         }
     }
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
-    let producer = producer(job)?;
+    let producer = producer(job, &[])?;
     let mut outcome = Outcome::default();
-    let (mut about, mut replacement, mut schemas) = (None, None, Vec::new());
+    let (mut target, mut schemas, mut deferred) = (None, Vec::new(), Vec::new());
     for input in inputs {
         let (mut reader, path) = match input {
             Input::Reader(r) => (r, None),
@@ -302,16 +358,14 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
         outcome.format.get_or_insert_with(|| encoder.format.clone());
         // Made only now: a file that cannot be read leaves no topic behind.
-        if about.is_none() {
-            about = Some(ensure_topic(&admin, &job.new_topic(), job.timeout)?);
-        }
-        let (id, partitions, made) = about.as_ref().expect("it was asked for just now");
-        outcome.topic_created = *made;
-        if job.replace && !made && replacement.is_none() {
-            replacement = Some(Replacement::begin(&admin, job, *partitions)?);
-        }
+        let Target { id, partitions, replacement } = match &mut target {
+            Some(target) => target,
+            none => none.insert(Target::open(&admin, job, &mut outcome)?),
+        };
         if !schema.value.is_empty() && !schemas.contains(&schema) {
-            outcome.notices.extend(schema::store(&admin, job, &schema));
+            if replacement.is_none() {
+                outcome.notices.extend(schema::store(&admin, job, &schema));
+            }
             schemas.push(schema);
         }
         let shape = job.fingerprint();
@@ -327,7 +381,8 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         let mut sending = FileSender {
             job,
             working_dir: &working_dir,
-            producer: &producer,
+            producer: replacement.as_ref().map_or(&producer, |r| &r.producer).clone(),
+            replacement: replacement.as_mut(),
             observer: &mut *observer,
             checkpoints,
             sent,
@@ -344,6 +399,9 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         if failed.is_some() {
             // Records sent earlier are still in flight.
             let _ = sending.await_acknowledgements();
+        }
+        if let (Some(_), Some(store)) = (sending.replacement, sending.checkpoints) {
+            deferred.push((store, sending.rows, sending.checksum.finalize()));
         }
         let mut done = sending.done;
         reader.name().clone_into(&mut done.name);
@@ -363,23 +421,32 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         }
     }
     producer.close(job.timeout);
-    if let Some(replacement) = replacement.filter(|_| outcome.files.iter().all(|f| !f.stopped)) {
-        outcome.notices = replacement.finish(&admin, job, &schemas)?;
+    if let Some(mut replacement) = target.and_then(|target| target.replacement) {
+        if let Some(last) = outcome.files.last_mut() {
+            last.stopped |= !observer.should_commit();
+        }
+        outcome.notices = replacement.finish(&outcome.files, &schemas)?;
+        for (store, rows, checksum) in deferred {
+            // As in any load, the checkpoint is optional.
+            let _ = store.commit(rows, true, checksum);
+        }
     }
     outcome.notices.dedup();
     Ok(outcome)
 }
 
-fn stopped() -> Error {
+pub(super) fn stopped() -> Error {
     Error::new(Code::DESTROY, "the load was cancelled")
 }
 
-struct FileSender<'a> {
+struct FileSender<'a, 'job> {
     job: &'a Job,
     working_dir: &'a WorkingDir,
-    producer: &'a Producer,
+    producer: Producer,
+    /// Its checkpoints wait for its commit.
+    replacement: Option<&'a mut Replacement<'job>>,
     observer: &'a mut dyn LoadObserver,
-    checkpoints: Option<CheckpointStore<'a>>,
+    checkpoints: Option<CheckpointStore<'job>>,
     /// The records that an earlier load sent after its last commit.
     sent: DeliveredRecords,
     /// Rows of the file so far.
@@ -390,7 +457,7 @@ struct FileSender<'a> {
     last_report_at: Instant,
 }
 
-impl FileSender<'_> {
+impl FileSender<'_, '_> {
     /// The checkpoint to continue from. Sets `known` if nothing is left to load.
     fn starting_point(&mut self, path: &Path, history: History) -> Result<Option<Checkpoint>> {
         let (file, topic) = (path.display(), &self.job.topic);
@@ -450,7 +517,9 @@ impl FileSender<'_> {
     }
 
     fn commit(&mut self, rows: u64, complete: bool, checksum: u64) {
-        self.checkpoints.take_if(|book| book.commit(rows, complete, checksum).is_err());
+        if self.replacement.is_none() {
+            self.checkpoints.take_if(|book| book.commit(rows, complete, checksum).is_err());
+        }
     }
 
     /// Waits for all acknowledgements, then commits the rows so far.
@@ -475,6 +544,7 @@ impl FileSender<'_> {
             return Ok(());
         }
         while let Some(batch) = reader.next_batch()? {
+            self.replacement.as_mut().map_or(Ok(()), |replacement| replacement.renew())?;
             let records = encoder.records(&batch, reader.texts())?;
             for i in 0..records.len() {
                 self.rows += 1;
@@ -607,9 +677,9 @@ mod tests {
         let servers = format!("embedded:{}", directory.path().display());
         let properties = vec![("bootstrap.servers".into(), servers)];
         let mut job = Job { properties, ..Job::default() };
-        let default = producer(&job).unwrap();
+        let default = producer(&job, &[]).unwrap();
         assert_eq!(default.stats().bytes_max, 32 << 20);
         job.properties.push(("queue.buffering.max.kbytes".into(), "64".into()));
-        assert_eq!(producer(&job).unwrap().stats().bytes_max, 64 << 10);
+        assert_eq!(producer(&job, &[]).unwrap().stats().bytes_max, 64 << 10);
     }
 }

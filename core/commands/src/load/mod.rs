@@ -1,5 +1,6 @@
 //! `wellhead load` and its output. `job`, which Python uses too, does the work; `records` encodes
-//! rows, `schema` stores their types, and `checkpoint` makes a load resumable. `follow` tails logs.
+//! rows, `schema` stores their types, and `checkpoint` makes a load resumable. `replacement`
+//! swaps a topic's records, and `follow` tails logs.
 
 mod args;
 mod checkpoint;
@@ -7,6 +8,7 @@ mod follow;
 mod job;
 mod oversized;
 mod records;
+mod replacement;
 mod schema;
 
 pub use args::{File, Load};
@@ -24,6 +26,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
 use std::io::{IsTerminal, stderr, stdin};
 use std::path::Path;
+use std::sync::Arc;
 use wellhead::Code;
 use wellhead::streams::Format;
 use wellhead::streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
@@ -176,6 +179,9 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         }
         Some(_) => Some(Format::Json),
     };
+    let stop = stop::listen(|_| {})?;
+    let signal = stop.clone();
+    options.stop_sampling_if(Arc::new(move || signal.requested()));
     let job = Job {
         topic,
         shape: Shape { key: args.key.clone(), time: args.time.clone(), format },
@@ -188,10 +194,13 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         producer,
         timeout: cluster.timeout,
     };
-    let stop = stop::listen(|_| {})?;
     let mut observer = TerminalObserver { bar: bar(), stop: stop.clone(), quiet: global.json };
     let outcome = run_job(&job, inputs, &mut observer);
     observer.bar.finish_and_clear();
+    if let (Err(e), true) = (&outcome, stop.requested()) {
+        note(format_args!("{}.", e.message()));
+        return stop.early();
+    }
     let outcome = outcome.map_err(|e| {
         if matches!(e.code, Code::FS | Code::INVALID_ARG) {
             failure(e)
@@ -282,6 +291,9 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
                 f.name
             ));
         }
+    }
+    if outcome.may_have_duplicated() {
+        note(format_args!("The rows were appended to those in {topic}; --replace replaces them."));
     }
     outcome.notices.iter().for_each(|notice| note(format_args!("{notice}.")));
     let statement = outcome.statement(job).map(|s| format!("{s};"));
