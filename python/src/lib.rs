@@ -13,6 +13,7 @@ mod batch;
 mod broker;
 mod callbacks;
 #[cfg(feature = "full")]
+mod cancellation;
 mod command;
 #[cfg(feature = "full")]
 mod console;
@@ -60,6 +61,9 @@ mod _wellhead {
     use super::broker::Broker;
     #[cfg(feature = "full")]
     #[pymodule_export]
+    use super::cancellation::Cancellation;
+    #[cfg(feature = "full")]
+    #[pymodule_export]
     use super::command::_command;
     #[cfg(feature = "full")]
     #[pymodule_export]
@@ -96,7 +100,6 @@ mod _wellhead {
     use super::share::ShareConsumer;
     #[pymodule_export]
     use super::shutdown::_end_clients;
-    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::sql::{_sql_names, SqlProgram, SqlScan};
     #[pymodule_export]

@@ -62,10 +62,12 @@ impl QueryClient {
         script: String,
         params: String,
         timeout: Option<f64>,
+        is_repeatable: bool,
     ) -> PyResult<Vec<(String, Option<Frame>)>> {
+        let execute = if is_repeatable { Client::execute_repeatable } else { Client::execute };
         self.run(py, move |c| {
             let results =
-                parameters(&params)?.apply(&script, |s| c.execute(s, seconds(timeout)))?;
+                parameters(&params)?.apply(&script, |s| execute(c, s, seconds(timeout)))?;
             results.into_iter().map(convert).collect()
         })
     }

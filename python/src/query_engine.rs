@@ -17,11 +17,11 @@ use wellhead::streams::Schema;
 use wellhead::streams::sql::{Catalog, OneOffQuery};
 use wellhead_base::{Code, Error, Result};
 use wellhead_commands::{Engine, ResultStream};
-use wellhead_query::Request;
 use wellhead_query::executor::execution_error;
 use wellhead_query::export::ResultSink;
 use wellhead_query::limits::{MemoryLimit, STACK_BYTES};
 use wellhead_query::output::SqlType;
+use wellhead_query::{Cancellation, Request};
 
 /// How often a reader that waits for rows checks for cancellation.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -111,7 +111,8 @@ impl Engine for PythonQueryEngine {
         thread.stack_size(STACK_BYTES).spawn(work).map_err(|e| {
             Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot start a thread: {e}"))
         })?;
-        Ok(Box::new(ResultBatches { sink, memory, receiver: Some(receiver), run, query: q }))
+        let (receiver, cancellation) = (Some(receiver), program.cancellation.clone());
+        Ok(Box::new(ResultBatches { sink, memory, receiver, run, cancellation, query: q }))
     }
 }
 
@@ -121,6 +122,7 @@ struct ResultBatches<'a> {
     /// The last message is None.
     receiver: Option<Receiver<Option<Result<RecordBatch, ArrowError>>>>,
     run: Arc<Run>,
+    cancellation: Cancellation,
     query: &'a OneOffQuery,
 }
 
@@ -128,6 +130,12 @@ impl ResultBatches<'_> {
     fn fail(&mut self, message: &str) -> Error {
         self.sink.abort();
         execution_error(self.run.error.get().cloned(), message, self.query, self.memory)
+    }
+}
+
+impl Drop for ResultBatches<'_> {
+    fn drop(&mut self) {
+        self.cancellation.cancel();
     }
 }
 

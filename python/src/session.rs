@@ -115,6 +115,7 @@ impl Script {
     ) -> PyResult<Executed> {
         crate::log::install_subscriber();
         let statements = self.statements.clone();
+        let has_earlier_scripts = declared.is_some();
         let mut declared = declared.map(|catalog| catalog.0.clone()).unwrap_or_default();
         let work = move || {
             for (name, source, columns) in topics {
@@ -125,7 +126,8 @@ impl Script {
             let mut names = Namespace::new(&client, seconds(Some(timeout)))?;
             declared.registry.clone_from(&names.declared.registry);
             names.declared = declared;
-            let session = Session::new(names, SessionOptions::default());
+            let mut session = Session::new(names, SessionOptions::default());
+            session.options.replaces_declarations = has_earlier_scripts;
             execute(session, &statements, frames.as_deref())
         };
         wait::run_with_stack(py, STACK_BYTES, work)?.map_err(|e| raise(&self.bound.relocate(e)))

@@ -4,6 +4,7 @@
 mod run;
 mod scan;
 
+use crate::cancellation::Cancellation;
 use crate::dropped_records::ScanReport;
 use crate::session::SqlCatalog;
 use crate::streams::raise;
@@ -111,6 +112,12 @@ impl SqlProgram {
     }
     fn settings(&self) -> Vec<(&'static str, String)> {
         self.program.settings()
+    }
+    fn disabled_rule(&self) -> Option<&'static str> {
+        self.program.disabled_rule
+    }
+    fn cancellation(&self) -> Cancellation {
+        Cancellation(self.program.cancellation.clone())
     }
     fn memory_bytes(&self) -> usize {
         self.program.memory.bytes()

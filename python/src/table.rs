@@ -3,6 +3,7 @@
 //! The importer may read it on non-Python threads. The scan starts with the first batch request and
 //! stops when the stream is released. The streams engine decodes the rows.
 
+use crate::cancellation::Cancellation;
 use crate::dropped_records::ScanReport;
 use crate::errors;
 use crate::exit;
@@ -147,6 +148,7 @@ impl Table {
         py: Python<'py>,
         keep: Py<PyAny>,
         wish: Option<&Bound<'py, PyAny>>,
+        cancellation: &Cancellation,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let (columns, schema) = match wish {
             Some(wish) => self.project_to(Schema::from_pyarrow_bound(wish)?)?,
@@ -160,6 +162,7 @@ impl Table {
             columns,
             schema,
             dropped: self.dropped.clone_ref(py),
+            cancellation: cancellation.0.clone(),
             _broker: keep,
         };
         PyCapsule::new_with_value(
@@ -198,6 +201,7 @@ struct TopicBatchReader {
     schema: SchemaRef,
     /// Receives the dropped records, even if the reader stops early.
     dropped: Py<ScanReport>,
+    cancellation: wellhead_query::Cancellation,
     /// Keeps an embedded broker open during the scan.
     _broker: Py<PyAny>,
 }
@@ -216,6 +220,7 @@ impl TopicBatchReader {
             ));
         }
         let mut query = lock(self.query.get());
+        let mut keep_waiting = || !exit::is_finalizing() && !self.cancellation.is_cancelled();
         if let Some((plan, client, timeout)) = self.open.take() {
             let node = plan.nodes.len().saturating_sub(1);
             if let Some(past) = self.past.take() {
@@ -223,7 +228,8 @@ impl TopicBatchReader {
                 let sources = SourceSelections::of(&plan, &[past])?;
                 let mut query =
                     SelectionQuery::open(&admin, &plan, node, sources, &client, timeout)?;
-                let rows = query.read(true, &mut || !exit::is_finalizing())?;
+                let rows = query.read(true, &mut keep_waiting)?;
+                self.cancellation.check()?;
                 for warning in query.take_warnings() {
                     tracing::warn!("{warning}");
                 }
@@ -242,10 +248,11 @@ impl TopicBatchReader {
             }
             let whole = q.is_table();
             let chunks = if whole {
-                q.finish(usize::MAX, || !exit::is_finalizing())?.map(|c| vec![c])
+                q.finish(usize::MAX, keep_waiting)?.map(|c| vec![c])
             } else {
                 q.next(wait::SIGNAL_CHECK_INTERVAL)?
             };
+            self.cancellation.check()?;
             if whole || chunks.is_none() {
                 self.dropped.get().store(q.dropped_records());
                 *query = None;

@@ -245,3 +245,83 @@ def test_declarations_parameters_and_live_limits(cells, tmp_path):
     assert cells("%%wellhead --rows 3\nSELECT n FROM events EMIT CHANGES")["n"] == [0, 1, 2]
     windows = "SELECT count(*) AS c FROM events GROUP BY TUMBLE(at, '20m') EMIT FINAL LIMIT 2"
     assert cells(f"%%wellhead\n{windows}")["c"] == [20, 20]
+
+
+def test_declarations_can_be_repeated_edited_and_dropped(orders):
+    stream = "CREATE STREAM o (item string, n int) WITH (topic = 'orders')"
+    for least, want in [(0, 2), (0, 2), (2, 1)]:
+        orders(f"%%wellhead\n{stream}; CREATE VIEW v AS SELECT * FROM o WHERE n > {least}")
+        orders("%wellhead ./data")
+        assert len(orders("%wellhead SELECT * FROM v")) == want
+    orders("%%wellhead\nCREATE VIEW IF NOT EXISTS v AS SELECT * FROM o")
+    assert "nope" in orders.mistake("%%wellhead\nCREATE VIEW v AS SELECT nope FROM o")
+    assert len(orders("%wellhead SELECT * FROM v")) == 1
+    for _ in range(2):
+        orders("%%wellhead\nDROP VIEW IF EXISTS v")
+    assert "no stream or table v" in orders.mistake("%wellhead SELECT * FROM v")
+    orders("%wellhead ./other")
+    assert "no stream or table o" in orders.mistake("%wellhead SELECT * FROM o")
+
+
+def test_a_stored_definition_can_be_repeated_but_is_not_replaced_unasked(orders):
+    cell = """%%wellhead --server
+        CREATE STREAM other (a int) WITH (partitions = 1);
+        -- The totals.
+        create view v AS SELECT * FROM orders;
+        CREATE TABLE t AS SELECT item, sum(n) AS n FROM v GROUP BY item"""
+    orders(cell)
+    orders(cell)
+    assert orders.out == "other is unchanged\nv is unchanged\nt is unchanged\n"
+    assert "use CREATE OR REPLACE" in orders.mistake(cell.replace("sum(n)", "count(*)"))
+    assert "--server" in orders.mistake("%%wellhead\nDROP TABLE IF EXISTS t")
+    assert orders("%wellhead SELECT sum(n) AS n FROM t")["n"] == [5]
+
+
+def test_the_connection_has_its_broker(orders, broker):
+    cluster = orders("cluster = %wellhead ./data\nown = cluster.broker\ncluster")
+    for name in ("own", "cluster"):
+        assert "orders" in repr(orders(f"%wellhead {name}"))
+    assert len(wellhead.table("orders", bootstrap=cluster.broker).to_pandas()) == 2
+    with pytest.raises(ValueError, match="no embedded broker: run `wellhead -b"):
+        orders(f"%wellhead {broker.bootstrap_servers}").console()
+
+
+def test_every_table_displays_utc(orders):
+    import pandas
+
+    frame = pandas.DataFrame({"at": pandas.to_datetime(["2024-01-01"]).tz_localize("Europe/Oslo")})
+    orders.shell.user_ns["frame"] = frame
+    wellhead.load(frame, "times")
+    for value in [
+        orders("%wellhead SELECT * FROM frame"),
+        orders("%wellhead SELECT * FROM times"),
+        wellhead.table("times"),
+    ]:
+        assert re.search("2023-12-31 23:00:00.*times in UTC", orders.html(value))
+    assert list(orders("%wellhead DESCRIBE frame")) == [{"column": "at", "type": "timestamp"}]
+
+
+def test_limits_hold_for_every_live_source(orders):
+    from wellhead.notebook import live
+
+    wellhead.load([{"n": n, "k": n % 100} for n in range(3000)], "many", partitions=3)
+    assert len(live("SELECT k, count(*) FROM many GROUP BY k EMIT CHANGES LIMIT 5")) == 5
+    assert len(live("SELECT * FROM many LIMIT 7", rows=9)) == 7
+    assert len(live("SELECT * FROM many EMIT CHANGES LIMIT 0")) == 0
+    for source in ["many", wellhead.table("many"), wellhead.table("many").to_arrow]:
+        assert len(live(source, rows=5)) == 5
+
+
+def test_a_background_view_replaces_that_of_an_earlier_run(monkeypatch):
+    from unittest.mock import Mock
+
+    from wellhead.streams import Frame, LiveView, _live_view
+
+    def frame():
+        return Frame.from_dict({"n": [1]}, {"n": "int"})
+
+    display = Mock()
+    monkeypatch.setattr(_live_view, "_notebook", lambda: display)
+    first, second = LiveView(frame).start(), LiveView(frame).start().start()
+    assert display.call_count == 3 and second._thread.is_alive() and not first._thread.is_alive()
+    second.stop()

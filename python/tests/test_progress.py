@@ -68,3 +68,17 @@ def test_a_terminal_has_one_line():
     line.show(["a: 2 rows"])
     line.end(["a: 3 rows in 1 s"])
     assert out.getvalue() == "\ra: 1,000 rows\ra: 2 rows    \r" + " " * 9 + "\r"
+
+
+def test_work_without_rows_shows_its_time(screen):
+    shown = threading.Event()
+    screen.show = lambda lines: (screen.lines.extend(lines), shown.set())
+    with _progress.running("the query"):
+        assert shown.wait(30)
+    assert screen.lines[0].startswith("the query has been running for ")
+
+
+def test_a_table_counts_its_rows(broker, topic, screen):
+    wellhead.load([{"n": 1}, {"n": 2}], topic, broker)
+    wellhead.table(topic, bootstrap=broker).to_arrow()
+    assert [(r.name, r.rows) for r in _progress._watch._over][0] == (topic, 2)

@@ -4,6 +4,7 @@ import json
 import warnings
 from typing import Any, Callable, Iterable, List, Optional, Union
 
+from ._data_frame import DataFrame
 from ._executor import Pairs, Source, column, plan_of, session_for
 from ._frames import with_index_columns
 from ._large import datafusion
@@ -21,18 +22,17 @@ class FileTable:
         self.report = _Told(log_dropped)
 
 
-class SqlResult(datafusion.DataFrame):  # type: ignore[misc,unused-ignore]
+class SqlResult(DataFrame):
     """The lazy DataFrame that `wellhead.sql` returns."""
 
     def __init__(
         self, rows: datafusion.DataFrame, program: _Program, tables: Iterable[Any]
     ) -> None:
-        self._rows, self._program = rows, program
+        super().__init__(rows, program.cancellation())
+        self._program = program
         self._inputs = [table for table in tables if isinstance(table, SqlResult)]
 
-    @property
-    def df(self) -> Any:  # type: ignore[override,unused-ignore]
-        """Internal: every inherited method that runs the query begins here."""
+    def _start(self) -> Any:
         self._program.restart()
         if self._program.kind != "copy":
             return self._rows.df
@@ -99,6 +99,8 @@ def ask(
 def _data_frame(rows: Any) -> datafusion.DataFrame:
     """Accepts what Arrow reads, and also a column, a plan of Polars, and dicts."""
     session = datafusion.SessionContext()
+    if isinstance(rows, DataFrame):
+        rows = rows.to_arrow_table()
     if isinstance(rows, dict):
         return session.from_pydict(rows)
     if hasattr(rows, "to_frame"):

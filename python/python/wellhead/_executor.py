@@ -35,6 +35,8 @@ def session_for(
         datafusion.SessionConfig(dict(program.settings())),
         datafusion.RuntimeEnvBuilder().with_fair_spill_pool(program.memory_bytes()),
     )
+    if rule := program.disabled_rule():
+        session.remove_optimizer_rule(rule)
     for index, (table, name, kind, schema, urls) in enumerate(program.inputs()):
         if kind == "frame":
             rows = frames[name]

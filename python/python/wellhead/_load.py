@@ -3,9 +3,13 @@
 import base64
 import io
 import json
+import logging
 import os
 import re
+import sys
 import warnings
+from collections.abc import Sized
+from contextlib import nullcontext
 from dataclasses import asdict, is_dataclass
 from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
 
@@ -13,10 +17,13 @@ from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._conf import _text
 from ._deprecated import RenamedAttribute
 from ._frames import with_index_columns
-from ._progress import Counter
+from ._progress import Counter, running
 from ._wellhead import _load
 
 Path = Union[str, "os.PathLike[str]"]
+
+#: The topics about whose appends this process has warned.
+_appended_topics: set[str] = set()
 
 
 class Unreadable(NamedTuple):
@@ -36,7 +43,7 @@ class Loaded:
     `dropped`: the number of unreadable or rejected rows. `errors` lists the first few.
     `inferred`: a (file, setting, value, overriding argument) tuple for each detected setting.
     `columns`: the column types, after a dry run.
-    `notices`: how the topic's stored schema changed, or why it is not stored.
+    `notices`: how the topic's stored schema changed, and how a replacement affects its readers.
     `sql`: the SQL statement that declares the topic.
     """
 
@@ -128,8 +135,9 @@ def load(
     `strict`: raise and load nothing if a row is unreadable, or if an inferred setting would drop or
         move values. By default these are counted and cause a warning.
     `again`: reload a file that is already loaded. By default it is skipped, and an interrupted load
-        resumes.
-    `replace`: delete the topic's earlier records once the source is loaded.
+        resumes. Other sources are always appended, and `again` only turns off the warning.
+    `replace`: replace the topic's records and schema, and rebuild the stored queries that read it.
+        A load that fails or is interrupted keeps the earlier records.
     `dry_run`: only report the inferred settings and columns.
     `progress`: called during the load with (name, rows, bytes, total).
 
@@ -157,20 +165,39 @@ def load(
         if topic is None:
             raise TypeError("load() needs a topic: the source has no name")
     shape = (key, time, format, partitions, again, replace)
-    counter, lent = Counter(), None
-    try:
-        if not dry_run:
-            servers, lent = borrow(nearest_cluster() if bootstrap is None else bootstrap)
-            pairs.append(("bootstrap.servers", servers))
-        told = progress or counter or None
-        found = _load(sources, None if dry_run else topic, shape, pairs, options, told)
-        counter.close(sum(f.get("rows", 0) for f in found["files"]))
-    finally:
-        counter.close()
-        give_back(lent)
+    counter, lent = Counter(_row_count(source)), None
+    with nullcontext() if progress else running("the load"):
+        try:
+            if not dry_run:
+                servers, lent = borrow(nearest_cluster() if bootstrap is None else bootstrap)
+                pairs.append(("bootstrap.servers", servers))
+            told = progress or counter or None
+            found = _load(sources, None if dry_run else topic, shape, pairs, options, told)
+            counter.close(found["files"][-1].get("rows", 0) if found["files"] else None)
+        finally:
+            counter.close()
+            give_back(lent)
     loaded = Loaded(None if dry_run else topic, found)
     _warn(loaded, found)
+    if topic is not None and found.get("appended"):
+        _warn_of_append(topic)
     return loaded
+
+
+def _row_count(source: Any) -> Optional[int]:
+    """None unless the rows are in memory: `len` would run a DuckDB query."""
+    is_table = any(hasattr(type(source), name) for name in ("iloc", "height", "num_rows"))
+    return len(source) if isinstance(source, Sized) and (is_table or type(source) is list) else None
+
+
+def _warn_of_append(topic: str) -> None:
+    """A program often appends on purpose, so only an interactive session warns each time."""
+    if hasattr(sys, "ps1") or topic not in _appended_topics:
+        _appended_topics.add(topic)
+        logging.getLogger("wellhead").warning(
+            f"{topic} already had records, and these rows were appended to them. Pass replace=True "
+            "to replace them, or again=True to append without this warning"
+        )
 
 
 def _type(given: Any) -> str:

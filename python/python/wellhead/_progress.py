@@ -1,13 +1,12 @@
-"""How far long reads are, for whoever waits for them in a notebook or at a terminal.
+"""The progress of long scans, queries and loads.
 
-Owns: what is counted, and that one line says it for all that is read at a time. Nothing is counted
-before `watch()` was called, nothing is shown of a reading that is short, and nothing where the
-output is neither a notebook nor a terminal.
+A notebook always shows it, and a terminal after `watch()`. Concurrent work shares one display.
 """
 
 import sys
 import threading
 import time
+from contextlib import contextmanager
 from typing import Any, Callable, Iterator, List, Optional, TextIO, Tuple
 
 #: A reading that takes no longer is not spoken of.
@@ -23,6 +22,7 @@ class Reading:
         self.name = name
         self.rows = 0
         self.begun = time.monotonic()
+        self.ended: Optional[float] = None
         self._share = share
 
     def text(self, now: float) -> str:
@@ -36,6 +36,19 @@ class Reading:
 
     def summary(self, now: float) -> str:
         return f"{self.name}: {self.rows:,} rows in {_duration(now - self.begun)}"
+
+
+class Activity(Reading):
+    """Work without a row count, such as a join. It is shown while nothing is being read."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, lambda _: None)
+
+    def text(self, now: float) -> str:
+        return f"{self.name} has been running for {_duration(now - self.begun)}"
+
+    def summary(self, now: float) -> str:
+        return f"{self.name} ran for {_duration(now - self.begun)}"
 
 
 def _duration(seconds: float) -> str:
@@ -108,29 +121,38 @@ class Watch:
                 return
             self._over = []
             self._ended = threading.Event()
-            look = threading.Thread(
-                target=self._look, args=(self._ended,), name="wellhead-progress", daemon=True
+            self._thread = threading.Thread(
+                target=self._look,
+                args=(self._ended, self._over),
+                name="wellhead-progress",
+                daemon=True,
             )
-        look.start()
+            self._thread.start()
 
     def end(self, reading: Reading) -> None:
+        reading.ended = time.monotonic()
         with self._lock:
             self._readings.remove(reading)
             self._over.append(reading)
-            if not self._readings:
-                self._ended.set()
+            if self._readings:
+                return
+            self._ended.set()
+            thread = self._thread
+        # The last line must reach the cell before that ends.
+        if isinstance(reading, Activity):
+            thread.join(SHORT_S)
 
-    def _look(self, ended: threading.Event) -> None:
+    def _look(self, ended: threading.Event, over: List[Reading]) -> None:
         if ended.wait(SHORT_S):
             return
         screen = self._screen()
-        while not ended.wait(EVERY_S):
-            now = time.monotonic()
+        while not ended.is_set():
             with self._lock:
-                lines = [r.text(now) for r in self._readings]
-            screen.show(lines)
-        now = time.monotonic()
-        screen.end([r.summary(now) for r in self._over])
+                readings = list(self._readings)
+            shown = [r for r in readings if not isinstance(r, Activity)] or readings[:1]
+            screen.show([r.text(time.monotonic()) for r in shown])
+            ended.wait(EVERY_S)
+        screen.end([r.summary(r.ended or r.begun) for r in sorted(over, key=lambda r: r.begun)])
 
 
 _watch: Optional[Watch] = None
@@ -146,6 +168,25 @@ def watch() -> None:
 def unwatch() -> None:
     global _watch
     _watch = None
+
+
+def _current() -> Optional[Watch]:
+    if _watch is None and notebook_display() is not None:
+        watch()
+    return _watch
+
+
+@contextmanager
+def running(name: str) -> Iterator[None]:
+    """Shows the elapsed time of a block."""
+    shown, activity = _current(), Activity(name)
+    if shown is not None:
+        shown.begin(activity)
+    try:
+        yield
+    finally:
+        if shown is not None:
+            shown.end(activity)
 
 
 def _screen() -> Any:
@@ -168,7 +209,7 @@ def notebook_display() -> Optional[Callable[..., Any]]:
 
 def counted(name: str, rows: Any, share: Callable[[Reading], Optional[float]]) -> Any:
     """The same rows (a `pyarrow.RecordBatchReader`), which are counted as they pass."""
-    shown = _watch
+    shown = _current()
     if shown is None:
         return rows
     from ._large import pyarrow
@@ -189,8 +230,9 @@ def counted(name: str, rows: Any, share: Callable[[Reading], Optional[float]]) -
 class Counter:
     """What `load` tells while it goes on, shown in the same way."""
 
-    def __init__(self) -> None:
-        self._shown = _watch
+    def __init__(self, total_rows: Optional[int] = None) -> None:
+        self._shown = _current()
+        self._total_rows = total_rows
         self._reading: Optional[Reading] = None
         self._done: Tuple[int, Optional[int]] = (0, None)
 
@@ -204,7 +246,7 @@ class Counter:
             self.close()
             self._reading = Reading(name, self._share)
             self._shown.begin(self._reading)
-        self._done = (read, total)
+        self._done = (read, total) if total else (rows, self._total_rows)
         self._reading.rows = rows
 
     def _share(self, _: Reading) -> Optional[float]:

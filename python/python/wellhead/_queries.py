@@ -50,11 +50,19 @@ class QueryClient:
         statement fails, the ones before it stay in effect. `params` is as in `wellhead.sql`; a
         stored query keeps those values.
         """
+        return self._execute(script, params, timeout, is_repeatable=False)
+
+    def _execute(
+        self, script: str, params: Parameters, timeout: float | None, *, is_repeatable: bool
+    ) -> Any:
         self._admin._check("QueryClient")
-        results = self._client.execute(script, encode(params), timeout)
+        results = self._client.execute(script, encode(params), timeout, is_repeatable)
         message, rows = results[-1] if results else ("", None)
+        if is_repeatable and rows is None:
+            # A cell also shows the warnings of its earlier statements.
+            message = "\n".join(text for text, _ in results if text)
         if message and rows is not None:
-            warnings.warn(message, RuntimeWarning, stacklevel=2)
+            warnings.warn(message, RuntimeWarning, stacklevel=3)
         return message if rows is None else Frame(rows)
 
     def find(

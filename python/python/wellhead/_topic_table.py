@@ -1,7 +1,8 @@
 """`TopicTable`: a topic as a table of DuckDB, polars, pandas, pyarrow or datafusion."""
 
 import json
-from functools import cached_property
+from functools import cached_property, partial
+from types import SimpleNamespace
 from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
 
 from ._broker import (
@@ -15,10 +16,12 @@ from ._broker import (
 )
 from ._conf import _text, resolve_paths
 from ._deprecated import warn_renamed
+from ._progress import counted, running
 from ._told import DroppedRecords, left_out
 from ._wellhead import (
     KafkaException,
     TopicPartition,
+    _Cancellation,
     _configure_registry,
     _plan_check,
     _Table,
@@ -245,7 +248,11 @@ class TopicTable:
         """Reads the topic into a `pyarrow.Table`."""
         from ._large import pyarrow
 
-        return pyarrow.table(self)
+        def read(scan: Any) -> Any:
+            rows = pyarrow.RecordBatchReader.from_stream(scan)
+            return counted(self.name, rows, self.share).read_all()
+
+        return self._read(read)
 
     def to_pandas(self) -> Any:
         """Reads the topic into a DataFrame, with the index of the frame that `load` wrote."""
@@ -257,7 +264,19 @@ class TopicTable:
         """Reads the topic into a Polars DataFrame."""
         from ._large import polars
 
-        return polars.DataFrame(self)
+        return self._read(polars.DataFrame)
+
+    def _read(self, read: Callable[[Any], Any]) -> Any:
+        """Passes `read` a scan that Ctrl-C stops."""
+        from ._interrupt import interruptibly
+
+        self._begin_query()
+        if self._topic.is_view:
+            return read(self._view().to_arrow_table())
+        cancellation = _Cancellation()
+        scan = SimpleNamespace(__arrow_c_stream__=partial(self._scan, cancellation=cancellation))
+        with running(f"the scan of {self.name}"):
+            return interruptibly(lambda: read(scan), cancellation)
 
     def to_pylist(self) -> List[Dict[str, Any]]:
         """Reads the topic into a list of rows."""
@@ -273,11 +292,13 @@ class TopicTable:
     def _begin_query(self) -> None:
         self._topic.told.begin_query()
 
-    def _scan(self, requested_schema: Optional[object] = None) -> object:
+    def _scan(
+        self, requested_schema: Optional[object] = None, cancellation: _Cancellation | None = None
+    ) -> object:
         if self._topic.is_view:
             return self._view().__arrow_c_stream__(requested_schema)
         wish = None if requested_schema is None else _Wish(requested_schema)
-        return self._native().stream(self, wish)
+        return self._native().stream(self, wish, cancellation or _Cancellation())
 
     def _native(self) -> _Table:
         client = self._topic.cluster.client()

@@ -141,11 +141,14 @@ impl Batches {
         if let Reader::New = *reader {
             *reader = self.spec.open()?;
         }
+        let cancellation = &self.spec.program.cancellation;
+        let keep_waiting = || !exit::is_finalizing() && !cancellation.is_cancelled();
         let (batch, progress) = match &mut *reader {
-            Reader::Topic(topic) => (topic.next(&|| !exit::is_finalizing())?, topic.progress()),
+            Reader::Topic(topic) => (topic.next(&keep_waiting)?, topic.progress()),
             Reader::Files(files) => (files.next_batch()?, files.progress()),
             Reader::New | Reader::Ended => (None, 1.0),
         };
+        cancellation.check()?;
         if exit::is_finalizing() {
             return Err(Error::new(Code::DESTROY, "the interpreter is shutting down"));
         }

@@ -82,7 +82,9 @@ class QueryResult:
         return list(zip(*columns)) if columns else []
 
     def _foot(self) -> List[str]:
-        return [self.caption, *map(str, self.dropped_records), *self.warnings]
+        has_zone = any(getattr(field.type, "tz", None) for field in self._table.schema)
+        caption = f"{self.caption}; times in UTC" if has_zone else self.caption
+        return [caption, *map(str, self.dropped_records), *self.warnings]
 
     def __repr__(self) -> str:
         return "\n".join(table_lines(self.columns, self._cells()) + self._foot())

@@ -10,6 +10,7 @@ from typing import Any, Callable, Deque, Dict, List, Optional, Sequence, Tuple
 
 import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
+from .._frames import with_index_columns
 from .._session import Session
 from .._told import DroppedRecords, left_out
 from .._wellhead import _Query, _Script
@@ -17,6 +18,7 @@ from ..streams._frame import Frame
 
 #: Rows of a stream that are kept: its last ones.
 KEPT = 100_000
+_TRUNCATED = f"older rows were discarded: a live view keeps about the last {KEPT:,}"
 
 
 class Rows:
@@ -36,6 +38,8 @@ class Rows:
         empty = pa.table(Frame(self._query.empty()))
         self._schema = (empty if self._key is None else empty.drop(["_deleted"])).schema
         self.names: List[str] = self._schema.names
+        #: The columns that identify a table's row.
+        self.key = self._key or []
         self.from_end = self._key is None
         self.ended = False
 
@@ -56,6 +60,8 @@ class Rows:
             self._kept += len(f)
             while self._kept - len(self._last[0]) >= KEPT:
                 self._kept -= len(self._last.popleft())
+                if _TRUNCATED not in self.warnings:
+                    self.warnings.append(_TRUNCATED)
             return
         for *values, deleted in zip(*(column.to_pylist() for column in pa.table(f).columns)):
             # Lists have no hash, and a NaN differs from itself.
@@ -88,6 +94,7 @@ class Polled:
     """A table that somebody else keeps, asked again and again."""
 
     warnings: Sequence[str] = ()
+    key: Sequence[str] = ()
     from_end = False
 
     def __init__(self, ask: Callable[[], Any]) -> None:
@@ -102,7 +109,7 @@ class Polled:
     def look(self, wait: float) -> bool:
         if self._table is not None:
             time.sleep(wait)
-        table = pa.table(self._ask())
+        table = pa.table(with_index_columns(self._ask())).slice(0, self._limit)
         if self._table is not None and table.equals(self._table):
             return False
         self._table = table

@@ -4,11 +4,11 @@ Owns: when a view ends (an interrupt, a time, a number of rows), that its last s
 screen, and that what it opened is closed by then.
 """
 
-import io
 import sys
 import time
-from typing import Any, Callable, Optional, Sequence, Union
+from typing import Any, Callable, Optional, Sequence
 
+from .. import _large
 from .._broker import Bootstrap
 from .._parameters import encode
 from .._progress import notebook_display
@@ -17,6 +17,7 @@ from .._topic_table import TopicTable, _Cluster, quoted
 from .._wellhead import _placeholders, _Script
 from ._answer import SHOWN, QueryResult
 from ._follow import Polled, Rows
+from ._plot import Columns, Plot
 
 
 class Shown(QueryResult):
@@ -25,14 +26,34 @@ class Shown(QueryResult):
     #: It is looked at from its end, as a log is.
     from_end = False
 
+    #: The key columns of a table.
+    key: Sequence[str] = ()
+    #: The execution count of the cell that shows it.
+    _cell: Optional[int] = None
+
     def _ipython_display_(self) -> None:
-        pass
+        if self._cell != _execution_count():
+            _large.ipython_display.display(_part(self))
+
+
+def _execution_count() -> Optional[int]:
+    ipython = sys.modules.get("IPython")
+    return getattr(ipython and ipython.get_ipython(), "execution_count", None)
 
 
 def _now(looked_at: Any) -> Shown:
     answer = Shown(looked_at.table(), looked_at.told(), looked_at.warnings)
-    answer.from_end = looked_at.from_end
+    answer.from_end, answer.key = looked_at.from_end, looked_at.key
+    answer._cell = _execution_count()
     return answer
+
+
+def plot_once(result: QueryResult, picture: Plot) -> QueryResult:
+    """Displays the plot of a complete result, instead of its rows."""
+    shown = Shown(result.to_arrow(), result.dropped_records, result.warnings)
+    shown._cell = _execution_count()
+    picture.show(shown)
+    return shown
 
 
 def live(
@@ -59,8 +80,9 @@ def live(
 def plot(
     what: Any,
     x: Optional[str] = None,
-    y: Union[None, str, Sequence[str]] = None,
+    y: Columns = None,
     *,
+    by: Columns = None,
     kind: Optional[str] = None,
     draw: Optional[Callable[[Any, QueryResult], Any]] = None,
     seconds: Optional[float] = None,
@@ -69,12 +91,18 @@ def plot(
     bootstrap: Optional[Bootstrap] = None,
     **tables: Any,
 ) -> QueryResult:
-    """Like `live`, but displays a plot.
+    """Like `live`, but displays a plot. `what` may also be the result of a cell.
 
-    `x` defaults to the first column, and `y` (one column or several) to all numeric columns. `kind`
-    is "line", "bar" or "scatter". For a custom matplotlib plot, pass `draw(axes, result)`.
+    `x` defaults to the first column, and `y` (one column or several) to the other numeric columns.
+    Each value of the `by` columns gets its own series. They default to those that group the rows,
+    and `by=[]` draws one series. `kind` is "line", "bar" or "scatter". For a custom matplotlib
+    plot, pass `draw(axes, result)`.
     """
-    picture = _Picture(x, y, kind, draw)
+    if hasattr(by, "__arrow_c_stream__"):  # In 0.3.0 this keyword could name a table.
+        tables["by"], by = by, None
+    picture = Plot(x, y, by, kind, draw)
+    if isinstance(what, QueryResult):
+        return plot_once(what, picture)
     return follow(opened(what, bootstrap, tables), picture, seconds, rows, every)
 
 
@@ -154,71 +182,3 @@ def _part(answer: Shown) -> QueryResult:
     part = QueryResult(answer.to_arrow().slice(hidden), answer.dropped_records, answer.warnings)
     part.caption = f"the last {SHOWN} of {len(answer):,} rows"
     return part
-
-
-class _Picture:
-    """A plot in its place."""
-
-    def __init__(
-        self,
-        x: Optional[str],
-        y: Union[None, str, Sequence[str]],
-        kind: Optional[str],
-        draw: Optional[Callable[[Any, QueryResult], Any]],
-    ) -> None:
-        display = notebook_display()
-        if display is None:
-            raise RuntimeError("a live plot needs a notebook")
-        if kind not in (None, "line", "bar", "scatter"):
-            raise ValueError(f"kind must be line, bar or scatter, not {kind!r}")
-        try:
-            # Not pyplot: a figure that it does not know is neither shown twice nor left open.
-            from matplotlib.figure import Figure  # type: ignore[import-not-found,unused-ignore]
-        except ImportError as e:
-            raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
-        self._figure = Figure(figsize=(9, 4), layout="constrained")
-        self._display: Callable[..., Any] = display
-        self._handle: Any = None
-        self._columns = (x, [y] if isinstance(y, str) else y)
-        self._kind = kind
-        self._draw = draw or self._plain
-
-    def _plain(self, axes: Any, answer: QueryResult) -> None:
-        x, y = self._columns
-        types = answer.to_arrow().schema
-        across = x or answer.columns[0]
-        numbers = [f.name for f in types if _number(f.type) and f.name != across]
-        xs = answer[across]
-        kind = self._kind or ("bar" if xs and isinstance(xs[0], str) else "line")
-        for name in y or numbers:
-            ys = [None if v is None else float(v) for v in answer[name]]
-            if kind == "bar":
-                axes.bar([str(v) for v in xs], [v or 0 for v in ys], label=name)
-            elif kind == "scatter":
-                axes.scatter(xs, ys, label=name)
-            else:
-                axes.plot(xs, ys, label=name)
-        axes.set_xlabel(across)
-        if y or numbers:
-            axes.legend()
-
-    def show(self, answer: QueryResult) -> None:
-        from IPython.display import Image  # type: ignore[import-not-found,unused-ignore]
-
-        self._figure.clear()
-        if len(answer):
-            self._draw(self._figure.add_subplot(), answer)
-        out = io.BytesIO()
-        self._figure.savefig(out, format="png")
-        made: Any = Image
-        picture = made(data=out.getvalue(), format="png")
-        if self._handle is None:
-            self._handle = self._display(picture, display_id=True)
-        else:
-            self._handle.update(picture)
-
-
-def _number(type: Any) -> bool:
-    import pyarrow.types as types  # type: ignore[import-untyped,import-not-found,unused-ignore]
-
-    return bool(types.is_integer(type) or types.is_floating(type) or types.is_decimal(type))

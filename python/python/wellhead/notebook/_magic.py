@@ -27,7 +27,8 @@ from ..admin import AdminClient
 from ..streams._frame import Frame
 from ._answer import QueryResult
 from ._follow import Rows
-from ._live import _Picture, _Table, follow
+from ._live import _Table, follow, plot_once
+from ._plot import Plot
 from ._shown import Cluster
 
 #: Seconds to wait for a cluster that is named.
@@ -35,8 +36,9 @@ PATIENCE_S = 5.0
 
 _ADDRESS = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5}(,(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5})*")
 _QUESTION = re.compile(
-    r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]|(DESCRIBE|SHOW|CREATE)\s", re.I
+    r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]|(DESCRIBE|SHOW|CREATE|DROP)\s", re.I
 )
+_DESCRIBE = re.compile(r"\s*DESC(?:RIBE)?\s+(\w+)[\s;]*", re.I)
 _PLACE = re.compile(r"\(line (\d+), column (\d+)[^)]*\)")
 #: A text in quotes, or else the `#` that begins a comment. An apostrophe in a word opens nothing.
 _COMMENT = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?<!\S)(#)""")
@@ -51,7 +53,10 @@ USAGE = """\
 %wellhead                           list the topics
 %%wellhead [NAME] [OPTIONS]         run SQL; the result is the cell's value, also assigned to NAME
 %%wellhead --server                 manage the queries that the cluster stores and runs
-options with EMIT CHANGES: --seconds N, --rows N, --every N, --plot X,Y[,Y...], --kind bar"""
+options with EMIT CHANGES: --seconds N, --rows N, --every N
+plots: --plot X,Y[,Y...], --by COLUMN[,COLUMN...], --kind line|bar|scatter"""
+_LIVE_OPTIONS = ("seconds", "rows", "every")
+_PLOT_OPTIONS = ("plot", "by", "kind")
 
 
 @magics_class  # type: ignore[misc,unused-ignore]
@@ -63,6 +68,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         self._notebook = shell
         #: None: the only broker of this process, else as for the command.
         self._at: Optional[Bootstrap] = None
+        #: Its address or absolute directory.
+        self._address: Optional[str] = None
         #: The broker that was opened for the cells.
         self._lent: Optional[Broker] = None
         #: What the cells have declared since they connected.
@@ -75,14 +82,16 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         try:
             if cell is not None and line == "--server":
                 with QueryClient(self._at) as queries:
-                    result = queries.execute(cell, params=self._parameters(cell))
+                    result = queries._execute(cell, self._parameters(cell), 30, is_repeatable=True)
                 return print(result) if isinstance(result, str) else result
             if cell is not None:
                 return self._ask(cell, line.split())
             if _QUESTION.match(line):
                 return self._ask(line, [])
             if line:
+                address, declared = self._address, self._declared
                 self._connect(line)
+                self._declared = declared if self._address == address else None
             return Cluster(nearest_cluster() if self._at is None else self._at, PATIENCE_S)
         except (KafkaException, ValueError, TypeError, ImportError, OSError, RuntimeError) as e:
             raise UsageError(_words(e, cell or line)) from None
@@ -100,12 +109,17 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     def _mean(self, at: Optional[Bootstrap]) -> None:
         """Calls of this notebook that name no cluster mean this one too."""
         self._at = _broker._said = at
+        self._address = at._directory if isinstance(at, Broker) else at
         self._declared = None
 
     def _connect(self, where: str) -> None:
         given = self._notebook.user_ns.get(where)
+        if isinstance(given, Cluster):
+            where = given.bootstrap_servers
+            given = given.broker
         if isinstance(given, Broker):
-            self.close()
+            if given is not self._lent:
+                self.close()
             self._mean(given)
             return
         if _ADDRESS.fullmatch(where):
@@ -141,23 +155,32 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         session = Session(cluster, variable=self._variable, logs=False, declared=self._declared)
         script = _Script(text, encode(self._parameters(text)))
         answer: Optional[QueryResult]
+        picture = _plot(given)
         if script.is_continuous():
-            screen: Any = _Table()
-            if "plot" in given:
-                x, *y = given["plot"].split(",")
-                screen = _Picture(x, y or None, given.get("kind"), None)
             rows = None if "rows" not in given else int(given["rows"])
             seconds = None if "seconds" not in given else float(given["seconds"])
             every = float(given.get("every", 0.5))
-            answer = follow(Rows(script, session), screen, seconds, rows, every)
-        elif given:
-            raise ValueError(f"--{next(iter(given))} needs a continuous query: add EMIT CHANGES")
+            answer = follow(Rows(script, session), picture or _Table(), seconds, rows, every)
+        elif live := [option for option in given if option in _LIVE_OPTIONS]:
+            raise ValueError(f"--{live[0]} needs a continuous query: add EMIT CHANGES")
         else:
-            answer = _run(script, session)
+            answer = self._run(text, script, session)
+            if picture is not None and answer is not None:
+                answer = plot_once(answer, picture)
         self._declared = session.declared
         if name is not None:
             self._notebook.user_ns[name] = answer
         return answer
+
+    def _run(self, text: str, script: _Script, session: Session) -> Optional[QueryResult]:
+        try:
+            return _run(script, session)
+        except (KafkaException, ValueError):
+            # Only a query resolves the notebook's variables.
+            described = _DESCRIBE.fullmatch(text)
+            if described is None or self._variable(described[1]) is None:
+                raise
+            return _run(_Script(f'DESCRIBE SELECT * FROM "{described[1]}"', "null"), session)
 
     def _parameters(self, text: str) -> Dict[str, Any]:
         """The variables that a cell's `$name` placeholders stand for."""
@@ -183,7 +206,7 @@ def _options(words: List[str]) -> Any:
     rest = iter(words)
     for word in rest:
         option, _, value = word.removeprefix("--").partition("=")
-        if word.startswith("--") and option in ("seconds", "rows", "every", "plot", "kind"):
+        if word.startswith("--") and option in _LIVE_OPTIONS + _PLOT_OPTIONS:
             value = value or next(rest, "")
             try:
                 if option in ("seconds", "every") and float(value) <= 0:
@@ -200,6 +223,16 @@ def _options(words: List[str]) -> Any:
         else:
             raise ValueError(f"unknown %%wellhead argument {word!r}\n{USAGE}")
     return name, given
+
+
+def _plot(options: Dict[str, str]) -> Optional[Plot]:
+    if "plot" not in options:
+        if "by" in options:
+            raise ValueError("--by needs --plot X,Y")
+        return None
+    x, *y = options["plot"].split(",")
+    by = options["by"].split(",") if "by" in options else None
+    return Plot(x, y, by, options.get("kind"), None)
 
 
 def _run(script: _Script, session: Session) -> Optional[QueryResult]:

@@ -11,6 +11,7 @@ import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-igno
 
 from .._broker import Bootstrap, Broker
 from .._clients import Consumer, Producer
+from .._console import Console
 from .._topic_table import TopicTable
 from .._wellhead import Batch, KafkaException, TopicPartition
 from ..admin import AdminClient, OffsetSpec
@@ -38,13 +39,24 @@ def _topics(admin: AdminClient, patience: float) -> List[Tuple[str, int, int]]:
 
 
 class Cluster:
-    """What there is at an address. It is looked at when it is made."""
+    """The value of `%wellhead`: the connection, displayed as its topics at that time."""
 
     def __init__(self, at: Bootstrap, patience: float = PATIENCE_S) -> None:
         address = at if isinstance(at, str) else at.bootstrap_servers
+        #: For the configuration of clients and applications.
+        self.bootstrap_servers = address
+        #: The embedded broker, or None for a cluster at an address.
+        self.broker = at if isinstance(at, Broker) else None
         with AdminClient({"bootstrap.servers": address}) as admin:
             self._rows = _topics(admin, patience)
         self._title = f"a broker on {at.data}" if isinstance(at, Broker) else f"the cluster at {at}"
+
+    def console(self, *args: Any, **options: Any) -> Console:
+        """Starts the web console of the embedded broker. See `Broker.console`."""
+        if self.broker is None:
+            command = f"wellhead -b {self.bootstrap_servers} console"
+            raise ValueError(f"this notebook has no embedded broker: run `{command}`")
+        return self.broker.console(*args, **options)
 
     def _foot(self) -> List[str]:
         n = len(self._rows)

@@ -181,11 +181,12 @@ class Frame:
 
 
 def _cell(v: Any) -> str:
-    """A value with all its digits."""
+    """A value with all its digits. A timestamp is in UTC, as SQL computes with it."""
     if v is None:
         return ""
     if isinstance(v, _dt.datetime):
-        return v.strftime("%Y-%m-%d %H:%M:%S") + (f".{v.microsecond // 1000:03}" if v.microsecond else "")
+        utc = v.astimezone(_dt.timezone.utc) if v.utcoffset() else v
+        return utc.strftime("%Y-%m-%d %H:%M:%S") + (f".{v.microsecond // 1000:03}" if v.microsecond else "")
     if isinstance(v, float):
         text = repr(v)
         return text[:-2] if text.endswith(".0") else text

@@ -4,9 +4,13 @@ import sys
 import threading
 import time
 from typing import Any, Callable, Optional, TextIO
+from weakref import WeakValueDictionary
 
 from .._wellhead import KafkaException
 from ._frame import Frame
+
+#: The view that refreshes each table in the background.
+_refreshing: "WeakValueDictionary[Callable[[], Frame], LiveView]" = WeakValueDictionary()
 
 
 class LiveView:
@@ -39,18 +43,19 @@ class LiveView:
             self.start()
 
     def start(self) -> "LiveView":
-        """Displays the view and refreshes it in the background.
+        """Displays the view and refreshes it in the background, instead of the table's last view.
 
         Raises RuntimeError outside a notebook.
         """
         display = _notebook()
         if display is None:
             raise RuntimeError("start() needs a notebook: use show() to print the table")
-        if self._thread is None or not self._thread.is_alive():
-            self._stopping.clear()
-            self._handle = display(_Html(self._repr_html_()), display_id=True)
-            self._thread = threading.Thread(target=self._follow, name="wellhead-live", daemon=True)
-            self._thread.start()
+        _refreshing.get(self._frame, self).stop()
+        _refreshing[self._frame] = self
+        self._stopping.clear()
+        self._handle = display(_Html(self._repr_html_()), display_id=True)
+        self._thread = threading.Thread(target=self._follow, name="wellhead-live", daemon=True)
+        self._thread.start()
         return self
 
     def stop(self) -> None:

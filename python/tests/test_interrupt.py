@@ -1,0 +1,52 @@
+"""Ctrl-C stops the work. Each join here would take hours, and occupies DataFusion's threads."""
+
+
+def test_joins_and_scans(python, tmp_path):
+    ran = python(
+        """
+        import _thread, signal, sys, threading, pyarrow as pa, wellhead
+        from wellhead import _executor, _topic_table
+
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        call, armed = _executor._call, threading.Lock()
+
+        def interrupting(*args):
+            if armed.acquire(blocking=False):
+                _thread.interrupt_main()
+            return call(*args)
+
+        def assert_interrupted(work):
+            try:
+                work()
+            except KeyboardInterrupt:
+                return
+            raise AssertionError("the work finished")
+
+        _executor._call = interrupting
+        numbers = pa.table({"n": range(1_000_000), "k": pa.repeat(1, 1_000_000)})
+        for on in ["true", "a.k = b.k", "a.n < b.k AND b.n < a.k", "a.k = b.k AND a.n < b.k"]:
+            armed = threading.Lock()
+            joined = wellhead.sql(f"SELECT a.n FROM t a JOIN t b ON {on} ORDER BY b.n, a.n LIMIT 1",
+                                  t=numbers)
+            assert_interrupted(joined.select("n").collect if on == "true" else joined.to_pylist)
+
+        armed = threading.Lock()
+        small = wellhead.sql("SELECT count(*) AS c FROM t a JOIN t b USING (n)", t=numbers[:9])
+        assert_interrupted(small.to_pylist)
+        assert small.to_pylist() == [{"c": 9}]
+
+        with wellhead.Broker(sys.argv[1]) as broker:
+            wellhead.load(numbers[:9], "t", key="n")
+            for latest in (False, True):
+                token = _topic_table._Cancellation()
+                stream = wellhead.table("t", latest=latest)._scan(None, token)
+                token.cancel()
+                try:
+                    pa.RecordBatchReader._import_from_c_capsule(stream).read_all()
+                except pa.ArrowException as e:
+                    print(e)
+        assert signal.set_wakeup_fd(-1) == -1
+        """,
+        tmp_path / "data",
+    )
+    assert ran.returncode == 0 and ran.stdout.count("was cancelled") == 2, ran.stderr

@@ -1,0 +1,130 @@
+"""Loading into a topic that has records."""
+
+import io
+import sys
+
+import pyarrow as pa
+import pytest
+
+import wellhead
+
+
+def rows(broker, name):
+    found = wellhead.sql(f'SELECT * FROM "{name}"', bootstrap=broker).to_pylist()
+    return sorted(tuple(row.values()) for row in found)
+
+
+def failing_rows(error):
+    yield {"s": "x"}
+    raise error
+
+
+def failing_table():
+    """Fails after many of its rows were sent."""
+    batch = pa.record_batch({"s": ["x"] * 20_000})
+
+    def batches():
+        yield batch
+        raise OSError("the disk is gone")
+
+    return pa.RecordBatchReader.from_batches(batch.schema, batches())
+
+
+def test_a_failed_replacement_changes_nothing(broker, topic, tmp_path):
+    path = tmp_path / "old.csv"
+    path.write_text("n\n1\n2\n")
+    wellhead.load(path, topic, broker, partitions=2)
+    for source, types, error, text in [
+        (failing_table(), None, ValueError, f"(?s)the disk is gone.*{topic} is unchanged"),
+        (failing_rows(OSError("gone")), None, ValueError, "gone"),
+        (failing_rows(KeyboardInterrupt()), None, KeyboardInterrupt, None),
+        (io.StringIO("s,t\nx,1\ny,2\n"), {"s": int}, ValueError, "line 2.*is unchanged"),
+        ([{"s": "x"}, {"s": "x" * 2_000_000}], None, ValueError, "line 2.*is unchanged"),
+    ]:
+        with pytest.raises(error, match=text):
+            wellhead.load(source, topic, broker, replace=True, types=types)
+        assert rows(broker, topic) == [(1,), (2,)]
+    with pytest.warns(UserWarning, match="already loaded"):
+        wellhead.load(path, topic, broker)
+
+
+def test_checkpoints_count_only_committed_rows(broker, topic, tmp_path):
+    path, broken = tmp_path / "new.csv", tmp_path / "cut.parquet"
+    path.write_text("n\n1\n2\n")
+    broken.write_bytes(b"PAR1")
+    wellhead.load([{"n": 0}], topic, broker)
+    # This load stores an incomplete checkpoint, and then cannot send.
+    with pytest.raises(wellhead.KafkaException, match="0 rows were loaded"):
+        wellhead.load(path, topic, broker, transactional_id="never-initialized")
+    with pytest.raises(ValueError, match="cut.parquet"):
+        wellhead.load([path, broken], topic, broker, replace=True)
+    assert wellhead.load(path, topic, broker).rows == 2
+    wellhead.load(path, topic, broker, replace=True)
+    path.write_text("n\n1\n2\n3\n")
+    assert wellhead.load(path, topic, broker).rows == 1
+    assert rows(broker, topic) == [(1,), (2,), (3,)]
+
+
+def test_a_replacement_fences_one_that_crashed(broker, topic):
+    wellhead.load([{"n": 1}], topic, broker)
+    servers = {"bootstrap.servers": broker.bootstrap_servers}
+    crashed = wellhead.Producer({**servers, "transactional.id": f"wellhead-load-{topic}"})
+    crashed.init_transactions(30)
+    crashed.begin_transaction()
+    crashed.produce(topic, '{"n":2}')
+    assert crashed.flush(30) == 0
+    wellhead.load([{"n": 3}], topic, broker, replace=True)
+    assert rows(broker, topic) == [(3,)]
+
+
+def test_a_replacement_without_a_transaction(broker, topic):
+    too_long = {"transaction.timeout.ms": 1_000_000}
+    wellhead.load([{"s": "old"}], topic, broker)
+    with pytest.raises(ValueError, match="may have both earlier and new records"):
+        wellhead.load(failing_table(), topic, broker, too_long, replace=True)
+    assert ("old",) in rows(broker, topic)
+    wellhead.load([{"s": "new"}], topic, broker, too_long, replace=True)
+    assert rows(broker, topic) == [("new",)]
+
+
+def test_stored_queries_follow_a_replacement(tmp_path):
+    def replace(**values):
+        source = [{"k": k, "n": n} for k, n in values.items()]
+        return wellhead.load(source, "sales", broker, replace=True).notices
+
+    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+        replace(a=1, b=2)
+        queries.execute("""
+            CREATE TABLE totals AS SELECT k, sum(n) AS n FROM sales GROUP BY k;
+            CREATE STREAM large AS SELECT k FROM sales WHERE n > 1;
+            CREATE TABLE counts AS SELECT k, count(*) AS n FROM large GROUP BY k""")
+        queries.catch_up()
+        assert "totals" in replace(c=1.5)[0]
+    with wellhead.Broker(tmp_path) as broker:
+        assert rows(broker, "totals") == [("c", 1.5)]
+        assert rows(broker, "counts") == [("c", 1)]
+        config = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "reader"}
+        with wellhead.Consumer(config) as consumer:
+            consumer.commit(offsets=[wellhead.TopicPartition("large", 0, 0)], asynchronous=False)
+        with pytest.raises(ValueError, match=r"cannot replace .* read large \(reader\)"):
+            replace(d=4)
+        assert rows(broker, "sales") == [("c", 1.5)]
+
+
+def test_a_replacement_names_the_groups_that_read_the_topic(broker, topic, consumer, group):
+    wellhead.load([{"n": 1}], topic, broker)
+    consumer().commit(offsets=[wellhead.TopicPartition(topic, 0, 1)], asynchronous=False)
+    (notice,) = wellhead.load([{"n": 1}], topic, broker, replace=True).notices
+    assert group in notice and "reset()" in notice
+
+
+def test_an_append_is_not_silent(broker, topic, caplog, monkeypatch):
+    def warns(**options):
+        caplog.clear()
+        wellhead.load([{"n": 1}], topic, broker, **options)
+        return "already had records" in caplog.text
+
+    monkeypatch.delattr(sys, "ps1", raising=False)
+    assert [warns(), warns(), warns()] == [False, True, False]
+    monkeypatch.setattr(sys, "ps1", "", raising=False)
+    assert [warns(), warns(again=True), warns(replace=True)] == [True, False, False]
