@@ -31,7 +31,7 @@ def main():
     notebook = execute(sys.argv[1])
     if len(sys.argv) > 2:
         nbformat.write(notebook, sys.argv[2])
-    print("\n".join(printed(notebook)[1:]))
+    print("\n".join(printed(notebook)))
 
 
 if __name__ == "__main__":

@@ -1,14 +1,14 @@
-"""The notebooks of the examples: every cell runs from an empty folder with what the package brings,
-pictures and live tables are there, and in the repository they have no outputs."""
+"""The example notebook, in a real kernel. Its last cells compare its results with pandas."""
 
 import importlib.util
-import shutil
+import os
 from pathlib import Path
 
 import nbformat
 import pytest
 
 NOTEBOOKS = Path(__file__).parents[2] / "examples" / "notebooks"
+DATA = Path(os.environ.get("WELLHEAD_DATA", NOTEBOOKS.parents[1] / "build" / "flights"))
 
 
 @pytest.fixture(scope="module")
@@ -28,14 +28,25 @@ def test_no_outputs_are_kept(path):
         assert empty, f"{path.name}: run it and clear its outputs"
 
 
-def test_flights(execute, tmp_path):
-    notebook = execute.execute(shutil.copy(NOTEBOOKS / "flights.ipynb", tmp_path))
+def displayed(cell, kind):
+    return [output.data[kind] for output in cell.outputs if kind in output.get("data", {})]
+
+
+def test_flights_with_each_cell_twice(execute, tmp_path, monkeypatch):
+    monkeypatch.setenv("WELLHEAD_DATA", str(DATA.resolve()))
+    notebook = nbformat.read(NOTEBOOKS / "flights.ipynb", as_version=4)
+    sources = [cell.source for cell in notebook.cells if cell.cell_type == "code"] + ["late"]
+    notebook.cells = [nbformat.v4.new_code_cell(text) for text in sources for _ in range(2)]
+    nbformat.write(notebook, tmp_path / "flights.ipynb")
+    notebook = execute.execute(tmp_path / "flights.ipynb")
     assert [p.name for p in tmp_path.iterdir()] == ["flights.ipynb"], "nothing is left behind"
-    assert execute.printed(notebook)[-1].endswith("hours: as pandas says")
-    outputs = [o for c in notebook.cells if c.cell_type == "code" for o in c.outputs]
-    shown = [o.get("data", {}) for o in outputs]
-    assert sum("image/png" in data for data in shown) == 2
-    # The live table was followed, and its last state stays: once, and with every airline.
-    tables = [data.get("text/html", "") for data in shown]
-    live = [t for t in tables if "<th>departures</th><th>delay</th></tr>" in t]
-    assert len(live) == 1 and "<td>AL</td>" in live[0] and "4 rows" in live[0]
+    assert execute.printed(notebook).count("12,067 flights: all results match pandas") == 2
+    for first, second in zip(notebook.cells[::2], notebook.cells[1::2]):
+        assert len(displayed(first, "image/png")) == ("--plot" in first.source)
+        assert len(displayed(second, "image/png")) == ("--plot" in first.source)
+        if first.source.startswith("%%wellhead"):
+            assert displayed(first, "text/html") == displayed(second, "text/html")
+        # A live result is displayed once in its own cell, and again as the value of another.
+        if first.source.startswith(("%%wellhead late", "late")):
+            (table,) = displayed(second, "text/html")
+            assert "5 rows; times in UTC" in table
