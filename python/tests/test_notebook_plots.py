@@ -4,6 +4,8 @@ import pyarrow as pa
 import pytest
 from matplotlib.figure import Figure
 
+from wellhead import load
+from wellhead.notebook import plot
 from wellhead.notebook._plot import draw
 from wellhead.notebook._series import chart
 
@@ -50,3 +52,13 @@ def test_omitted_series_and_wrong_columns_are_named():
         drawn(GRID, by=["h"])
     with pytest.raises(ValueError, match="g is not numeric"):
         drawn(GRID, y=["g"])
+
+
+def test_async_callbacks_are_refused():
+    async def callback(*_):
+        pass
+
+    with pytest.raises(TypeError, match="draw.*plain function"):
+        plot("orders", draw=callback)
+    with pytest.raises(TypeError, match="progress.*plain function"):
+        load([], dry_run=True, progress=callback)

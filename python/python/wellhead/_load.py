@@ -14,6 +14,7 @@ from dataclasses import asdict, is_dataclass
 from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
+from ._callbacks import synchronous
 from ._conf import _text
 from ._deprecated import RenamedAttribute
 from ._frames import with_index_columns
@@ -144,6 +145,7 @@ def load(
     `types` and the arguments after it override inference, as in `types={"zip": str}`, `dates="dmy"`
     or `decimal=","`. `config` and any other keywords are client properties.
     """
+    progress = synchronous(progress, "progress", "use a plain function")
     options = [
         (name, _text(value))
         for name, value in {

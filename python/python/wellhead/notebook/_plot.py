@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from .._callbacks import synchronous
 from .._progress import Line, notebook_display
 from ._answer import QueryResult
 from ._series import Chart, chart, label
@@ -30,6 +31,7 @@ class Plot:
         kind: str | None,
         draw: Callable[[Any, QueryResult], Any] | None,
     ) -> None:
+        self._draw = synchronous(draw, "draw", "use a plain function")
         display = notebook_display()
         if display is None:
             raise RuntimeError("a live plot needs a notebook")
@@ -44,7 +46,6 @@ class Plot:
         self._display: Callable[..., Any] = display
         self._handles: dict[str, Any] = {}
         self._options = (x, _names(y), _names(by), kind)
-        self._draw = draw
 
     def show(self, result: QueryResult) -> None:
         from IPython.display import Image  # type: ignore[import-not-found,unused-ignore]
