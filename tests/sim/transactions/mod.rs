@@ -73,6 +73,8 @@ pub struct Options {
     pub reassignments: bool,
     pub lost_indexes: bool,
     pub share_group: bool,
+    /// The share group is a job queue.
+    pub is_queue: bool,
 }
 
 impl Options {
@@ -104,6 +106,7 @@ impl Options {
             reassignments: rng.below(2) == 0,
             lost_indexes: rng.below(2) == 0,
             share_group: seed % 3 == 1,
+            is_queue: seed % 9 == 7,
         }
     }
 }

@@ -1,5 +1,5 @@
 //! A `read_committed` share group on the `fsync` topic, with a dead-letter topic. Its members
-//! accept, release and reject records, hang, and disconnect.
+//! accept, release and reject records, hang, and disconnect. In some seeds it is a queue.
 
 use super::client::Client;
 use super::{Checked, DEAD_LETTERS, FSYNC, admin, requests};
@@ -20,7 +20,7 @@ const REJECT: i8 = 3;
 pub async fn run(client: Rc<Client>) -> Checked {
     admin::create_topic(&client, DEAD_LETTERS, 1 << 20).await?;
     while client
-        .call(client.any_slot(), configure())
+        .call(client.any_slot(), configure(client.options.is_queue))
         .await?
         .is_none_or(|r| r.responses[0].error_code != 0)
     {
@@ -75,6 +75,7 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
             group_id: Some(GROUP.into()),
             member_id: Some(member.to_string()),
             share_session_epoch,
+            queue_protocol: client.options.is_queue && member % 4 > 0,
             max_wait_ms: client.pick(&[20, 200]),
             max_records: client.pick(&[1, 5, 100]),
             share_acquire_mode: client.pick(&[0, 1]),
@@ -95,6 +96,9 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
         ));
         {
             let queue = &mut client.history.borrow_mut().queue;
+            for lost in &data.lost_records {
+                decided.retain(|d| !(lost.first_offset..=lost.last_offset).contains(&d.0));
+            }
             for (offset, _) in decided.drain(..).filter(|d| d.1 != RELEASE && codes[0].is_ok()) {
                 client.mark("share acknowledgements confirmed");
                 if queue.confirmed.insert(offset, client.tick()).is_some() {
@@ -118,9 +122,10 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
     Ok(())
 }
 
-fn configure() -> (i16, AlterConfigsRequest) {
+fn configure(is_queue: bool) -> (i16, AlterConfigsRequest) {
     use alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let configs = [
+        ("wellhead.queue.topics", if is_queue { FSYNC.0 } else { "" }),
         ("share.auto.offset.reset", "earliest"),
         ("share.isolation.level", "read_committed"),
         ("share.record.lock.duration.ms", "1000"),

@@ -164,7 +164,9 @@ impl World {
             ensure!(record.confirmed_in.is_none_or(|e| e > pool.epoch), "S-ONCE {offset}");
             ensure!(record.due_wall_ms <= self.wall_ms_max, "S-EARLY {offset}");
         }
-        if fetch.records_left > 0 && machine.next_fetch_offset(fetch.suspects).is_some() {
+        let stats = machine.stats(self.end());
+        let locks = (stats.in_flight + stats.dead_letter_pending) as usize;
+        if fetch.records_left > 0 && locks < self.settings.share.record_locks_max {
             let is_ready = |r: &&Record| !r.is_marker && r.due_wall_ms <= self.now.wall_ms;
             let mut ready = self.log[self.log_start as usize..].iter().filter(is_ready);
             ensure!(ready.all(|record| record.history.was_acquired), "Q-READY");
