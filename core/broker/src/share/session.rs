@@ -5,14 +5,17 @@ use super::ShareLeader;
 use crate::task::waiters::Waiters;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_state::share::{SharePartitionKey, WriteTicket};
 
 /// The epoch of a request that closes its session.
 pub(crate) const FINAL_EPOCH: i32 = -1;
+const TURN_FETCHES_MAX: u8 = 16;
 
 pub(crate) type PartitionId = (TopicId, i32);
+type PartitionRange = (Bound<PartitionId>, Bound<PartitionId>);
 /// The group id and the member id.
 type SessionKey = (Arc<str>, Arc<str>);
 
@@ -31,8 +34,9 @@ pub(crate) struct SessionState {
     /// Of the latest request, which alone may acquire records.
     pub epoch: i32,
     pub partitions: BTreeMap<PartitionId, SessionPartition>,
-    /// The next fetch starts after this partition, so that none starves.
     pub last_served: PartitionId,
+    /// How many fetches in a row have started at `last_served`.
+    repeats: u8,
 }
 
 #[derive(Default)]
@@ -56,6 +60,20 @@ impl ShareSession {
     fn end(&self) {
         self.state.lock().epoch = FINAL_EPOCH;
         self.waiters.wake();
+    }
+}
+
+impl SessionState {
+    /// The partitions in the order of the next fetch. They take turns, so that none starves. A
+    /// fetch that `prefers_same` may extend the current turn.
+    pub fn fetch_order(&mut self, prefers_same: bool) -> [PartitionRange; 2] {
+        let pivot = self.last_served;
+        if prefers_same && self.repeats + 1 < TURN_FETCHES_MAX {
+            self.repeats += 1;
+            return [(Included(pivot), Unbounded), (Unbounded, Excluded(pivot))];
+        }
+        self.repeats = 0;
+        [(Excluded(pivot), Unbounded), (Unbounded, Included(pivot))]
     }
 }
 

@@ -11,7 +11,6 @@ use crate::share::{FINAL_EPOCH, PartitionId, SessionPartition, ShareFetch, Share
 use crate::task::waiters::Wait;
 use std::collections::BTreeMap;
 use std::mem::take;
-use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -197,8 +196,10 @@ impl PendingFetch {
         }
         let acquires = self.wants_bytes
             && (self.min_bytes <= 1 || self.has_min_bytes(&mut state.partitions, wait));
-        let (mut has_new_error, pivot) = (false, state.last_served);
-        for ids in [(Excluded(pivot), Unbounded), (Unbounded, Included(pivot))] {
+        // New locks share the write of the acknowledgements only within one partition.
+        let prefers_same = self.request.uses_queue_protocol() && self.request.has_writes();
+        let mut has_new_error = false;
+        for ids in state.fetch_order(prefers_same) {
             for (&id, entry) in state.partitions.range_mut(ids) {
                 if self.fetch.is_full() && entry.leader.is_some() {
                     continue;

@@ -65,6 +65,27 @@ fn a_suspect_passes_a_waiting_fetch_that_skips_it() {
 }
 
 #[test]
+fn a_partition_keeps_its_turn_while_its_jobs_are_acknowledged_but_not_for_ever() {
+    let (_node, mut c, mut a) = queue(&[], &[EARLIEST, QUEUE]);
+    let mut fetch = |partition_index, acks: &[_]| {
+        let mut request = ShareFetchRequest { queue_protocol: true, ..a.request(1, acks) };
+        request.topics[0].partitions[0].partition_index = partition_index;
+        let all = a.client.call(2, &request).responses.remove(0).partitions;
+        all.iter().find_map(|p| Some((p.partition_index, p.acquired_records.first()?.first_offset)))
+    };
+    for partition in 0..2 {
+        c.produce("t", partition, &["v"]);
+        assert_eq!(fetch(partition, &[]), Some((partition, 0)));
+    }
+    c.produce("t", 0, &["v"]);
+    c.produce("t", 1, &["v"; 20]);
+    for offset in 0..15 {
+        assert_eq!(fetch(1, &[(offset, offset, ACCEPT)]), Some((1, offset + 1)));
+    }
+    assert_eq!(fetch(1, &[(15, 15, ACCEPT)]), Some((0, 1)));
+}
+
+#[test]
 fn a_plain_share_group_ignores_the_queue_protocol() {
     let (_node, mut c, mut a) = queue(&[], &[EARLIEST]);
     c.produce("t", 0, &["v"]);
