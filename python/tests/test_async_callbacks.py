@@ -116,6 +116,7 @@ def test_blocking_clients_refuse(config: Any, producer: Any, consumer: Any, topi
         (partial(producer.produce, topic), "callback on_delivery"),
         (partial(producer.produce_batch, topic, [{}]), "callback on_delivery"),
         (lambda **own: producer.produce_batch(topic, [{}, own]), "callback on_delivery"),
+        (partial(wellhead.load, [], dry_run=True), "progress"),
         (subscribe, "on_assign on_revoke on_lost"),
         (partial(wellhead.Producer, config), "on_delivery error_cb stats_cb throttle_cb"),
         (partial(wellhead.Consumer, config), "on_commit error_cb stats_cb throttle_cb"),

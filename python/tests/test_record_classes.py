@@ -67,6 +67,14 @@ def test_pydantic_json_is_read_back(broker: Any, topic: str) -> None:
     assert Model(**row, lines=VALUES["lines"]) == Model(**VALUES)
 
 
+@pytest.mark.parametrize("cls", CLASSES)
+def test_load(cls: Any, broker: Any, topic: str) -> None:
+    wellhead.load([cls(**VALUES)], topic, types=cls, bootstrap=broker, strict=True)
+    (row,) = pyarrow.table(wellhead.table(topic, bootstrap=broker)).to_pylist()
+    assert row.pop("lines")[0]["sku"] == str(ID)
+    assert {**row, "lines": ROW["lines"]} == ROW and isinstance(row["price"], Decimal)
+
+
 def test_annotations() -> None:
     class Node(pydantic.BaseModel):
         user_id: int = pydantic.Field(alias="userId")

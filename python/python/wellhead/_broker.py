@@ -130,6 +130,7 @@ class Broker:
 
     @property
     def listen_addresses(self) -> List[str]:
+        """The addresses of the broker's TCP listeners."""
         return self._broker.listen_addrs()
 
     @property
@@ -165,6 +166,7 @@ class Broker:
 
     @property
     def closed(self) -> bool:
+        """Whether the broker has been closed."""
         return self._broker.closed()
 
     def close(self) -> None:

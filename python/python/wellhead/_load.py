@@ -10,7 +10,6 @@ import sys
 import warnings
 from collections.abc import Sized
 from contextlib import nullcontext
-from dataclasses import asdict, is_dataclass
 from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
@@ -19,6 +18,7 @@ from ._conf import _text
 from ._deprecated import RenamedAttribute
 from ._frames import with_index_columns
 from ._progress import Counter, running
+from ._record_classes import is_record_class, to_builtin
 from ._wellhead import _load
 
 Path = Union[str, "os.PathLike[str]"]
@@ -103,7 +103,7 @@ def load(
     strict: bool = False,
     dry_run: bool = False,
     progress: Optional[Callable[[str, int, int, Optional[int]], Any]] = None,
-    types: Optional[Mapping[str, Any]] = None,
+    types: Union[None, Mapping[str, Any], type] = None,
     names: Optional[Sequence[str]] = None,
     file_format: Optional[str] = None,
     encoding: Optional[str] = None,
@@ -146,6 +146,10 @@ def load(
     or `decimal=","`. `config` and any other keywords are client properties.
     """
     progress = synchronous(progress, "progress", "use a plain function")
+    if isinstance(types, type):
+        from .streams._types import columns_of
+
+        types = columns_of(types)
     options = [
         (name, _text(value))
         for name, value in {
@@ -254,8 +258,8 @@ def _row(row: Any) -> Dict[str, Any]:
         return dict(row._asdict())
     if hasattr(row, "keys"):
         return {name: row[name] for name in row.keys()}  # noqa: SIM118 - it is no dict
-    if is_dataclass(row) and not isinstance(row, type):
-        return asdict(row)
+    if is_record_class(type(row)):
+        return dict(to_builtin(row))
     names = getattr(getattr(row, "dtype", None), "names", None)
     if names:  # of numpy's tables
         return {name: row[name] for name in names}
@@ -304,7 +308,7 @@ def _json(value: Any) -> Any:
         return None if value != value else str(value)
     if hasattr(value, "tolist"):  # numpy's numbers and arrays
         return value.tolist()
-    return str(value)
+    return str(value) if (builtin := to_builtin(value)) is value else builtin
 
 
 def _topic(name: str) -> Optional[str]:
