@@ -1,5 +1,5 @@
-//! The tables that merge several partitions of their source: global ones, and those that SQL
-//! repartitions. Their `KeyVersions` are empty after a restart. That matters only to a record that
+//! The tables that merge several partitions of their source: global ones, and repartitioned
+//! ones. Their `KeyVersions` are empty after a restart. That matters only to a record that
 //! is no newer than the table, so the caller reads the source again when the first one arrives.
 
 use super::io::SourceReader;
@@ -34,7 +34,7 @@ impl MergedTable {
         let input = node.inputs.first().filter(|_| node.kind == NodeKind::Materialize)?.node;
         let (source, tasks) = if node.shape == Kind::Global {
             (input, 1)
-        } else if is_repartition(plan, input) && plan.rules(materialized) == Rules::Standard {
+        } else if is_repartition(plan, input) {
             (plan.nodes[input].inputs[0].node, shared.partitions[node.subtopology])
         } else {
             return None;
@@ -132,7 +132,8 @@ impl Engine {
         let (_limits, mut max_timestamp_ms) = (shared.apply_limits(), -1);
         let mut reader = SourceReader::new(source, &shared.plan.nodes[node].schema)?
             .with_dates(shared.plan.date_columns(node));
-        reader.skips_keyless = !source.is_single_row();
+        reader.skips_keyless =
+            !source.is_single_row() && shared.plan.rules(node) == Rules::Standard;
         reader.policy = shared.rejections.policy.clone();
         read(&mut |partition, input| {
             max_timestamp_ms = input.times.iter().copied().fold(max_timestamp_ms, i64::max);

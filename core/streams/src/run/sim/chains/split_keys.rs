@@ -1,6 +1,8 @@
 //! A table's key that is in several partitions has the row that a one-off query finds.
 
 use super::*;
+use crate::build::{Builder, Source, To};
+use crate::types::Type;
 
 fn latest_rows(input: &Input) -> Vec<String> {
     let last: BTreeMap<_, _> = input.iter().map(|(tp, r)| ((&r.key, tp.partition), r)).collect();
@@ -16,7 +18,7 @@ fn latest_rows(input: &Input) -> Vec<String> {
 
 #[test]
 fn the_latest_record_wins_in_a_backlog_live_and_after_restarts() {
-    each_seed(8, |seed| {
+    each_seed(10, |seed| {
         let time = ["", ", timestamp = 'v'"][seed as usize / 2 % 2];
         let sql = format!(
             "CREATE TABLE u (k string KEY, g string, v timestamp) WITH (topic = 'other' {time});
@@ -25,6 +27,14 @@ fn the_latest_record_wins_in_a_backlog_live_and_after_restarts() {
         let state_max_bytes = (cfg!(feature = "spill") && seed % 8 == 6).then_some(4000);
         let kind = Scenario { state_max_bytes, ..scenario(1 + seed as usize % 2, ALL) };
         let (chain, mut input) = (Chain::new(seed, &[&sql], kind), Input::new());
+        if seed % 10 >= 8 {
+            let source = Source::json("other", &[("g", Type::String), ("v", Type::Int)]);
+            let builder = Builder::new();
+            builder
+                .table(source.key("k", Type::String))
+                .to(To::from("out").columns(&["k", "g", "v"]));
+            chain.links[0].edit(&builder);
+        }
         let below = |n| chain.world.below(n);
         for phase in 0..4 {
             // The second phase is newer than the first, so it needs no earlier versions.
