@@ -2,6 +2,7 @@
 //! sources, and what it promises to the readers of its sinks. `run::upstream` carries both.
 
 use super::clock_skew::record_timestamp;
+use super::disorder::ColumnDisorder;
 use super::hold_plan::{TimeInputs, output_watermark};
 use super::holds::NO_HOLD;
 use super::inbox::NEVER;
@@ -101,6 +102,7 @@ pub(super) struct SourceState {
     pub peer_live_ms: Option<i64>,
     /// Of a global table, by partition.
     pub next_offsets: BTreeMap<i32, i64>,
+    pub column_disorder: ColumnDisorder,
     skews_ms: [Option<i64>; 2],
     skew_period: i64,
 }
@@ -136,6 +138,7 @@ impl SourceState {
             next_offsets: BTreeMap::new(),
             skews_ms: [(!has_time_column).then_some(0); 2],
             skew_period: 0,
+            column_disorder: ColumnDisorder::default(),
         }
     }
 
@@ -155,14 +158,22 @@ impl SourceState {
 
     /// Writers promise record timestamps, but the source may take its time from another column.
     pub fn measure_skew(&mut self, rows: &Chunk, input: &InputBatch<'_>, now_ms: i64) {
-        let skew_ms = if rows.len() == input.len() {
-            rows.times.iter().zip(input.times).map(|(time, of)| time.saturating_sub(*of)).min()
+        let widen = |(min, max): (i64, i64), skew: i64| (min.min(skew), max.max(skew));
+        let empty = (i64::MAX, i64::MIN);
+        let (skew_ms, max_ms) = if !rows.is_empty() && rows.times[..] == *input.times {
+            (0, 0)
+        } else if rows.len() == input.len() {
+            let pairs = rows.times.iter().zip(input.times);
+            pairs.map(|(time, of)| time.saturating_sub(*of)).fold(empty, widen)
         } else {
             let skew =
                 |i: usize| Some(rows.times[i].saturating_sub(record_timestamp(rows, i, input)?));
-            (0..rows.len()).filter_map(skew).min()
+            (0..rows.len()).filter_map(skew).fold(empty, widen)
         };
-        let Some(skew_ms) = skew_ms else { return };
+        if skew_ms > max_ms {
+            return;
+        }
+        self.column_disorder.add_skews(skew_ms, max_ms);
         if std::mem::replace(&mut self.skew_period, now_ms / SKEW_PERIOD_MS) != self.skew_period {
             self.skews_ms = [None, self.skews_ms[0]];
         }

@@ -27,6 +27,8 @@ const HELD: &str = "held";
 const WRITERS: &str = "writers";
 /// Of a derived source: `SourceState::skew_ms`.
 const SKEW: &str = "skew";
+/// Of a derived source: its `ColumnDisorder`.
+const SKEWS: &str = "skews";
 /// Of a source partition: `SourceState::skewed_time`, and 1 if its last row is skewed.
 const AHEAD: &str = "ahead";
 /// Per store that is held: `OperatorHold::deferred`.
@@ -131,7 +133,9 @@ impl Checkpoint {
 
     pub fn replace_watermarks(&mut self, from: Checkpoint) {
         self.0.retain(|name, _| {
-            ![WATERMARK, HOLD, DEFERRED, AHEAD, UNAUDITED].iter().any(|p| name.starts_with(p))
+            ![WATERMARK, HOLD, DEFERRED, AHEAD, UNAUDITED, SKEWS]
+                .iter()
+                .any(|p| name.starts_with(p))
         });
         self.0.extend(from.0);
     }
@@ -228,6 +232,7 @@ impl Engine {
                 .with(UNAUDITED, self.is_unaudited(input).then_some(1));
         }
         let source = &self.sources[&input];
+        out.0.extend(source.column_disorder.checkpoint().map(|values| (SKEWS.to_owned(), values)));
         let ahead = source.skewed_time.map(|time| vec![time, partition.ends_skewed.into()]);
         out.0.extend(ahead.map(|values| (AHEAD.to_owned(), values)));
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
@@ -280,6 +285,7 @@ impl Engine {
                 table.is_unaudited |= from.is_unaudited();
             }
             source.disorder_ms = source.disorder_ms.max(from.get(DISORDER).unwrap_or(0));
+            source.column_disorder.restore(from.list(SKEWS));
             source.restore_skew(from.get(SKEW));
             source.skewed_time = source.skewed_time.max(from.get(AHEAD));
             partition.ends_skewed = matches!(from.list(AHEAD), [_, 1]);

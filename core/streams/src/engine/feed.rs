@@ -96,13 +96,13 @@ impl Engine {
         });
         let batch_max = unskewed.as_deref().map_or(batch_max, max_time);
         let times = unskewed.as_deref().unwrap_or(&batch.rows.times);
+        if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
+            source.measure_skew(&batch.rows, input, self.now_ms);
+        }
         self.observe_batch((id, node), &batch, times, batch_max);
         self.note_stream_records(node, &batch.rows, input);
         self.audit_backlog(id, node, &batch.rows.times, input.offsets);
         self.audit_table_records(id, node, &batch.rows, input.offsets);
-        if let Some(source) = self.sources.get_mut(&node).filter(|source| source.is_derived()) {
-            source.measure_skew(&batch.rows, input, self.now_ms);
-        }
         if !self.shared.replays {
             self.preview_rows(node, &batch.rows)?;
         }

@@ -36,6 +36,8 @@ impl Engine {
             source.disorder_ms = source.disorder_ms.max(disorder_ms);
             let released = &mut self.released_times[shared.holds.group_of[node]];
             *released = group.late_watermark(partition.max_time, times).max(*released);
+        } else if source.column_disorder.spread_ms() > 0 {
+            source.column_disorder.observe(disorder_ms(partition.max_time, times, NO_HOLD));
         }
         partition.max_time = partition.max_time.max(latest);
         source.max_time = source.max_time.max(latest);

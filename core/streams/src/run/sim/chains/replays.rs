@@ -136,3 +136,18 @@ fn a_live_input_that_trails_is_not_late_behind_a_buffer_and_a_repartition() {
         assert_eq!(live.warnings(0).contains("beyond its grace period"), processes > 1);
     });
 }
+
+#[test]
+fn a_chain_warns_of_disorder_in_a_time_column_that_only_its_reader_has() {
+    let reader = format!(
+        "CREATE STREAM c (k string KEY, g string, v timestamp) WITH (topic = 'm', timestamp = 'v');
+         {}",
+        sums("c").replace("sum(v)", "count(*)")
+    );
+    for (grace, warning) in [("3s", "its time column is not that of its writers"), ("6s", "")] {
+        let chain = Chain::calm(&[COPY, &reader.replace("EMIT", &format!("GRACE '{grace}' EMIT"))]);
+        let times = [10_000, 15_000, 11_000].into_iter().zip(20_000..);
+        chain.append(&times.map(|(time, written)| row("in", "x", time, written)).collect());
+        chain.assert_warns(warning);
+    }
+}
