@@ -110,6 +110,10 @@ impl Supervisor {
         self.status.state = QueryState::Failed;
         self.status.error = Some(truncated(error));
     }
+
+    pub fn reset_backoff(&mut self) {
+        self.backoff_ms = 0;
+    }
 }
 
 fn truncated(error: &str) -> String {

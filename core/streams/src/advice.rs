@@ -4,12 +4,12 @@
 //! processing is on that thread.
 
 use std::cell::RefCell;
-use wellhead_base::{Code, Error};
 
 /// A stored query's status has room for an error of this length, and for one more sentence.
 const STORED_ERROR_CHARS_MAX: usize = 900;
 /// In a program's error, it precedes the name of the record.
 pub const SKIP_ADVICE: &str = ". To skip it, set dead.letter.skip=";
+const STORED_SKIP_ADVICE: &str = ". To skip the record, run SKIP ";
 
 thread_local! {
     /// Its name as a SQL identifier.
@@ -47,12 +47,18 @@ pub fn check_disk(for_program: &str) -> String {
     choose(for_program, "Check the disk of the node's data directory, and its free space")
 }
 
-/// An error that says how to skip the record with this name.
-pub fn skippable(code: Code, problem: &str, record: &str) -> Error {
+/// Adds to a problem how to skip the record with this name.
+pub fn skippable(problem: &str, record: &str) -> String {
     let Some(query) = STORED_QUERY.with_borrow(Clone::clone) else {
-        return Error::new(code, format!("{problem}{SKIP_ADVICE}{record}"));
+        return format!("{problem}{SKIP_ADVICE}{record}");
     };
-    let remedy = format!(". To skip the record, run SKIP '{record}' IN {query}");
+    shortened(format!("{problem}{STORED_SKIP_ADVICE}'{record}' IN {query}"))
+}
+
+/// Cuts the problem in a stored query's error, so that its status has the whole statement.
+pub fn shortened(text: String) -> String {
+    let Some(at) = text.rfind(STORED_SKIP_ADVICE) else { return text };
+    let (problem, remedy) = text.split_at(at);
     let problem = problem.chars().take(STORED_ERROR_CHARS_MAX.saturating_sub(remedy.len()));
-    Error::new(code, problem.collect::<String>() + &remedy)
+    problem.chain(remedy.chars()).collect()
 }

@@ -61,6 +61,8 @@ impl Instance {
                 let mut config = config(node, object, access.properties(), job.memory_bytes)?;
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
+                let is_mixed = node.host.standard_sql_enabled() != Ok(true);
+                resources.supervision.has_earlier_nodes.store(is_mixed, Relaxed);
                 let supervision = Some(resources.supervision.clone());
                 let writers = Some(stored_writers(node.clone(), owner.clone()));
                 let app =

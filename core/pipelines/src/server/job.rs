@@ -139,6 +139,10 @@ impl Driver {
             if let Err(e) = catch_panic(|| self.perform(action, &assignment.object)) {
                 tracing::warn!("the query {} failed and will retry: {e}", assignment.object.name);
                 self.stop();
+                if e.exceeded_budget().is_some() {
+                    // The next run has smaller steps, or passes the oversized record.
+                    self.supervisor.reset_backoff();
+                }
                 self.supervisor.fail(self.node.now_ms(), e.message());
             }
             let status = &self.supervisor.status;

@@ -70,11 +70,12 @@ impl QueryResources {
         self.disk.begin_run(self.disk.has_refused_spill() && self.shrink_steps())
     }
 
-    /// Records the error that ended a run. Returns it, and says if no retry will follow.
+    /// Records the error that ended a run. Returns it, and says if no retry will follow. It keeps
+    /// its `exceeded_budget` only if the next run gets further.
     pub fn end_run(&self, e: &Error) -> Error {
         let text = e.message();
         if self.supervision.prepare_retry(e) {
-            return Error::new(e.code, text);
+            return e.reworded(text.to_owned());
         }
         // The text may end with a statement to copy.
         let text = format!("stopped until a replacement or RESUME {}: {text}", self.name);

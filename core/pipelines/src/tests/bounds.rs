@@ -81,6 +81,25 @@ fn no_single_record_stops_a_query_for_good() {
     }
     until("the other rows", || user.values("hog").len() == 3);
     until("their sum", || user.column("SELECT n FROM sizes", "n") == [27_000]);
+
+    user.run(&format!("REPLAY hog; {}", orders(1, 1)));
+    until("the row after the failed replay", || user.values("hog").len() == 4);
+    user.run(&format!("{}; REPLAY hog", hog.replace("1 MiB", "1 GiB").trim_end_matches(';')));
+    until("the replayed rows", || user.values("hog").len() == 304);
+}
+
+#[test]
+fn a_window_may_exceed_the_disk_budget() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run(
+        "CREATE STREAM visits (n int, at timestamp) WITH (timestamp = 'at', partitions = 1);
+         CREATE TABLE daily WITH (memory = '8 MiB', disk = '1 MiB') AS
+         SELECT i, count(*) AS c, repeat('x', 600) AS pad
+         FROM visits, UNNEST(generate_series(1, n)) AS u(i) GROUP BY i, TUMBLE('1 day') EMIT FINAL;
+         INSERT INTO visits VALUES (6000, '2020-01-01 12:00:00'), (1, '2020-01-03 12:00:00')",
+    );
+    until("all groups", || user.values("daily").len() == 6000);
 }
 
 #[test]

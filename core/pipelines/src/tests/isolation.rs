@@ -261,6 +261,27 @@ fn a_transient_query_fails_beyond_its_budget() {
 }
 
 #[test]
+fn a_transient_join_returns_between_the_steps_of_one_batch() {
+    use wellhead_streams::run::{Query, Until};
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let stream = "CREATE STREAM t (k int, n int) WITH (partitions = 1);";
+    user.run(&format!("{stream} INSERT INTO t VALUES {}", ["(1, 1)"; 200].join(",")));
+    let builder = wellhead_streams::build::Builder::new();
+    let join = "SELECT count(*) AS c FROM t a JOIN t b ON a.k = b.k GROUP BY a.n + b.n";
+    let node = builder.sql(&format!("{stream} {join}")).unwrap().table().unwrap().node();
+    let mut client = user.properties.clone();
+    client.push(("state.max.bytes".into(), (4 << 20).to_string()));
+    let plan = builder.plan().unwrap();
+    let mut query = Query::open(&plan, node, &client, Until::Now, TIMEOUT).unwrap();
+    let mut counts = Vec::new();
+    while let Some(chunks) = query.next(TIMEOUT).unwrap() {
+        counts.extend(chunks.last().map(|rows| format!("{:?}", rows.column("c").unwrap())));
+    }
+    assert!(counts.len() > 1 && counts.last().unwrap().contains("40000"), "{counts:?}");
+}
+
+#[test]
 fn pause_and_drop_stop_a_query_within_an_expression() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);

@@ -27,6 +27,10 @@ pub trait AggregateFunction: Send {
     fn inherited_estimate(&self, _: &Self::State) -> bool {
         false
     }
+    /// See [`Accumulator::slot_bytes`].
+    fn state_bytes(&self, state: &Self::State) -> usize {
+        self.heap_bytes(std::slice::from_ref(state))
+    }
     /// The estimated heap usage of the states.
     fn heap_bytes(&self, _: &[Self::State]) -> usize {
         0
@@ -73,6 +77,12 @@ impl<F: AggregateFunction> Accumulator for PerGroupAccumulator<F> {
     fn inherited_estimate(&self, slot: u32) -> bool {
         self.function.inherited_estimate(&self.states[slot as usize])
     }
+    fn slot_bytes(&self, slot: u32) -> Result<usize> {
+        Ok(self.function.state_bytes(&self.states[slot as usize]))
+    }
+    fn slot_bytes_max(&self) -> usize {
+        self.states.iter().map(|state| self.function.state_bytes(state)).fold(0, usize::max)
+    }
     fn bytes(&self) -> usize {
         self.states.capacity() * size_of::<F::State>() + self.function.heap_bytes(&self.states)
     }
@@ -82,6 +92,9 @@ impl<F: AggregateFunction> Accumulator for PerGroupAccumulator<F> {
 pub fn reject_retraction(sign: i64) -> Result<()> {
     if sign > 0 { Ok(()) } else { Err(retraction_unsupported()) }
 }
+
+/// How much less than its `collection_bytes` a value counts in `state_bytes`.
+pub(super) const INDEX_ENTRY_BYTES: usize = 48;
 
 /// Estimates the memory of a collection from the sizes of its first values.
 pub(super) fn collection_bytes(sizes: impl ExactSizeIterator<Item = usize>) -> usize {

@@ -289,7 +289,7 @@ pub(super) fn restore_error(store: &str, column: &str, cause: Error) -> Error {
         cause.message(),
         advice::start_over("Run `wellhead streams reset` to compute the state again")
     );
-    Error::new(cause.code, text)
+    cause.reworded(text)
 }
 
 /// Reads a reference (journal id, segment count), if the state is one.

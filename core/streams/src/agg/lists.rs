@@ -88,6 +88,10 @@ impl AggregateFunction for Collect {
         }
         Ok(list)
     }
+    fn state_bytes(&self, list: &Rows) -> usize {
+        // In the result, a value has an offset, and a null is as wide as a number.
+        (list.bytes.len() + 2 * list.len()).max(8 * list.len())
+    }
     fn heap_bytes(&self, lists: &[Rows]) -> usize {
         lists.iter().map(|r| r.bytes.capacity() + r.ends.capacity() * 8).sum()
     }

@@ -90,6 +90,16 @@ pub trait Accumulator: Send {
     fn inherited_estimate(&self, _slot: u32) -> bool {
         false
     }
+    /// About the encoded size of a slot's values, if it keeps them all.
+    #[doc(hidden)]
+    fn slot_bytes(&self, _slot: u32) -> Result<usize> {
+        Ok(0)
+    }
+    /// An upper bound of `slot_bytes` for all slots.
+    #[doc(hidden)]
+    fn slot_bytes_max(&self) -> usize {
+        0
+    }
     /// The estimated memory usage.
     fn bytes(&self) -> usize;
 }

@@ -141,6 +141,9 @@ impl AggregateFunction for MultisetAggregate {
         }
         Ok(set)
     }
+    fn state_bytes(&self, set: &Multiset) -> usize {
+        self.heap_bytes(std::slice::from_ref(set)) - set.len() * super::column::INDEX_ENTRY_BYTES
+    }
     fn heap_bytes(&self, states: &[Multiset]) -> usize {
         states.iter().map(|s| super::column::collection_bytes(s.keys().map(|v| v.len()))).sum()
     }

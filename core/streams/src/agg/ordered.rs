@@ -133,6 +133,9 @@ impl OrderedValues {
         // `positions` has a second copy of each value.
         2 * super::column::collection_bytes(self.values.values().map(|v| v.len()))
     }
+    fn value_bytes(&self) -> usize {
+        self.bytes() / 2 - self.values.len() * super::column::INDEX_ENTRY_BYTES
+    }
     fn retract(&mut self, value: &[u8]) {
         let Some(positions) = self.positions.get_mut(value) else { return };
         if let Some(first) = positions.pop_first() {
@@ -206,6 +209,9 @@ impl AggregateFunction for RetractableFirstLast {
         }
         Ok(s)
     }
+    fn state_bytes(&self, state: &OrderedValues) -> usize {
+        state.value_bytes()
+    }
     fn heap_bytes(&self, states: &[OrderedValues]) -> usize {
         states.iter().map(OrderedValues::bytes).sum()
     }
@@ -253,6 +259,9 @@ impl AggregateFunction for RetractableCollect {
         let mut list = OrderedValues::default();
         self.0.read(from)?.iter().for_each(|value| list.append(value));
         Ok(list)
+    }
+    fn state_bytes(&self, state: &OrderedValues) -> usize {
+        state.value_bytes()
     }
     fn heap_bytes(&self, states: &[OrderedValues]) -> usize {
         states.iter().map(OrderedValues::bytes).sum()

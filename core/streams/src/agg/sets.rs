@@ -129,6 +129,9 @@ impl AggregateFunction for SetAggregate {
         }
         Ok(set)
     }
+    fn state_bytes(&self, set: &CountedSet) -> usize {
+        set.value_bytes + set.values.len() * 16
+    }
     fn heap_bytes(&self, sets: &[CountedSet]) -> usize {
         sets.iter().map(|set| set.value_bytes + set.values.len() * 64).sum()
     }

@@ -4,34 +4,68 @@
 use super::{RecordPosition, SkipList};
 use crate::advice;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use wellhead_base::Error;
-use wellhead_expr::calendar::DAY_MS;
 
 /// Begins the name of such a record in `dead.letter.skip`.
 pub const EXCLUSION_PREFIX: &str = "input/";
-/// Each costs a restart, so a query that is too large for most of its records must fail.
-const OVERSIZED_PER_DAY_MAX: usize = 100;
+/// From this many records on, the budget is more likely at fault than the records.
+const WARNING_RECORDS: usize = 100;
+/// How many exclusions outlast a commit. A replay or a rebuild finds the others again.
+const EXCLUSIONS_MAX: usize = 10_000;
 
 /// The records with a row beyond the memory budget. It outlives the restarts that they cause.
 #[derive(Debug, Default)]
 pub struct OversizedRecords {
-    /// With the cause, and when it was found.
-    records: Mutex<BTreeMap<RecordPosition, (String, i64)>>,
+    /// With the cause, and the value of `count` at that time.
+    records: Mutex<BTreeMap<RecordPosition, (String, usize)>>,
+    /// It includes the rows that were rejected without a restart.
+    count: AtomicUsize,
+    /// The records that are skipped by name, and whose replay has begun.
+    replayed: Mutex<BTreeSet<RecordPosition>>,
     needs_restart: AtomicBool,
     has_restarted: AtomicBool,
 }
 
 impl OversizedRecords {
-    /// Excludes a record from the next run. Returns false if there were too many.
-    pub fn exclude(&self, record: &RecordPosition, reason: &str, now_ms: i64) -> bool {
-        let mut records = self.records.lock();
-        let recent = records.values().filter(|(_, found_ms)| now_ms - found_ms < DAY_MS);
-        let is_added = recent.count() < OVERSIZED_PER_DAY_MAX
-            && records.insert(record.clone(), (reason.to_owned(), now_ms)).is_none();
+    /// Excludes a record from the next run. Returns false if it was excluded already.
+    pub fn exclude(&self, record: &RecordPosition, reason: &str) -> bool {
+        let entry = (reason.to_owned(), self.count_rejection());
+        let is_added = self.records.lock().insert(record.clone(), entry).is_none();
         self.needs_restart.store(is_added, Relaxed);
         is_added
+    }
+
+    /// Returns the previous count.
+    pub fn count_rejection(&self) -> usize {
+        self.count.fetch_add(1, Relaxed)
+    }
+
+    /// Forgets the oldest exclusions if there are too many. Call it after a commit.
+    pub fn trim(&self) {
+        let mut records = self.records.lock();
+        if records.len() > EXCLUSIONS_MAX {
+            let first = self.count.load(Relaxed) - EXCLUSIONS_MAX / 2;
+            records.retain(|_, (_, nth)| *nth >= first);
+        }
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        (self.count.load(Relaxed) >= WARNING_RECORDS).then(|| {
+            format!(
+                "the memory budget is too small: {WARNING_RECORDS} or more records have exceeded \
+                 it and are dead letters. Raise {}",
+                advice::choose(
+                    "state.max.bytes, and set dead.letter.replay",
+                    "the query's option memory, and run REPLAY"
+                )
+            )
+        })
+    }
+
+    pub fn replay_attempts(&self) -> usize {
+        self.replayed.lock().len()
     }
 
     pub fn request_restart(&self) {
@@ -51,23 +85,42 @@ impl OversizedRecords {
 }
 
 impl SkipList {
-    /// The excluded records among ascending offsets: the index of each, and the cause.
-    pub fn excluded(&self, topic: &str, partition: i32, offsets: &[i64]) -> Vec<(usize, String)> {
+    pub fn excludes_by_name(&self, record: &RecordPosition) -> bool {
+        self.contains(&format!("{EXCLUSION_PREFIX}{record}"))
+    }
+
+    /// Returns false for a record that is skipped by name, if an earlier attempt has not committed.
+    pub fn begin_replay(&self, record: &RecordPosition) -> bool {
+        !self.excludes_by_name(record)
+            || self.oversized.as_ref().is_none_or(|all| all.replayed.lock().insert(record.clone()))
+    }
+
+    /// The excluded records among ascending offsets: the index of each, and the cause. A replay
+    /// includes those that are skipped by name.
+    pub fn excluded(
+        &self,
+        topic: &str,
+        partition: i32,
+        offsets: &[i64],
+        is_replay: bool,
+    ) -> Vec<(usize, String)> {
         let mut found = Vec::new();
         let mut add = |offset: i64, reason: &str| {
             found.extend(offsets.binary_search(&offset).map(|index| (index, reason.to_owned())));
         };
-        for name in self.names_after(EXCLUSION_PREFIX) {
+        for name in self.names_after(EXCLUSION_PREFIX).filter(|_| !is_replay) {
             let offset = name.strip_prefix(&format!("{topic}-{partition}@"));
             if let Some(offset) = offset.and_then(|offset| offset.parse().ok()) {
                 add(offset, "it was skipped by its name");
             }
         }
-        if let Some(oversized) = &self.oversized {
-            for (at, (reason, _)) in &*oversized.records.lock() {
-                if at.partition == partition && *at.topic == *topic {
-                    add(at.offset, reason);
-                }
+        let records = self.oversized.as_ref().map(|all| all.records.lock());
+        if let Some(records) = records.filter(|records| !records.is_empty())
+            && let Some((first, last)) = offsets.first().zip(offsets.last())
+        {
+            let at = |offset| RecordPosition { topic: topic.into(), partition, offset };
+            for (at, (reason, _)) in records.range(at(*first)..=at(*last.max(first))) {
+                add(at.offset, reason);
             }
         }
         found
@@ -78,5 +131,5 @@ impl SkipList {
 pub fn with_exclusion_advice(e: &Error, record: &RecordPosition) -> Error {
     let RecordPosition { topic, partition, offset } = record;
     let problem = format!("{topic}-{partition} at offset {offset}: {}", e.message());
-    advice::skippable(e.code, &problem, &format!("{EXCLUSION_PREFIX}{record}"))
+    e.reworded(advice::skippable(&problem, &format!("{EXCLUSION_PREFIX}{record}")))
 }

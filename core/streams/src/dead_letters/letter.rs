@@ -39,6 +39,11 @@ impl RecordPosition {
         let offset = *offsets.get(row)?;
         Some(RecordPosition { topic: topic.clone(), partition: *partition, offset })
     }
+
+    /// Marks an error whose message names this record.
+    pub fn locate(&self, e: Error) -> Error {
+        e.at(self.topic.clone(), self.partition, self.offset)
+    }
 }
 
 impl std::fmt::Display for RecordPosition {
@@ -114,7 +119,8 @@ impl DeadLetter {
             name = format!("{name}/{}", self.timestamp);
         }
         let position = self.position().filter(|_| !skipped.contains(&name));
-        skipped.check(&position.map_or(name, |at| at.to_string()), format_args!("{self}"))
+        let Some(at) = position else { return skipped.check(&name, format_args!("{self}")) };
+        skipped.check(&at.to_string(), format_args!("{self}")).map_err(|e| at.locate(e))
     }
 
     /// Equal for the letters of one input record with one cause, also if they are truncated.

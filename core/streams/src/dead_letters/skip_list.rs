@@ -4,7 +4,7 @@ use super::{OversizedRecords, digest};
 use crate::advice;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use wellhead_base::{Code, Result};
+use wellhead_base::{Code, Error, Result};
 
 const NAME_EXCERPT_BYTES: usize = 60;
 
@@ -35,7 +35,7 @@ impl SkipList {
         if self.contains(name) {
             return Ok(());
         }
-        Err(advice::skippable(Code::BAD_MSG, &problem.to_string(), name))
+        Err(Error::new(Code::BAD_MSG, advice::skippable(&problem.to_string(), name)))
     }
 }
 

@@ -1,13 +1,13 @@
-//! Attributes an exceeded limit to the input record that caused it.
+//! Attributes an exceeded limit, or a failure under `strict`, to the input record that caused it.
 //!
 //! Operators work on batches, and cannot undo a row. So the caller restarts from its last commit
 //! with one record per slice, and a further restart can then exclude the record at its source.
 
 use super::timing::{op, waits};
 use super::{Engine, ExecutionPlan};
+use crate::advice;
 use crate::dead_letters::{RecordPosition, with_exclusion_advice};
 use crate::plan::NodeOp;
-use crate::state::spill::exceeds_budget;
 use std::sync::Arc;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
@@ -73,9 +73,12 @@ impl Engine {
 
     /// `bytes` is the size of the record's effects until the error.
     fn explain(&self, e: Error, record: Option<RecordPosition>, bytes: usize) -> Error {
+        if e.code == Code::BAD_MSG {
+            return self.name_record(e, record);
+        }
         // Stores latch their errors. A small record is not the cause of a full store or disk.
         let is_full = self.check_state().is_err();
-        if !exceeds_budget(&e) && e.code != Code::INVALID_TRANSACTION_TIMEOUT
+        if e.exceeded_budget().is_none() && e.code != Code::INVALID_TRANSACTION_TIMEOUT
             || is_full && bytes <= self.shared.step_bytes
         {
             return e;
@@ -86,9 +89,9 @@ impl Engine {
         match (record, node.zip(oversized)) {
             (Some(record), Some((node, oversized)))
                 if !self.plan().has_strict_source(node)
-                    && oversized.exclude(&record, e.message(), self.now_ms) =>
+                    && oversized.exclude(&record, e.message()) =>
             {
-                Error::new(e.code, format!("{record} becomes a dead letter: {}", e.message()))
+                e.reworded(format!("{record} becomes a dead letter: {}", e.message()))
             }
             (Some(record), _) => with_exclusion_advice(&e, &record),
             (None, Some((_, oversized))) if self.slicer.limit().is_some_and(|l| !l.is_minimal) => {
@@ -97,6 +100,23 @@ impl Engine {
             }
             (None, _) => e,
         }
+    }
+
+    /// For the failure of a row that has no offset, such as a pair of a join.
+    fn name_record(&self, e: Error, record: Option<RecordPosition>) -> Error {
+        if e.location().is_some() || !self.plan().sources().any(|(_, source)| source.strict) {
+            return e;
+        }
+        if let Some(record @ RecordPosition { topic, partition, offset }) = &record {
+            let text = format!("while processing {topic}-{partition} at offset {offset}: {e}");
+            return record.locate(e.reworded(advice::shortened(text)));
+        }
+        if let Some(oversized) = &self.shared.rejections.policy.skipped.oversized
+            && self.slicer.limit().map_or(!oversized.has_restarted(), |limit| !limit.is_minimal)
+        {
+            oversized.request_restart();
+        }
+        e
     }
 }
 

@@ -315,6 +315,10 @@ impl Engine {
             time = time.min(output_watermark(&shared.timing.plan, buffer, watermark));
             buffered |= slowest.is_some();
         }
+        if self.has_emissions() {
+            // No hold covers a processor's suspended timers.
+            (time, buffered) = (NEVER, true);
+        }
         let disorder_ms = self.sink_disorder_ms(inputs);
         SinkWatermark { time: time.max(-1), live, buffered, exact: inputs.is_exact, disorder_ms }
     }

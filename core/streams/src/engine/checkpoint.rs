@@ -58,6 +58,8 @@ pub struct Checkpoint(BTreeMap<String, Vec<i64>>);
 impl Checkpoint {
     /// The number of the commit.
     pub(crate) const SEQUENCE: &str = "seq";
+    /// Of a changelog: see `Engine::emitted_results`.
+    pub(crate) const EMITTED: &str = "emitted";
 
     /// Ignores malformed entries, because other tools may commit any metadata.
     pub fn parse(metadata: Option<&str>) -> Checkpoint {

@@ -4,17 +4,27 @@
 //! slice, because it records the time that a held operator has yet to reach. No input is processed
 //! until the hold is back at its place, so the same rows are late as without slices.
 
+use super::emission::EmissionKind;
 use super::inbox::NEVER;
+use super::task::Task;
+use super::timing::op;
 use super::{Engine, TaskId};
+use crate::plan::NodeOp;
 use wellhead_base::Result;
 
-/// The results of one task in a slice. Those that are due at the same time stay together.
-const SLICE_RESULTS: usize = if cfg!(test) { 16 } else { 1024 };
+/// The results of one task in a slice. `emission` divides those that are due at the same time.
+pub(super) const SLICE_RESULTS: usize = if cfg!(test) { 16 } else { 1024 };
+
+impl Task {
+    pub(super) fn has_overdue_results(&self) -> bool {
+        self.is_closing || !self.emissions.is_empty()
+    }
+}
 
 impl Engine {
     /// Whether the last step stopped at its limit while results were due.
     pub(crate) fn is_closing(&self) -> bool {
-        self.tasks.values().any(|task| task.is_closing)
+        self.tasks.values().any(Task::has_overdue_results)
     }
 
     /// Advances an operator of these tasks towards their new holds, as far as the step allows.
@@ -28,25 +38,87 @@ impl Engine {
                 let until = deferred.min(hold).min(stop.unwrap_or(hold));
                 stop = self.slice_end(id, node, until, is_over)?.or(stop);
             }
-            let bound = stop.map_or(i64::MAX, |time| time.saturating_sub(is_over.into()));
-            for &(id, hold) in holds {
-                let task = self.task(id)?;
-                task.set_hold(node, hold.min(bound));
-                task.is_closing |= is_over && stop.is_some();
+            let Some(stop) = stop else { return self.advance_tasks(node, holds, None) };
+            self.slicer.closed.insert(node);
+            let may_suspend = self.outputs.may_suspend && self.shared.emission_kind(node).is_some();
+            if is_over || may_suspend {
+                self.advance_tasks(node, holds, Some(stop.saturating_sub(1)))?;
             }
-            if stop.is_some() {
-                self.slicer.closed.insert(node);
-                self.lower_holds()?;
+            if !is_over && may_suspend {
+                self.emit_large_deadline(node, holds, stop)?;
             }
-            for &(id, _) in holds {
-                self.with_task(id, |task, env| task.advance_to_hold(env, node))?;
-                self.needs_flush.insert(id);
+            if is_over || self.emits_from(node) {
+                return holds
+                    .iter()
+                    .try_for_each(|(id, _)| self.task(*id).map(|task| task.is_closing = true));
             }
-            self.process_repartitioned()?;
-            if is_over || stop.is_none() {
-                return Ok(());
+            self.advance_tasks(node, holds, Some(stop))?;
+        }
+    }
+
+    fn advance_tasks(
+        &mut self,
+        node: usize,
+        holds: &[(TaskId, i64)],
+        bound: Option<i64>,
+    ) -> Result<()> {
+        for &(id, hold) in holds {
+            self.task(id)?.set_hold(node, hold.min(bound.unwrap_or(hold)));
+        }
+        if bound.is_some() {
+            self.lower_holds()?;
+        }
+        for &(id, _) in holds {
+            self.with_task(id, |task, env| task.advance_to_hold(env, node))?;
+            self.needs_flush.insert(id);
+        }
+        self.process_repartitioned()
+    }
+
+    /// Begins an emission in each task that is about to pass the deadline, if one of them has a
+    /// slice of results for it.
+    fn emit_large_deadline(
+        &mut self,
+        node: usize,
+        holds: &[(TaskId, i64)],
+        deadline: i64,
+    ) -> Result<()> {
+        let (mut passing, mut is_large) = (Vec::new(), false);
+        for &(id, limit) in holds {
+            let hold = &self.tasks[&id].holds[&node];
+            if hold.reached < deadline && hold.deferred.min(Some(limit)) >= Some(deadline) {
+                is_large |= self.closing_time(id, node, SLICE_RESULTS, deadline)?.is_some();
+                passing.push(id);
             }
         }
+        if is_large {
+            passing.into_iter().try_for_each(|id| self.begin_emission(id, node, deadline))?;
+            self.continue_emissions()?;
+        }
+        Ok(())
+    }
+
+    /// The operators in which input up to `latest` closes fixed windows with a slice of results,
+    /// each with its task and that deadline.
+    pub(super) fn large_windows(
+        &mut self,
+        latest: &dyn Fn(&Engine) -> i64,
+    ) -> Result<Vec<(usize, TaskId, i64)>> {
+        let (shared, mut found) = (self.shared.clone(), Vec::new());
+        for (&node, inputs) in &shared.holds.operators {
+            let has_windows = shared.emission_kind(node) == Some(EmissionKind::Window)
+                || matches!(op(&shared.plan, node), Some(NodeOp::Rank(_)));
+            if !has_windows || !inputs.is_exact || self.holds_other_processes(node) {
+                continue;
+            }
+            let latest = latest(self);
+            for id in self.tasks_in(shared.plan.nodes[node].subtopology) {
+                let until = latest.min(self.tasks[&id].holds[&node].time);
+                let deadline = self.closing_time(id, node, SLICE_RESULTS, until)?;
+                found.extend(deadline.map(|deadline| (node, id, deadline)));
+            }
+        }
+        Ok(found)
     }
 
     /// Holds the operators in which input up to `time` would close more than a slice. Returns
@@ -79,6 +151,16 @@ impl Engine {
     ) -> Result<Option<i64>> {
         let Some(limit) = self.slicer.limit() else { return Ok(None) };
         let results = if first || limit.is_minimal { 1 } else { SLICE_RESULTS };
+        self.closing_time(id, node, results, until)
+    }
+
+    fn closing_time(
+        &mut self,
+        id: TaskId,
+        node: usize,
+        results: usize,
+        until: i64,
+    ) -> Result<Option<i64>> {
         let operator = self.task(id)?.operators.get_mut(&node);
         operator.map_or(Ok(None), |operator| operator.closing_time(results, until))
     }

@@ -18,17 +18,9 @@ pub(super) struct OperatorCall<'a> {
 }
 
 impl OperatorCall<'_> {
-    /// Describes the row by its record if that is known, and otherwise by its key or its columns.
-    pub fn failed_row(self, plan: &Checked, failure: &Failure) -> Option<String> {
+    pub fn failed_row(self, plan: &Checked, failure: &Failure) -> Option<Chunk> {
         let NodeKind::Plan(op) = &plan.nodes[self.node].kind else { return None };
-        let row = self.failed_input(op, failure).or_else(|| self.failed_group(op, failure))?;
-        if let Some(at) = RecordPosition::of(row.origin.as_deref(), 0) {
-            return Some(format!("{}-{} at offset {}", at.topic, at.partition, at.offset));
-        }
-        Some(match row.schema.key_fields() {
-            [] => format!("the row {}", key_excerpt(row.schema.fields(), &row.columns).ok()?),
-            key => format!("the row with the key {}", key_excerpt(key, row.key_columns()).ok()?),
-        })
+        self.failed_input(op, failure).or_else(|| self.failed_group(op, failure))
     }
 
     /// Evaluates the operator's expressions again, one row at a time.
@@ -47,9 +39,20 @@ impl OperatorCall<'_> {
             let has_null = move |at: &usize| values.clone().any(|column| column.is_null(*at));
             (0..rows.len()).filter(has_null).map(|at| rows.slice(at, 1))
         });
-        let first = nulls.next().filter(|_| matches!(op, NodeOp::Aggregate(_)));
+        let first = nulls.next().filter(|_| matches!(op, NodeOp::Aggregate(_) | NodeOp::Over(_)));
         first.filter(|_| (nulls.count() as u64) < failure.count)
     }
+}
+
+/// Describes a row by its record if that is known, and otherwise by its key or its columns.
+pub(super) fn describe(row: &Chunk) -> Option<String> {
+    if let Some(at) = RecordPosition::of(row.origin.as_deref(), 0) {
+        return Some(format!("{}-{} at offset {}", at.topic, at.partition, at.offset));
+    }
+    Some(match row.schema.key_fields() {
+        [] => format!("the row {}", key_excerpt(row.schema.fields(), &row.columns).ok()?),
+        key => format!("the row with the key {}", key_excerpt(key, row.key_columns()).ok()?),
+    })
 }
 
 fn evaluate(op: &NodeOp, row: &Chunk) -> Result<()> {

@@ -1,13 +1,14 @@
 //! Reports the values that SQL's expressions and aggregates could not compute.
 
 use super::ExecutionPlan;
-use super::failed_row::OperatorCall;
+use super::failed_row::{OperatorCall, describe};
 use super::rejections::RowRejector;
 use crate::agg::Argument;
 use crate::chunk::Chunk;
-use crate::dead_letters::content_name;
+use crate::dead_letters::{RecordPosition, content_name};
 use crate::dropped::DroppedRecords;
-use crate::plan::{Checked, NodeKind, NodeOp};
+use crate::expr::Bound;
+use crate::plan::{Checked, NodeKind, NodeOp, OverFunction};
 use wellhead_base::Result;
 use wellhead_expr::failures::FailureScope;
 
@@ -52,8 +53,11 @@ impl FailurePolicy {
                 let skipped = &shared.rejections.policy.skipped;
                 if !skipped.contains(&name) {
                     let row = call.failed_row(&shared.plan, failure);
-                    let row = row.map_or(String::new(), |row| row + ": ");
-                    skipped.check(&name, format_args!("{row}{failure} (a source is strict)"))?;
+                    let at = row.as_ref().and_then(|r| RecordPosition::of(r.origin.as_deref(), 0));
+                    let row = row.as_ref().and_then(describe).map_or(String::new(), |r| r + ": ");
+                    skipped
+                        .check(&name, format_args!("{row}{failure} (a source is strict)"))
+                        .map_err(|e| at.iter().fold(e, |e, at| at.locate(e)))?;
                 }
             }
             report.add_failure(failure);
@@ -62,27 +66,52 @@ impl FailurePolicy {
     }
 }
 
-/// Evaluates the arguments of a strict aggregate before its state changes, so that a failure
-/// belongs to one record.
+/// Evaluates the arguments of a strict aggregate or OVER before its state changes, so that a
+/// failure belongs to one record.
 pub(super) struct ArgumentGuard {
     arguments: Vec<Argument>,
+    expressions: Vec<Bound>,
     rejector: RowRejector,
 }
 
 impl ArgumentGuard {
     pub fn new(shared: &ExecutionPlan, at: usize) -> Result<Option<ArgumentGuard>> {
         let node = &shared.plan.nodes[at];
-        let (NodeKind::Plan(NodeOp::Aggregate(aggregate)), FailurePolicy::Fail) =
-            (&node.kind, shared.failure_policies[at])
+        let (NodeKind::Plan(op), FailurePolicy::Fail, [input]) =
+            (&node.kind, shared.failure_policies[at], &node.inputs[..])
         else {
             return Ok(None);
         };
-        let (input, mut arguments) = (node.inputs[0].node, Vec::new());
-        for (_, column) in &aggregate.columns {
-            arguments.extend(Argument::new(column, &shared.plan.nodes[input].schema)?);
+        let schema = &shared.plan.nodes[input.node].schema;
+        let (mut arguments, mut expressions) = (Vec::new(), Vec::new());
+        match op {
+            NodeOp::Aggregate(aggregate) => {
+                for (_, column) in &aggregate.columns {
+                    arguments.extend(Argument::new(column, schema)?);
+                }
+            }
+            NodeOp::Over(over) => {
+                for (_, function) in &over.columns {
+                    match function {
+                        OverFunction::Aggregate { agg, .. } => {
+                            arguments.extend(Argument::new(agg, schema)?);
+                        }
+                        OverFunction::Lag { expr, default, .. } => {
+                            for expr in default.iter().chain([expr]) {
+                                expressions.push(Bound::new(expr, schema)?);
+                            }
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            _ => return Ok(None),
         }
-        Ok(RowRejector::new(shared, input, at)
-            .map(|rejector| ArgumentGuard { arguments, rejector }))
+        Ok(RowRejector::new(shared, input.node, at).map(|rejector| ArgumentGuard {
+            arguments,
+            expressions,
+            rejector,
+        }))
     }
 
     /// Rejects the rows that fail, which it finds by bisection, and returns the others.
@@ -100,7 +129,7 @@ impl ArgumentGuard {
                     open.extend([second, first]);
                 }
                 Ok(Some(reason)) => self.rejector.reject(&part, &reason, report)?,
-                // The aggregate reports the error.
+                // The operator reports the error.
                 Ok(None) | Err(_) => kept.extend_from_slice(indices),
             }
         }
@@ -111,6 +140,7 @@ impl ArgumentGuard {
     fn check(&self, rows: &Chunk) -> Result<Option<String>> {
         let scope = FailureScope::enter();
         self.arguments.iter().try_for_each(|argument| argument.eval(rows).map(drop))?;
+        self.expressions.iter().try_for_each(|expression| expression.eval(rows).map(drop))?;
         Ok(scope.take().iter().next().map(|failure| format!("{failure} (a source is strict)")))
     }
 }

@@ -5,6 +5,7 @@
 //! no window closes and no state expires beyond the hold. docs/internals/watermarks.md has more.
 
 use super::boundary::SourceState;
+use super::emission::Emission;
 use super::hold_plan::TimeInputs;
 use super::inbox::{DequeueMode, InputQueue, NEVER, QueueId};
 use super::queued_rows::{QueuedRows, max_time};
@@ -134,11 +135,13 @@ impl Task {
 
     /// Returns whether the operator has to advance.
     pub(super) fn set_hold(&mut self, node: usize, time: i64) -> bool {
+        let limit = self.emissions.get(&node).map_or(NO_HOLD, Emission::hold);
+        let time = time.min(limit);
         let operator = self.operators.get_mut(&node).expect("it is in the task's subtopology");
         let hold = self.holds.get_mut(&node).expect("each timed operator has a hold");
         operator.set_hold(time);
         let before = std::mem::replace(&mut hold.time, time);
-        hold.reached = operator.store().and_then(|store| store.time()).unwrap_or(NEVER);
+        hold.reached = operator.store().and_then(|store| store.time()).unwrap_or(NEVER).min(limit);
         hold.deferred.take_if(|deferred| *deferred <= hold.reached.min(time).min(before));
         hold.deferred.is_some_and(|d| d.min(time) > hold.reached || time > before && d > before)
     }
@@ -191,8 +194,12 @@ impl Engine {
         self.update_skew_holds();
         // Holds fall first, because what one operator emits must not advance the next too far.
         self.lower_holds()?;
+        if self.has_emissions() {
+            self.continue_emissions()?;
+            has_advanced = true;
+        }
         for (&node, inputs) in &shared.holds.operators {
-            has_advanced |= self.update_operator(node, inputs, true)?;
+            has_advanced |= self.update_operator(node, inputs, !self.emits_from(node))?;
         }
         for (&node, inputs) in &shared.holds.repartitions {
             let hold = self.hold_of(node, inputs, None);

@@ -227,6 +227,8 @@ pub(super) struct Inbox {
     pub queues: BTreeMap<QueueId, InputQueue>,
     /// The nodes with an empty queue for which rows wait.
     pub awaited: BTreeSet<usize>,
+    /// See `Rejections::needs_origins`.
+    pub keeps_origins: bool,
 }
 
 impl Inbox {
@@ -382,7 +384,7 @@ impl Inbox {
             total += len;
         }
         let short = runs.len() > SHORT_RUN && total < runs.len() * SHORT_RUN;
-        let steps = if short && ports.len() > 1 && !timing.reads_origin {
+        let steps = if short && ports.len() > 1 && !timing.reads_origin && !self.keeps_origins {
             vec![interleave(&parts, &runs)?]
         } else {
             let step = |run: &MergeRun| {

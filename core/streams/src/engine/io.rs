@@ -71,6 +71,8 @@ pub(crate) struct SourceReader {
     /// The table has the null key, which a record without a key must not change.
     pub(super) skips_keyless: bool,
     pub(super) policy: RejectionPolicy,
+    /// It reads the record of a dead letter.
+    is_replay: bool,
     /// The DATE columns, for which a producer may have written a time of day.
     dates: Vec<usize>,
     source: plan::Source,
@@ -100,6 +102,7 @@ impl SourceReader {
             future: None,
             policy: RejectionPolicy::default(),
             skips_keyless: false,
+            is_replay: false,
             dates: Vec::new(),
         })
     }
@@ -108,8 +111,9 @@ impl SourceReader {
         SourceReader { dates, ..self }
     }
 
-    pub(super) fn pause_checks(&mut self, is_paused: bool) {
-        self.key.iter_mut().chain([&mut self.value]).for_each(|d| d.pause_check(is_paused));
+    pub(super) fn set_replay(&mut self, is_replay: bool) {
+        self.is_replay = is_replay;
+        self.key.iter_mut().chain([&mut self.value]).for_each(|d| d.pause_check(is_replay));
     }
 
     pub fn read(
@@ -184,7 +188,7 @@ impl SourceReader {
         if self.source.strict {
             bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
-        bad.extend(self.policy.skipped.excluded(topic, partition, input.offsets));
+        bad.extend(self.policy.skipped.excluded(topic, partition, input.offsets, self.is_replay));
         self.dates.iter().for_each(|at| truncate_to_days(&mut columns[*at]));
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());

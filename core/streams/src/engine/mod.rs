@@ -13,6 +13,7 @@ mod checkpoint;
 mod clock_skew;
 mod closing;
 mod disorder;
+mod emission;
 mod empty_aggregates;
 mod exchange;
 mod exchange_state;
@@ -90,7 +91,7 @@ use lookups::Lookup;
 use progress::HybridClock;
 use queued_rows::QueuedRows;
 use rejections::Rejections;
-pub(crate) use rejections::{RebuildRejections, RejectionPolicy};
+pub(crate) use rejections::{RebuildRejections, RejectionPolicy, RowRejector};
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
@@ -459,6 +460,7 @@ impl Engine {
     /// Discards queued rows but keeps the state. Call it directly after a commit: the rows are then
     /// fetched again from the committed offsets.
     pub fn reset_inputs(&mut self) {
+        self.close_emitting_tasks();
         self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
         self.shared.rejections.clear();
         self.side_outputs.clear();
@@ -571,7 +573,7 @@ impl Engine {
     }
     /// A store's stream time, for the commit.
     pub fn store_time(&mut self, id: TaskId, store: &str) -> Option<i64> {
-        self.store(id, store).ok()?.time()
+        self.time_before_emission(id, store).or_else(|| self.store(id, store).ok()?.time())
     }
     /// Restores a store's stream time. `since` is from `store_retained_since`, or None if an
     /// earlier release committed.

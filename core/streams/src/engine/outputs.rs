@@ -97,6 +97,8 @@ pub struct Outputs {
     overflow: Option<Overflow>,
     pub(super) cost: StepCost,
     pub(super) deadline: Option<StepDeadline>,
+    /// See `StepLimit::may_suspend`.
+    pub(super) may_suspend: bool,
     /// The node at which one row has exceeded the memory budget.
     pub(super) failed_row_at: Option<usize>,
 }

@@ -43,7 +43,7 @@ impl Task {
         let inputs = self.inbox.queues.iter().filter(|(port, q)| {
             chosen(port.node) && (q.remote || self.sources.contains_key(&port.node))
         });
-        let limit = if self.is_closing { NEVER } else { i64::MAX };
+        let limit = if self.has_overdue_results() { NEVER } else { i64::MAX };
         inputs.map(|(_, q)| q.complete).fold(limit, i64::min)
     }
 }

@@ -80,6 +80,14 @@ impl QueuedRows {
         }
     }
 
+    /// The times of all rows in memory, or of the first one on disk.
+    pub fn known_times(&self) -> &[i64] {
+        match &self.location {
+            Location::Memory(rows) => &rows.times,
+            Location::Disk { blocks, .. } => std::slice::from_ref(&blocks[0].first_time),
+        }
+    }
+
     pub fn max_time(&self) -> i64 {
         match &self.location {
             Location::Memory(rows) => max_time(&rows.times),

@@ -16,13 +16,13 @@ use crate::ops::{self, Cx, Operator, SkippedRows};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp};
 use crate::state::Store;
 use crate::state::sorted::SortedStore;
-use crate::state::spill::exceeds_budget;
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::ProducerRecord;
 use wellhead_expr::failures::FailureScope;
@@ -49,7 +49,8 @@ pub(crate) struct Rejected {
 
 /// What a rebuild has rejected.
 pub(crate) struct RebuildRejections {
-    /// By record name: the letter of one that does not fit an inferred schema, or else nothing.
+    /// By record name: the letter of one that is excluded or does not fit an inferred schema, or
+    /// else nothing.
     pub records: SortedStore,
     /// Otherwise it lacks some of the records without a letter.
     pub is_complete: bool,
@@ -61,12 +62,19 @@ pub(crate) struct Rejections {
     /// None if nothing takes them, as in a rebuild.
     held: Option<Mutex<Rejected>>,
     of_rebuild: Mutex<Option<RebuildRejections>>,
+    /// Rejections are likely, so a merge of partitions must keep the rows' offsets.
+    pub needs_origins: AtomicBool,
 }
 
 impl Rejections {
     pub fn new(policy: RejectionPolicy, is_rebuild: bool) -> Arc<Rejections> {
         let held = (policy.has_queue && !is_rebuild).then(Mutex::default);
-        Arc::new(Rejections { policy, held, of_rebuild: Mutex::default() })
+        Arc::new(Rejections {
+            policy,
+            held,
+            of_rebuild: Mutex::default(),
+            needs_origins: false.into(),
+        })
     }
 
     fn add_to_rebuild(&self, at: Option<&RecordPosition>, letter: Option<DeadLetter>) {
@@ -88,17 +96,17 @@ impl Rejections {
             dead.columns[5].as_primitive::<Int64Type>().values().iter().enumerate()
         {
             let at = RecordPosition { topic: topic.clone(), partition, offset };
-            let is_misfit = read.misfits.binary_search(&offset).is_ok();
+            let is_valid = read.misfits.binary_search(&offset).is_ok()
+                || !self.policy.skipped.excluded(&topic, partition, &[offset], false).is_empty();
             let letter = || unreadable(dead, row).at(Some(at.clone()));
             let Some(held) = &self.held else {
-                self.add_to_rebuild(Some(&at), is_misfit.then(letter));
+                self.add_to_rebuild(Some(&at), is_valid.then(letter));
                 continue;
             };
             let is_future = dead.columns[1].as_string::<i32>().value(row).contains(FUTURE_CAUSE);
             let keeps = self.policy.keeps_unreadable
-                || is_misfit
+                || is_valid
                 || self.policy.keeps_future && is_future
-                || !self.policy.skipped.excluded(&topic, partition, &[offset]).is_empty()
                 || self.policy.skipped.contains(&at.to_string());
             let letter = keeps.then(|| Box::new(letter()));
             held.lock().records.insert(at, letter);
@@ -122,7 +130,7 @@ fn unreadable(dead: &Chunk, row: usize) -> DeadLetter {
 }
 
 /// Turns the failure of one row at one node into a dead letter.
-pub(super) struct RowRejector {
+pub(crate) struct RowRejector {
     rejections: Arc<Rejections>,
     is_strict: bool,
     is_only_result: bool,
@@ -130,7 +138,7 @@ pub(super) struct RowRejector {
 
 impl RowRejector {
     /// None for a table, whose later changes would retract the missing row.
-    pub fn new(shared: &ExecutionPlan, input: usize, at: usize) -> Option<RowRejector> {
+    pub(super) fn new(shared: &ExecutionPlan, input: usize, at: usize) -> Option<RowRejector> {
         (shared.plan.nodes[input].shape == Kind::Stream).then(|| RowRejector {
             rejections: shared.rejections.clone(),
             is_strict: shared.plan.has_strict_source(at),
@@ -139,7 +147,31 @@ impl RowRejector {
     }
 
     pub fn handles(&self, e: &Error) -> bool {
-        exceeds_budget(e) && self.rejections.policy.has_queue
+        e.exceeded_budget().is_some() && self.rejections.policy.has_queue
+    }
+
+    pub fn expect_rejections(&self) {
+        self.rejections.needs_origins.store(true, Relaxed);
+    }
+
+    /// Rejects a row that exceeds the memory budget. Returns `e` instead if a restart can find the
+    /// row's offset, without which its letter could not be replayed.
+    pub fn reject_oversized(
+        &self,
+        row: &Chunk,
+        e: &Error,
+        report: &mut DroppedRecords,
+    ) -> Result<()> {
+        self.expect_rejections();
+        if let Some(oversized) = &self.rejections.policy.skipped.oversized {
+            let has_offset = RecordPosition::of(row.origin.as_deref(), 0).is_some();
+            if !has_offset && self.is_only_result && !oversized.has_restarted() {
+                oversized.request_restart();
+                return Err(e.clone());
+            }
+            oversized.count_rejection();
+        }
+        self.reject(row, e.message(), report)
     }
 
     pub fn reject(&self, row: &Chunk, reason: &str, report: &mut DroppedRecords) -> Result<()> {
@@ -200,14 +232,20 @@ impl GuardedOperator {
             let (emitted, scope) = (cx.out.len(), self.fails_on_values.then(FailureScope::enter));
             let used = self.inner.process_some(0, rows.clone(), bytes_max, cx);
             let failure = scope.and_then(|scope| scope.take().iter().next().cloned());
-            let reason = match (used, failure) {
-                (Err(e), _) if self.rejector.handles(&e) => e.message().to_owned(),
-                (Ok(_), Some(failure)) => format!("{failure} (a source is strict)"),
+            let cause = match (used, failure) {
+                (Err(e), _) if self.rejector.handles(&e) => e,
+                (Ok(_), Some(failure)) => {
+                    Error::new(Code::BAD_MSG, format!("{failure} (a source is strict)"))
+                }
                 (used, _) => return used,
             };
             cx.out.truncate(emitted);
             if rows.len() == 1 {
-                return self.rejector.reject(&rows, &reason, cx.told).map(|()| 1);
+                match cause.exceeded_budget() {
+                    Some(_) => self.rejector.reject_oversized(&rows, &cause, cx.told)?,
+                    None => self.rejector.reject(&rows, cause.message(), cx.told)?,
+                }
+                return Ok(1);
             }
             // A slice would keep the list elements of all rows.
             rows = rows.take(&(0..rows.len() as u32 / 2).collect::<Vec<_>>())?;
@@ -322,13 +360,16 @@ impl Engine {
     }
 
     /// Processes one earlier record of a stream, ahead of the queued ones and without moving the
-    /// offset. Returns false if it still cannot be decoded.
+    /// offset. Returns false if it is still excluded, or cannot be decoded.
     pub(crate) fn reprocess(
         &mut self,
         at: &RecordPosition,
         input: &InputBatch<'_>,
         now_ms: i64,
     ) -> Result<bool> {
+        if !self.shared.rejections.policy.skipped.begin_replay(at) {
+            return Ok(false);
+        }
         self.now_ms = now_ms;
         let node = self.node_of(&at.topic)?;
         let (id, bound) = (self.shared.task_of(node, at.partition), self.outlier_bound(node));
@@ -338,9 +379,9 @@ impl Engine {
             bound
         });
         let task = self.task(id)?;
-        task.readers.values_mut().for_each(|reader| reader.pause_checks(true));
+        task.readers.values_mut().for_each(|reader| reader.set_replay(true));
         let decoded = task.decode(node, &at.topic, input, bound);
-        task.readers.values_mut().for_each(|reader| reader.pause_checks(false));
+        task.readers.values_mut().for_each(|reader| reader.set_replay(false));
         let rows = match decoded {
             Ok(batch) if !batch.rows.is_empty() => batch.rows,
             Err(e) if e.code != Code::BAD_MSG => return Err(e),

@@ -31,6 +31,8 @@ pub(crate) struct StepLimit {
     pub write_bytes: usize,
     /// Each slice has one record, or the results of one deadline.
     pub is_minimal: bool,
+    /// The step may end within the results of one deadline. See `emission`.
+    pub may_suspend: bool,
 }
 
 #[derive(Default)]
@@ -70,6 +72,8 @@ struct QueueSlice {
 impl Engine {
     /// Bounds all processing until `end_step`.
     pub(crate) fn begin_step(&mut self, limit: Option<StepLimit>) {
+        self.outputs.may_suspend =
+            limit.as_ref().is_some_and(|limit| limit.may_suspend) && !self.has_earlier_peers;
         let now_ms = limit.as_ref().map(|limit| limit.clock.mono_ms());
         (self.slicer.limit, self.slicer.has_backlog) = (limit.zip(now_ms), false);
         self.outputs.cost = StepCost::default();
@@ -79,6 +83,7 @@ impl Engine {
 
     pub(crate) fn end_step(&mut self) -> StepCost {
         (self.slicer.limit, self.outputs.deadline) = (None, None);
+        self.outputs.may_suspend = false;
         self.shared.budget.iter().for_each(|budget| budget.set_backlog(self.has_backlog()));
         self.outputs.cost
     }
@@ -86,6 +91,10 @@ impl Engine {
     /// Whether the last step stopped at its limit, and left work for the next.
     pub(crate) fn has_backlog(&self) -> bool {
         self.slicer.has_backlog && !self.queued.is_empty() || self.is_closing()
+    }
+
+    pub(crate) fn has_joins(&self) -> bool {
+        self.shared.plan.nodes.iter().any(|node| node.inputs.len() > 1 && fans_out(&node.kind))
     }
 
     /// How many records to feed before the next step. A pushed-down UNNEST expands them at once.
@@ -102,7 +111,7 @@ impl Engine {
 
     pub(super) fn run_in_slices(&mut self, force: bool) -> Result<()> {
         let Some((limit, _)) = self.slicer.limit.as_ref().filter(|_| !force) else {
-            return self.run_queued(force);
+            return self.blame(None, &mut |engine| engine.run_queued(force));
         };
         let (is_minimal, mut is_blocked) = (limit.is_minimal, false);
         let rows_max = self.slice_rows_max(is_minimal);
@@ -112,10 +121,13 @@ impl Engine {
             let is_over = used >= 1.0 && rows > 0 || self.is_closing();
             let only =
                 if is_minimal && !is_blocked && !is_over { self.first_queue() } else { None };
-            let slices = self.hide_tails(if is_over { 0 } else { rows_max }, only)?;
-            let has_more = slices.iter().any(|slice| slice.tail.is_some());
+            let mut slices = self.hide_tails(if is_over { 0 } else { rows_max }, only)?;
             let time = self.deferrable_time(&slices, is_minimal && (is_over || only.is_some()));
-            let is_held = time.map_or(Ok(false), |time| self.defer_closings(time, is_minimal))?;
+            let is_held = match time {
+                Some(time) => self.defer_closings(time, is_minimal)?,
+                None => self.defer_large_windows(&mut slices, only)?,
+            };
+            let has_more = slices.iter().any(|slice| slice.tail.is_some());
             let record = only.and_then(|(id, queue)| self.first_record(id, queue));
             self.blame(record, &mut |engine| engine.run_queued(false))?;
             // The next slice should take half of a step.
@@ -152,13 +164,50 @@ impl Engine {
 
     /// The time that a slice reaches, unless that can make one of its own rows late.
     fn deferrable_time(&self, slices: &[QueueSlice], is_one_record: bool) -> Option<i64> {
-        let mut items =
-            slices.iter().flat_map(|s| &self.tasks[&s.task].inbox.queues[&s.queue].items);
+        let mut items = slices.iter().flat_map(|s| &self.queue_of(s).items);
         // Repartitions may advance to the hidden rows, which a minimal slice must allow for.
         items.try_fold(is_one_record.then_some(i64::MAX), |time, item| {
             let is_timely = |rows: &QueuedRows| is_one_record && rows.first_time() == item.key();
             item.rows.as_ref().is_none_or(is_timely).then(|| time.max(Some(item.key())))
         })?
+    }
+
+    /// Like `defer_closings`, for the large windows that a slice of several rows closes. It ends
+    /// the slice before the first row that the hold could keep from being late.
+    fn defer_large_windows(
+        &mut self,
+        slices: &mut Vec<QueueSlice>,
+        only: Option<(TaskId, QueueId)>,
+    ) -> Result<bool> {
+        if slices.is_empty() || !self.outputs.may_suspend {
+            return Ok(false);
+        }
+        let windows = self.large_windows(&|engine| {
+            slices.iter().map(|slice| engine.queue_of(slice).frontier).fold(NEVER, i64::max)
+        })?;
+        let Some(deadline) = windows.iter().map(|window| window.2).min() else { return Ok(false) };
+        let groups = self.shared.holds.groups.values();
+        let is_late = |time, watermark| {
+            let mut all = groups.clone().flat_map(|group| &group.lateness);
+            watermark >= deadline && all.any(|lateness| lateness.deadline(time) <= watermark)
+        };
+        match slices.iter().filter_map(|slice| self.queue_of(slice).first_late_row(&is_late)).min()
+        {
+            Some(0) => return Ok(false),
+            Some(rows) => {
+                self.restore_tails(std::mem::take(slices), 1.0);
+                *slices = self.hide_tails(rows, only)?;
+            }
+            None => {}
+        }
+        for (node, id, deadline) in windows {
+            self.task(id)?.set_hold(node, deadline.saturating_sub(1));
+        }
+        self.lower_holds().map(|()| true)
+    }
+
+    fn queue_of(&self, slice: &QueueSlice) -> &InputQueue {
+        &self.tasks[&slice.task].inbox.queues[&slice.queue]
     }
 
     fn slice_rows_max(&self, is_minimal: bool) -> usize {
@@ -231,6 +280,26 @@ impl Engine {
 impl InputQueue {
     fn rows(&self) -> usize {
         self.items.iter().map(item_rows).sum()
+    }
+
+    /// The index of the first row that is late at its watermark, or whose time is on disk.
+    fn first_late_row(&self, is_late: &dyn Fn(i64, i64) -> bool) -> Option<usize> {
+        let (mut index, mut watermark) = (0, NEVER);
+        for item in &self.items {
+            watermark = watermark.max(item.watermark);
+            let times = item.rows.as_ref().map_or(&[][..], QueuedRows::known_times);
+            for (row, &time) in times.iter().enumerate() {
+                if time < watermark && is_late(time, watermark) {
+                    return Some(index + row);
+                }
+                watermark = watermark.max(time);
+            }
+            if item.rows.as_ref().is_some_and(|rows| times.len() < rows.len()) {
+                return Some(index + times.len());
+            }
+            index += item_rows(item);
+        }
+        None
     }
 
     /// Keeps about `rows` rows. A source's offset cannot point between the rows of one record.

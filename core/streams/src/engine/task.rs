@@ -2,6 +2,7 @@
 
 use super::ExecutionPlan;
 use super::blame::StepDeadline;
+use super::emission::{Emission, EmissionKind};
 use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
 use super::failed_row::OperatorCall;
 use super::failed_values::{ArgumentGuard, FailurePolicy};
@@ -30,7 +31,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits;
 
 /// What a changelog record takes beside its row.
-const CHANGE_BYTES: usize = 32;
+pub(super) const CHANGE_BYTES: usize = 32;
 
 /// The greatest event time of a clock in any process, and when its sources last had a record.
 #[derive(Clone, Copy)]
@@ -91,6 +92,8 @@ pub(super) struct Task {
     pub is_resuming: bool,
     /// Results are due that the step had no room for. See `closing`.
     pub is_closing: bool,
+    /// By node.
+    pub emissions: BTreeMap<usize, Emission>,
     /// The greatest stamp of what was processed.
     pub read_at: i64,
     /// When rows were last processed.
@@ -120,6 +123,7 @@ impl Task {
             idle_domains: BTreeSet::new(),
             is_resuming: false,
             is_closing: false,
+            emissions: BTreeMap::new(),
             read_at: NEVER,
             active_ms: 0,
             counters: Counters::default(),
@@ -190,7 +194,11 @@ impl Task {
             let instances = [operator, build()?]
                 .map(|op| op.into_pageable().expect("every other store can be paged"));
             let input = &shared.plan.nodes[node.inputs[0].node].schema;
-            operator = Box::new(PagedOperator::new(instances, input, budget, store)?);
+            let mut paged = PagedOperator::new(instances, input, budget, store)?;
+            if shared.rejections.policy.has_queue {
+                paged.limit_groups(RowRejector::new(shared, node.inputs[0].node, at))?;
+            }
+            operator = Box::new(paged);
         }
         self.calls_user_functions |= linked.is_used()
             || matches!(
@@ -334,11 +342,11 @@ impl Task {
     ) -> Result<()> {
         let rejector = RowRejector::new(env.shared, node, reader);
         if let Some(rejector) = rejector.filter(|r| r.handles(e) && row.len() == 1) {
-            return rejector.reject(row, e.message(), &mut self.dropped_records);
+            return rejector.reject_oversized(row, e, &mut self.dropped_records);
         }
         env.outputs.failed_row_at = Some(reader);
         let key = key_excerpt(row.schema.key_fields(), row.key_columns())?;
-        Err(Error::new(e.code, format!("for the key {key}, {}", e.message())))
+        Err(e.reworded(format!("for the key {key}, {}", e.message())))
     }
 
     /// Passes rows of `node` to one reader. Returns how many it took: all, without a budget.
@@ -411,36 +419,68 @@ impl Task {
         input: Option<&Chunk>,
         act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
+        if !self.emissions.is_empty() {
+            self.finish_emission(env, node)?;
+        }
         let mut act = Some(act);
-        while let Some(op) = self.operators.get_mut(&node) {
-            limits::check_cancelled()?;
-            env.outputs.deadline.as_ref().map_or(Ok(()), StepDeadline::check)?;
-            env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
-            let mut cx = Cx {
-                tables: &mut self.tables,
-                globals: env.globals,
-                out: Vec::new(),
-                counters: &mut self.counters,
-                told: &mut self.dropped_records,
-                at: (&env.shared.plan, node),
-            };
-            let policy = env.shared.failure_policies[node];
-            let failures = policy.begin();
-            let acted = act.take().map_or(Ok(()), |act| act(&mut **op, &mut cx));
-            let unfinished = acted.and_then(|()| op.resume(&mut cx)).inspect_err(|_| {
-                env.outputs.failed_row_at = env.shared.fails_by_row(node).then_some(node);
-            })?;
-            let call = OperatorCall { node, input, output: &cx.out };
-            policy.finish(failures, env.shared, call, cx.told)?;
-            for (port, chunk) in cx.out {
-                if port == 0 && env.shared.timing.nodes[node].restamps {
-                    self.emit_timed(env, node, chunk, NEVER, &[])?;
-                } else {
-                    self.forward(env, node, port, chunk)?;
-                }
-            }
+        loop {
+            let (output, unfinished) = self
+                .invoke(env, node, input, |op, cx| act.take().map_or(Ok(()), |act| act(op, cx)))?;
+            self.forward_output(env, node, output)?;
             if !unfinished {
-                break;
+                return Ok(());
+            }
+            if env.outputs.may_suspend
+                && env.shared.emission_kind(node) == Some(EmissionKind::Timers)
+            {
+                self.emissions.insert(node, Emission::of_suspended_timers());
+                return Ok(());
+            }
+        }
+    }
+
+    /// Calls `act` and `Operator::resume` once. Returns the output, and whether more will follow.
+    pub(super) fn invoke(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        input: Option<&Chunk>,
+        act: impl FnOnce(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
+    ) -> Result<(Vec<(usize, Chunk)>, bool)> {
+        let Some(op) = self.operators.get_mut(&node) else { return Ok((Vec::new(), false)) };
+        limits::check_cancelled()?;
+        env.outputs.deadline.as_ref().map_or(Ok(()), StepDeadline::check)?;
+        env.shared.budget.as_ref().map_or(Ok(()), |budget| budget.check())?;
+        let mut cx = Cx {
+            tables: &mut self.tables,
+            globals: env.globals,
+            out: Vec::new(),
+            counters: &mut self.counters,
+            told: &mut self.dropped_records,
+            at: (&env.shared.plan, node),
+        };
+        let policy = env.shared.failure_policies[node];
+        let failures = policy.begin();
+        let acted = act(&mut **op, &mut cx);
+        let unfinished = acted.and_then(|()| op.resume(&mut cx)).inspect_err(|_| {
+            env.outputs.failed_row_at = env.shared.fails_by_row(node).then_some(node);
+        })?;
+        let call = OperatorCall { node, input, output: &cx.out };
+        policy.finish(failures, env.shared, call, cx.told)?;
+        Ok((cx.out, unfinished))
+    }
+
+    pub(super) fn forward_output(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        output: Vec<(usize, Chunk)>,
+    ) -> Result<()> {
+        for (port, chunk) in output {
+            if port == 0 && env.shared.timing.nodes[node].restamps {
+                self.emit_timed(env, node, chunk, NEVER, &[])?;
+            } else {
+                self.forward(env, node, port, chunk)?;
             }
         }
         Ok(())
@@ -450,14 +490,19 @@ impl Task {
         self.operators.values().map(|op| op.pending_results()).sum()
     }
 
-    /// Calls every operator in topological order.
+    /// Calls every operator in topological order, unless its last call is suspended.
     pub fn for_each_operator(
         &mut self,
         env: &mut TaskContext<'_>,
         act: impl Fn(&mut dyn Operator, &mut Cx<'_>) -> Result<()>,
     ) -> Result<()> {
         let nodes = &env.shared.plan.subtopologies[self.id.subtopology].nodes;
-        nodes.iter().try_for_each(|at| self.with_operator(env, *at, &act))
+        for at in nodes {
+            if !self.emissions.contains_key(at) {
+                self.with_operator(env, *at, &act)?;
+            }
+        }
+        Ok(())
     }
 
     pub fn drain(&mut self, shared: &ExecutionPlan, each: &mut OnChange<'_>) {

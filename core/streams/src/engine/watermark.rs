@@ -6,6 +6,7 @@ use super::queued_rows::max_time;
 use super::task::{Task, TaskContext};
 use super::timing::WatermarkListener;
 use crate::chunk::Chunk;
+use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::Result;
 
 impl Task {
@@ -20,6 +21,7 @@ impl Task {
             !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node)
         };
         let mut progressed = false;
+        self.inbox.keeps_origins = shared.rejections.needs_origins.load(Relaxed);
         while self.inbox.take_any(unordered).and_then(|steps| self.process(env, steps))? {
             progressed = true;
         }

@@ -7,7 +7,9 @@
 //! A closed window stays queryable for a day or its own size, whichever is longer. Over capacity,
 //! the oldest windows are evicted sooner, but only whole and after they reach the changelog.
 
-use super::grouping::{AggregateColumns, LatestHeaders, emit_late_rows, with_keys};
+use super::grouping::{
+    AggregateColumns, LatestHeaders, emit_late_rows, slot_bytes, slot_bytes_max, with_keys,
+};
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
 use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, nth_deadline};
@@ -859,6 +861,20 @@ impl Pageable for GroupBy {
     }
     fn aggregates(&self) -> Option<&AggregateColumns> {
         Some(&self.columns)
+    }
+    fn group_bytes(&self, columns: &[usize], key: &[u8], time: i64) -> Result<usize> {
+        let (mut starts, mut bytes) = (Vec::new(), 0);
+        self.windows(time, &mut starts);
+        for window in starts.iter().filter_map(|start| self.open_windows.get(start)) {
+            if let Some(slot) = window.keys.find(key) {
+                bytes = bytes.max(slot_bytes(&window.columns, columns, slot)?);
+            }
+        }
+        Ok(bytes)
+    }
+    fn group_bytes_max(&self, columns: &[usize]) -> Result<usize> {
+        let windows = self.open_windows.values();
+        Ok(windows.map(|window| slot_bytes_max(&window.columns, columns)).fold(0, usize::max))
     }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {

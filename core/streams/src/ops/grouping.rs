@@ -46,11 +46,24 @@ pub(crate) fn emit_late_rows(
     Ok(())
 }
 
+/// The sum of `Accumulator::slot_bytes` over some columns.
+pub(super) fn slot_bytes(
+    all: &[Box<dyn Accumulator>],
+    columns: &[usize],
+    slot: u32,
+) -> Result<usize> {
+    columns.iter().map(|at| all[*at].slot_bytes(slot)).sum()
+}
+
+pub(super) fn slot_bytes_max(all: &[Box<dyn Accumulator>], columns: &[usize]) -> usize {
+    columns.iter().map(|at| all[*at].slot_bytes_max()).sum()
+}
+
 /// The accumulators that a node needs, and the columns they read.
 pub struct AggregateColumns {
     specs: Vec<(String, Agg)>,
     args: Vec<Option<Argument>>,
-    window: Option<Window>,
+    pub(super) window: Option<Window>,
     /// Entries of the store beside those of its groups.
     pub(crate) journals: Arc<Mutex<Journals>>,
     input: Arc<Schema>,
@@ -131,6 +144,15 @@ impl AggregateColumns {
     pub(crate) fn indexed_functions(&self) -> Result<Vec<Option<IndexedFunction>>> {
         let specs = self.specs.iter().filter(|_| !self.is_sliding());
         specs.map(|(name, a)| IndexedFunction::new(name, a, &self.input, self.table)).collect()
+    }
+    /// The columns whose state grows with a group's rows, and must be in memory whole.
+    pub(super) fn growing_columns(&self) -> Result<Vec<usize>> {
+        let indexed = self.indexed_functions()?;
+        let grows = |at: &usize| {
+            agg::has_unbounded_state(&self.specs[*at].1.function, self.table)
+                && indexed.get(*at).is_none_or(Option::is_none)
+        };
+        Ok((0..self.specs.len()).filter(grows).collect())
     }
     /// The journals to which an entry's accumulators refer.
     pub fn journal_heads(&self, key: &[u8], mut states: &[u8]) -> Result<Vec<JournalHead>> {

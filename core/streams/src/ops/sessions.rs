@@ -11,7 +11,7 @@
 //!
 //! A closed session stays queryable for a day. A row visits only its neighboring sessions.
 
-use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
+use super::grouping::{AggregateColumns, emit_late_rows, slot_bytes, slot_bytes_max, with_keys};
 use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
@@ -637,6 +637,18 @@ impl Pageable for SessionWindows {
     }
     fn aggregates(&self) -> Option<&AggregateColumns> {
         Some(&self.accumulators.args)
+    }
+    fn group_bytes(&self, columns: &[usize], key: &[u8], time: i64) -> Result<usize> {
+        let Some(group) = self.groups.find(key) else { return Ok(0) };
+        let (open, of) = (&self.lists[group as usize].open, |s: &u32| self.sessions[*s as usize]);
+        let first = open.partition_point(|s| of(s).end < time.saturating_sub(self.gap));
+        let joined =
+            open.range(first..).take_while(|s| of(s).start <= time.saturating_add(self.gap));
+        joined.map(|slot| slot_bytes(&self.accumulators.columns, columns, *slot)).sum()
+    }
+    fn group_bytes_max(&self, columns: &[usize]) -> Result<usize> {
+        // A row may merge two sessions.
+        Ok(2 * slot_bytes_max(&self.accumulators.columns, columns))
     }
     fn describe(&self, mut key: &[u8], value: &[u8]) -> Result<EntryInfo> {
         if rows::take(&mut key, 8)? == JOURNAL_PREFIX {

@@ -12,6 +12,7 @@
 //! rebuilt. A closed window stays queryable for a day, in memory only.
 
 mod distinct;
+mod size;
 
 use super::grouping::{AggregateColumns, emit_late_rows, with_keys};
 use super::paging::{EntryInfo, Pageable};
@@ -595,6 +596,15 @@ impl Pageable for SlidingWindows {
     }
     fn take_fan_out_bytes(&mut self) -> usize {
         std::mem::take(&mut self.added_bytes)
+    }
+    fn group_bytes(&self, columns: &[usize], key: &[u8], time: i64) -> Result<usize> {
+        let now = self.stream_time.max(time.min(self.hold));
+        self.groups.find(key).map_or(Ok(0), |group| self.live_bytes(columns, group, now))
+    }
+    fn group_bytes_max(&self, columns: &[usize]) -> Result<usize> {
+        self.groups.iter().try_fold(0, |max, group| {
+            Ok(self.live_bytes(columns, group, self.stream_time)?.max(max))
+        })
     }
     fn describe(&self, mut key: &[u8], _value: &[u8]) -> Result<EntryInfo> {
         let (time, sequence) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)?);

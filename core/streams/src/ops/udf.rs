@@ -39,7 +39,7 @@ pub(super) fn invoke<T>(function: &str, call: impl FnOnce() -> Result<T>) -> Res
         Ok(Ok(v)) => Ok(v),
         // The bindings add the name themselves, along with a source location.
         Ok(Err(e)) if e.message().starts_with(&name) => Err(e),
-        Ok(Err(e)) => Err(Error::new(e.code, format!("{name} failed: {}", e.message()))),
+        Ok(Err(e)) => Err(e.reworded(format!("{name} failed: {}", e.message()))),
         Err(p) => Err(Error::new(Code::FAIL, format!("{name} panicked: {}", panic_message(&*p)))),
     }
 }

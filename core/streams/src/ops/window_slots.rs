@@ -20,7 +20,7 @@ pub(crate) struct WindowSlots {
     /// The output schema: group, window bounds, aggregates.
     schema: Arc<Schema>,
     group_types: Vec<Type>,
-    columns: Vec<Box<dyn Accumulator>>,
+    pub columns: Vec<Box<dyn Accumulator>>,
     free: Vec<u32>,
     len: usize,
     capacity: usize,

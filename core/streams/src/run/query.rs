@@ -14,7 +14,7 @@ use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::upstream::{Upstream, WarningLog};
 use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
-use crate::engine::{Engine, EngineOptions, RepartitionMode, key_groups};
+use crate::engine::{Engine, EngineOptions, RepartitionMode, StepLimit, key_groups};
 use crate::format::InputCheck;
 use crate::ops::Functions;
 use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
@@ -298,7 +298,9 @@ impl Query {
             return Ok(None);
         }
         let wait = wait.min(self.upstream.poll_timeout(self.clock.wall_ms()));
-        let events = self.consumer.poll(self.poll_records, wait)?;
+        let has_backlog = self.engine.has_backlog();
+        let events =
+            if has_backlog { Vec::new() } else { self.consumer.poll(self.poll_records, wait)? };
         for e in self.follow_writers(events)? {
             match e {
                 Event::Records(set) => {
@@ -329,7 +331,14 @@ impl Query {
         if !self.waiting.is_empty() && !self.remaining.keys().any(|t| self.globals.contains(t)) {
             self.consumer.resume(&std::mem::take(&mut self.waiting))?;
         }
-        self.ended = self.until == Until::Now && self.remaining.is_empty();
+        // The caller can be interrupted only between two calls.
+        let is_sliced = self.engine.has_joins();
+        self.engine.begin_step(is_sliced.then(|| StepLimit {
+            clock: self.clock.clone(),
+            write_bytes: usize::MAX,
+            is_minimal: false,
+            may_suspend: false,
+        }));
         let now = (self.until == Until::Dropped).then(|| self.clock.wall_ms());
         if let Some(now) =
             now.filter(|now| self.engine.needs_probe() || self.engine.has_idle_partitions(*now))
@@ -350,8 +359,14 @@ impl Query {
                 Err(e) => tracing::warn!("the query is waiting for end offsets: {}", e.message()),
             }
         }
-        self.engine.step(self.ended, now)?;
+        let is_read = self.until == Until::Now && self.remaining.is_empty();
+        if is_sliced || !is_read {
+            self.engine.step(false, now)?;
+        }
+        self.engine.end_step();
+        self.ended = is_read && !self.engine.has_backlog();
         if self.ended {
+            self.engine.step(true, now)?;
             self.upstream.finish(&mut self.engine);
             self.engine.release_live_holds();
             self.engine.step(true, now)?;

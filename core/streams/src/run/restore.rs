@@ -32,6 +32,7 @@ pub fn store_checkpoint(engine: &mut Engine, task: TaskId, store: &str) -> Check
     let time = engine.store_time(task, store);
     Checkpoint::default()
         .with("time", time)
+        .with(Checkpoint::EMITTED, engine.emitted_results(task, store))
         .with("since", time.and(engine.store_retained_since(task, store)))
         .with("grace", time.and(engine.grace(store)).map(|(grace, _)| grace))
 }
@@ -54,7 +55,7 @@ pub fn restore_error(
              `wellhead streams reset {application}`"
         ))
     );
-    Error::new(cause.code, text)
+    cause.reworded(text)
 }
 
 /// One store of one task, with its committed position.

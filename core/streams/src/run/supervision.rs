@@ -2,7 +2,7 @@
 
 use super::port::Producer;
 use crate::dead_letters::OversizedRecords;
-use crate::state::spill::{DiskGuard, DiskWrite, exceeds_budget};
+use crate::state::spill::{DiskGuard, DiskWrite};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -26,6 +26,8 @@ pub struct Supervision {
     pub memory_bytes: AtomicUsize,
     /// Set by each delivery report, which shows progress within a step.
     pub has_written: AtomicBool,
+    /// A node of release 0.3 may take the query over.
+    pub has_earlier_nodes: AtomicBool,
     pub(super) oversized: Arc<OversizedRecords>,
 }
 
@@ -38,15 +40,20 @@ impl Supervision {
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),
             has_written: false.into(),
+            has_earlier_nodes: false.into(),
             oversized: Arc::default(),
         }
     }
 
     /// Prepares the run after a failure. Returns false if it would only exceed the same limit.
     pub fn prepare_retry(&self, e: &Error) -> bool {
-        let passes_record = self.oversized.take_restart();
-        let is_too_large = e.code == Code::INVALID_TRANSACTION_TIMEOUT || exceeds_budget(e);
-        !is_too_large || !self.has_minimal_steps.swap(true, Relaxed) || passes_record
+        if self.oversized.take_restart() {
+            self.has_minimal_steps.store(true, Relaxed);
+            return true;
+        }
+        let is_too_large =
+            e.code == Code::INVALID_TRANSACTION_TIMEOUT || e.exceeded_budget().is_some();
+        !is_too_large || !self.has_minimal_steps.swap(true, Relaxed)
     }
 
     pub(super) fn guard(self: &Arc<Self>, producer: Box<dyn Producer>) -> Box<dyn Producer> {

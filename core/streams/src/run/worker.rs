@@ -353,6 +353,7 @@ impl Worker {
         }
         if self.status.shutdown.is_requested() || r.needs_restart {
             self.release_before_stop(r)?;
+            self.finish_emissions(r)?;
             self.commit_and_snapshot(r)?;
             if r.needs_restart && r.writer.failure().is_some() {
                 self.check_may_recover(r)?;

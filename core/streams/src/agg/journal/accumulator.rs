@@ -21,6 +21,9 @@ const INLINE_BYTES_MAX: usize = 4096;
 /// What a segment costs beside its rows. It bounds the number of segments.
 const SEGMENT_OVERHEAD_BYTES: usize = 64;
 
+/// How much larger than its journal the `slot_bytes` of small values are.
+const REPLAY_GROWTH_MAX: usize = 4;
+
 /// The aggregate that a [`JournaledAccumulator`] computes.
 pub struct JournaledColumn {
     pub index: usize,
@@ -360,6 +363,16 @@ impl Accumulator for JournaledAccumulator {
             self.warn_of_estimate(slot);
         }
         Ok(())
+    }
+    fn slot_bytes(&self, slot: u32) -> Result<usize> {
+        self.load(&[slot])?;
+        self.inner.borrow().slot_bytes(slot)
+    }
+    fn slot_bytes_max(&self) -> usize {
+        let (references, journals) = (self.references.borrow(), self.journals.lock());
+        let unloaded = references.values().filter(|r| matches!(r.tail, JournalTail::Unloaded));
+        let sizes = unloaded.map(|r| journals.all[&r.id].segments.values().map(Vec::len).sum());
+        (REPLAY_GROWTH_MAX * sizes.fold(0, usize::max)).max(self.inner.borrow().slot_bytes_max())
     }
     fn bytes(&self) -> usize {
         self.inner.borrow().bytes()

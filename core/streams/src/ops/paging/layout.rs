@@ -46,6 +46,15 @@ pub trait Pageable: Operator + Store {
     fn take_fan_out_bytes(&mut self) -> usize {
         0
     }
+    /// The size of the largest resident group to which a row would add. Of its accumulators, only
+    /// these columns count.
+    fn group_bytes(&self, _columns: &[usize], _key: &[u8], _time: i64) -> Result<usize> {
+        Ok(0)
+    }
+    /// An upper bound of `group_bytes` for all rows.
+    fn group_bytes_max(&self, _columns: &[usize]) -> Result<usize> {
+        Ok(0)
+    }
     /// `Store::apply` for an entry that is not in memory.
     fn load(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
         self.apply(key, Some(value))

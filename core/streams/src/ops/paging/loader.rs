@@ -8,6 +8,7 @@ use crate::state::KeyIndex;
 use crate::state::spill::ColdTier;
 use crate::types::Schema;
 use std::sync::Arc;
+use wellhead_base::error::Budget;
 use wellhead_base::{Error, Result};
 
 /// Loading a smaller group costs little more than finding it.
@@ -18,6 +19,14 @@ const LARGE_LOADS_MAX: usize = 256;
 /// An upper estimate of the memory that an entry needs in a typical operator.
 pub(super) fn decoded_bytes(encoded_bytes: usize) -> usize {
     2 * encoded_bytes + 200
+}
+
+/// What the key groups of a store have in common.
+pub(super) struct GroupSpec {
+    /// It has the columns of their keys.
+    pub input: Arc<Schema>,
+    /// The largest encoded state of one key that is loaded.
+    pub bytes_max: usize,
 }
 
 /// Detects thrashing: large groups that evict each other, so that each row loads one again.
@@ -38,14 +47,15 @@ impl LargeLoads {
     }
 
     pub fn is_thrashing(&self, tier: &ColdTier) -> bool {
-        self.reloaded_bytes / LARGE_LOADS_MAX > tier.budget().key_bytes_max()
+        self.groups.len() > 1
+            && self.reloaded_bytes / LARGE_LOADS_MAX > tier.budget().key_bytes_max()
     }
 }
 
-/// The error for a group that does not fit into memory. `input` has the columns of its key.
+/// The error for a group that does not fit into memory.
 pub(super) fn too_large(
     tier: &ColdTier,
-    input: &Arc<Schema>,
+    spec: &GroupSpec,
     operator: &dyn Pageable,
     group: &[u8],
     reason: &str,
@@ -57,29 +67,29 @@ pub(super) fn too_large(
         [] => group,
         _ => split(group).0,
     };
-    let columns = TableCodec::new(input).decode_keys([Some(key)]);
-    let key = columns.and_then(|columns| key_excerpt(input.key_fields(), &columns));
+    let columns = TableCodec::new(&spec.input).decode_keys([Some(key)]);
+    let key = columns.and_then(|columns| key_excerpt(spec.input.key_fields(), &columns));
     let reason = key.map_or_else(|_| reason.to_owned(), |key| format!("{reason}: the group {key}"));
     let remedy = "Raise the budget (state.max.bytes, or a stored query's option memory), or use \
                   more selective keys or shorter windows";
-    tier.memory.exceeded(&reason, remedy)
+    tier.memory.exceeded(Budget::Key, &reason, remedy)
 }
 
 /// Restores a group and what it needs, unless it is resident. Returns their estimated memory.
 pub(super) fn load(
     tier: &ColdTier,
-    input: &Arc<Schema>,
+    spec: &GroupSpec,
     operator: &mut dyn Pageable,
     resident: &mut KeyIndex,
     group: &[u8],
 ) -> Result<usize> {
-    load_for(tier, (input, group), operator, resident, group)
+    load_for(tier, (spec, group), operator, resident, group)
 }
 
 /// An error names `owner`, since a journal has no key.
 fn load_for(
     tier: &ColdTier,
-    (input, owner): (&Arc<Schema>, &[u8]),
+    (spec, owner): (&GroupSpec, &[u8]),
     operator: &mut dyn Pageable,
     resident: &mut KeyIndex,
     group: &[u8],
@@ -90,7 +100,7 @@ fn load_for(
     let is_prefix = operator.groups_by_key() || is_journal(group);
     // One entry may be as large as the row from which it came.
     let budget = tier.budget();
-    let bytes_max = if is_prefix { budget.key_bytes_max() } else { 2 * budget.result_bytes_max() };
+    let bytes_max = if is_prefix { spec.bytes_max } else { 2 * budget.result_bytes_max() };
     let (mut encoded, mut decoded) = (0, 0);
     let mut restore = |at: &[u8], value: &[u8]| {
         let key = changelog_key(at);
@@ -104,17 +114,17 @@ fn load_for(
         encoded += key.len() + value.len();
         if encoded > bytes_max {
             let reason = "a single key holds over an eighth of the budget";
-            return Err(too_large(tier, input, operator, owner, reason));
+            return Err(too_large(tier, spec, operator, owner, reason));
         }
         decoded += decoded_bytes(key.len() + value.len());
         for head in journals {
             if open_indexed(tier, operator, head)? {
                 resident.insert(&journal_group(head));
             }
-            decoded += load_for(tier, (input, owner), operator, resident, &journal_group(head))?;
+            decoded += load_for(tier, (spec, owner), operator, resident, &journal_group(head))?;
         }
         for other in operator.dependencies(&key, value)?.iter() {
-            decoded += load(tier, input, operator, resident, other)?;
+            decoded += load(tier, spec, operator, resident, other)?;
         }
         operator.load(&key, value)
     };

@@ -4,6 +4,7 @@
 //! restores those that the next rows or the next watermark need. The entries that are always
 //! loaded together are a *key group*.
 
+mod admission;
 mod layout;
 mod loader;
 mod operator;

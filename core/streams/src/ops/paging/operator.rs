@@ -4,10 +4,12 @@
 //! order. When more groups share a deadline than fit, as in a large tumbling window, the operator
 //! crosses it once per batch, and is emptied and set back in between.
 
+use super::admission::Admission;
 use super::layout::Pageable;
 use super::loader::{LargeLoads, decoded_bytes};
 use super::pager::Pager;
 use crate::chunk::{Chunk, Op};
+use crate::engine::RowRejector;
 use crate::keys::KeyRange;
 use crate::ops::{Cx, Operator, TableCodec};
 use crate::state::spill::{MemoryBudget, chunk_bytes, next_rows};
@@ -18,6 +20,7 @@ use wellhead_base::Result;
 
 pub(crate) struct PagedOperator {
     pager: Pager,
+    admission: Option<Admission>,
     /// The port, the chunk and its first unprocessed row.
     input: Option<(usize, Chunk, usize)>,
     /// The stream time to reach before any further row.
@@ -40,6 +43,7 @@ impl PagedOperator {
     ) -> Result<PagedOperator> {
         Ok(PagedOperator {
             pager: Pager::new(instances, input, budget, store)?,
+            admission: None,
             input: None,
             target: None,
             hold: i64::MAX,
@@ -48,6 +52,16 @@ impl PagedOperator {
             row_bytes: budget.batch_bytes() / 64,
             unmeasured_rows: 0,
         })
+    }
+
+    /// Rejects the rows of full groups, which would otherwise grow until the store fails.
+    pub fn limit_groups(&mut self, rejector: Option<RowRejector>) -> Result<()> {
+        self.admission = Admission::new(&*self.pager.operator, rejector)?;
+        if self.admission.is_some() {
+            // A journal can be twice as large as its group.
+            self.pager.groups.bytes_max = 2 * self.pager.tier.budget().result_bytes_max();
+        }
+        Ok(())
     }
 
     /// Processes the rows from `from` on whose state fits one batch. Returns their number.
@@ -64,9 +78,17 @@ impl PagedOperator {
             .row_bytes
             .max(decoded_bytes(chunk_bytes(chunk) / chunk.len()) * groups.len().max(1));
         let fitting = (self.pager.tier.budget().batch_bytes() / row_bytes).max(1);
+        let fitting = self.admission.as_ref().map_or(fitting, |a| a.step_rows.min(fitting));
         // An update's two rows stay together.
         let mut end = chunk.len().min(from + fitting);
         end += usize::from(end < chunk.len() && chunk.op(end - 1) == Op::Before);
+        if let Some(admission) = &mut self.admission {
+            let rows = chunk.slice(from, end - from);
+            end = from + admission.loadable_rows(&self.pager, &rows);
+            if end == from {
+                return admission.reject(&self.pager, &rows, cx).map(|()| 1);
+            }
+        }
         let mut due = None;
         if self.pager.tier.spilled {
             let now = self.pager.time().unwrap_or(i64::MIN);
@@ -99,13 +121,20 @@ impl PagedOperator {
         windows: usize,
         cx: &mut Cx<'_>,
     ) -> Result<usize> {
-        let (operator, bytes_max) =
-            (&mut self.pager.operator, self.pager.tier.budget().batch_bytes());
-        let Some(aggregates) = operator.aggregates() else {
-            return operator.process_some(port, rows.clone(), bytes_max, cx);
+        let bytes_max = self.pager.tier.budget().batch_bytes();
+        let Some(aggregates) = self.pager.operator.aggregates() else {
+            return self.pager.operator.process_some(port, rows.clone(), bytes_max, cx);
         };
-        let (fitting, argument_bytes) = aggregates.fitting_rows(rows, windows)?;
+        let (mut fitting, argument_bytes) = aggregates.fitting_rows(rows, windows)?;
         let (step_rows, mut count, mut bytes) = (aggregates.step_rows(), 0, 0);
+        if let Some(admission) = &mut self.admission {
+            let rows = rows.slice(0, fitting);
+            fitting = admission.admitted_rows(&mut self.pager, &rows, argument_bytes)?;
+            if fitting == 0 {
+                return admission.reject(&self.pager, &rows, cx).map(|()| 1);
+            }
+        }
+        let operator = &mut self.pager.operator;
         while count < fitting && bytes <= bytes_max {
             let (step, emitted) =
                 (next_rows(rows, count, step_rows.min(fitting - count), usize::MAX), cx.out.len());
@@ -115,6 +144,7 @@ impl PagedOperator {
             bytes += cx.out[emitted..].iter().map(|(_, out)| chunk_bytes(out)).sum::<usize>();
         }
         self.pager.unmeasured_bytes += argument_bytes + bytes;
+        self.pager.added_bytes += bytes;
         Ok(count)
     }
 

@@ -9,7 +9,7 @@
 use super::layout::{
     Pageable, changelog_key, disk_key, group_of, journal_group, segment_of, split,
 };
-use super::loader::{LargeLoads, decoded_bytes, load, too_large};
+use super::loader::{GroupSpec, LargeLoads, decoded_bytes, load, too_large};
 use crate::agg::index::JournalIndex;
 use crate::chunk::Chunk;
 use crate::keys::KeyRange;
@@ -31,7 +31,9 @@ pub(super) struct Pager {
     /// A second instance. It answers queries from disk, and describes entries during a drain.
     scratch: RefCell<Box<dyn Pageable>>,
     pub tier: ColdTier,
-    input: Arc<Schema>,
+    pub groups: GroupSpec,
+    /// An estimate of what was restored, loaded or added. `Admission` resets it.
+    pub added_bytes: usize,
     pub resident: KeyIndex,
     /// The size and the key of the largest group that rows have loaded since the last eviction.
     largest_group: (usize, Vec<u8>),
@@ -91,7 +93,8 @@ impl Pager {
             columns.journals.lock().index = Some(index.clone());
         }
         Ok(Pager {
-            input: input.clone(),
+            groups: GroupSpec { input: input.clone(), bytes_max: budget.key_bytes_max() },
+            added_bytes: 0,
             largest_group: (0, Vec::new()),
             index,
             large_loads: LargeLoads::default(),
@@ -121,9 +124,10 @@ impl Pager {
 
     /// Makes a group resident. Returns an estimate of the memory that this took.
     pub fn load(&mut self, group: &[u8]) -> Result<usize> {
-        let bytes = load(&self.tier, &self.input, &mut *self.operator, &mut self.resident, group)
+        let bytes = load(&self.tier, &self.groups, &mut *self.operator, &mut self.resident, group)
             .map_err(|e| self.latched(e))?;
         self.unmeasured_bytes += bytes;
+        self.added_bytes += bytes;
         if bytes > self.largest_group.0 {
             self.largest_group = (bytes, group.to_vec());
         }
@@ -142,11 +146,12 @@ impl Pager {
         let mut bytes = 0;
         let due = self.deadlines.due(time, self.tier.budget(), |group| {
             let loaded =
-                load(&self.tier, &self.input, &mut *self.operator, &mut self.resident, group)?;
+                load(&self.tier, &self.groups, &mut *self.operator, &mut self.resident, group)?;
             bytes += loaded;
             Ok(loaded)
         });
         self.unmeasured_bytes += bytes;
+        self.added_bytes += bytes;
         due.map_err(|e| self.latched(e))
     }
 
@@ -158,7 +163,7 @@ impl Pager {
 
     fn too_large(&self, reason: &str) -> Error {
         let (_, group) = &self.largest_group;
-        self.latched(too_large(&self.tier, &self.input, &*self.operator, group, reason))
+        self.latched(too_large(&self.tier, &self.groups, &*self.operator, group, reason))
     }
 
     pub fn is_due(&self, time: i64) -> bool {
@@ -199,7 +204,7 @@ impl Pager {
         self.unmeasured_bytes = 0;
         let bytes = self.bytes();
         // Sliding windows can be far larger than the entries from which they are computed.
-        if self.tier.spilled && bytes / 8 > self.tier.budget().key_bytes_max() {
+        if self.tier.spilled && bytes / 8 > self.groups.bytes_max {
             return Err(self.too_large("a single key needs more than the budget"));
         }
         let columns = self.operator.aggregates();
@@ -211,7 +216,7 @@ impl Pager {
             self.tier.memory.resize(bytes, headroom_bytes).map_err(|e| self.latched(e))?;
         if !self.holds_large_group {
             return Ok(is_over);
-        } else if is_first_step && bytes / 4 > self.tier.budget().key_bytes_max() {
+        } else if is_first_step && bytes / 4 > self.groups.bytes_max {
             return Err(self.too_large("a single key needs over half of the budget"));
         }
         Ok(is_over && !self.tier.budget().has_room_for_large_group())
@@ -301,7 +306,7 @@ impl Pager {
         let (mut loaded, mut bytes, mut found) = (KeyIndex::default(), 0, 0);
         let (tag, mut previous) = (scratch.header_bytes() as u8, Vec::new());
         scratch.reset_to(self.clock());
-        let start = [&[tag], keys.start(self.input.key_len())].concat();
+        let start = [&[tag], keys.start(self.groups.input.key_len())].concat();
         self.tier.entries.scan(&start, &mut |at, _| {
             let (key, group) = (split(at).0, group_of(scratch, at));
             // The windows of one key are not in time order, so a page ends only between keys.
@@ -312,7 +317,7 @@ impl Pager {
                 return Ok(true);
             }
             key.clone_into(&mut previous);
-            bytes += load(&self.tier, &self.input, scratch, &mut loaded, group)?;
+            bytes += load(&self.tier, &self.groups, scratch, &mut loaded, group)?;
             if bytes > self.tier.budget().batch_bytes() || loaded.len() > keys.limit {
                 parts.extend(
                     scratch
@@ -357,8 +362,9 @@ impl Store for Pager {
         (self.changed, self.buffering) = (false, false);
         if !self.tier.spilled {
             self.operator.apply(key, value)?;
-            self.unmeasured_bytes += decoded_bytes(key.len() + value.map_or(0, <[u8]>::len));
-
+            let bytes = decoded_bytes(key.len() + value.map_or(0, <[u8]>::len));
+            self.unmeasured_bytes += bytes;
+            self.added_bytes += bytes;
             return if self.is_over_budget()? { self.evict() } else { Ok(()) };
         }
         if !self.resident.is_empty() {

@@ -4,7 +4,9 @@
 //! there, and the slices of its JSON precede it under the keys `ID#0`, `ID#1` and so on.
 
 use super::Produce;
-use crate::dead_letters::DeadLetter;
+use crate::dead_letters::{DeadLetter, digest};
+use crate::plan::{Checked, SourceKind};
+use crate::run::manifest::Manifest;
 use crate::run::ranges::{Connection, OffsetRanges};
 use crate::run::{Config, topics};
 use crate::state::sorted::SortedStore;
@@ -37,6 +39,21 @@ pub struct Entry {
     /// The value of `dead.letter.replay` when it last failed.
     pub replay: String,
     pub parts: usize,
+}
+
+/// `Entry::version` for an input record. It changes with the topic's id, and when state is rebuilt,
+/// which reads all records again. None for a table, whose old record would replace a newer one.
+pub fn source_version(
+    plan: &Checked,
+    manifest: &Manifest,
+    application: &str,
+    topic: &str,
+    topic_id: &str,
+) -> Option<String> {
+    plan.sources().find(|(_, s)| s.topic == topic && s.kind == SourceKind::Stream)?;
+    let options = manifest.options(application);
+    let changelogs: Vec<_> = manifest.stores.keys().map(|s| options.changelog_topic(s)).collect();
+    Some(digest(format!("{topic_id} {}", changelogs.join(" ")).as_bytes()))
 }
 
 pub struct LetterStore {

@@ -18,6 +18,7 @@ impl Deployer<'_> {
         StepLimit {
             clock: self.connection.clock.clone(),
             write_bytes: usize::MAX,
+            may_suspend: true,
             is_minimal: node.is_some_and(|node| node.has_minimal_steps.load(Relaxed))
                 || oversized.is_some_and(|records| records.has_restarted()),
         }

@@ -6,6 +6,7 @@ use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources, store_node};
+use crate::advice;
 use crate::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
 use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::fragments::FragmentAssembler;
@@ -60,6 +61,7 @@ impl Deployer<'_> {
         repeats: bool,
     ) -> Result<bool> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
+        self.check_emissions(observed, target)?;
         let (options, mut functions) = (self.options(&target.manifest), self.functions.clone());
         if repeats {
             tracing::warn!("{application}: emitting events again, because some were in transit");
@@ -183,12 +185,12 @@ impl Deployer<'_> {
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
         let committed = if self.config.is_exactly_once() {
             self.transact(&|writer| {
-                self.update_letters(writer, observed, target, &rejected)?;
+                self.update_letters(writer, observed, target, &rejected, &ids)?;
                 changes.write(writer)?;
                 self.commit_transaction(writer, observed, &offsets)
             })
         } else {
-            self.update_letters(writer, observed, target, &rejected)?;
+            self.update_letters(writer, observed, target, &rejected, &ids)?;
             let written = changes.write(writer)?;
             let committed = cluster.commit_idle(application, &offsets);
             if committed.is_err() && !written.is_empty() {
@@ -205,6 +207,30 @@ impl Deployer<'_> {
         }
         // A group error means that a member has joined.
         committed.or_else(|e| if is_group_error(&e) { Ok(false) } else { Err(e) })
+    }
+
+    /// A replay emits a window whole or not at all, so it matches no state that has a part of it.
+    fn check_emissions(&self, observed: &ObservedState, target: &TargetState) -> Result<()> {
+        const CAUSE: &str = "it has stopped while it emitted a large window";
+        let application = &self.config.application;
+        let topics = observed.recorded.topics(application);
+        let mut commits =
+            observed.committed.values().filter(|o| topics.iter().any(|t| **t == *o.topic));
+        if target.replayed().is_empty()
+            || !commits.any(|o| checkpoint(o).get(Checkpoint::EMITTED).is_some())
+        {
+            return Ok(());
+        } else if target.manifest.stores.len() == target.rebuilds.len() {
+            return self.check_repeated_output(&target.plan, CAUSE);
+        }
+        let remedy = advice::start_over(
+            "Run the previous topology until it has caught up, or change state.version",
+        );
+        let text = format!(
+            "a part of the state of {application} cannot be rebuilt, because {CAUSE}. The state is \
+             unchanged. {remedy}"
+        );
+        Err(Error::new(Code::STATE, text))
     }
 
     /// Commits the tables' rows together with the new generation, unless another process was first.

@@ -5,9 +5,10 @@ use super::{Deployer, consumed};
 use crate::dead_letters::RecordPosition;
 use crate::engine::RebuildRejections;
 use crate::plan::Kind;
-use crate::run::dead_letters::Entry;
+use crate::run::dead_letters::{Entry, source_version};
 use crate::run::ranges::OffsetRanges;
 use crate::run::table_sinks::sink_nodes;
+use crate::run::topics::TopicIds;
 use crate::run::writer::RecordWriter;
 use wellhead_base::Result;
 use wellhead_client::{ProducerRecord, TopicPartition};
@@ -20,25 +21,36 @@ impl Deployer<'_> {
         observed: &ObservedState,
         target: &TargetState,
         rejected: &RebuildRejections,
+        topic_ids: &TopicIds,
     ) -> Result<()> {
         let queue = self.dead_letters;
         let out = &mut |records: &[ProducerRecord<'_>]| writer.send_all(records);
+        let ranges = self.recomputed_input(observed, target)?;
+        let recomputed = |id: &str| {
+            let at = RecordPosition::parse(id)?;
+            let range = ranges.get(&TopicPartition::new(at.topic.clone(), at.partition))?;
+            range.contains(&at.offset).then_some(at)
+        };
         if rejected.is_complete {
-            let ranges = self.recomputed_input(observed, target)?;
             let is_processed = |id: &str| {
-                let Some(at) = RecordPosition::parse(id) else { return Ok(false) };
-                let range = ranges.get(&TopicPartition::new(at.topic, at.partition));
-                Ok(range.is_some_and(|range| range.contains(&at.offset))
-                    && rejected.records.get(id.as_bytes())?.is_none())
+                Ok(recomputed(id).is_some() && rejected.records.get(id.as_bytes())?.is_none())
             };
             queue.store()?.remove_if(&is_processed, out)?;
         }
         rejected.records.scan_from(&[], &[], &mut |id, json| {
-            if let Ok(letter) = serde_json::from_slice(json)
-                && queue.store()?.get(id)?.is_none()
-            {
-                let id = String::from_utf8_lossy(id).into_owned();
-                queue.add(Entry { id, letter, ..Entry::default() }, out)?;
+            let Ok(letter) = serde_json::from_slice(json) else { return Ok(true) };
+            let is_new = queue.store()?.get(id)?.is_none();
+            let id = String::from_utf8_lossy(id).into_owned();
+            // The new state has no effect of such a record, so its letter can be replayed.
+            let version = recomputed(&id).and_then(|RecordPosition { topic, .. }| {
+                let (application, id) = (&self.config.application, topic_ids.get(&*topic)?);
+                source_version(&target.plan, &target.manifest, application, &topic, id)
+            });
+            let entry = Entry { id, letter, version, ..Entry::default() };
+            if is_new {
+                queue.add(entry, out)?;
+            } else if entry.version.is_some() {
+                queue.store()?.put(self.connection, entry, out)?;
             }
             Ok(true)
         })

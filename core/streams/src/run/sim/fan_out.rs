@@ -14,6 +14,8 @@ use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_client::TopicPartition;
 
+mod large_windows;
+
 const TIMEOUT_MS: i64 = 2_000;
 /// One transaction has time for 100 rows of output.
 const BYTES_PER_MS: u64 = 100;
@@ -74,14 +76,15 @@ impl SimApplication {
         assert_eq!((rows.len(), distinct.len()), (count, count));
     }
 
-    /// Runs a process until it fails, and follows the advice in its error.
-    pub(super) fn skip_failing_record(&self, code: Code) {
+    /// Runs a process until it fails, and follows the advice in its error, which it returns.
+    pub(super) fn skip_failing_record(&self, code: Code) -> String {
         let mut process = self.process();
         let error = (0..1000).find_map(|_| process.turn().err()).unwrap();
         assert_eq!(error.code, code, "{error}");
         process.running.unwrap().close().unwrap();
         let (_, name) = error.message().split_once(SKIP_ADVICE).expect("it names a record");
         self.set_property("dead.letter.skip", name);
+        error.message().to_owned()
     }
 
     fn padded_table_rows(&self) -> usize {
@@ -131,7 +134,7 @@ fn fan_outs_are_written_once_despite_crashes() {
 #[test]
 fn what_one_row_causes_gets_a_longer_transaction() {
     let windows = "TABLE out AS SELECT v, count(*) AS n, PAD FROM a
-                   WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY v EMIT FINAL";
+                   GROUP BY v, SESSION('1s') EMIT FINAL";
     let update = "TABLE out AS SELECT s.v, t.v AS w, PAD
                   FROM (SELECT v, max(g) AS g FROM a GROUP BY v) s JOIN t ON s.g = t.k";
     each_seed(3, |seed| {
@@ -159,7 +162,7 @@ fn a_row_that_fits_no_transaction_fails_the_application() {
 }
 
 #[test]
-fn a_row_that_fits_no_transaction_is_named_and_can_be_skipped() {
+fn a_row_that_fits_no_transaction_is_named_and_can_be_skipped_and_replayed() {
     each_seed(2, |seed| {
         let application = throttled(UNNEST, seed, NONE, TIMEOUT_MS);
         for values in [1..4, 300..301, 4..7] {
@@ -168,6 +171,14 @@ fn a_row_that_fits_no_transaction_is_named_and_can_be_skipped() {
         application.skip_failing_record(Code::INVALID_TRANSACTION_TIMEOUT);
         application.assert_distinct_rows(21);
         assert_eq!(application.committed("program-streams-dead-letters").len(), 1);
+        let letters = || application.live_records("program-streams-dead-letters").len();
+        application.replay("in vain");
+        application.assert_distinct_rows(21);
+        assert_eq!(letters(), 1);
+        application.world.write_rate.set(None);
+        application.replay("without a quota");
+        application.assert_distinct_rows(321);
+        assert_eq!(letters(), 0);
     });
 }
 

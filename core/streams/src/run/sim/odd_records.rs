@@ -1,11 +1,12 @@
 //! Records that cannot be read or written, under limits that change, and their replay.
 
 use super::log::SimRecord;
-use super::statements::{checked, program};
+use super::statements::{checked, program, record};
 use super::{ALL, Guarantee, NONE, SimApplication, each_seed};
 use crate::build::{Builder, Source};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Code;
 use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
 
@@ -201,7 +202,7 @@ fn an_unreadable_record_behind_waiting_rows_is_reported_once() {
         for i in 0..200 {
             let value = Some(if i % 2 == 0 { "{}" } else { "oops" }.into());
             application.write("in", SimRecord { key: Some("k".into()), value, time: 1000 + i });
-            application.write("other", super::statements::record("k", 0, 0, 1 + i));
+            application.write("other", record("k", 0, 0, 1 + i));
         }
         for _ in 0..4 {
             application.churn();
@@ -210,4 +211,34 @@ fn an_unreadable_record_behind_waiting_rows_is_reported_once() {
         application.settle();
         assert_eq!(["side", "bad"].map(|topic| application.committed(topic).len()), [100, 100]);
     });
+}
+
+#[test]
+fn a_failed_value_in_over_or_a_join_condition_names_its_record() {
+    let over = "OVER (PARTITION BY g ORDER BY _timestamp) AS x FROM a";
+    let queries = [
+        format!("STREAM out AS SELECT sum(1 % v) {over}"),
+        format!("STREAM out AS SELECT lag(1 % v) {over}"),
+        "STREAM out AS SELECT a.v FROM a JOIN b WITHIN 1 HOUR ON a.g = b.g AND b.v % a.v >= 0"
+            .into(),
+        "STREAM out AS SELECT a.v FROM a JOIN t ON a.g = t.k AND t.v % a.v >= 0".into(),
+        "TABLE out AS SELECT a.v FROM a LEFT JOIN b ON a.g = b.g AND b.v % a.v >= 0".into(),
+    ];
+    for (seed, query) in (1..).zip(queries) {
+        let sql = format!(
+            "CREATE STREAM a (k string KEY, g string, v int) WITH (topic = 'in', strict = true);
+             CREATE STREAM b (k string KEY, g string, v int) WITH (topic = 'other');
+             CREATE TABLE t (k string KEY, g string, v int) WITH (topic = 'other'); CREATE {query}"
+        );
+        let application = program(seed, &sql, 1, NONE);
+        application.write("other", record("k0", 0, 7, 0));
+        for n in 0..60 {
+            let record = record("", 0, (n - 40i64).abs(), 1000 + n);
+            application.world.append(&TopicPartition::new("in", n as i32 % 3), record);
+        }
+        let error = application.skip_failing_record(Code::BAD_MSG);
+        assert!(error.contains("in-1 at offset 13"), "{query}: {error}");
+        application.settle();
+        assert!(application.committed("out").len() > 50, "{query}");
+    }
 }

@@ -2,10 +2,12 @@
 
 use super::statements::{checked, record};
 use super::{ALL, Faults, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
+use serde_json::Value;
 use std::rc::Rc;
 use wellhead_base::Code;
 
 const LETTERS: &str = "program-streams-dead-letters";
+const STREAM: &str = "STREAM a COLUMNS WITH (topic = 'in')";
 const TOO_LONG: i64 = 300_000;
 const TOTAL: &str = "SELECT g, sum(octet_length(repeat('x', v))) AS n FROM a GROUP BY g";
 
@@ -78,4 +80,79 @@ fn a_strict_source_names_the_record() {
         application(0, NONE, "TABLE a COLUMNS WITH (topic = 'in', strict = true)", TOTAL);
     application.skip_failing_record(Code::INVALID_ARG);
     application.assert_total(10, 1);
+}
+
+#[test]
+fn any_number_of_records_become_dead_letters_with_a_warning() {
+    let application = application(0, NONE, STREAM, TOTAL);
+    let warns = || {
+        let processes = application.processes.borrow();
+        let mut warnings = processes.values().flatten().flat_map(|p| p.worker.timing_warnings());
+        warnings.any(|text| text.contains("the memory budget is too small"))
+    };
+    application.assert_total(10, 1);
+    assert!(!warns());
+    (0..101).for_each(|_| application.write("in", record("d", 0, TOO_LONG, 1000)));
+    application.write("in", record("d", 0, 5, 1000));
+    application.assert_total(15, 102);
+    assert!(warns());
+}
+
+#[test]
+fn a_skipped_record_can_be_replayed_also_after_a_rebuild() {
+    let source = "STREAM a COLUMNS WITH (topic = 'in', strict = true)";
+    let application = application(0, NONE, source, TOTAL);
+    assert!(application.skip_failing_record(Code::INVALID_ARG).contains("=input/in-"));
+    application.assert_total(10, 1);
+    application.replay("in vain");
+    application.assert_total(10, 1);
+    application.set_property("state.max.bytes", "64000000");
+    for version in ["1", "2"] {
+        application.stop_all();
+        application.set_property("state.version", version);
+        application.assert_total(10, 1);
+        application.replay(version);
+        application.assert_total(10 + TOO_LONG, 0);
+    }
+}
+
+#[test]
+fn the_rows_of_a_full_group_become_dead_letters() {
+    const ROWS: i64 = 40;
+    let list = "cardinality(collect_list(repeat('x', 9000 + v)))";
+    let cases = [
+        ("STREAM", list, ""),
+        ("STREAM", "cardinality(collect_set(repeat('x', 9000 + v)))", ", TUMBLE('1h')"),
+        ("STREAM", list, ", SESSION('1h')"),
+        ("STREAM", "count(DISTINCT repeat('x', 9000 + v))", ", SLIDE('1h')"),
+        ("TABLE", list, ""),
+    ];
+    each_seed(5, |seed| {
+        let (kind, count, window) = cases[seed as usize % cases.len()];
+        let select = format!("SELECT g, {count} AS n FROM a WHERE g <> 'k0' GROUP BY g {window}");
+        let application = application(seed, ALL, &STREAM.replace("STREAM", kind), &select);
+        for (v, group) in (0..ROWS).map(|v| (v, 1)).chain([(50, 2), (51, 2)]) {
+            application.write("in", record(&format!("r{v}"), group, v, 1000));
+        }
+        let outcome = || {
+            application.settle();
+            let count = |row: String| serde_json::from_str::<Value>(&row).unwrap()["n"].as_i64();
+            let counts: Vec<_> = application.sink_rows().into_values().filter_map(count).collect();
+            (counts, application.live_records(LETTERS).len() as i64)
+        };
+        application.churn();
+        let (counts, letters) = outcome();
+        assert!(
+            (1..30).contains(&letters) && counts == [ROWS - letters, 2],
+            "{counts:?} {letters}"
+        );
+        application.stop_all();
+        application.set_property("state.max.bytes", "64000000");
+        if kind == "TABLE" {
+            application.set_property("state.version", "rebuilt");
+        } else {
+            application.replay("again");
+        }
+        assert_eq!(outcome(), (vec![ROWS, 2], 0));
+    });
 }

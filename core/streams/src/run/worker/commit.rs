@@ -173,6 +173,7 @@ impl Worker {
     pub(super) fn record_commit(&self, r: &mut WorkerState, offsets: Vec<TopicPartitionOffset>) {
         r.metrics.commits += 1;
         self.publish_drops(r);
+        self.settings.dead_letters.skipped.oversized.iter().for_each(|records| records.trim());
         r.writer.sequence.next = r.writer.sequence.next.saturating_add(1);
         self.purge(r, &offsets);
         r.last_commit = offsets.into_iter().map(|o| (o.tp(), o)).collect();

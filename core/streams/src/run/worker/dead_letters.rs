@@ -5,10 +5,9 @@
 
 use super::outage::is_outage;
 use super::{Worker, WorkerState};
-use crate::dead_letters::{DeadLetter, RecordPosition, digest};
+use crate::dead_letters::{DeadLetter, RecordPosition};
 use crate::dropped::DroppedRecords;
-use crate::plan::SourceKind;
-use crate::run::dead_letters::{DeadLetterCounts, Entry, EntryAssembler};
+use crate::run::dead_letters::{DeadLetterCounts, Entry, EntryAssembler, source_version};
 use crate::run::input::with_input_batch;
 use crate::run::ranges::OffsetRanges;
 use crate::run::sink_audit::COMMIT_HEADER;
@@ -105,19 +104,16 @@ impl Worker {
         restarts
     }
 
-    /// It changes with the topic's id, and when state is rebuilt, which reads all records again.
-    /// None for a table, whose old record would replace a newer one.
     fn source_version(&self, r: &WorkerState, topic: &str) -> Option<String> {
-        self.plan.sources().find(|(_, s)| s.topic == topic && s.kind == SourceKind::Stream)?;
-        let stores = r.deployment.manifest.stores.keys();
-        let changelogs: Vec<String> = stores.map(|s| self.options.changelog_topic(s)).collect();
-        Some(digest(format!("{} {}", r.topic_ids.get(topic)?, changelogs.join(" ")).as_bytes()))
+        let (manifest, application) = (&r.deployment.manifest, &self.config.application);
+        source_version(&self.plan, manifest, application, topic, r.topic_ids.get(topic)?)
     }
 
     /// Only a process with all tasks knows that no letter is being superseded.
     pub(super) fn replay_dead_letters(&mut self, r: &mut WorkerState) -> Result<()> {
         let queue = self.dead_letters.clone();
-        let is_busy = r.taking_over || r.needs_restart || r.draining.is_some();
+        let is_busy =
+            r.taking_over || r.needs_restart || r.draining.is_some() || r.engine.is_closing();
         if queue.settings.replay.is_empty() || is_busy || r.assigned != r.all_partitions {
             return Ok(());
         }
@@ -129,7 +125,14 @@ impl Worker {
             for record in sets.iter().flat_map(wellhead_client::RecordSet::iter) {
                 bytes += record.value.map_or(0, <[u8]>::len);
                 let entry = assembler.push(record.key, record.value);
-                batch.extend(entry.map(|entry| (record.offset, entry)));
+                match entry.map(|entry| (record.offset, entry)) {
+                    Some(letter) if self.is_skipped_by_name(&letter.1) => {
+                        if !self.replay_alone(r, letter)? {
+                            return Ok(());
+                        }
+                    }
+                    letter => batch.extend(letter),
+                }
                 if bytes >= REPLAY_BATCH_BYTES {
                     if !self.replay_batch(r, std::mem::take(&mut batch))? {
                         return Ok(());
@@ -142,6 +145,26 @@ impl Worker {
         queue.store()?.remove_orphans(assembler, &mut |records| r.writer.send_all(records))?;
         r.dirty = true;
         self.replay_batch(r, batch).map(drop)
+    }
+
+    fn is_skipped_by_name(&self, entry: &Entry) -> bool {
+        let skipped = &self.settings.dead_letters.skipped;
+        entry.letter.position().is_some_and(|at| skipped.excludes_by_name(&at))
+    }
+
+    /// Replays a record that has stopped the application. If it does so again, the next run leaves
+    /// its letter as it is: see `SkipList::begin_replay`.
+    fn replay_alone(&mut self, r: &mut WorkerState, letter: (i64, Entry)) -> Result<bool> {
+        let oversized = self.settings.dead_letters.skipped.oversized.clone();
+        let attempts = oversized.as_ref().map_or(0, |all| all.replay_attempts());
+        self.replay_batch(r, vec![letter]).inspect_err(|e| {
+            if let Some(oversized) = oversized
+                && e.exceeded_budget().is_some()
+                && oversized.replay_attempts() > attempts
+            {
+                oversized.request_restart();
+            }
+        })
     }
 
     /// Returns whether it was committed. Otherwise the next assignment continues the replay.

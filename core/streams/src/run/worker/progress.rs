@@ -120,6 +120,8 @@ impl Worker {
             );
             warnings.insert(text, None);
         }
+        let oversized = self.settings.dead_letters.skipped.oversized.as_ref();
+        warnings.extend(oversized.and_then(|records| Some((records.warning()?, None))));
         self.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
     }
 
@@ -159,7 +161,11 @@ impl Worker {
             r.engine.release_live_holds();
         }
         self.process(r)?;
-        while r.engine.is_closing() && !r.taking_over && self.commit(r)?.is_none() {
+        while r.engine.is_closing()
+            && r.engine.delays_results()
+            && !r.taking_over
+            && self.commit(r)?.is_none()
+        {
             self.process(r)?;
         }
         Ok(())

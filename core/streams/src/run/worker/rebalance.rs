@@ -149,6 +149,7 @@ impl Worker {
         self.check_restored_empty_keys(r)?;
         self.resume(r, &committed)?;
         Self::resume_key_versions(r, &committed);
+        Self::resume_emissions(r, &stores, &committed)?;
         let needs_conversion = self.open_repartitioned_tables(r, &committed)?
             || restored.is_trimmed
             || r.deployment.manifest.sinks.values().any(|sink| sink == OUTDATED);

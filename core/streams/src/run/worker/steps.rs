@@ -2,8 +2,10 @@
 
 use super::{Worker, WorkerState};
 use crate::dead_letters::with_exclusion_advice;
-use crate::engine::StepLimit;
+use crate::engine::{Checkpoint, StepLimit};
+use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::pacing::Work;
+use crate::run::restore::StoreToRestore;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Error, Result};
 
@@ -18,6 +20,8 @@ impl Worker {
             clock: self.clock.clone(),
             write_bytes: room_bytes.unwrap_or(usize::MAX),
             is_minimal: self.pacer.is_minimal(),
+            may_suspend:
+                !self.cluster.supervision().is_some_and(|n| n.has_earlier_nodes.load(Relaxed)),
         }));
         if self.cluster.supervision().is_some() {
             let timeout_ms = self.cluster.transaction_timeout().ms().max(STEP_TIMEOUT_MS_MIN);
@@ -41,6 +45,32 @@ impl Worker {
         if let Some((node, budget)) = self.cluster.supervision().zip(self.options.budget.as_ref()) {
             node.memory_bytes.store(budget.demand_bytes(), Relaxed);
             node.has_minimal_steps.store(self.pacer.is_minimal(), Relaxed);
+        }
+        Ok(())
+    }
+
+    pub(super) fn resume_emissions(
+        r: &mut WorkerState,
+        stores: &[StoreToRestore],
+        committed: &CommittedOffsets,
+    ) -> Result<()> {
+        for store in stores {
+            let commit = committed.get(&store.changelog()).map(checkpoint);
+            if let Some(emitted) = commit.and_then(|commit| commit.get(Checkpoint::EMITTED)) {
+                r.engine.resume_emission(store.task, &store.spec.name, emitted)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A rebuild or release 0.3 may follow a stop, and neither can continue an emission.
+    pub(super) fn finish_emissions(&mut self, r: &mut WorkerState) -> Result<()> {
+        while r.engine.has_window_emissions()
+            && !r.taking_over
+            && !r.assigned.is_empty()
+            && self.commit(r)?.is_none()
+        {
+            self.process(r)?;
         }
         Ok(())
     }
@@ -70,7 +100,7 @@ impl Worker {
         })
     }
 
-    /// Whether the worker restarts to find or to pass a record with a row beyond the budget.
+    /// Whether the worker restarts to find a failing record, or to pass an oversized one.
     pub(super) fn outlasts_oversized_row(&mut self, e: &Error) -> bool {
         let oversized = self.settings.dead_letters.skipped.oversized.as_ref();
         if self.settings.fixed_identity || !oversized.is_some_and(|all| all.take_restart()) {

@@ -8,7 +8,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::error::Budget;
+use wellhead_base::{Error, Result};
 
 /// The largest ordinary record must not fail under a small budget.
 const RESULT_BYTES_MIN: usize = if cfg!(test) { 256 << 10 } else { 2 << 20 };
@@ -88,7 +89,7 @@ impl MemoryBudget {
             "the rows that wait for {topic} exceed the memory budget ({self:?}). Raise the \
              {budget}, or use more selective keys or shorter windows"
         );
-        Err(Error::new(Code::CRIT_SYS_RESOURCE, text))
+        Err(Error::over_budget(Budget::Memory, text))
     }
 
     /// Whether the stores may keep a key group that would be loaded again at once.
@@ -160,16 +161,6 @@ impl fmt::Debug for MemoryBudget {
     }
 }
 
-/// Whether the error is that of a memory or disk budget. An expression reports a row that exceeds
-/// it alone as an invalid argument, which no caller retries in parts.
-pub(crate) fn exceeds_budget(e: &Error) -> bool {
-    match e.code {
-        Code::CRIT_SYS_RESOURCE => e.message().contains("budget"),
-        Code::INVALID_ARG => e.message().contains("the limit under this memory budget"),
-        _ => false,
-    }
-}
-
 /// The memory of rows or records that wait in a queue.
 pub(crate) struct QueueCharge {
     pub budget: Arc<MemoryBudget>,
@@ -236,7 +227,8 @@ impl Reservation {
             return Ok(self.must_yield());
         }
         if !budget.can_spill && used > budget.max_bytes / 4 * 3 {
-            return Err(self.exceeded("state.dir is not set", "Change that, or raise the budget"));
+            let remedy = "Change that, or raise the budget";
+            return Err(self.exceeded(Budget::Memory, "state.dir is not set", remedy));
         }
         if budget.can_spill && bytes < budget.share_bytes() / 4 {
             self.starvations_seen = budget.starvations.fetch_add(1, Relaxed) + 1;
@@ -255,13 +247,13 @@ impl Reservation {
         self.budget.used_bytes.fetch_sub(std::mem::take(&mut self.bytes), Relaxed);
     }
 
-    pub fn exceeded(&self, reason: &str, remedy: &str) -> Error {
+    pub fn exceeded(&self, budget: Budget, reason: &str, remedy: &str) -> Error {
         let text = format!(
             "store {} exceeds the memory budget (state.max.bytes={}) and cannot spill to disk, \
              because {reason}. {remedy}",
             self.store, self.budget.max_bytes
         );
-        Error::new(Code::CRIT_SYS_RESOURCE, text)
+        Error::over_budget(budget, text)
     }
 }
 

@@ -2,7 +2,8 @@
 
 use crate::advice;
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::error::Budget;
+use wellhead_base::{Error, Result};
 
 /// Decides whether an application may write to volumes that it shares with a broker.
 pub trait DiskGuard: Send + Sync {
@@ -36,7 +37,7 @@ impl DiskBudget {
                 "spilled state and output exceed the disk budget of {max_bytes} bytes. Raise \
                  {limit}, or use more selective keys or shorter windows"
             );
-            return Err(Error::new(Code::CRIT_SYS_RESOURCE, text));
+            return Err(Error::over_budget(Budget::Disk, text));
         }
         self.guard.as_ref().map_or(Ok(()), |guard| guard.admit(DiskWrite::Spill, bytes))
     }

@@ -21,7 +21,7 @@ mod tier;
 use super::lsm::Change;
 pub(crate) use super::lsm::OnEntry;
 pub use budget::MemoryBudget;
-pub(crate) use budget::{QueueCharge, exceeds_budget};
+pub(crate) use budget::QueueCharge;
 pub(crate) use cached::CachedTable;
 pub(crate) use disk::DiskBudget;
 pub use disk::{DiskGuard, DiskWrite};
