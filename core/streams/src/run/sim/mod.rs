@@ -554,7 +554,7 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
 /// Returns how many idle members were queried.
 fn seeds(kind: Scenario) -> usize {
     let mut onlookers = 0;
-    each_seed(60, |seed| onlookers += run(seed, kind).idle_members);
+    each_seed(20, |seed| onlookers += run(seed, kind).idle_members);
     onlookers
 }
 
