@@ -351,6 +351,7 @@ impl TargetState {
                 self.manifest.stores.entry(name).and_modify(|store| {
                     store.generation = generation;
                     if observed.has_state()
+                        && !observed.has_new_version
                         && (!old.layout.null_group || observed.ran_on_earlier_release())
                     {
                         store.layout.continue_without_null_group(application);
