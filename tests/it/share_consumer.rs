@@ -4,8 +4,8 @@ use crate::embedded::WAIT;
 use crate::group_fixture::{Fixture, POLL, until};
 use std::sync::Mutex;
 use wellhead::{
-    AsyncShareConsumer, Code, Consumer, Event, Producer, ProducerRecord, ShareBatch, ShareConsumer,
-    ShareEvent, TopicPartition,
+    AsyncShareConsumer, Code, Consumer, Event, JobOutcome, Producer, ProducerRecord, ShareBatch,
+    ShareConsumer, ShareEvent, TopicPartition, WorkerPool,
 };
 
 const EXPLICIT: (&str, &str) = ("share.acknowledgement.mode", "explicit");
@@ -70,6 +70,23 @@ fn concurrent_workers_process_each_record_once() {
     assert_eq!(done, (0..600).map(|i| (i64::from(i / 2), i % 2)).collect::<Vec<_>>());
     pool.close(WAIT).unwrap();
     assert_eq!(pool.poll(1, POLL).unwrap_err().code, Code::STATE);
+}
+
+#[test]
+fn a_pool_retries_a_panic_and_drains_when_stopped() {
+    let f = Fixture::new("pool", 1, &[]);
+    f.produce([0]);
+    let consumer = join(&f, &[EXPLICIT]);
+    let pool = WorkerPool::new(&consumer, 1, WAIT).unwrap();
+    let handle = pool.clone();
+    let ran = pool.run(move |job| {
+        assert!(job.record().delivery_count() > 1, "the first attempt panics");
+        handle.stop(WAIT);
+        JobOutcome::Accept
+    });
+    ran.unwrap();
+    f.produce([0]);
+    assert_eq!(deliveries(&take(&consumer, 1)), [(1, 1)]);
 }
 
 #[test]

@@ -35,7 +35,8 @@ pub use offset::Offset;
 pub use producer::{DeliveryReport, Mark, Persisted, Producer, ProducerRecord};
 pub use security::Token;
 pub use share::{
-    AcknowledgeResult, AcknowledgeType, ShareBatch, ShareConsumer, ShareEvent, ShareRecord,
+    AcknowledgeResult, AcknowledgeType, Job, JobId, JobOutcome, PoolEvent, ShareBatch,
+    ShareConsumer, ShareEvent, ShareRecord, WorkerPool,
 };
 pub use types::{
     BrokerMetadata, Metadata, OFFSET_BEGINNING, OFFSET_END, OFFSET_INVALID, OFFSET_STORED,

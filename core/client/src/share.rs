@@ -1,15 +1,19 @@
 //! The share consumer (KIP-932, Kafka's `KafkaShareConsumer`), which uses topics as job queues.
 //!
 //! This file has the public API. `state` is the state machine, without I/O, and `driver` has the
-//! tasks that send its requests.
+//! tasks that send its requests. `pool` is the worker pool.
 
 mod acknowledgements;
 mod acquired;
 mod driver;
+mod job;
+mod pool;
 mod session;
 mod state;
 mod types;
 
+pub use job::{Job, JobId, JobOutcome, PoolEvent};
+pub use pool::WorkerPool;
 pub use types::{AcknowledgeResult, AcknowledgeType, ShareBatch, ShareEvent, ShareRecord};
 
 use crate::cluster::Cluster;
@@ -87,12 +91,23 @@ impl ShareConsumer {
     /// `max_records` records in total. Records are acquired only on demand, so request no more than
     /// can be processed within [`Self::lock_timeout`]. Errors never come together with records.
     ///
+    /// On a Wellhead queue, the locks are renewed for up to `max.poll.interval.ms` without
+    /// progress. If the previous poll ended before its records arrived and they were released, this
+    /// one may wait up to a second, whatever its timeout.
+    ///
     /// Fails without a subscription, after `close`, and after a fatal error.
     pub fn poll(&self, max_records: usize, timeout: Duration) -> Result<Vec<ShareEvent>> {
         let mut s = self.lock_open()?;
         s.acknowledge_implicitly(self.cluster().now_ms());
+        let grace_ms = s.take_poll_grace(self.cluster().now_ms());
+        let timeout = timeout.max(Duration::from_millis(grace_ms as u64));
         let polled = self.wait_for(s, timeout, |s| self.try_poll(s, max_records));
         polled.unwrap_or(Ok(Vec::new()))
+    }
+    /// The minimum timeout of the next poll, for a binding that does its own waiting.
+    #[doc(hidden)]
+    pub fn take_poll_grace(&self) -> Result<Duration> {
+        self.update(|s, now| Ok(Duration::from_millis(s.take_poll_grace(now) as u64)))
     }
     /// The async form of `poll`, without a timeout. It holds no records while it waits.
     pub(crate) async fn next_events(&self, max_records: usize) -> Result<Vec<ShareEvent>> {
@@ -168,6 +183,14 @@ impl ShareConsumer {
         let batch_id = self.lock_open()?.find_batch(topic, partition, offset)?;
         self.acknowledge(batch_id, [(offset, kind)], reason)
     }
+    /// Releases a record that a binding could not pass on. On a queue, this costs no attempt.
+    #[doc(hidden)]
+    pub fn release_unprocessed(&self, batch_id: u64, offset: i64) -> Result<()> {
+        self.update(|s, now| {
+            s.release_unprocessed(batch_id, offset, now);
+            Ok(())
+        })
+    }
     /// Releases all polled records that have no acknowledgement. In implicit mode, call it after a
     /// processing error, so that the next poll does not accept them.
     pub fn release_unacknowledged(&self) -> Result<()> {
@@ -201,7 +224,8 @@ impl ShareConsumer {
     pub fn commit_async(&self) -> Result<()> {
         self.update(|s, now| Ok(s.begin_commit(now))).map(drop)
     }
-    /// If true, successful acknowledgements are events too. By default only failed ones are.
+    /// If true, successful acknowledgements are events too, except renewals. By default only
+    /// failed ones are.
     pub fn set_acknowledgement_events(&self, wanted: bool) {
         self.shared().state.lock().reports.include_successes = wanted;
     }

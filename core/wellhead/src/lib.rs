@@ -46,7 +46,8 @@ pub use wellhead_client::reset_property_warnings;
 #[doc(hidden)]
 pub use wellhead_client::resolve_paths;
 pub use wellhead_client::share::{
-    AcknowledgeResult, AcknowledgeType, ShareBatch, ShareConsumer, ShareEvent, ShareRecord,
+    AcknowledgeResult, AcknowledgeType, Job, JobId, JobOutcome, PoolEvent, ShareBatch,
+    ShareConsumer, ShareEvent, ShareRecord, WorkerPool,
 };
 pub use wellhead_client::{
     Admin, BorrowedBatch, BrokerMetadata, Consumer, DeliveryReport, Done, Event, GroupMetadata,

@@ -23,7 +23,7 @@ impl AsyncShareConsumer {
         self.consumer.subscribe(topics)
     }
     /// Like [`ShareConsumer::poll`], without a timeout. Records that arrive for a cancelled call
-    /// are returned by the next one.
+    /// are returned by the next one, or released if none follows soon.
     pub async fn poll(&self, max_records: usize) -> Result<Vec<ShareEvent>> {
         self.consumer.next_events(max_records).await
     }

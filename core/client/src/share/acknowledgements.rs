@@ -18,7 +18,7 @@ pub(super) fn bounded_reason(reason: &str) -> Option<Arc<str>> {
 }
 
 /// One acknowledgement of consecutive offsets.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AckRange {
     pub first: i64,
     pub last: i64,
@@ -27,19 +27,32 @@ pub(super) struct AckRange {
     pub reason: Option<Arc<str>>,
     /// The client's own acknowledgement, whose result the application does not get.
     pub internal: bool,
+    /// A release that costs a queue's records no attempt.
+    pub unprocessed: bool,
+    /// A renewal of a suspect that runs alone.
+    pub isolated: bool,
+    /// The broker may have applied an earlier copy.
+    pub resent: bool,
 }
 
 impl AckRange {
     pub fn internal(first: i64, last: i64, kind: Option<AcknowledgeType>) -> Self {
-        Self { first, last, kind, reason: None, internal: true }
+        Self { first, last, kind, internal: true, ..Self::default() }
+    }
+    pub fn unprocessed(first: i64, last: i64) -> Self {
+        Self { unprocessed: true, ..Self::internal(first, last, Some(AcknowledgeType::Release)) }
     }
     pub fn is_renewal(&self) -> bool {
         self.kind == Some(AcknowledgeType::Renew)
     }
+    pub fn is_failure(&self) -> bool {
+        self.kind == Some(AcknowledgeType::Release) && !self.unprocessed
+    }
     /// Appends `next` if it continues this range.
     fn extend(&mut self, next: &AckRange) -> bool {
-        let continues = self.last + 1 == next.first
-            && (self.kind, &self.reason, self.internal) == (next.kind, &next.reason, next.internal);
+        let flags = |r: &AckRange| (r.kind, r.internal, r.unprocessed, r.isolated, r.resent);
+        let continues =
+            self.last + 1 == next.first && flags(self) == flags(next) && self.reason == next.reason;
         if continues {
             self.last = next.last;
         }
@@ -117,9 +130,9 @@ impl Reports {
                 (first, last) if first == last => format!("offset {first}"),
                 (first, last) => format!("offsets {first} to {last}"),
             };
-            let message = format!(
-                "cannot acknowledge {offsets} of {tp}, which may be delivered again: {cause}"
-            );
+            let verb = if visible().all(AckRange::is_renewal) { "renew" } else { "acknowledge" };
+            let message =
+                format!("cannot {verb} {offsets} of {tp}, which may be delivered again: {cause}");
             tracing::warn!("{message}");
             Error::new(cause.code, message).at(tp.topic.clone(), tp.partition, first.first)
         });
@@ -130,8 +143,11 @@ impl Reports {
             results.error = Some((self.sequence, e.clone()));
             self.unreported_failure.get_or_insert_with(|| e.clone());
         }
-        if error.is_some() || self.include_successes {
-            let offsets: Vec<RangeInclusive<i64>> = visible().map(|r| r.first..=r.last).collect();
+        // An event has no type, so a successful renewal would look like a finished record.
+        let reported =
+            visible().filter(|r| error.is_some() || self.include_successes && !r.is_renewal());
+        let offsets: Vec<RangeInclusive<i64>> = reported.map(|r| r.first..=r.last).collect();
+        if !offsets.is_empty() {
             let (topic, partition) = (tp.topic.clone(), tp.partition);
             self.push(ShareEvent::Acknowledged(AcknowledgeResult {
                 topic,

@@ -37,12 +37,17 @@ pub(super) struct AcquiredBatches {
 /// Rejects ranges that are empty, negative or overlapping. They must be sorted.
 pub(super) fn check_ranges(ranges: &[AcquiredRecords]) -> Result<()> {
     let mut next = 0;
-    for AcquiredRecords { first_offset: first, last_offset: last, .. } in ranges {
-        if *first < next || last < first || *last == i64::MAX {
-            let message = format!("ShareFetch returned the invalid offset range {first} to {last}");
-            return Err(Error::new(Code::BAD_MSG, message));
-        }
-        next = last + 1;
+    for range in ranges {
+        check_range(range.first_offset, range.last_offset, next)?;
+        next = range.last_offset + 1;
+    }
+    Ok(())
+}
+
+pub(super) fn check_range(first: i64, last: i64, min: i64) -> Result<()> {
+    if first < min || last < first || last == i64::MAX {
+        let message = format!("ShareFetch returned the invalid offset range {first} to {last}");
+        return Err(Error::new(Code::BAD_MSG, message));
     }
     Ok(())
 }
@@ -57,7 +62,8 @@ impl AcquiredBatches {
         // Kafka lists the offsets of a partly acquired batch one by one.
         ranges.dedup_by(|next, range| {
             let continues = range.last_offset + 1 == next.first_offset
-                && range.delivery_count == next.delivery_count;
+                && range.delivery_count == next.delivery_count
+                && !(range.suspect || next.suspect);
             if continues {
                 range.last_offset = next.last_offset;
             }

@@ -7,7 +7,8 @@ use crate::config::{Config, ShareConfig};
 use crate::consumer::missing::{MissingTopics, TopicStatus};
 use crate::heartbeat::{self, Heartbeat, HeartbeatOutcome, HeartbeatReply};
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -19,7 +20,7 @@ use wellhead_wire::messages::{
     ShareAcknowledgeRequest, ShareFetchRequest, ShareFetchResponse, ShareGroupHeartbeatRequest,
 };
 
-const TICK: Duration = Duration::from_millis(TICK_MS as u64);
+pub(super) const TICK: Duration = Duration::from_millis(TICK_MS as u64);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum time between metadata requests.
 const METADATA_PAUSE: Duration = Duration::from_millis(20);
@@ -36,6 +37,7 @@ pub(super) struct Shared {
     pub changed: Condvar,
     changed_async: Notify,
     pub fd: WakeFd,
+    pool_signals: Mutex<Vec<Weak<PoolSignal>>>,
     wake_sessions: watch::Sender<()>,
     wake_heartbeat: Notify,
     wake_metadata: Notify,
@@ -52,8 +54,8 @@ impl Shared {
             cfg,
             changed: Condvar::new(),
             changed_async: Notify::new(),
-            fd: WakeFd::new()
-                .map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))?,
+            fd: wake_fd()?,
+            pool_signals: Mutex::default(),
             wake_sessions: watch::channel(()).0,
             wake_heartbeat: Notify::new(),
             wake_metadata: Notify::new(),
@@ -88,6 +90,9 @@ impl Shared {
             self.changed_async.notify_waiters();
             self.fd.raise();
         }
+        if wake.pools || wake.application && !s.pools.is_empty() {
+            self.pool_signals.lock().retain(|s| s.upgrade().inspect(|s| s.raise()).is_some());
+        }
         if wake.sessions {
             self.wake_sessions.send_replace(());
         }
@@ -97,6 +102,12 @@ impl Shared {
         if wake.metadata {
             self.wake_metadata.notify_one();
         }
+    }
+    pub fn add_pool_signal(&self) -> Result<Arc<PoolSignal>> {
+        let (changed, raised) = Default::default();
+        let signal = Arc::new(PoolSignal { fd: wake_fd()?, changed, raised });
+        self.pool_signals.lock().push(Arc::downgrade(&signal));
+        Ok(signal)
     }
     /// Repeats `attempt` after each change, until it succeeds. Works on any runtime.
     pub async fn until<T>(&self, mut attempt: impl FnMut(&mut ShareState) -> Option<T>) -> T {
@@ -213,8 +224,10 @@ impl Shared {
                 let interval = if incomplete { TICK } else { cfg.metadata_refresh.unwrap_or(IDLE) };
                 let _ = timeout(interval, self.wake_metadata.notified()).await;
             }
-            let topics = self.state.lock().subscription.clone();
-            let names: Vec<&str> = topics.iter().map(String::as_str).collect();
+            let (topics, detached) =
+                self.update(|s, _| (s.subscription.clone(), s.detached_topics()));
+            let names = topics.iter().map(String::as_str).chain(detached.iter().map(|t| &**t));
+            let names: Vec<&str> = names.collect::<BTreeSet<_>>().into_iter().collect();
             let request =
                 self.cluster.metadata_once(Some(&names), self.cfg.auto_create, cfg.request_timeout);
             if let Err(e) = request.await {
@@ -244,8 +257,8 @@ impl Shared {
                 _ = metadata.changed() => {}
                 () = self.wake_routing.notified() => {}
             }
-            let nodes: Vec<i32> = self.update(|s, _| {
-                self.cluster.with_cache(|cache| s.route(cache));
+            let nodes: Vec<i32> = self.update(|s, now| {
+                self.cluster.with_cache(|cache| s.route(cache, now));
                 s.sessions.keys().copied().collect()
             });
             for node in nodes.into_iter().filter(|node| started.insert(*node)) {
@@ -256,6 +269,7 @@ impl Shared {
 
     async fn run_session(self: Arc<Self>, node: i32) {
         let mut wake = self.wake_sessions.subscribe();
+        let mut connection: Option<Arc<BrokerConnection>> = None;
         loop {
             wake.borrow_and_update();
             let next = self.update(|s, now| {
@@ -266,11 +280,18 @@ impl Shared {
                 Ok(request) => request,
                 Err(delay_ms) => {
                     let delay = delay_ms.map_or(IDLE, |ms| Duration::from_millis(ms as u64));
-                    let _ = timeout(delay, wake.changed()).await;
+                    tokio::select! {
+                        biased;
+                        _ = timeout(delay, wake.changed()) => {}
+                        // A queue's locks must be reclaimed sooner than their next renewal.
+                        () = disconnected(connection.as_deref()) => {
+                            connection = None;
+                            self.update(|s, now| s.on_disconnect(node, now));
+                        }
+                    }
                     continue;
                 }
             };
-            let mut connection = None;
             let exchange = async {
                 let opened =
                     self.cluster.connection(Target::Node(node), RequestClass::Fetch).await?;
@@ -282,7 +303,7 @@ impl Shared {
                 e = self.cluster.broker_departed(node) => Err(e),
             };
             if !self.update(|s, now| s.on_response(node, response, now))
-                && let Some(connection) = connection
+                && let Some(connection) = connection.take()
             {
                 connection.conn.close();
             }
@@ -309,4 +330,38 @@ impl Shared {
             }
         }
     }
+}
+
+/// Wakes the poller of a worker pool. It changes only under the lock of the consumer's state.
+pub(super) struct PoolSignal {
+    pub fd: WakeFd,
+    pub changed: Condvar,
+    /// Saves the system calls for all but the first job that ends between two polls.
+    raised: AtomicBool,
+}
+
+impl PoolSignal {
+    fn raise(&self) {
+        if !self.raised.swap(true, Ordering::Relaxed) {
+            self.fd.raise();
+            self.changed.notify_all();
+        }
+    }
+    pub fn clear(&self) {
+        if self.raised.swap(false, Ordering::Relaxed) {
+            self.fd.clear();
+        }
+    }
+    pub fn is_raised(&self) -> bool {
+        self.raised.load(Ordering::Relaxed)
+    }
+}
+
+fn wake_fd() -> Result<WakeFd> {
+    WakeFd::new().map_err(|e| Error::new(Code::CRIT_SYS_RESOURCE, format!("eventfd: {e}")))
+}
+
+async fn disconnected(connection: Option<&BrokerConnection>) {
+    let Some(connection) = connection else { return std::future::pending().await };
+    connection.conn.ended().await;
 }

@@ -1,8 +1,8 @@
 //! A share session with one broker (Kafka's `ShareSessionHandler`), and its requests.
 //!
 //! A session has one request in flight. Its first request is a ShareFetch with epoch 0 and without
-//! acknowledgements. Locks belong to the session, so acknowledgements never go to another broker or
-//! into a later session.
+//! acknowledgements. Except in a queue, locks belong to the session, so acknowledgements never go
+//! to another broker or into a later session.
 
 use super::acknowledgements::{AckRange, AckRanges};
 use crate::config::ShareConfig;
@@ -23,12 +23,33 @@ pub(super) enum ShareRequest {
     Acknowledge(ShareAcknowledgeRequest),
 }
 
+/// How a queue's broker delivers jobs that are suspected of a crash, with the protocol's ids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum SuspectMode {
+    /// The delivery itself counts as running alone.
+    #[default]
+    Poll = 0,
+    /// A renewal says when the job runs alone.
+    Pool = 1,
+    Decline = 2,
+}
+
+/// What a fetch may acquire. The default only opens the session.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct FetchLimits {
+    pub max_records: i32,
+    pub max_wait_ms: i32,
+    pub suspects: SuspectMode,
+}
+
 /// The acknowledgements of one request.
 #[derive(Debug, Default)]
 pub(super) struct Acknowledgements {
     pub partitions: BTreeMap<PartitionId, AckRanges>,
     /// The sequence number of the oldest one.
     pub oldest: Option<u64>,
+    /// The partitions whose acknowledgements name all records that the member holds.
+    pub reclaimed: Assignment,
 }
 
 impl Acknowledgements {
@@ -44,6 +65,18 @@ impl Acknowledgements {
             self.oldest.take_if(|_| self.partitions.is_empty());
         }
         removed
+    }
+    /// Removes a partition's acknowledgements. None of them precedes the returned sequence number.
+    pub fn take(&mut self, partition: PartitionId) -> Option<(AckRanges, u64)> {
+        let taken = self.partitions.remove(&partition).zip(self.oldest);
+        self.oldest.take_if(|_| self.partitions.is_empty());
+        taken
+    }
+    pub fn add_reclaim(&mut self, partition: PartitionId, ranges: &AckRanges, oldest: u64) {
+        let all = self.partitions.entry(partition).or_default();
+        ranges.as_slice().iter().for_each(|range| all.insert(range.clone()));
+        self.reclaimed.insert(partition);
+        self.oldest = Some(self.oldest.unwrap_or(oldest).min(oldest));
     }
     fn has_renewals(&self) -> bool {
         self.partitions.values().flat_map(AckRanges::as_slice).any(AckRange::is_renewal)
@@ -70,6 +103,8 @@ pub(super) struct ShareSession {
     pub pending_due_ms: i64,
     pub in_flight: Option<(RequestKind, Acknowledgements)>,
     pub supports_renewal: bool,
+    /// The broker's last response announced the queue protocol.
+    pub is_queue: bool,
     pub failures: u32,
     /// No fetch is sent before this time.
     pub retry_at_ms: i64,
@@ -86,10 +121,17 @@ impl ShareSession {
         !self.assigned.is_empty() && self.in_flight.is_none() && self.retry_at_ms <= now_ms
     }
     /// Whether a fetch can carry the pending acknowledgements. It cannot renew locks, and would add
-    /// an unassigned partition to the session again.
+    /// an unassigned partition to the session again. It may also acquire a job that it releases,
+    /// and if its response were lost, the resent release would cost that job a second attempt.
     pub fn can_piggyback(&self) -> bool {
-        !self.pending.has_renewals()
+        let mut ranges = self.pending.partitions.values().flat_map(AckRanges::as_slice);
+        !ranges.any(|r| r.is_renewal() || self.is_queue && r.is_failure())
             && self.pending.partitions.keys().all(|p| self.assigned.contains(p))
+    }
+    /// Whether the request in flight has one of the client's own renewals for this partition.
+    pub fn renews_automatically(&self, partition: PartitionId) -> bool {
+        let sent = self.in_flight.as_ref().and_then(|(_, sent)| sent.partitions.get(&partition));
+        sent.is_some_and(|ranges| ranges.as_slice().iter().any(|r| r.internal && r.is_renewal()))
     }
     /// Whether an acknowledgement up to this sequence number has no result yet.
     pub fn awaits(&self, sequence: u64) -> bool {
@@ -97,11 +139,19 @@ impl ShareSession {
         sent.or(self.pending.oldest).is_some_and(|oldest| oldest <= sequence)
     }
 
-    pub fn fetch(&mut self, cfg: &ShareConfig, max_records: i32, max_wait_ms: i32) -> ShareRequest {
+    /// Fetches the assigned partitions that are `fetchable`.
+    pub fn fetch(
+        &mut self,
+        cfg: &ShareConfig,
+        FetchLimits { max_records, max_wait_ms, suspects }: FetchLimits,
+        fetchable: &dyn Fn(&PartitionId) -> bool,
+    ) -> ShareRequest {
         let sent = std::mem::take(&mut self.pending);
         debug_assert!(self.epoch > 0 || sent.is_empty(), "a lost session has no acknowledgements");
-        let forgotten: Vec<_> = self.added.difference(&self.assigned).copied().collect();
-        let new = self.assigned.difference(&self.added).take(CLIENT_REQUEST_ELEMENTS_MAX);
+        let unwanted = self.added.iter().filter(|p| !(self.assigned.contains(p) && fetchable(p)));
+        let forgotten: Vec<_> = unwanted.copied().collect();
+        let new = self.assigned.difference(&self.added).filter(|p| fetchable(p));
+        let new = new.take(CLIENT_REQUEST_ELEMENTS_MAX);
         let listed: Assignment = new.chain(sent.partitions.keys()).copied().collect();
         for p in &forgotten {
             self.added.remove(p);
@@ -112,6 +162,8 @@ impl ShareSession {
             last_offset: r.last,
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
+            unprocessed: r.unprocessed,
+            isolated: r.isolated,
             ..Default::default()
         };
         let partitions = listed.iter().map(|p| {
@@ -122,7 +174,7 @@ impl ShareSession {
                 fetch::FetchPartition {
                     partition_index: p.1,
                     acknowledgement_batches,
-                    ..Default::default()
+                    reclaim: false,
                 },
             )
         });
@@ -137,13 +189,14 @@ impl ShareSession {
             batch_size: max_records,
             share_acquire_mode: i8::from(cfg.record_limit),
             is_renew_ack: false,
+            queue_protocol: true,
+            suspect_mode: suspects as i8,
             topics: by_topic_id(partitions)
                 .map(|(topic_id, partitions)| fetch::FetchTopic { topic_id, partitions })
                 .collect(),
             forgotten_topics_data: by_topic_id(forgotten)
                 .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
                 .collect(),
-            ..Default::default()
         };
         self.in_flight = Some((RequestKind::Fetch, sent));
         ShareRequest::Fetch(request)
@@ -157,6 +210,8 @@ impl ShareSession {
             last_offset: r.last,
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
+            unprocessed: r.unprocessed,
+            isolated: r.isolated,
             ..Default::default()
         };
         let partitions = sent.partitions.iter().map(|(p, ranges)| {
@@ -166,7 +221,7 @@ impl ShareSession {
                 acknowledge::AcknowledgePartition {
                     partition_index: p.1,
                     acknowledgement_batches,
-                    ..Default::default()
+                    reclaim: sent.reclaimed.contains(p),
                 },
             )
         });
@@ -175,13 +230,13 @@ impl ShareSession {
             member_id: Some(cfg.member_id.clone()),
             share_session_epoch: if close { CLOSE_EPOCH } else { self.epoch },
             is_renew_ack: sent.has_renewals(),
+            queue_protocol: true,
             topics: by_topic_id(partitions)
                 .map(|(topic_id, partitions)| acknowledge::AcknowledgeTopic {
                     topic_id,
                     partitions,
                 })
                 .collect(),
-            ..Default::default()
         };
         let kind = if close { RequestKind::Close } else { RequestKind::Acknowledge };
         self.in_flight = Some((kind, sent));
@@ -207,10 +262,16 @@ fn types_of(range: &AckRange) -> Vec<i8> {
 
 /// Converts a ShareAcknowledge response to the equivalent ShareFetch response without records.
 pub(super) fn as_fetch_response(r: ShareAcknowledgeResponse) -> ShareFetchResponse {
+    let lost = |r: &share_acknowledge_response::LostRecords| fetched::LostRecords {
+        first_offset: r.first_offset,
+        last_offset: r.last_offset,
+        finished: r.finished,
+    };
     let partition = |p: share_acknowledge_response::PartitionData| fetched::PartitionData {
         partition_index: p.partition_index,
         acknowledge_error_code: p.error_code,
         acknowledge_error_message: p.error_message,
+        lost_records: p.lost_records.iter().map(lost).collect(),
         ..Default::default()
     };
     let topics = r.responses.into_iter().map(|t| fetched::ShareFetchableTopicResponse {
@@ -221,6 +282,7 @@ pub(super) fn as_fetch_response(r: ShareAcknowledgeResponse) -> ShareFetchRespon
         error_code: r.error_code,
         error_message: r.error_message,
         acquisition_lock_timeout_ms: r.acquisition_lock_timeout_ms,
+        queue_protocol: r.queue_protocol,
         responses: topics.collect(),
         ..Default::default()
     }

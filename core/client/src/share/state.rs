@@ -1,5 +1,6 @@
 //! The share consumer's state machine, without I/O. This file has the subscription and the timers,
 //! `delivery` has polls and acknowledgements, and `requests` has the exchange with brokers.
+//! `locks` and `reclaim` keep the records locked, and `pool` and `process` schedule them as jobs.
 //!
 //! Invariants:
 //! - A record is accepted only by the application, or implicitly after a poll has returned it.
@@ -9,18 +10,26 @@
 //!   Prefetching would use up the locks and delivery attempts of records that others could process.
 
 mod delivery;
+mod locks;
+mod pool;
+mod process;
+mod reclaim;
 mod requests;
 
+pub(super) use pool::{Context, Pool};
+pub(super) use process::ProcessJobs;
+
+use super::ShareEvent;
 use super::acknowledgements::{AckRange, AckRanges, Reports};
 use super::acquired::AcquiredBatches;
 use super::session::ShareSession;
-use super::{AcknowledgeType, ShareEvent};
 use crate::cluster::MetadataCache;
 use crate::config::ShareConfig;
 use crate::consumer::subscription::check_topic_name;
 use crate::heartbeat::{GroupMember, PartitionId};
 use crate::types::TopicPartition;
-use delivery::{DeliveredBatch, LockLoss};
+use locks::{DeliveredBatch, LockLoss};
+use reclaim::{DETACHED, Reclaim};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result, TopicId};
@@ -36,6 +45,8 @@ const DEFAULT_LOCK_MS: i64 = 30_000;
 #[derive(Debug, Default)]
 pub(super) struct Wakeups {
     pub application: bool,
+    /// Only the pollers of worker pools, whom `application` includes.
+    pub pools: bool,
     pub sessions: bool,
     pub heartbeat: bool,
     pub metadata: bool,
@@ -48,6 +59,8 @@ struct Buffered {
     partition: PartitionId,
     batches: AcquiredBatches,
     expires_ms: i64,
+    /// When the records arrived, or a poll last took some.
+    active_ms: i64,
 }
 
 #[derive(Debug)]
@@ -61,6 +74,14 @@ pub(super) struct ShareState {
     /// The names of all topics that were ever assigned.
     topics: BTreeMap<TopicId, Arc<str>>,
     pub sessions: BTreeMap<i32, ShareSession>,
+    /// The known leaders of all partitions of `topics`. Each has an entry in `sessions`.
+    leaders: BTreeMap<PartitionId, i32>,
+    reclaims: BTreeMap<PartitionId, Reclaim>,
+    /// The broker that serves a demand too small to divide, and until when it is preferred.
+    turn: (i32, i64),
+    /// How many acknowledgements in a row came soon after their delivery.
+    quick_streak: u8,
+    pub pools: BTreeMap<u64, Pool>,
     /// An assigned partition has no known topic or leader.
     pub needs_metadata: bool,
     /// The number of records that a waiting poll wants.
@@ -76,8 +97,17 @@ pub(super) struct ShareState {
     fetch_errors: BTreeMap<Option<PartitionId>, Code>,
     pub reports: Reports,
     pub lock_timeout_ms: Option<i64>,
+    /// The queue has `share.renew.acknowledge.enable=false`.
+    renewal_disabled: bool,
     /// When the application last polled or acknowledged.
     active_ms: i64,
+    /// `sequence` before the latest poll's batches.
+    latest_poll: u64,
+    /// When the latest poll began.
+    polled_ms: i64,
+    polled_nothing: bool,
+    acquired_since_poll: bool,
+    poll_grace_ms: i64,
     /// `max.poll.interval.ms` was exceeded. The next poll clears it.
     poll_timed_out: bool,
     pub wake: Wakeups,
@@ -89,6 +119,10 @@ pub(super) fn closed() -> Error {
     Error::new(Code::STATE, "the share consumer is closed")
 }
 
+fn is_denial(e: &Error) -> bool {
+    matches!(e.code, Code::TOPIC_AUTHORIZATION_FAILED | Code::GROUP_AUTHORIZATION_FAILED)
+}
+
 impl ShareState {
     pub fn new(cfg: ShareConfig) -> Self {
         Self {
@@ -98,6 +132,11 @@ impl ShareState {
             in_group: false,
             topics: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            reclaims: BTreeMap::new(),
+            turn: (0, 0),
+            quick_streak: 0,
+            pools: BTreeMap::new(),
             needs_metadata: false,
             demand: None,
             buffered: VecDeque::new(),
@@ -107,7 +146,13 @@ impl ShareState {
             fetch_errors: BTreeMap::new(),
             reports: Reports::default(),
             lock_timeout_ms: None,
+            renewal_disabled: false,
             active_ms: 0,
+            latest_poll: 0,
+            polled_ms: 0,
+            polled_nothing: false,
+            acquired_since_poll: false,
+            poll_grace_ms: 0,
             poll_timed_out: false,
             wake: Wakeups::default(),
             fatal: None,
@@ -145,6 +190,7 @@ impl ShareState {
     }
     pub fn has_open_sessions(&self) -> bool {
         self.sessions.values().any(|s| s.epoch != 0 || s.in_flight.is_some())
+            || self.awaits_reclaim(u64::MAX)
     }
     fn wants_topic(&self, topic: &str) -> bool {
         self.is_consuming() && self.subscription.binary_search_by(|t| t.as_str().cmp(topic)).is_ok()
@@ -166,12 +212,12 @@ impl ShareState {
             self.buffered.push_back(buffered);
             (self.demand, self.wake.application) = (None, true);
         } else {
-            self.acknowledge_buffered(&buffered, AcknowledgeType::Release, now_ms);
+            self.release_buffered(&buffered, now_ms);
         }
     }
 
     /// Distributes the assignment over the partitions' leaders.
-    pub fn route(&mut self, cache: &MetadataCache) {
+    pub fn route(&mut self, cache: &MetadataCache, now_ms: i64) {
         self.sessions.values_mut().for_each(|s| s.assigned.clear());
         let needed = std::mem::take(&mut self.needs_metadata);
         for &(id, partition) in &self.member.target {
@@ -185,6 +231,14 @@ impl ShareState {
                 _ => self.needs_metadata = true,
             }
         }
+        let mut leaders = BTreeMap::new();
+        for topic in self.topics.keys().filter_map(|id| cache.topic_by_id(*id)) {
+            for (index, p) in topic.partitions.iter().enumerate().filter(|(_, p)| p.leader >= 0) {
+                leaders.insert((topic.id, index as i32), p.leader);
+                self.sessions.entry(p.leader).or_default();
+            }
+        }
+        self.set_leaders(leaders, now_ms);
         self.wake.metadata |= self.needs_metadata && !needed;
         self.wake.sessions = true;
     }
@@ -195,6 +249,13 @@ impl ShareState {
         partitions.sort_unstable();
         partitions
     }
+    /// The topics whose leaders must be found even without a subscription.
+    pub fn detached_topics(&self) -> Vec<Arc<str>> {
+        self.reclaims.keys().map(|p| self.topics[&p.0].clone()).collect()
+    }
+    fn session(&mut self, node: i32) -> &mut ShareSession {
+        self.sessions.get_mut(&node).expect("sessions are never removed")
+    }
     fn name(&self, (topic_id, partition): PartitionId) -> TopicPartition {
         TopicPartition::new(self.topics[&topic_id].clone(), partition)
     }
@@ -203,6 +264,7 @@ impl ShareState {
     }
 
     pub fn report(&mut self, error: Error) {
+        let error = self.name_missing_acl(error);
         tracing::warn!("{error}");
         self.push_error(error);
     }
@@ -212,8 +274,24 @@ impl ShareState {
         self.wake.application = true;
     }
     pub fn fail(&mut self, error: Error, now_ms: i64) {
-        self.fatal = Some(error);
+        self.fatal = Some(self.name_missing_acl(error));
         self.drop_unwanted(now_ms);
+    }
+    fn name_missing_acl(&self, e: Error) -> Error {
+        let resource = match (e.code, e.location()) {
+            (Code::GROUP_AUTHORIZATION_FAILED, _) => format!("group {}", self.cfg.group_id),
+            (Code::TOPIC_AUTHORIZATION_FAILED, Some(at)) => format!("topic {}", at.topic),
+            (Code::TOPIC_AUTHORIZATION_FAILED, None) => {
+                format!("topic {}", self.subscription.join(", "))
+            }
+            _ => return e,
+        };
+        let mut named = e.reworded(format!("{e} (a worker needs the ACL Read on {resource})"));
+        named.fatal = e.fatal;
+        match e.location() {
+            Some(at) => named.at(at.topic.clone(), at.partition, at.offset),
+            None => named,
+        }
     }
 
     pub fn on_tick(&mut self, now_ms: i64) {
@@ -221,6 +299,7 @@ impl ShareState {
         if self.demand.take().is_some() {
             (self.active_ms, self.wake.application) = (now_ms, true);
         }
+        self.maintain_pools(now_ms);
         let interval_ms = self.cfg.max_poll_interval_ms;
         if self.is_consuming() && now_ms - self.active_ms > interval_ms {
             // Otherwise a hung member would block the partitions that only it is assigned.
@@ -235,36 +314,19 @@ impl ShareState {
         self.report_too_late();
         self.forget_expired(now_ms);
         self.maintain_buffer(now_ms);
+        self.renew_due_locks(now_ms);
+        self.maintain_reclaims(now_ms);
         self.wake.sessions = true;
-    }
-
-    /// Handles buffered records whose locks are half expired. While the application is busy with
-    /// other records, they are renewed, which costs no delivery attempt. If not, they are released.
-    fn maintain_buffer(&mut self, now_ms: i64) {
-        let busy = self.delivered.values().any(|batch| batch.is_locked(now_ms));
-        for buffered in std::mem::take(&mut self.buffered) {
-            let left_ms = buffered.expires_ms - now_ms;
-            if left_ms > self.lock_ms() / 2 {
-                self.buffered.push_back(buffered);
-            } else if left_ms > 0 && busy && self.sessions[&buffered.node].supports_renewal {
-                self.acknowledge_buffered(&buffered, AcknowledgeType::Renew, now_ms);
-                self.buffered.push_back(buffered);
-            } else {
-                self.acknowledge_buffered(&buffered, AcknowledgeType::Release, now_ms);
-            }
-        }
-    }
-    fn acknowledge_buffered(&mut self, buffered: &Buffered, kind: AcknowledgeType, now_ms: i64) {
-        for r in buffered.batches.ranges.iter().filter(|_| buffered.expires_ms > now_ms) {
-            let range = AckRange::internal(r.first_offset, r.last_offset, Some(kind));
-            self.enqueue(buffered.node, buffered.partition, range, now_ms);
-        }
     }
 
     /// Queues an acknowledgement for the broker that holds the lock.
     fn enqueue(&mut self, node: i32, partition: PartitionId, range: AckRange, now_ms: i64) {
-        let session = self.sessions.get_mut(&node).expect("sessions are never removed");
         self.sequence += 1;
+        if node == DETACHED {
+            let sequence = self.sequence;
+            return self.reclaim(partition, now_ms).add(range, sequence);
+        }
+        let session = self.sessions.get_mut(&node).expect("sessions are never removed");
         if session.pending.is_empty() {
             session.pending.oldest = Some(self.sequence);
             (session.pending_due_ms, self.wake.sessions) = (now_ms + LINGER_MS, true);
@@ -277,6 +339,8 @@ impl ShareState {
         if std::mem::replace(&mut self.closed, true) {
             return false;
         }
+        self.stop_pools(now_ms);
+        self.reclaims.values_mut().for_each(|reclaim| reclaim.on_close(now_ms));
         self.release_delivered(now_ms);
         self.report_too_late();
         self.drop_unwanted(now_ms);
@@ -288,9 +352,18 @@ impl ShareState {
         for node in self.sessions.keys().copied().collect::<Vec<_>>() {
             self.end_session(node, &cause);
         }
+        while let Some(&partition) = self.reclaims.keys().next() {
+            self.abandon_reclaim(partition, &cause);
+        }
     }
 }
 
+#[cfg(test)]
+mod pool_sim;
+#[cfg(test)]
+mod queue_model;
+#[cfg(test)]
+mod queue_tests;
 #[cfg(test)]
 mod sim;
 #[cfg(test)]

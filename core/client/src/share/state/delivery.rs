@@ -1,5 +1,6 @@
 //! The application's side of the state machine: polls, acknowledgements and commits.
 
+use super::locks::{DeliveredBatch, Lock, LockLoss, Suspicion};
 use super::{Buffered, ShareState};
 use crate::heartbeat::PartitionId;
 use crate::share::acknowledgements::AckRange;
@@ -14,82 +15,10 @@ use wellhead_wire::messages::share_fetch_response::AcquiredRecords;
 
 /// Beyond this many unacknowledged batches, those without a lock are forgotten.
 const DELIVERED_BATCHES_MAX: usize = 4_096;
-
-/// Why a record can no longer be acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum LockLoss {
-    Expired,
-    SessionEnded,
-}
-
-impl LockLoss {
-    pub fn error(self) -> Error {
-        match self {
-            Self::Expired => Error::new(
-                Code::INVALID_RECORD_STATE,
-                "the acquisition lock expired. Renew locks, poll fewer records, or raise the group \
-                 config share.record.lock.duration.ms",
-            ),
-            Self::SessionEnded => Error::new(
-                Code::SHARE_SESSION_NOT_FOUND,
-                "the share session that held the lock ended, as after a disconnect or failover",
-            ),
-        }
-    }
-}
-
-/// The state of a delivered record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lock {
-    /// Locked until this time. It counts from the response, so the broker's lock expires first.
-    Until(i64),
-    Lost(LockLoss),
-    Acknowledged,
-}
-
-impl Lock {
-    fn loss(self, now_ms: i64) -> Option<LockLoss> {
-        match self {
-            Lock::Until(ms) if ms > now_ms => None,
-            Lock::Lost(loss) => Some(loss),
-            _ => Some(LockLoss::Expired),
-        }
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct DeliveredBatch {
-    pub node: i32,
-    pub partition: PartitionId,
-    first_offset: i64,
-    locks: Vec<Lock>,
-    unacknowledged: usize,
-    /// No lock lasts beyond this time.
-    expires_ms: i64,
-    panicked: Arc<AtomicBool>,
-}
-
-impl DeliveredBatch {
-    pub fn is_locked(&self, now_ms: i64) -> bool {
-        self.expires_ms > now_ms && self.locks.iter().any(|lock| lock.loss(now_ms).is_none())
-    }
-    /// Replaces the locks from `first` to `last` that are neither lost nor acknowledged.
-    pub fn set_locks(&mut self, first: i64, last: i64, new: Lock) {
-        let index = |offset: i64| (offset - self.first_offset).clamp(0, self.locks.len() as i64);
-        let range = index(first) as usize..index(last.saturating_add(1)) as usize;
-        for lock in self.locks[range].iter_mut().filter(|lock| matches!(lock, Lock::Until(_))) {
-            *lock = new;
-            if let Lock::Until(ms) = new {
-                self.expires_ms = self.expires_ms.max(ms);
-            }
-        }
-    }
-    /// The index of an unacknowledged record.
-    fn index_of(&self, offset: i64) -> Option<usize> {
-        let index = usize::try_from(offset.checked_sub(self.first_offset)?).ok()?;
-        (*self.locks.get(index)? != Lock::Acknowledged).then_some(index)
-    }
-}
+/// Outside a queue, a pool suspects a record from this delivery on: the last one by default.
+const INFERRED_SUSPECT_DELIVERY: i16 = 5;
+/// A job this short is over before a surplus behind it is returned.
+const QUICK_JOB_MS: i64 = 10;
 
 /// A commit in progress.
 #[derive(Clone, Copy, Debug)]
@@ -107,8 +36,8 @@ fn not_held(offset: i64) -> Error {
 }
 
 impl ShareState {
-    /// Returns pending events and up to `max_records` records. Without records, it requests some.
-    pub fn poll(&mut self, max_records: usize, now_ms: i64) -> Result<Vec<ShareEvent>> {
+    /// Records that the application polls, or says why it cannot.
+    pub(super) fn begin_poll(&mut self, now_ms: i64) -> Result<()> {
         if self.closed {
             return Err(super::closed());
         }
@@ -122,6 +51,13 @@ impl ShareState {
         if std::mem::take(&mut self.poll_timed_out) {
             (self.wake.heartbeat, self.wake.metadata) = (true, true);
         }
+        self.latest_poll = self.sequence;
+        Ok(())
+    }
+
+    /// Returns pending events and up to `max_records` records. Without records, it requests some.
+    pub fn poll(&mut self, max_records: usize, now_ms: i64) -> Result<Vec<ShareEvent>> {
+        self.begin_poll(now_ms)?;
         let max = max_records.clamp(1, self.cfg.poll_records_max);
         // Errors and records are never returned together: an application that stopped at an error
         // would accept the records implicitly.
@@ -131,34 +67,57 @@ impl ShareState {
         if has_errors {
             return Ok(events);
         }
-        if self.deliver(max, now_ms, &mut events) == 0 {
-            self.wake.sessions |= self.demand.replace(max).is_none();
+        let batches = self.deliver(max, false, now_ms);
+        self.polled_nothing = batches.is_empty();
+        if batches.is_empty() {
+            self.request_records(max);
             events.extend(self.take_events());
         }
+        events.extend(batches.into_iter().map(ShareEvent::Records));
         Ok(events)
     }
 
-    /// Moves buffered records to `events`, and returns their number.
-    fn deliver(&mut self, max: usize, now_ms: i64, events: &mut Vec<ShareEvent>) -> usize {
-        let (mut count, mut decompressed) = (0, 0);
+    pub(super) fn request_records(&mut self, count: usize) {
+        self.wake.sessions |= self.demand.replace(count.min(self.cfg.poll_records_max)).is_none();
+    }
+
+    /// Takes up to `max` buffered records, or one suspect by itself.
+    pub(super) fn deliver(&mut self, mut max: usize, pooled: bool, now_ms: i64) -> Vec<ShareBatch> {
+        let (mut batches, mut count, mut decompressed) = (Vec::new(), 0, 0);
         while count < max
             && (count == 0 || decompressed < FETCH_DECOMPRESSED_BYTES)
             && let Some(buffered) = self.buffered.front_mut()
         {
             let Buffered { node, partition, expires_ms, .. } = *buffered;
+            let is_queue = self.sessions[&node].is_queue;
+            let suspicion = match buffered.batches.ranges.front() {
+                Some(r) if r.suspect => Suspicion::Reported,
+                Some(r) if pooled && !is_queue && r.delivery_count >= INFERRED_SUSPECT_DELIVERY => {
+                    Suspicion::Inferred
+                }
+                _ => Suspicion::None,
+            };
+            if suspicion != Suspicion::None && count > 0 {
+                break;
+            }
+            let room = if suspicion == Suspicion::None { max - count } else { 1 };
+            buffered.active_ms = now_ms;
             // Another member may have a record whose lock has expired.
             let taken = (expires_ms > now_ms)
-                .then(|| buffered.batches.take(max - count, &mut decompressed))
+                .then(|| buffered.batches.take(room, &mut decompressed))
                 .flatten();
-            if taken.is_none() || buffered.batches.ranges.is_empty() {
-                self.buffered.pop_front();
+            if (taken.is_none() || buffered.batches.ranges.is_empty())
+                && let Some(rest) = self.buffered.pop_front()
+                && taken.is_none()
+            {
+                self.release_buffered(&rest, now_ms);
             }
             let Some((range, content)) = taken else { continue };
             let AcquiredRecords { first_offset, last_offset, delivery_count, .. } = range;
             let kind = match content {
                 Content::Records(records) => {
                     self.sequence += 1;
-                    count += records.len();
+                    (max, count) = (count + room, count + records.len());
                     let (id, panicked) = (self.sequence, Arc::<AtomicBool>::default());
                     let delivered = DeliveredBatch {
                         node,
@@ -167,15 +126,15 @@ impl ShareState {
                         locks: vec![Lock::Until(expires_ms); records.len()],
                         unacknowledged: records.len(),
                         expires_ms,
+                        renewed_ms: expires_ms - self.lock_ms(),
+                        active_ms: now_ms,
+                        is_queue,
+                        pooled,
+                        suspicion,
                         panicked: panicked.clone(),
                     };
                     self.delivered.insert(id, delivered);
-                    events.push(ShareEvent::Records(ShareBatch {
-                        id,
-                        records,
-                        delivery_count,
-                        panicked,
-                    }));
+                    batches.push(ShareBatch { id, records, delivery_count, panicked });
                     continue;
                 }
                 Content::Gap => None,
@@ -202,7 +161,7 @@ impl ShareState {
                 now_ms,
             );
         }
-        count
+        batches
     }
 
     pub fn take_events(&mut self) -> Vec<ShareEvent> {
@@ -231,30 +190,46 @@ impl ShareState {
         reason: Option<&Arc<str>>,
         now_ms: i64,
     ) -> Result<()> {
+        let has_reason = matches!(kind, AcknowledgeType::Reject | AcknowledgeType::Release);
+        let (kind, reason) = (Some(kind), reason.filter(|_| has_reason).cloned());
+        let range = AckRange { first: offset, last: offset, kind, reason, ..Default::default() };
+        self.acknowledge_record(batch_id, range, now_ms)
+    }
+
+    /// Releases a record at no cost to it, unless it is already acknowledged.
+    pub fn release_unprocessed(&mut self, batch_id: u64, offset: i64, now_ms: i64) {
+        let _ = self.acknowledge_record(batch_id, AckRange::unprocessed(offset, offset), now_ms);
+    }
+
+    fn acknowledge_record(&mut self, batch_id: u64, range: AckRange, now_ms: i64) -> Result<()> {
         self.active_ms = now_ms;
+        let offset = range.first;
         let renewed = Lock::Until(now_ms + self.lock_ms());
         let batch = self.delivered.get_mut(&batch_id).ok_or_else(|| not_held(offset))?;
         let index = batch.index_of(offset).ok_or_else(|| not_held(offset))?;
         let (node, partition, loss) =
-            (batch.node, batch.partition, batch.locks[index].loss(now_ms));
-        if kind != AcknowledgeType::Renew {
+            (batch.node, batch.partition, batch.loss(batch.locks[index], now_ms));
+        let elapsed_ms = now_ms - std::mem::replace(&mut batch.active_ms, now_ms);
+        if !range.is_renewal() {
             batch.locks[index] = Lock::Acknowledged;
             batch.unacknowledged -= 1;
             if batch.unacknowledged == 0 {
                 self.delivered.remove(&batch_id);
             }
-        } else if !self.sessions[&node].supports_renewal {
+        } else if self.sessions.get(&node).is_some_and(|s| !s.supports_renewal) {
             let message = format!("broker {node} cannot renew locks: that needs Kafka 4.2");
             return Err(Error::new(Code::UNSUPPORTED_FEATURE, message));
         } else if loss.is_none() {
             batch.set_locks(offset, offset, renewed);
         }
-        let has_reason = matches!(kind, AcknowledgeType::Reject | AcknowledgeType::Release);
-        let reason = reason.filter(|_| has_reason).cloned();
-        let range =
-            AckRange { first: offset, last: offset, kind: Some(kind), reason, internal: false };
+        self.on_processed(elapsed_ms);
         self.submit(node, partition, range, loss, now_ms);
         Ok(())
+    }
+
+    fn on_processed(&mut self, elapsed_ms: i64) {
+        let is_quick = elapsed_ms <= QUICK_JOB_MS;
+        self.quick_streak = if is_quick { self.quick_streak.saturating_add(1) } else { 0 };
     }
 
     /// An acknowledgement of a lost lock is not sent. The broker would reject the partition's other
@@ -290,18 +265,14 @@ impl ShareState {
     }
     fn acknowledge_delivered(&mut self, processed: bool, now_ms: i64) {
         for batch in std::mem::take(&mut self.delivered).into_values() {
+            self.on_processed(now_ms - batch.active_ms);
             let accept = processed && !batch.panicked.load(Ordering::Acquire);
             let kind =
                 Some(if accept { AcknowledgeType::Accept } else { AcknowledgeType::Release });
-            let mut first = batch.first_offset;
-            for run in batch.locks.chunk_by(|a, b| a == b) {
-                let last = first + run.len() as i64 - 1;
-                if run[0] != Lock::Acknowledged {
-                    // If an automatic release fails, the record is redelivered all the same.
-                    let range = AckRange { first, last, kind, reason: None, internal: !accept };
-                    self.submit(batch.node, batch.partition, range, run[0].loss(now_ms), now_ms);
-                }
-                first = last + 1;
+            for (first, last, lock) in batch.runs() {
+                // If an automatic release fails, the record is redelivered all the same.
+                let range = AckRange { internal: !accept, ..AckRange::internal(first, last, kind) };
+                self.submit(batch.node, batch.partition, range, batch.loss(lock, now_ms), now_ms);
             }
         }
     }
@@ -309,20 +280,31 @@ impl ShareState {
     /// Bounds the memory of an application that never acknowledges.
     pub(super) fn forget_expired(&mut self, now_ms: i64) {
         if self.cfg.explicit && self.delivered.len() > DELIVERED_BATCHES_MAX {
-            self.delivered.retain(|_, batch| batch.is_locked(now_ms));
+            self.delivered.retain(|_, batch| batch.pooled || batch.is_locked(now_ms));
         }
     }
 
     pub fn begin_commit(&mut self, now_ms: i64) -> Commit {
         self.acknowledge_implicitly(now_ms);
         self.report_too_late();
+        Commit { last_acknowledgement: self.flush(now_ms), results_since: self.reports.committed }
+    }
+    /// Sends the pending acknowledgements at once, and returns the last one's sequence number.
+    pub(super) fn flush(&mut self, now_ms: i64) -> u64 {
         self.sessions.values_mut().for_each(|s| s.pending_due_ms = now_ms);
         self.wake.sessions = true;
-        Commit { last_acknowledgement: self.sequence, results_since: self.reports.committed }
+        self.sequence
+    }
+    /// Whether an acknowledgement up to this sequence number has no result yet.
+    pub(super) fn awaits(&self, sequence: u64) -> bool {
+        self.sessions.values().any(|s| s.awaits(sequence)) || self.awaits_reclaim(sequence)
+    }
+    pub(super) fn awaits_reclaim(&self, sequence: u64) -> bool {
+        self.reclaims.values().any(|r| r.oldest.is_some_and(|oldest| oldest <= sequence))
     }
     /// The results, once all of the commit's acknowledgements have one.
     pub fn finish_commit(&mut self, commit: Commit) -> Option<Vec<(TopicPartition, Result<()>)>> {
-        let waits = self.sessions.values().any(|s| s.awaits(commit.last_acknowledgement));
+        let waits = self.awaits(commit.last_acknowledgement);
         (!waits).then(|| self.reports.commit(commit.results_since))
     }
 }

@@ -6,8 +6,8 @@
 
 use super::tests::{LOCK_MS, WireAcks, assign, batch, consumer, contents, response};
 use super::*;
+use crate::share::AcknowledgeType::{self, Accept, Release, Renew};
 use crate::share::session::ShareRequest;
-use AcknowledgeType::{Accept, Release, Renew};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use wellhead_base::env::Rng;

@@ -3,10 +3,10 @@
 use super::*;
 use crate::cluster::{PartitionInfo, TopicInfo};
 use crate::config::Config;
+use crate::share::AcknowledgeType::{Accept, Reject, Release, Renew};
 use crate::share::ShareBatch;
 use crate::share::acknowledgements::bounded_reason;
 use crate::share::session::ShareRequest;
-use AcknowledgeType::{Accept, Reject, Release, Renew};
 use wellhead_base::env::Rng;
 use wellhead_record::{BatchBuilder, BuilderOptions};
 use wellhead_wire::messages::ShareFetchResponse;
@@ -27,6 +27,10 @@ pub(super) fn consumer(mode: &str, leaders: &[i32]) -> ShareState {
 }
 
 pub(super) fn assign(s: &mut ShareState, leaders: &[i32]) {
+    assign_at(s, leaders, 0);
+}
+
+pub(super) fn assign_at(s: &mut ShareState, leaders: &[i32], now_ms: i64) {
     let partitions =
         leaders.iter().map(|&leader| PartitionInfo { leader, leader_epoch: 0 }).collect();
     let topic =
@@ -35,7 +39,7 @@ pub(super) fn assign(s: &mut ShareState, leaders: &[i32]) {
     cache.ids.insert(TOPIC, "t".into());
     cache.topics.insert("t".into(), Arc::new(topic));
     s.member.target = (0..leaders.len() as i32).map(|p| (TOPIC, p)).collect();
-    s.route(&cache);
+    s.route(&cache, now_ms);
 }
 
 /// A batch with records at these offsets.
