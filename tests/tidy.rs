@@ -297,6 +297,7 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/c_strings.rs", 6),
     ("ffi/src/producer.rs", 7),
     ("ffi/src/share.rs", 5),
+    ("ffi/src/worker_pool.rs", 3),
     ("ffi/src/stats.rs", 1),
     ("ffi/src/streams.rs", 13),
     ("ffi/src/transaction.rs", 2),

@@ -509,6 +509,13 @@ enum wh_code {
 // records may be delivered again.
 #define WH_EVENT_ACKNOWLEDGE_FAILED 7
 
+// Interrupt the handler of the pool's job at `offset`, whose delivery id is in `topic_offset`.
+// `code` is TIMED_OUT, INVALID_RECORD_STATE for a lost lock, or DESTROY at shutdown.
+#define WH_EVENT_JOB_CANCELLED 8
+
+// A stopped worker pool has drained.
+#define WH_EVENT_POOL_STOPPED 9
+
 // Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
 #define WH_BORROW_ENDED (1 << 31)
 
@@ -1949,6 +1956,55 @@ int32_t wh_producer_fail_transaction(uint64_t producer,
                                      const uint8_t *message,
                                      size_t message_len,
                                      struct wh_error *err);
+
+// Creates a pool of up to `workers` running jobs on a share consumer in explicit mode. It renews
+// their locks, releases a job after `job_timeout_ms` (negative: no limit), and runs a job that is
+// suspected of a crash alone in the process. wh_event_fd takes the handle too.
+//
+// # Safety
+// `pool` points to a uint64_t; `err` is null or points to a wh_error.
+int32_t wh_worker_pool_new(uint64_t consumer,
+                           size_t workers,
+                           int64_t job_timeout_ms,
+                           uint64_t *pool,
+                           struct wh_error *err);
+
+// Waits up to `timeout_ms` (negative: no limit) for RECORDS, JOB_CANCELLED, ACKNOWLEDGE_FAILED,
+// ERROR and POOL_STOPPED events. Start a handler for each record at once. The call fails only
+// after the pool has drained. The batch handle is 0 without events.
+//
+// # Safety
+// As wh_consumer_poll.
+int32_t wh_worker_pool_poll(uint64_t pool,
+                            int32_t timeout_ms,
+                            uint64_t *batch,
+                            struct wh_view *view,
+                            struct wh_error *err);
+
+// Reports the outcomes of handlers that have returned, including cancelled ones: ACCEPT, RELEASE
+// or REJECT. `reason`, which may be empty, is added to dead letters. Does not block.
+//
+// # Safety
+// Pointers are valid for their lengths; `err` is null or points to a wh_error.
+int32_t wh_worker_pool_finish(uint64_t pool,
+                              const struct wh_acknowledgement *list,
+                              size_t count,
+                              const uint8_t *reason,
+                              size_t reason_len,
+                              struct wh_error *err);
+
+// Starts no more jobs, and cancels those that still run after `grace_ms` (negative: never). Keep
+// polling until POOL_STOPPED.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_worker_pool_stop(uint64_t pool, int64_t grace_ms, struct wh_error *err);
+
+// Releases any running jobs and closes the handle. The consumer stays open.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_worker_pool_close(uint64_t pool, struct wh_error *err);
 
 #ifdef __cplusplus
 }  // extern "C"

@@ -9,8 +9,8 @@ use crate::boundary::flags;
 use std::ptr;
 use wellhead::event_store::RecordedEvent;
 use wellhead::{
-    BorrowedBatch, DeliveryReport, Event, Persisted, RecordSet, ShareEvent, TopicPartition,
-    TopicPartitionOffset,
+    BorrowedBatch, DeliveryReport, Event, Persisted, PoolEvent, RecordSet, ShareEvent,
+    TopicPartition, TopicPartitionOffset,
 };
 use wellhead_base::Error;
 
@@ -52,6 +52,11 @@ pub const WH_EVENT_ERROR: u32 = 6;
 /// A share consumer's acknowledgements of `count` records from `offset` failed with `code`. The
 /// records may be delivered again.
 pub const WH_EVENT_ACKNOWLEDGE_FAILED: u32 = 7;
+/// Interrupt the handler of the pool's job at `offset`, whose delivery id is in `topic_offset`.
+/// `code` is TIMED_OUT, INVALID_RECORD_STATE for a lost lock, or DESTROY at shutdown.
+pub const WH_EVENT_JOB_CANCELLED: u32 = 8;
+/// A stopped worker pool has drained.
+pub const WH_EVENT_POOL_STOPPED: u32 = 9;
 
 /// A client event. 64 bytes.
 #[repr(C)]
@@ -376,6 +381,24 @@ impl Batch {
                 }
             }
             ShareEvent::Error(e) => self.push_event(&Event::Error(e)),
+        }
+    }
+
+    pub fn push_pool_event(&mut self, event: PoolEvent) {
+        let mut row = wh_event { partition: -1, leader_epoch: -1, ..wh_event::default() };
+        match event {
+            PoolEvent::Start(job) => {
+                self.push_share_event(ShareEvent::Records(job.batch().clone()));
+            }
+            PoolEvent::Consumer(event) => self.push_share_event(event),
+            PoolEvent::Cancel(job, cause) => {
+                (row.topic_offset, row.offset) = (job.batch_id, job.offset);
+                (row.code, row.flags, row.message_offset, row.message_len) =
+                    self.push_message(Some(&cause));
+                self.events.push(wh_event { kind: WH_EVENT_JOB_CANCELLED, ..row });
+            }
+            PoolEvent::Stopped => self.events.push(wh_event { kind: WH_EVENT_POOL_STOPPED, ..row }),
+            _ => {}
         }
     }
 

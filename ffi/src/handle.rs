@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead::streams::run::App;
-use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer};
+use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer, WorkerPool};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
@@ -27,6 +27,7 @@ pub enum Object {
     Producer(Producer),
     Consumer(Consumer),
     ShareConsumer(ShareConsumer),
+    WorkerPool(WorkerPool),
     Admin(Arc<AdminClient>),
     EventStore(EventStore),
     Batch(Arc<Batch>),
@@ -41,6 +42,7 @@ impl Object {
             Object::Producer(_) => "producer",
             Object::Consumer(_) => "consumer",
             Object::ShareConsumer(_) => "share consumer",
+            Object::WorkerPool(_) => "worker pool",
             Object::Admin(_) => "admin",
             Object::EventStore(_) => "event store",
             Object::Batch(_) => "batch",
@@ -200,6 +202,7 @@ kinds! {
     producer take_producer Producer Producer, "producer";
     consumer take_consumer Consumer Consumer, "consumer";
     share_consumer take_share_consumer ShareConsumer ShareConsumer, "share consumer";
+    worker_pool take_worker_pool WorkerPool WorkerPool, "worker pool";
     admin take_admin Admin Arc<AdminClient>, "admin";
     event_store take_event_store EventStore EventStore, "event store";
     batch take_batch Batch Arc<Batch>, "batch";

@@ -36,3 +36,4 @@ pub mod share;
 pub mod stats;
 pub mod streams;
 pub mod transaction;
+pub mod worker_pool;

@@ -362,6 +362,7 @@ pub unsafe extern "C" fn wh_event_fd(client: u64, fd: *mut i32, err: *mut wh_err
             Object::Producer(p) => p.event_fd(),
             Object::Consumer(c) => c.event_fd(),
             Object::ShareConsumer(c) => c.event_fd(),
+            Object::WorkerPool(p) => p.event_fd(),
             _ => {
                 return Err(Error::new(
                     Code::INVALID_TYPE,

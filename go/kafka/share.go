@@ -79,8 +79,9 @@ func (c *ShareConsumer) Subscribe(topics ...string) error {
 	return check(cabi.ShareSubscribe(c.handle, topics))
 }
 
-// Poll waits for messages, and returns between 1 and maxMessages of them, or an error. Request no
-// more than can be processed within LockTimeout.
+// Poll waits for messages, and returns between 1 and maxMessages of them, or an error. A queue's
+// locks are renewed automatically. In any other share group, request no more than can be processed
+// within LockTimeout.
 func (c *ShareConsumer) Poll(ctx context.Context, maxMessages int) ([]*ShareMessage, error) {
 	select {
 	case c.polling <- struct{}{}:
@@ -113,7 +114,7 @@ func (c *ShareConsumer) Poll(ctx context.Context, maxMessages int) ([]*ShareMess
 func (c *ShareConsumer) messagesOf(b *cabi.Batch) (messages []*ShareMessage, denied error) {
 	for _, e := range b.Events {
 		if e.Kind != cabi.EventRecords {
-			err := errorFromRow(e.Code, e.Flags, b.Text(e.MessageOffset, e.MessageLen))
+			err := shareError(b, &e)
 			if len(b.Records) == 0 && (err.code == ErrTopicAuthorizationFailed ||
 				err.code == ErrGroupAuthorizationFailed) {
 				denied = err
@@ -122,19 +123,29 @@ func (c *ShareConsumer) messagesOf(b *cabi.Batch) (messages []*ShareMessage, den
 			}
 			continue
 		}
-		topic := b.Text(e.TopicOffset, e.TopicLen)
-		source := borrowedBatch{topic: &topic, partition: e.Partition}
-		if e.LeaderEpoch >= 0 {
-			source.epoch = &e.LeaderEpoch
-		}
-		for _, r := range b.Records[e.First:][:e.Count] {
-			m := &ShareMessage{consumer: c.handle, offset: r.Offset}
-			m.deliveryID, m.DeliveryCount = e.Delivery()
-			fillMessage(&m.Message, b, &r, &source)
-			messages = append(messages, m)
-		}
+		messages = c.appendMessages(messages, b, &e)
 	}
 	return messages, denied
+}
+
+func (c *ShareConsumer) appendMessages(messages []*ShareMessage, b *cabi.Batch,
+	e *cabi.Event) []*ShareMessage {
+	topic := b.Text(e.TopicOffset, e.TopicLen)
+	source := borrowedBatch{topic: &topic, partition: e.Partition}
+	if e.LeaderEpoch >= 0 {
+		source.epoch = &e.LeaderEpoch
+	}
+	for _, r := range b.Records[e.First:][:e.Count] {
+		m := &ShareMessage{consumer: c.handle, offset: r.Offset}
+		m.deliveryID, m.DeliveryCount = e.Delivery()
+		fillMessage(&m.Message, b, &r, &source)
+		messages = append(messages, m)
+	}
+	return messages
+}
+
+func shareError(b *cabi.Batch, e *cabi.Event) Error {
+	return errorFromRow(e.Code, e.Flags, b.Text(e.MessageOffset, e.MessageLen))
 }
 
 func (c *ShareConsumer) report(err error) {

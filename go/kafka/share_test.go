@@ -22,8 +22,11 @@ type testQueue struct {
 }
 
 // newTestQueue creates the queue "jobs" with the jobs v0, v1, ...
-func newTestQueue(t *testing.T, jobs int, lockTimeout time.Duration) testQueue {
-	b := testBroker(t)
+func newTestQueue(t testing.TB, jobs int, lockTimeout time.Duration) testQueue {
+	return newTestQueueOn(t, testBroker(t), jobs, lockTimeout)
+}
+
+func newTestQueueOn(t testing.TB, b *Broker, jobs int, lockTimeout time.Duration) testQueue {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	conf := &ConfigMap{"bootstrap.servers": b.BootstrapServers(), "group.id": "jobs"}

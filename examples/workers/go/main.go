@@ -10,8 +10,10 @@ import (
 	"log"
 	"math"
 	"os"
+	"os/signal"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/kafka"
@@ -72,8 +74,8 @@ func run(bootstrap string) {
 
 	consumer := must(kafka.NewShareConsumer(conf))
 	check(consumer.Subscribe(name))
-	// A service would use signal.NotifyContext. This example stops when the queue is empty.
-	running, stop := context.WithCancel(ctx)
+	// The pool drains on a signal, and in this example also when the queue is empty.
+	running, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	go func() {
 		defer stop()
 		for range time.Tick(100 * time.Millisecond) {

@@ -14,8 +14,8 @@ enum { FAIL = -196, TRANSPORT = -195, ALL_BROKERS_DOWN = -187, INVALID_ARG = -18
 
 /* Kinds of handles, for masks. */
 enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64,
-       SHARE_CONSUMER = 128, EVENT_STORE = 256, ALL_KINDS = 511 };
-enum { KINDS = 9 };
+       SHARE_CONSUMER = 128, EVENT_STORE = 256, WORKER_POOL = 512, ALL_KINDS = 1023 };
+enum { KINDS = 10 };
 
 static int failures; /* of threads as well: __atomic */
 
@@ -77,6 +77,14 @@ static inline uint64_t open_client(int kind, const char *address) {
         props[1] = (wh_property)WH_PROPERTY("group.id", "s");
         OK(wh_share_consumer_new(props, 2, &h, &err));
         break;
+    case WORKER_POOL: {
+        static uint64_t consumer; /* It outlives the pools. */
+        props[2] = (wh_property)WH_PROPERTY("share.acknowledgement.mode", "explicit");
+        if (consumer == 0)
+            OK(wh_share_consumer_new(props, 3, &consumer, &err));
+        OK(wh_worker_pool_new(consumer, 1, -1, &h, &err));
+        break;
+    }
     case ADMIN: OK(wh_admin_new(props, 1, &h, &err)); break;
     case EVENT_STORE: {
         static uint64_t admin; /* It outlives the stores. */
@@ -102,6 +110,7 @@ static inline int32_t close_any(int kind, uint64_t h) {
     case PRODUCER: return wh_producer_close(h, 0, &err);
     case CONSUMER: return wh_consumer_close(h, 10000, &err);
     case SHARE_CONSUMER: return wh_share_consumer_close(h, 10000, &err);
+    case WORKER_POOL: return wh_worker_pool_close(h, &err);
     case ADMIN: return wh_admin_close(h, &err);
     case EVENT_STORE: return wh_event_store_close(h, &err);
     case PROGRAM: return wh_streams_close(h, 10000, &err);

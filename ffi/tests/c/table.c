@@ -327,6 +327,14 @@ static void every_bad_argument(const world *w) {
     BAD(wh_share_consumer_acknowledge, INVALID_ARG, share, &undelivered, 1, bad_text, 2);
     BAD(wh_share_consumer_acknowledge, STATE, share, &undelivered, 1, NULL, 0);
 
+    const uint64_t pool = w->live[9];
+    BAD(wh_worker_pool_new, INVALID_ARG, share, 1, -1, NULL);
+    BAD(wh_worker_pool_new, INVALID_ARG, share, 1, -1, &o.b); /* implicit mode */
+    ANSWERS(wh_worker_pool_poll, pool, 0);
+    BAD(wh_worker_pool_finish, INVALID_ARG, pool, NULL, 1, NULL, 0);
+    BAD(wh_worker_pool_finish, INVALID_ARG, pool, &bad_kind, 1, NULL, 0);
+    BAD(wh_worker_pool_finish, INVALID_ARG, pool, &undelivered, 1, bad_text, 2);
+
     const uint64_t store = w->live[8];
     const wh_property bad_count = WH_PROPERTY("partitions", "many");
     const wh_new_event events[] = {{0}, {.value_len = 1}, {.header_count = 1}, {.timestamp = -1}};

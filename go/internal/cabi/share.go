@@ -76,3 +76,42 @@ func ShareClose(h uint64, timeoutMs int) *Error {
 	var e C.wh_error
 	return errorFromC(C.wh_share_consumer_close(C.uint64_t(h), millis(timeoutMs), &e), &e)
 }
+
+// Kinds of a worker pool's events.
+const (
+	EventJobCancelled = C.WH_EVENT_JOB_CANCELLED
+	EventPoolStopped  = C.WH_EVENT_POOL_STOPPED
+)
+
+// CancelledDelivery returns the delivery id of an EventJobCancelled.
+func (e *Event) CancelledDelivery() uint64 { return e.TopicOffset }
+
+// PoolNew opens a worker pool on a share consumer.
+func PoolNew(consumer uint64, workers int, jobTimeoutMs int64) (uint64, *Error) {
+	var e C.wh_error
+	var h C.uint64_t
+	code := C.wh_worker_pool_new(C.uint64_t(consumer), C.size_t(workers), C.int64_t(jobTimeoutMs),
+		&h, &e)
+	return uint64(h), errorFromC(code, &e)
+}
+
+// PoolPoll returns the pending events without blocking.
+func PoolPoll(h uint64) (*Batch, *Error) {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+		return C.wh_worker_pool_poll(C.uint64_t(h), 0, bh, v, e)
+	})
+}
+
+// PoolFinish reports a handler's outcome, which a closed pool ignores. reason must be UTF-8.
+func PoolFinish(h uint64, outcome Acknowledgement, reason string) {
+	C.wh_worker_pool_finish(C.uint64_t(h), (*C.wh_acknowledgement)(unsafe.Pointer(&outcome)), 1,
+		textPtr(reason), C.size_t(len(reason)), nil)
+}
+
+// PoolStop begins to drain the pool.
+func PoolStop(h uint64, graceMs int64) {
+	C.wh_worker_pool_stop(C.uint64_t(h), C.int64_t(graceMs), nil)
+}
+
+// PoolClose closes the handle.
+func PoolClose(h uint64) { C.wh_worker_pool_close(C.uint64_t(h), nil) }
