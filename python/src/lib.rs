@@ -45,6 +45,7 @@ mod streams;
 mod table;
 mod types;
 mod wait;
+mod worker_pool;
 
 use pyo3::prelude::*;
 
@@ -98,6 +99,8 @@ mod _wellhead {
     use super::session::{_placeholders, Script, SqlCatalog};
     #[pymodule_export]
     use super::share::ShareConsumer;
+    #[pymodule_export]
+    use super::worker_pool::WorkerPool;
     #[pymodule_export]
     use super::shutdown::_end_clients;
     #[pymodule_export]

@@ -37,6 +37,8 @@ pub struct ShareDelivery {
     pub consumer: LogContext,
     pub batch_id: u64,
     pub count: i16,
+    /// Set if a worker pool runs the record.
+    pub job: Option<wellhead::Job>,
 }
 
 enum MessageBody {
@@ -57,6 +59,9 @@ impl Message {
     }
     pub fn from_fields(own: OwnedFields) -> Self {
         Self { body: MessageBody::Owned(Box::new(own)), delivery: None }
+    }
+    pub fn job(&self) -> Option<&wellhead::Job> {
+        self.delivery.as_ref()?.job.as_ref()
     }
     fn record(set: &RecordSet, index: u32) -> PyResult<RecordRef<'_>> {
         set.get(index as usize)
@@ -298,6 +303,11 @@ impl Message {
             MessageBody::Fetched { .. } => self.delivery.as_ref().map(|d| d.count),
             MessageBody::Owned(o) => o.delivery_count,
         }
+    }
+    /// In a worker pool: whether the handler should stop, because its job has timed out or lost its
+    /// lock. Once this has returned True, the job is not accepted.
+    fn cancelled(&self) -> bool {
+        self.job().is_some_and(wellhead::Job::is_cancelled)
     }
     /// Replaces the topic of this object.
     fn set_topic(&mut self, py: Python<'_>, topic: Py<PyAny>) -> PyResult<()> {

@@ -1,4 +1,4 @@
-//! The native part of `wellhead.ShareConsumer`. Polling never blocks here: the Python layer waits
+//! The native part of `wellhead.ShareConsumer`. Polls use a zero timeout: the Python layer waits
 //! for the event descriptor, and runs the callbacks.
 
 use crate::errors::{self, KafkaError};
@@ -9,14 +9,14 @@ use pyo3::exceptions::PyValueError;
 use pyo3::import_exception;
 use pyo3::prelude::*;
 use std::sync::{Arc, Mutex};
-use wellhead::{AcknowledgeType, ShareEvent};
+use wellhead::{AcknowledgeType, Job, ShareBatch, ShareEvent};
 use wellhead_base::{Code, Error, Result};
 
 import_exception!(wellhead._errors, IllegalStateException);
 
 type OptionalError = Option<Py<KafkaError>>;
 /// Records, acknowledgement results as (topic, partition, offsets, error), and errors.
-type Events = (Vec<Message>, Vec<(String, i32, Vec<i64>, OptionalError)>, Vec<Py<KafkaError>>);
+pub type Events = (Vec<Message>, Vec<(String, i32, Vec<i64>, OptionalError)>, Vec<Py<KafkaError>>);
 
 #[pyclass(name = "_ShareConsumer", module = "wellhead._wellhead", frozen)]
 pub struct ShareConsumer {
@@ -26,36 +26,35 @@ pub struct ShareConsumer {
 
 impl ShareConsumer {
     /// Runs a non-blocking call on the open consumer.
-    fn call<T>(&self, call: impl FnOnce(&wellhead::ShareConsumer) -> Result<T>) -> PyResult<T> {
+    pub fn call<T>(&self, call: impl FnOnce(&wellhead::ShareConsumer) -> Result<T>) -> PyResult<T> {
         self.engine.check("ShareConsumer")?;
         if self.engine.get().is_closed() {
             crate::exit::park_if_exiting();
             return Err(IllegalStateException::new_err("Share consumer closed"));
         }
-        call(self.engine.get()).map_err(|e| match e.code {
-            Code::STATE => IllegalStateException::new_err(e.message().to_owned()),
-            Code::INVALID_ARG => PyValueError::new_err(e.message().to_owned()),
-            _ => errors::raise(&e),
+        call(self.engine.get()).map_err(|e| exception(&e))
+    }
+
+    pub fn messages(&self, batch: &ShareBatch, job: Option<Job>) -> impl Iterator<Item = Message> {
+        let set = Arc::new(batch.records().clone());
+        let delivery = Arc::new(ShareDelivery {
+            consumer: self.engine.get().log_context(),
+            batch_id: batch.id(),
+            count: batch.delivery_count(),
+            job,
+        });
+        (0..set.len()).map(move |i| {
+            let mut message = Message::fetched(set.clone(), i);
+            message.delivery = Some(delivery.clone());
+            message
         })
     }
 
-    fn convert(&self, py: Python<'_>, events: Vec<ShareEvent>) -> PyResult<Events> {
+    pub fn convert(&self, py: Python<'_>, events: Vec<ShareEvent>) -> PyResult<Events> {
         let (mut messages, mut results, mut failures) = Events::default();
         for event in events {
             match event {
-                ShareEvent::Records(batch) => {
-                    let set = Arc::new(batch.records().clone());
-                    let delivery = Arc::new(ShareDelivery {
-                        consumer: self.engine.get().log_context(),
-                        batch_id: batch.id(),
-                        count: batch.delivery_count(),
-                    });
-                    messages.extend((0..set.len()).map(|i| {
-                        let mut message = Message::fetched(set.clone(), i);
-                        message.delivery = Some(delivery.clone());
-                        message
-                    }));
-                }
+                ShareEvent::Records(batch) => messages.extend(self.messages(&batch, None)),
                 ShareEvent::Acknowledged(r) => {
                     let offsets = r.offsets.into_iter().flatten().collect();
                     results.push((r.topic.to_string(), r.partition, offsets, error(py, r.error)?));
@@ -85,6 +84,9 @@ impl ShareConsumer {
         let events = self.call(|c| py.detach(|| c.poll(max_records, std::time::Duration::ZERO)))?;
         self.convert(py, events)
     }
+    fn take_poll_grace(&self) -> PyResult<f64> {
+        self.call(|c| Ok(c.take_poll_grace()?.as_secs_f64()))
+    }
     fn take_events(&self, py: Python<'_>) -> PyResult<Events> {
         self.engine.check("ShareConsumer")?;
         self.convert(py, self.engine.get().take_events())
@@ -110,6 +112,12 @@ impl ShareConsumer {
     ) -> PyResult<()> {
         let kind = acknowledge_type(kind)?;
         self.call(|c| c.acknowledge_offset(&topic, partition, offset, kind, None))
+    }
+    fn release_unprocessed(&self, message: &Message) -> PyResult<()> {
+        let (Some(delivery), Some(offset)) = (&message.delivery, message.offset()?) else {
+            return Ok(());
+        };
+        self.call(|c| c.release_unprocessed(delivery.batch_id, offset))
     }
     fn release_unacknowledged(&self) -> PyResult<()> {
         self.call(wellhead::ShareConsumer::release_unacknowledged)
@@ -163,6 +171,14 @@ impl ShareConsumer {
         }
         let engine = self.engine.get().clone();
         wait::run_result(py, "", move || engine.close(wait::seconds(Some(timeout))))
+    }
+}
+
+pub fn exception(e: &Error) -> PyErr {
+    match e.code {
+        Code::STATE => IllegalStateException::new_err(e.message().to_owned()),
+        Code::INVALID_ARG => PyValueError::new_err(e.message().to_owned()),
+        _ => errors::raise(e),
     }
 }
 

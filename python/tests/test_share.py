@@ -129,7 +129,7 @@ def test_a_hung_job_is_retried(queue):
 def test_a_late_acknowledgement_fails(queue, admin):
     admin.create_queue(queue.name, config={"share.record.lock.duration.ms": 1000}).result()
     queue.put("a")
-    with member(queue) as c:
+    with member(queue, {"max.poll.interval.ms": 500}) as c:
         [job] = c.poll(30, 1)
         assert drain(queue) == [(b"a", 2)]
         c.acknowledge(job)
@@ -149,7 +149,7 @@ def test_an_embedded_queue_survives_a_signal(name, python, tmp_path):
     """
     assert python(script).returncode == -signal.Signals[name]
     with wellhead.JobQueue("q", f"embedded://{tmp_path}/data") as queue:
-        assert drain(queue) == ([(b"a", 1)] if name == "SIGKILL" else [])
+        assert drain(queue) == ([(b"a", 2)] if name == "SIGKILL" else [])
 
 
 def test_a_delayed_job_does_not_block_later_ones(queue):

@@ -13,10 +13,19 @@ from ._broker import Bootstrap, borrow, give_back
 from ._clients import Producer
 from ._conf import resolve_paths
 from ._share import ShareConsumer
+from ._sigterm import Sigterm
 from ._wellhead import KafkaError, KafkaException, Message
 from ._workers import JOB_TIMEOUT_S, TICK_S
 from .admin import AdminClient, RedriveReport, SharePartitionOffset
 
+#: Errors of an outage, and of a group that no worker has joined yet.
+_UNAVAILABLE = (
+    KafkaError._TIMED_OUT,
+    KafkaError._TRANSPORT,
+    KafkaError._RESOLVE,
+    KafkaError._ALL_BROKERS_DOWN,
+    KafkaError.GROUP_ID_NOT_FOUND,
+)
 Q = TypeVar("Q", bound="JobQueue")
 
 _DELAY_HEADER = "wellhead.share.delay.header"
@@ -137,14 +146,16 @@ class JobQueue:
         """Processes jobs, as `ShareConsumer.run()` describes.
 
         With `until_empty`, it returns when all jobs are finished, including delayed and retried
-        ones.
+        ones. It waits through an outage, and after SIGTERM it raises SystemExit.
         """
-        with ShareConsumer(self.consumer_config) as consumer:
+        with Sigterm() as sigterm, ShareConsumer(self.consumer_config) as consumer:
             consumer.subscribe([self.name])
             on_idle = self._is_empty if until_empty else None
             consumer.run(
                 handler, workers=workers, job_timeout=job_timeout, stop=stop, on_idle=on_idle
             )
+        if until_empty:
+            sigterm.exit_if_received()
 
     @property
     def consumer_config(self) -> dict[str, Any]:
@@ -203,7 +214,14 @@ class JobQueue:
         self._resources.__exit__(exc_type, exc_value, exc_traceback)
 
     def _is_empty(self) -> bool:
-        return {p.lag for p in self.status()} == {0}
+        # The request blocks the pool, so it must not wait for the end of an outage.
+        request = self._admin.list_share_group_offsets(self.group, request_timeout=5)
+        try:
+            return {p.lag for p in request.result() if p.topic == self.name} == {0}
+        except KafkaException as e:
+            if e.args[0].retriable() or e.args[0].code() in _UNAVAILABLE:
+                return False
+            raise
 
 
 def _seconds(duration: float | timedelta) -> float:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from . import _live, _oauth, _workers
+from ._callbacks import require_sync, synchronous
 from ._conf import Conf, check_credentials
 from ._errors import IllegalStateException
 from ._model import AcknowledgeType, Messages
@@ -20,6 +21,7 @@ S = TypeVar("S", bound="ShareConsumer")
 AcknowledgementCommitCallback = Callable[
     [dict[TopicPartition, set[int]], KafkaException | None], None
 ]
+Callback = Callable[..., Any]
 CommitResults = dict[TopicPartition, KafkaException | None]
 
 CLOSE_TIMEOUT_S = 30.0
@@ -38,9 +40,9 @@ class ShareConsumerBase:
             raise ValueError("Failed to create share consumer: group.id must be set")
         if conf.callbacks["on_commit"] is not None:
             raise ValueError("on_commit is not supported: use set_acknowledgement_commit_callback")
+        self._error_cb = self._checked(conf.callbacks["error_cb"], "error_cb")
         self._native = _ShareConsumer(conf.pairs, conf.logger)
         self._logger = conf.logger or logging.getLogger("wellhead")
-        self._error_cb = conf.callbacks["error_cb"]
         self._on_acknowledged: AcknowledgementCommitCallback | None = None
         self._max_records = int(float(conf.get("max.poll.records") or _MAX_POLL_RECORDS))
         for name in ("stats_cb", "throttle_cb"):
@@ -92,11 +94,14 @@ class ShareConsumerBase:
     def set_acknowledgement_commit_callback(
         self, callback: AcknowledgementCommitCallback | None
     ) -> None:
-        """Sets a function that `poll()`, `commit_sync()` and `close()` call with each result."""
+        """Sets a function that `poll()`, `commit_sync()` and `close()` call with each result.
+
+        It is not called for successful renewals.
+        """
         if callback is not None and not callable(callback):
             raise TypeError("callback must be callable or None")
+        self._on_acknowledged = self._checked(callback, "the acknowledgement commit callback")
         self._native.set_acknowledgement_events(callback is not None)
-        self._on_acknowledged = callback
 
     def lock_timeout(self) -> float | None:
         """The seconds for which a message stays locked, or None before the first fetch."""
@@ -131,7 +136,7 @@ class ShareConsumerBase:
             # The application will not see these messages, so no later poll may accept them.
             with suppress(IllegalStateException):
                 for message in messages:
-                    self.acknowledge(message, AcknowledgeType.RELEASE)
+                    self._native.release_unprocessed(message)
                 if not self._native.is_explicit():
                     self.release_unacknowledged()
             raise
@@ -139,20 +144,20 @@ class ShareConsumerBase:
     def _prepare(self, messages: list[Message]) -> None:
         """Lets a subclass change messages before they are returned."""
 
-    def _invoke(self, callback: Callable[..., Any], *args: Any) -> None:
-        callback(*args)
+    def _checked(self, callback: Callback | None, name: str) -> Callback | None:
+        return synchronous(callback, name)
 
     def _run_callbacks(self, results: list[Any], errors: list[KafkaError]) -> None:
         self._native.forward_logs(self._logger)
         for topic, partition, offsets, failure in results:
             if self._on_acknowledged is not None:
                 acknowledged = {TopicPartition(topic, partition): set(offsets)}
-                self._invoke(self._on_acknowledged, acknowledged, _exception(failure))
+                self._on_acknowledged(acknowledged, _exception(failure))
         for error in errors:
             if error.code() in _DENIED:
                 raise KafkaException(error)
             if self._error_cb is not None:
-                self._invoke(self._error_cb, error)
+                self._error_cb(error)
             else:
                 self._logger.warning("%s", error.str())
 
@@ -182,7 +187,8 @@ class ShareConsumer(ShareConsumerBase):
     def poll(self, timeout: float = -1, max_records: int | None = None) -> Messages:
         """Returns up to `max_records` messages (default: max.poll.records).
 
-        The result is empty after `timeout` seconds (negative: no timeout).
+        The result is empty after `timeout` seconds (negative: no timeout). A queue's locks are
+        renewed automatically, for up to max.poll.interval.ms without progress.
         """
         deadline = time.monotonic() + (timeout if timeout >= 0 else float("inf"))
         while not (messages := self._poll_now(max_records)):
@@ -207,10 +213,13 @@ class ShareConsumer(ShareConsumerBase):
 
         A message is accepted if the handler returns, rejected if it raises `Reject`, and released
         if it raises anything else. Its lock is renewed for `job_timeout` seconds, and then it is
-        released. `stop` or Ctrl-C ends the pool after the running jobs. `on_idle` is called
+        released and its thread is replaced. A long handler can check `job.cancelled()`.
+
+        `stop`, SIGTERM or Ctrl-C ends the pool after the running jobs. `on_idle` is called
         repeatedly while there are no jobs, and ends the pool by returning True.
         """
-        _workers.ThreadPool(self, handler, workers, job_timeout).run(stop, on_idle)
+        require_sync(on_idle, "on_idle", "use a plain function")
+        _workers.ThreadExecutor(self, handler, workers, job_timeout).run(stop, on_idle)
 
     def commit_sync(self, timeout: float = 60) -> CommitResults:
         """Waits until the acknowledgements are durable. Check each partition's exception."""

@@ -1,163 +1,136 @@
-"""The worker pool of a share consumer: turns a handler's outcome into an acknowledgement."""
+"""Runs the handlers of the native worker pool, which decides when jobs start, time out and end."""
 
+import select
 import threading
 import time
 import traceback
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from queue import SimpleQueue
 from typing import TYPE_CHECKING
 
-from ._errors import IllegalStateException
-from ._model import AcknowledgeType
-from ._wellhead import KafkaException, Message
+from ._callbacks import check_result, require_sync
+from ._sigterm import Sigterm
+from ._wellhead import KafkaException, Message, _WorkerPool
 
 if TYPE_CHECKING:
-    from ._share import ShareConsumer, ShareConsumerBase
+    from ._share import ShareConsumerBase
 
 JOB_TIMEOUT_S = 900.0
-#: How often a pool renews locks and checks whether to stop.
+#: How often a pool checks whether to stop.
 TICK_S = 0.1
-_RENEWALS_PER_LOCK = 3
 
 
 class Reject(Exception):
     """Raised by a handler to send its job to the dead-letter topic without another attempt."""
 
 
-def check_pool(consumer: "ShareConsumerBase", workers: int, job_timeout: float) -> None:
-    if not consumer._native.is_explicit():
-        raise ValueError("run() needs share.acknowledgement.mode=explicit")
-    if workers < 1 or not job_timeout > 0:
-        raise ValueError("workers and job_timeout must be positive")
+class Executor:
+    """The part that threads and asyncio share."""
 
+    def __init__(self, consumer: "ShareConsumerBase", workers: int, job_timeout: float) -> None:
+        self._consumer = consumer
+        self._pool = _WorkerPool(consumer._native, workers, job_timeout)
 
-class Job:
-    """A message that is being processed. Only its first outcome counts."""
+    def _poll(self, start: Callable[[Message], object]) -> bool:
+        """Starts the new jobs and serves the events. Returns False once the pool has stopped."""
+        if (polled := self._pool.poll(start)) is None:
+            return False
+        cancellations, (_, results, errors) = polled
+        if cancellations:
+            self._on_cancelled(cancellations)
+        self._consumer._run_callbacks(results, errors)
+        return True
 
-    def __init__(self, consumer: "ShareConsumerBase", message: Message, timeout: float) -> None:
-        self.message = message
-        self._consumer, self._timeout = consumer, timeout
-        self._started = self._renewed = time.monotonic()
-        self._lock = threading.Lock()
-        self.finished = False
+    def _on_cancelled(self, causes: list[str]) -> None:
+        for cause in causes:
+            self._consumer._logger.warning("%s", cause)
 
-    def maintain(self) -> None:
-        """Renews the lock when that is due, and releases the message after the timeout."""
-        if self.finished:
-            return
-        now = time.monotonic()
-        if now - self._started >= self._timeout:
-            self.finish(TimeoutError(f"the job did not finish within {self._timeout:g} s"))
-        elif now - self._renewed >= (self._consumer.lock_timeout() or 0) / _RENEWALS_PER_LOCK:
-            self._renewed = now
-            try:
-                self._acknowledge(AcknowledgeType.RENEW)
-            except KafkaException as e:
-                self._consumer._logger.warning("cannot renew the lock of %r: %s", self.message, e)
-
-    def finish(self, error: BaseException | None) -> None:
-        kind, reason = AcknowledgeType.ACCEPT, None
-        if isinstance(error, Reject):
-            kind, reason = AcknowledgeType.REJECT, str(error)
-        elif error is not None:
-            kind = AcknowledgeType.RELEASE
-            reason = "".join(traceback.format_exception_only(error)).strip()
-        with self._lock:
-            if self.finished:
-                return
-            # An exception's text may have surrogates, which are not UTF-8.
-            self._acknowledge(kind, reason and reason.encode(errors="replace").decode())
-            self.finished = True
-        if error is not None:
-            self._consumer._logger.warning(
-                "%r failed in attempt %s: %s",
-                *(self.message, self.message.delivery_count(), reason),
-                exc_info=None if kind == AcknowledgeType.REJECT else error,
+    def _fail(self, job: Message, error: BaseException) -> None:
+        rejected, reason = isinstance(error, Reject), type(error).__name__
+        try:
+            reason = (
+                str(error) if rejected else "".join(traceback.format_exception_only(error)).strip()
             )
+            if not job.cancelled():
+                self._consumer._logger.warning(
+                    "%r failed in attempt %s: %s",
+                    *(job, job.delivery_count(), reason),
+                    exc_info=None if rejected else error,
+                )
+        except Exception:  # a broken __str__ or log handler must not end the worker's thread
+            traceback.print_exc()
+        # An exception's text may have surrogates, which are not UTF-8.
+        self._pool.finish(job, reason.encode(errors="replace").decode(), rejected)
 
-    def _acknowledge(self, kind: AcknowledgeType, reason: str | None = None) -> None:
-        # The handler may have acknowledged the message, or closing has released it.
-        with suppress(IllegalStateException):
-            self._consumer.acknowledge(self.message, kind, reason)
 
-
-class ThreadPool:
-    """Polls only as many messages as there are idle threads, so that none waits under a lock."""
+class ThreadExecutor(Executor):
+    """Keeps a thread for each handler that has not returned."""
 
     def __init__(
         self,
-        consumer: "ShareConsumer",
+        consumer: "ShareConsumerBase",
         handler: Callable[[Message], object],
         workers: int,
         job_timeout: float,
     ) -> None:
-        import inspect  # slow to load
-
-        check_pool(consumer, workers, job_timeout)
-        if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise TypeError("expected a function; a coroutine needs AsyncShareConsumer.run()")
-        self._consumer, self._handler = consumer, handler
-        self._workers, self._job_timeout = workers, job_timeout
-        self._queue: SimpleQueue[Job | None] = SimpleQueue()
-        self._changed = threading.Condition()
-        #: The jobs that occupy a thread, including those that timed out.
-        self._running: set[Job] = set()
+        if not callable(handler):
+            raise TypeError("handler must be callable")
+        require_sync(handler, "handler", "use AsyncShareConsumer.run()")
+        super().__init__(consumer, workers, job_timeout)
+        self._handler = handler
+        self._jobs: SimpleQueue[Message | None] = SimpleQueue()
+        self._threads = 0
+        self._readable = select.poll()
+        self._readable.register(self._pool.event_fd(), select.POLLIN)
 
     def run(self, stop: threading.Event | None, on_idle: Callable[[], object] | None) -> None:
-        try:
-            for _ in range(self._workers):
-                # Daemon threads, so that a hung handler cannot block the exit.
-                threading.Thread(target=self._work, name="wellhead-worker", daemon=True).start()
-            while not (stop and stop.is_set()):
-                received = self._dispatch()
-                if not self._maintain() and not received and on_idle and on_idle():
-                    break
-        finally:
-            for _ in range(self._workers):
-                self._queue.put(None)
-            while not self._consumer._closed() and self._maintain():
-                self._wait_until(lambda: not self._running)
-        # Failed acknowledgements are logged, and their jobs are delivered again.
-        self._consumer.commit_sync()
+        with Sigterm() as sigterm:
+            try:
+                idle_since = time.monotonic()
+                while not (sigterm.received or (stop and stop.is_set())) and self._dispatch():
+                    if on_idle is None or not self._pool.is_idle():
+                        idle_since = time.monotonic()
+                    elif time.monotonic() - idle_since >= TICK_S:
+                        check_result(finished := on_idle(), "on_idle")
+                        if finished:
+                            break
+                        idle_since = time.monotonic()
+                    self._readable.poll(TICK_S * 1000)
+            finally:
+                self._drain()
 
     def _dispatch(self) -> bool:
-        """Returns whether it started any job."""
-        if not self._wait_until(lambda: len(self._running) < self._workers):
-            self._consumer._serve_events()
-            return False
-        messages = self._consumer.poll(TICK_S, self._workers - len(self._running))
-        for message in messages:
-            job = Job(self._consumer, message, self._job_timeout)
-            with self._changed:
-                self._queue.put(job)
-                self._running.add(job)
-        return bool(messages)
+        working = self._poll(self._jobs.put)
+        while working and self._threads < self._pool.handlers():
+            # Daemon threads, so that a hung handler cannot block the exit.
+            threading.Thread(target=self._work, name="wellhead-worker", daemon=True).start()
+            self._threads += 1
+        return working
 
-    def _wait_until(self, condition: Callable[[], bool]) -> bool:
-        with self._changed:
-            return self._changed.wait_for(condition, TICK_S)
-
-    def _maintain(self) -> bool:
-        """Returns whether any job is unfinished."""
-        with self._changed:
-            jobs = list(self._running)
-        for job in jobs:
-            job.maintain()
-        return not all(job.finished for job in jobs)
+    def _drain(self) -> None:
+        try:
+            self._pool.stop()
+            while self._dispatch():
+                self._readable.poll(TICK_S * 1000)
+        finally:
+            self._pool.close()
+            self._jobs.put(None)
 
     def _work(self) -> None:
-        while (job := self._queue.get()) is not None:
+        while (job := self._jobs.get()) is not None:
             try:
-                if (error := job.message.error()) is not None:
-                    raise KafkaException(error)
-                if isinstance(self._handler(job.message), Awaitable):
-                    raise TypeError("the handler returned an awaitable, which was not run")
+                self._call_handler(job)
             except BaseException as e:
-                job.finish(e)
+                self._fail(job, e)
             else:
-                job.finish(None)
-            finally:
-                with self._changed:
-                    self._running.discard(job)
-                    self._changed.notify()
+                self._pool.finish(job)
+        self._jobs.put(None)
+
+    def _call_handler(self, job: Message) -> None:
+        self._consumer._prepare([job])
+        if (error := job.error()) is not None:
+            raise KafkaException(error)
+        if (result := self._handler(job)) is not None:
+            check_result(result, "handler")
+            if isinstance(result, Awaitable):
+                raise TypeError("handler returned a task or future: wait for it before returning")

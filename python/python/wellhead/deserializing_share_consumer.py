@@ -1,5 +1,6 @@
 """`DeserializingShareConsumer`: a share consumer that deserializes keys and values."""
 
+import threading
 from typing import Any
 
 from ._serdes import Serdes, at_once
@@ -19,12 +20,15 @@ class DeserializingShareConsumer(ShareConsumer):
     def __init__(self, conf: dict[str, Any]) -> None:
         self._serdes = Serdes("deserializer", conf)
         self._serdes.require_sync()
+        # A pool deserializes in its threads, and a deserializer need not be thread-safe.
+        self._deserializing = threading.Lock()
         super().__init__(at_once(self._serdes.build()))
 
     def _prepare(self, messages: list[Message]) -> None:
         for message in messages:
             try:
-                _deserialize(message, *self._serdes.pair)
+                with self._deserializing:
+                    _deserialize(message, *self._serdes.pair)
             except (KeyDeserializationError, ValueDeserializationError) as e:
                 message.set_error(e.args[0])
 

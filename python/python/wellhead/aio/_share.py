@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
-from .. import _serdes
+from .._callbacks import complete, refuse_generator
 from .._model import Messages
-from .._share import CLOSE_TIMEOUT_S, WAIT_MAX_S, CommitResults, ShareConsumerBase
+from .._share import CLOSE_TIMEOUT_S, WAIT_MAX_S, Callback, CommitResults, ShareConsumerBase
+from .._sigterm import Sigterm
 from .._wellhead import Message
-from .._workers import JOB_TIMEOUT_S, TICK_S, Job, check_pool
+from .._workers import JOB_TIMEOUT_S, TICK_S, Executor
 from ._watch import Watch, awaited, in_thread
 
 S = TypeVar("S", bound="AsyncShareConsumer")
@@ -32,8 +33,9 @@ class AsyncShareConsumer(ShareConsumerBase):
     async def poll(self, timeout: float = -1, max_records: int | None = None) -> Messages:
         """Like `ShareConsumer.poll()`. Cancelling it loses no message."""
         clock = asyncio.get_running_loop().time
-        deadline = clock() + (timeout if timeout >= 0 else float("inf"))
         await asyncio.sleep(0)
+        grace = self._native.take_poll_grace()
+        deadline = clock() + (max(timeout, grace) if timeout >= 0 else float("inf"))
         while not (messages := self._poll_now(max_records)) and clock() < deadline:
             with self._readable.here() as waiter:
                 await waiter.news(min(deadline - clock(), WAIT_MAX_S))
@@ -49,36 +51,10 @@ class AsyncShareConsumer(ShareConsumerBase):
     ) -> None:
         """Like `ShareConsumer.run()`, with up to `workers` tasks.
 
-        A job that exceeds `job_timeout` is cancelled. Setting `stop` lets the running jobs finish,
-        while cancelling this call cancels and releases them.
+        A job that exceeds `job_timeout` or loses its lock is cancelled. `stop` or SIGTERM lets the
+        running jobs finish, while cancelling this call cancels and releases them.
         """
-        check_pool(self, workers, job_timeout)
-        if not callable(handler):
-            raise TypeError("expected a coroutine function")
-        running: dict[asyncio.Task[None], Job] = {}
-        try:
-            while not (stopping := stop and stop.is_set()) or running:
-                if stopping or len(running) == workers:
-                    await asyncio.wait(running, timeout=TICK_S, return_when=asyncio.FIRST_COMPLETED)
-                    self._serve_events()
-                else:
-                    for message in await self.poll(TICK_S, workers - len(running)):
-                        job = Job(self, message, job_timeout)
-                        running[asyncio.create_task(_process(job, handler))] = job
-                for task, job in list(running.items()):
-                    if task.done():
-                        del running[task]
-                    elif not job.finished:
-                        job.maintain()
-                        if job.finished:
-                            task.cancel()
-        finally:
-            for task, job in running.items():
-                # First, so that a handler that swallows its cancellation accepts nothing.
-                job.finish(asyncio.CancelledError())
-                task.cancel()
-            await asyncio.gather(*running, return_exceptions=True)
-        await self.commit_sync()
+        await _TaskExecutor(self, handler, workers, job_timeout).run(stop)
 
     async def commit_sync(self, timeout: float = 60) -> CommitResults:
         """Waits until the acknowledgements are durable. Check each partition's exception."""
@@ -99,16 +75,63 @@ class AsyncShareConsumer(ShareConsumerBase):
     async def __aexit__(self, exc_type: Any, exc_value: Any, exc_traceback: Any) -> None:
         await self.close()
 
-    def _invoke(self, callback: Callable[..., Any], *args: Any) -> None:
-        awaited(callback)(*args)
+    def _checked(self, callback: Callback | None, name: str) -> Callback | None:
+        refuse_generator(callback, name)
+        wrapped: Callback | None = awaited(callback)
+        return wrapped
 
 
-async def _process(job: Job, handler: Handler) -> None:
-    try:
-        await _serdes.awaited(handler(job.message))
-    except BaseException as e:
-        job.finish(e)
-        if not isinstance(e, Exception):
-            raise
-    else:
-        job.finish(None)
+class _TaskExecutor(Executor):
+    """Runs each job of the native pool as a task."""
+
+    def __init__(
+        self, consumer: AsyncShareConsumer, handler: Handler, workers: int, job_timeout: float
+    ) -> None:
+        if not callable(handler):
+            raise TypeError("expected a coroutine function")
+        refuse_generator(handler, "handler")
+        super().__init__(consumer, workers, job_timeout)
+        self._handler, self._job_timeout = handler, job_timeout
+        #: Each task's job, or None once the task is cancelled.
+        self._tasks: dict[asyncio.Task[Any], Message | None] = {}
+
+    async def run(self, stop: asyncio.Event | None) -> None:
+        watch, stopping = Watch(self._pool.event_fd()), False
+        with Sigterm() as sigterm, watch.here() as waiter:
+            try:
+                while True:
+                    if not stopping and (sigterm.received or (stop and stop.is_set())):
+                        stopping = True
+                        self._pool.stop()
+                    if not self._poll(self._start):
+                        break
+                    await waiter.news(TICK_S)
+            finally:
+                watch.end(waiter)  # before the descriptor is closed
+                self._pool.close()
+                self._on_cancelled([])
+                if self._tasks:
+                    await asyncio.wait(self._tasks, timeout=self._job_timeout)
+
+    def _start(self, job: Message) -> None:
+        task = asyncio.create_task(self._process(job))
+        self._tasks[task] = job
+        task.add_done_callback(self._tasks.pop)
+
+    def _on_cancelled(self, causes: list[str]) -> None:
+        super()._on_cancelled(causes)
+        for task, job in self._tasks.items():
+            # After `cancelled()`, a handler that swallows its cancellation accepts nothing.
+            if job is not None and job.cancelled():
+                self._tasks[task] = None
+                task.cancel()
+
+    async def _process(self, job: Message) -> None:
+        try:
+            await complete(self._handler(job), "handler")
+        except BaseException as e:
+            self._fail(job, e)
+            if not isinstance(e, Exception):
+                raise
+        else:
+            self._pool.finish(job)
