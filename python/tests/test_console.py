@@ -90,3 +90,18 @@ def test_a_program_exits_during_a_live_query(tmp_path):
             assert json.loads(live.readline())["mode"] == "stream"
             process.communicate("\n", timeout=60)
     assert process.returncode == 0
+
+
+def test_the_command_attaches_to_a_directory_in_use(tmp_path):
+    command = [sys.executable, "-m", "wellhead", "console", "--listen", "0", "--data", tmp_path]
+    with wellhead.Broker(tmp_path) as broker:
+        call(broker.console(write=True).url, "topic/create", name="orders")
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            try:
+                url = process.stdout.readline().split()[0]
+                assert "orders" in [topic["name"] for topic in call(url, "topics")["topics"]]
+                with pytest.raises(HTTPError, match="401"):
+                    call(url.partition("#")[0], "topics")
+            finally:
+                process.terminate()
+    assert process.returncode == 0
