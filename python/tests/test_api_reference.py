@@ -17,3 +17,7 @@ def test_the_pages_are_current(reference: Reference) -> None:
             (FOLDER / name).write_text(text)
     stale = [name for name, text in reference.pages.items() if (FOLDER / name).read_text() != text]
     assert not stale, "run this test with WELLHEAD_REGENERATE=1"
+
+
+def test_every_public_name_has_a_docstring(reference: Reference) -> None:
+    assert reference.undocumented == []

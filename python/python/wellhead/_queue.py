@@ -205,6 +205,7 @@ class JobQueue:
         raise KafkaException(result)
 
     def close(self) -> None:
+        """Closes the queue's clients, and the embedded broker if the queue opened it."""
         self._resources.close()
 
     def __enter__(self: Q) -> Q:

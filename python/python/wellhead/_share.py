@@ -53,6 +53,7 @@ class ShareConsumerBase:
         _live.share_consumers.add(self)
 
     def subscription(self) -> list[str]:
+        """Returns the subscribed topics."""
         return self._native.subscription()
 
     def acknowledge(
@@ -182,6 +183,7 @@ class ShareConsumer(ShareConsumerBase):
         self._subscribe(topics)
 
     def unsubscribe(self) -> None:
+        """Clears the subscription."""
         self._subscribe([])
 
     def poll(self, timeout: float = -1, max_records: int | None = None) -> Messages:
