@@ -7,6 +7,7 @@ use super::requests::PARALLEL_FETCH_STREAK;
 use super::tests::{LOCK_MS, assign_at, consumer};
 use super::*;
 use crate::share::AcknowledgeType::{Accept, Renew};
+use crate::share::session::ShareRequest;
 use crate::share::{Job, JobOutcome, PoolEvent, ShareBatch};
 
 const MEMBER: u64 = 1;
@@ -183,7 +184,8 @@ fn a_full_pool_returns_the_surplus_of_another_leader() {
 
 #[test]
 fn leaders_with_a_backlog_take_turns_unless_the_jobs_are_quick() {
-    for (job_ms, fetches) in [(0, 2), (25, 1)] {
+    let cases = [(0, 1, &[1, 1][..]), (25, 1, &[1]), (0, 8, &[8, 8]), (25, 8, &[4, 4])];
+    for (job_ms, demand, fetches) in cases {
         let mut q = Script::new(true);
         for offset in 0..PARALLEL_FETCH_STREAK {
             let batch = q.poll(1, 100).unwrap();
@@ -193,11 +195,12 @@ fn leaders_with_a_backlog_take_turns_unless_the_jobs_are_quick() {
         q.pass(25);
         assign_at(&mut q.s, &[0, 1], q.brokers.now);
         q.s.sessions.values_mut().for_each(|s| (s.is_queue, s.had_records) = (true, true));
-        q.poll(1, 0);
-        assert_eq!(
-            (0..2).filter_map(|node| q.s.next_request(node, q.brokers.now)).count(),
-            fetches
-        );
+        q.poll(demand, 0);
+        let sizes = (0..2).filter_map(|node| match q.s.next_request(node, q.brokers.now)? {
+            ShareRequest::Fetch(fetch) => Some(fetch.max_records),
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(sizes.collect::<Vec<_>>(), fetches);
     }
 }
 

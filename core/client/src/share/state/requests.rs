@@ -24,6 +24,8 @@ const STICKY_TURN_MS: i64 = 100;
 /// After this many quick jobs, a queue's brokers no longer take turns. Each fetch waits for a
 /// durable write, so fetching in turn would limit a single worker to one job per write.
 pub(super) const PARALLEL_FETCH_STREAK: u8 = 16;
+/// Together, they then supply up to this multiple of the demand, so that the writes stay large.
+const PREFETCH_FACTOR: usize = 3;
 /// The version of ShareFetch and ShareAcknowledge that added renewal and `record_limit`.
 const RENEWAL_VERSION: i16 = 2;
 
@@ -90,7 +92,10 @@ impl ShareState {
         let parallel = session.is_queue && self.quick_streak >= PARALLEL_FETCH_STREAK;
         let mut records = match (self.cfg.record_limit, competes(session)) {
             (false, _) => demand,
-            (true, true) => (demand / competitors().count()).max(parallel.into()),
+            (true, true) if parallel => {
+                demand.saturating_mul(PREFETCH_FACTOR).div_ceil(competitors().count()).min(demand)
+            }
+            (true, true) => demand / competitors().count(),
             (true, false) => (demand / leaders().count()).max(1),
         };
         let busy = !session.pending.is_empty() || self.holds_locks(node, now_ms);
