@@ -17,11 +17,15 @@ const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 type PartitionId = (TopicId, i32);
 
 pub(super) async fn run(node: Arc<Node>) {
-    let mut retry_at = BTreeMap::new();
+    let (mut retry_at, mut may_idle) = (BTreeMap::new(), true);
     loop {
         let in_use = || node.metadata.image().topics().any(|topic| topic.has_key_index());
-        let _ = tokio::time::timeout(IDLE_INTERVAL, node.metadata.wait_until(in_use)).await;
+        if may_idle {
+            let _ = tokio::time::timeout(IDLE_INTERVAL, node.metadata.wait_until(in_use)).await;
+        }
         tokio::time::sleep(INTERVAL).await;
+        // An index that is disabled during these rounds needs another one to delete its files.
+        may_idle = !in_use() && node.is_current(&node.metadata.image());
         while run_round(&node, &mut retry_at).await {}
     }
 }
