@@ -228,14 +228,20 @@ fn a_query_that_cannot_keep_its_budget_fails_alone() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(&[ORDERS, TOTALS].concat());
-    user.run(
-        "CREATE TABLE hog WITH (memory = '8 MiB') AS
-         SELECT item, cardinality(collect(repeat(item, n))) AS n FROM orders GROUP BY item",
-    );
+    let list = |name, memory| {
+        user.run(&format!(
+            "CREATE OR REPLACE TABLE {name} WITH (memory = '{memory}') AS
+             SELECT item, cardinality(collect(repeat(item, n))) AS n FROM orders GROUP BY item"
+        ))
+    };
+    list("hog", "256 MiB");
+    list("capped", "8 MiB");
     user.run(&format!("INSERT INTO orders VALUES {}", ["('tea', 30000)"; 100].join(",")));
-    // The key is too large to load from disk. The query notices at the latest after a restore.
-    let _ = user.client.catch_up(TIMEOUT);
-    user.run("PAUSE hog; RESUME hog; INSERT INTO orders VALUES ('tea', 0)");
+    user.client.catch_up(TIMEOUT).unwrap();
+    until("the full group", || user.query("capped")["warnings"].to_string().contains("is full"));
+    // Under a lower budget, the stored group is too large to load from disk.
+    list("hog", "8 MiB");
+    user.run("INSERT INTO orders VALUES ('tea', 0)");
     user.await_state("hog", "failed", "state.max.bytes");
     user.run("DROP TABLE hog");
     assert_eq!(user.order("tea", 1)["n"], 3_000_001);
