@@ -4,6 +4,8 @@ import dataclasses
 import enum
 from datetime import date, datetime, timezone
 from decimal import Decimal
+from ipaddress import IPv4Address
+from pathlib import Path
 from typing import Annotated, Any, ClassVar, Literal, NamedTuple, NewType, Optional
 from uuid import UUID
 
@@ -75,6 +77,39 @@ def test_load(cls: Any, broker: Any, topic: str) -> None:
     assert {**row, "lines": ROW["lines"]} == ROW and isinstance(row["price"], Decimal)
 
 
+def test_columns_match_the_json_that_pydantic_writes() -> None:
+    @pydantic.dataclasses.dataclass
+    class Sender:
+        user_id: int = pydantic.Field(alias="userId")
+
+    class Mail(pydantic.BaseModel):
+        sender: Sender
+        size_bytes: int = pydantic.Field(serialization_alias="size")
+        tags: pydantic.RootModel[list[str]]
+        extra: pydantic.Json
+        relay: IPv4Address
+        template: Path
+
+    common = dict(sender={"userId": 1}, tags=["a"], relay="192.0.2.1", template="a/b")
+    mail, app = Mail(**common, size_bytes=2, extra='{"a": 1}'), App("mail")
+    source = app.stream("in", pydantic.RootModel[Mail], strict=True)
+    source.to("read")
+    source.map_batches(lambda _: [mail], Mail).to("returned")
+    driver = TestDriver(app)
+    driver.pipe("in", mail)
+    driver.pipe("in", mail.model_dump_json(by_alias=True).encode())
+    rows = [{**common, "size": 2, "extra": {"a": 1}}] * 2
+    assert driver.values("read") == driver.values("returned") == rows
+
+
+def test_a_column_has_a_name_that_pydantic_reads() -> None:
+    class Renamed(pydantic.BaseModel):
+        a: int = pydantic.Field(validation_alias=pydantic.AliasChoices("new", "old"))
+        b: int = pydantic.Field(validation_alias=pydantic.AliasChoices("B", "b"))
+
+    assert list(schema_of(Renamed)) == ["new", "b"]
+
+
 def test_annotations() -> None:
     class Node(pydantic.BaseModel):
         user_id: int = pydantic.Field(alias="userId")
@@ -108,6 +143,7 @@ def test_errors_name_the_field() -> None:
         (dataclasses.make_dataclass("T", [("c", "Missing")]), "annotations of T: name 'Missing'"),
         (Line(ID, AT), "is not a schema"),
         (int, "is not a schema"),
+        (pydantic.RootModel[dict[str, int]], "its root has no named fields"),
     ]:
         with pytest.raises(TypeError, match=error):
             schema_of(schema)

@@ -6,10 +6,23 @@ pydantic is recognized by its attributes, and never imported.
 import dataclasses
 import datetime
 import enum
+import ipaddress
+import pathlib
 import sys
 import typing
 import uuid
 from typing import Any
+
+#: Classes whose column value is their `str()`.
+TEXT_CLASSES = (
+    uuid.UUID,
+    datetime.time,
+    pathlib.PurePath,
+    ipaddress.IPv4Address,
+    ipaddress.IPv6Address,
+    ipaddress.IPv4Network,
+    ipaddress.IPv6Network,
+)
 
 
 def is_record_class(cls: Any) -> bool:
@@ -21,14 +34,19 @@ def is_record_class(cls: Any) -> bool:
     )
 
 
+def is_root_model(cls: Any) -> bool:
+    """Whether pydantic writes an instance as the value of its only field, `root`."""
+    return bool(getattr(cls, "__pydantic_root_model__", False))
+
+
 def annotations_of(cls: Any) -> dict[str, Any]:
     """The annotation of each field, by column name."""
     if hasattr(cls, "model_fields"):
         cls.model_rebuild(raise_errors=False)  # resolves forward references
-        return {
-            _column_name(name, field): field.rebuild_annotation()
-            for name, field in cls.model_fields.items()
-        }
+    elif _pydantic_fields(cls) is not None:
+        sys.modules["pydantic.dataclasses"].rebuild_dataclass(cls, raise_errors=False)
+    if (fields := _pydantic_fields(cls)) is not None:
+        return {_column_name(n, field): field.rebuild_annotation() for n, field in fields.items()}
     try:
         nested = {name: v for name, v in vars(cls).items() if isinstance(v, type)}
         hints = typing.get_type_hints(cls, None, {cls.__name__: cls, **nested}, include_extras=True)
@@ -49,10 +67,12 @@ def to_builtin(value: Any) -> Any:
     cls: Any = type(value)
     if isinstance(value, enum.Enum):
         return to_builtin(value.value)
-    if isinstance(value, (uuid.UUID, datetime.time)) or cls.__module__ == "pydantic.networks":
+    if isinstance(value, TEXT_CLASSES) or cls.__module__ == "pydantic.networks":
         return str(value)
-    if hasattr(cls, "model_fields"):
-        value = {_column_name(n, field): getattr(value, n) for n, field in cls.model_fields.items()}
+    if (fields := _pydantic_fields(cls)) is not None:
+        if is_root_model(cls):
+            return to_builtin(value.root)
+        value = {_column_name(name, field): getattr(value, name) for name, field in fields.items()}
     elif dataclasses.is_dataclass(cls):
         value = {field.name: getattr(value, field.name) for field in dataclasses.fields(cls)}
     elif is_record_class(cls):
@@ -69,10 +89,25 @@ def pydantic_base_type(cls: Any) -> type | None:
     if "pydantic" not in sys.modules or not hasattr(cls, "__get_pydantic_core_schema__"):
         return None
     schema = sys.modules["pydantic"].TypeAdapter(cls).json_schema()
+    if schema.get("contentMediaType") == "application/json":
+        return dict
     if schema.get("format") in ("date", "date-time"):
         return datetime.datetime
     return {"string": str, "integer": int, "number": float}.get(schema.get("type"), dict)
 
 
+def _pydantic_fields(cls: Any) -> dict[str, Any] | None:
+    """The fields of a pydantic model or of a pydantic dataclass."""
+    if hasattr(cls, "model_fields"):
+        return typing.cast(dict[str, Any], cls.model_fields)
+    if (fields := vars(cls).get("__pydantic_fields__")) is None:
+        return None
+    return {name: field for name, field in fields.items() if not field.init_var}
+
+
 def _column_name(name: str, field: Any) -> str:
-    return field.validation_alias if isinstance(field.validation_alias, str) else name
+    """The name that pydantic writes with `by_alias=True`, unless it reads only other aliases."""
+    written: str = field.serialization_alias or name
+    choices = getattr(field.validation_alias, "choices", [field.validation_alias])
+    read = [alias for alias in choices if isinstance(alias, str)]
+    return read[0] if read and written not in read else written

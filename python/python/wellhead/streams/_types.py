@@ -5,11 +5,16 @@ import decimal
 import enum
 import types
 import typing
-import uuid
 from collections import abc
 from typing import Any, Dict, List, Mapping, Tuple, Union
 
-from .._record_classes import annotations_of, is_record_class, pydantic_base_type
+from .._record_classes import (
+    TEXT_CLASSES,
+    annotations_of,
+    is_record_class,
+    is_root_model,
+    pydantic_base_type,
+)
 
 
 class Type(str):
@@ -57,8 +62,7 @@ _PYTHON: Dict[Any, Type] = {
     _dt.datetime: Type.TIMESTAMP,
     decimal.Decimal: Type("decimal"),
     _dt.date: Type.TIMESTAMP,
-    _dt.time: Type.STRING,
-    uuid.UUID: Type.STRING,
+    **dict.fromkeys(TEXT_CLASSES, Type.STRING),
     dict: Type.JSON,
     Any: Type.JSON,
 }
@@ -78,6 +82,8 @@ def type_name(t: Any, enclosing: tuple[type, ...] = ()) -> str:
         return _generic_type_name(origin, typing.get_args(t), enclosing)
     if t in enclosing:
         return str(Type.JSON)  # A struct cannot be recursive.
+    if is_root_model(t):
+        return type_name(annotations_of(t)["root"], (*enclosing, t))
     if is_record_class(t):
         return str(Type.struct_of(_record_columns(t, enclosing)))
     if isinstance(t, enum.EnumMeta):
@@ -143,6 +149,10 @@ def _record_columns(cls: Any, enclosing: tuple[type, ...]) -> Dict[str, Any]:
 
 def columns_of(schema: SchemaLike) -> Dict[str, Any]:
     """The type of each column of a mapping or a record class."""
+    if isinstance(schema, type) and is_root_model(schema):
+        if not is_record_class(root := annotations_of(schema)["root"]):
+            raise TypeError(f"{schema.__name__} is not a schema: its root has no named fields")
+        return columns_of(root)
     if is_record_class(schema):
         return _record_columns(schema, ())
     if isinstance(schema, type) or is_record_class(type(schema)):
