@@ -302,6 +302,13 @@ def denied(acl):
     return pytest.raises(KafkaException, match=f"AUTHORIZATION_FAILED.*{acl}")
 
 
+def test_a_client_that_may_write_nowhere_is_told_the_missing_acl(secured):
+    secured.root.create_queue("in").result()
+    secured.grant("read", "topic", "in")
+    with secured.open("in") as queue, pytest.raises(KafkaException, match="Write on topic in"):
+        queue.put("job")
+
+
 def test_using_a_queue_needs_no_right_to_set_it_up(secured):
     secured.root.create_queue("out", config={"share.delivery.count.limit": 3}).result()
     create_as_release_0_3(secured.root, "in", "in")

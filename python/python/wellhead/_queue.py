@@ -15,7 +15,7 @@ from ._conf import resolve_paths
 from ._share import ShareConsumer
 from ._sigterm import Sigterm
 from ._wellhead import KafkaError, KafkaException, Message
-from ._workers import JOB_TIMEOUT_S, TICK_S
+from ._workers import JOB_TIMEOUT_S, TICK_S, seconds
 from .admin import AdminClient, RedriveReport, SharePartitionOffset
 
 #: Errors of an outage, and of a group that no worker has joined yet.
@@ -139,7 +139,7 @@ class JobQueue:
         handler: Callable[[Message], object],
         *,
         workers: int = 1,
-        job_timeout: float = JOB_TIMEOUT_S,
+        job_timeout: float | timedelta = JOB_TIMEOUT_S,
         until_empty: bool = False,
         stop: threading.Event | None = None,
     ) -> None:
@@ -179,7 +179,7 @@ class JobQueue:
 
     def _due_header(self, delay: float | timedelta | datetime) -> dict[str, str]:
         now = time.time()
-        due = delay.timestamp() if isinstance(delay, datetime) else now + _seconds(delay)
+        due = delay.timestamp() if isinstance(delay, datetime) else now + seconds(delay)
         if not abs(due) * 1000 < 2**63:
             raise ValueError(f"the delay {delay!r} is out of range")
         if time.monotonic() >= self._next_check or due - now >= self._expiry_s:
@@ -199,9 +199,11 @@ class JobQueue:
     def _job_id(self, result: JobId | KafkaError) -> JobId:
         if isinstance(result, JobId):
             return result
-        if result.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
+        # A client that may write to no topic is already denied its producer id.
+        no_producer_id = "CLUSTER_AUTHORIZATION_FAILED" in result.str()
+        if no_producer_id or result.code() == KafkaError.TOPIC_AUTHORIZATION_FAILED:
             reason = f"adding a job needs the ACL Write on topic {self.name}"
-            result = KafkaError(result.code(), reason)
+            result = KafkaError(result.code(), reason, fatal=result.fatal())
         raise KafkaException(result)
 
     def close(self) -> None:
@@ -225,13 +227,5 @@ class JobQueue:
             raise
 
 
-def _seconds(duration: float | timedelta) -> float:
-    if isinstance(duration, timedelta):
-        return duration.total_seconds()
-    if not hasattr(duration, "__float__"):
-        raise TypeError(f"expected seconds or a timedelta, not {duration!r}")
-    return float(duration)
-
-
 def _milliseconds(duration: float | timedelta | None) -> int | None:
-    return None if duration is None else math.ceil(_seconds(duration) * 1000)
+    return None if duration is None else math.ceil(seconds(duration) * 1000)

@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from datetime import timedelta
 from typing import Any, TypeVar
 
 from . import _live, _oauth, _workers
@@ -207,7 +208,7 @@ class ShareConsumer(ShareConsumerBase):
         handler: Callable[[Message], object],
         *,
         workers: int = 1,
-        job_timeout: float = _workers.JOB_TIMEOUT_S,
+        job_timeout: float | timedelta = _workers.JOB_TIMEOUT_S,
         stop: threading.Event | None = None,
         on_idle: Callable[[], object] | None = None,
     ) -> None:
@@ -221,7 +222,8 @@ class ShareConsumer(ShareConsumerBase):
         repeatedly while there are no jobs, and ends the pool by returning True.
         """
         require_sync(on_idle, "on_idle", "use a plain function")
-        _workers.ThreadExecutor(self, handler, workers, job_timeout).run(stop, on_idle)
+        timeout_s = _workers.seconds(job_timeout)
+        _workers.ThreadExecutor(self, handler, workers, timeout_s).run(stop, on_idle)
 
     def commit_sync(self, timeout: float = 60) -> CommitResults:
         """Waits until the acknowledgements are durable. Check each partition's exception."""

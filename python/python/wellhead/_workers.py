@@ -5,6 +5,7 @@ import threading
 import time
 import traceback
 from collections.abc import Awaitable, Callable
+from datetime import timedelta
 from queue import SimpleQueue
 from typing import TYPE_CHECKING
 
@@ -134,3 +135,11 @@ class ThreadExecutor(Executor):
             check_result(result, "handler")
             if isinstance(result, Awaitable):
                 raise TypeError("handler returned a task or future: wait for it before returning")
+
+
+def seconds(duration: float | timedelta) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if not hasattr(duration, "__float__"):
+        raise TypeError(f"expected seconds or a timedelta, not {duration!r}")
+    return float(duration)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import timedelta
 from typing import Any, TypeVar
 
 from .._callbacks import complete, refuse_generator
@@ -9,7 +10,7 @@ from .._model import Messages
 from .._share import CLOSE_TIMEOUT_S, WAIT_MAX_S, Callback, CommitResults, ShareConsumerBase
 from .._sigterm import Sigterm
 from .._wellhead import Message
-from .._workers import JOB_TIMEOUT_S, TICK_S, Executor
+from .._workers import JOB_TIMEOUT_S, TICK_S, Executor, seconds
 from ._watch import Watch, awaited, in_thread
 
 S = TypeVar("S", bound="AsyncShareConsumer")
@@ -46,7 +47,7 @@ class AsyncShareConsumer(ShareConsumerBase):
         handler: Handler,
         *,
         workers: int = 1,
-        job_timeout: float = JOB_TIMEOUT_S,
+        job_timeout: float | timedelta = JOB_TIMEOUT_S,
         stop: asyncio.Event | None = None,
     ) -> None:
         """Like `ShareConsumer.run()`, with up to `workers` tasks.
@@ -54,7 +55,7 @@ class AsyncShareConsumer(ShareConsumerBase):
         A job that exceeds `job_timeout` or loses its lock is cancelled. `stop` or SIGTERM lets the
         running jobs finish, while cancelling this call cancels and releases them.
         """
-        await _TaskExecutor(self, handler, workers, job_timeout).run(stop)
+        await _TaskExecutor(self, handler, workers, seconds(job_timeout)).run(stop)
 
     async def commit_sync(self, timeout: float = 60) -> CommitResults:
         """Waits until the acknowledgements are durable. Check each partition's exception."""
@@ -94,6 +95,7 @@ class _TaskExecutor(Executor):
         self._handler, self._job_timeout = handler, job_timeout
         #: Each task's job, or None once the task is cancelled.
         self._tasks: dict[asyncio.Task[Any], Message | None] = {}
+        self._exit: SystemExit | None = None
 
     async def run(self, stop: asyncio.Event | None) -> None:
         watch, stopping = Watch(self._pool.event_fd()), False
@@ -112,6 +114,8 @@ class _TaskExecutor(Executor):
                 self._on_cancelled([])
                 if self._tasks:
                     await asyncio.wait(self._tasks, timeout=self._job_timeout)
+                if self._exit is not None:
+                    raise self._exit
 
     def _start(self, job: Message) -> None:
         task = asyncio.create_task(self._process(job))
@@ -129,6 +133,11 @@ class _TaskExecutor(Executor):
     async def _process(self, job: Message) -> None:
         try:
             await complete(self._handler(job), "handler")
+        except SystemExit as e:
+            # If it left the task, the event loop would cancel the other jobs.
+            self._exit = e
+            self._pool.stop()
+            self._fail(job, e)
         except BaseException as e:
             self._fail(job, e)
             if not isinstance(e, Exception):
