@@ -7,6 +7,7 @@ import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 import pytest
 from conftest import heard
@@ -91,6 +92,52 @@ def test_the_jobs_of_a_crashed_worker_run_alone_even_with_two_pools(queue, broke
         run_async(queue, lambda job: asyncio.to_thread(handle, job), workers=4)
         threaded.result()
     assert sorted(seen) == [[b"a"], [b"b"], [b"c"], [b"d"]]
+
+
+@pytest.mark.parametrize("closes", [True, False])
+def test_a_job_that_ends_a_poll_loop_takes_no_other_with_it(queue, closes):
+    queue.put_many(["a", "poison", "b", "c"])
+    consumer, seen = member(queue), []
+    while not queue._is_empty():
+        for job in consumer.poll(0.1):
+            seen.append(job.value())
+            if job.value() != b"poison":
+                consumer.acknowledge(job)
+                continue
+            if closes:
+                consumer.close()
+                consumer = member(queue)
+            else:
+                consumer.release_unacknowledged()
+            break
+    consumer.close()
+    assert sorted(seen) == [b"a", b"b", b"c", b"poison", b"poison"]
+    assert counters(queue) == (0, 1)
+
+
+def test_an_async_handler_that_exits_lets_the_other_jobs_finish(queue):
+    queue.put_many(["healthy", "exits"])
+
+    async def main():
+        started, exiting = asyncio.Event(), asyncio.Event()
+
+        async def handle(job):
+            if job.value() == b"exits":
+                await started.wait()
+                exiting.set()
+                raise SystemExit(3)
+            started.set()
+            await exiting.wait()
+
+        async with wellhead.AsyncShareConsumer(queue.consumer_config) as consumer:
+            await consumer.subscribe([queue.name])
+            await consumer.run(handle, workers=2, job_timeout=timedelta(minutes=1))
+
+    with pytest.raises(SystemExit, match="3"):
+        asyncio.run(main())
+    left = []
+    queue.work(left.append, job_timeout=timedelta(minutes=1), until_empty=True)
+    assert [(job.value(), job.delivery_count()) for job in left] == [(b"exits", 2)]
 
 
 def test_only_a_poison_job_becomes_a_dead_letter(queue, broker, python):

@@ -29,6 +29,8 @@ pub(super) struct AckRange {
     pub internal: bool,
     /// A release that costs a queue's records no attempt.
     pub unprocessed: bool,
+    /// A release that another job may have caused. A queue treats it like a crash.
+    pub interrupted: bool,
     /// A renewal of a suspect that runs alone.
     pub isolated: bool,
     /// The broker may have applied an earlier copy.
@@ -50,7 +52,8 @@ impl AckRange {
     }
     /// Appends `next` if it continues this range.
     fn extend(&mut self, next: &AckRange) -> bool {
-        let flags = |r: &AckRange| (r.kind, r.internal, r.unprocessed, r.isolated, r.resent);
+        let flags =
+            |r: &AckRange| (r.kind, r.internal, r.unprocessed, r.interrupted, r.isolated, r.resent);
         let continues =
             self.last + 1 == next.first && flags(self) == flags(next) && self.reason == next.reason;
         if continues {

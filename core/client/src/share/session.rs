@@ -163,8 +163,8 @@ impl ShareSession {
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
             unprocessed: r.unprocessed,
+            interrupted: r.interrupted,
             isolated: r.isolated,
-            ..Default::default()
         };
         let partitions = listed.iter().map(|p| {
             let ranges = sent.partitions.get(p).map_or(&[][..], AckRanges::as_slice);
@@ -211,8 +211,8 @@ impl ShareSession {
             acknowledge_types: types_of(r),
             reason: r.reason.as_deref().map(str::to_owned),
             unprocessed: r.unprocessed,
+            interrupted: r.interrupted,
             isolated: r.isolated,
-            ..Default::default()
         };
         let partitions = sent.partitions.iter().map(|(p, ranges)| {
             let acknowledgement_batches = ranges.as_slice().iter().map(batch).collect();

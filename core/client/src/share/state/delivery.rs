@@ -264,14 +264,22 @@ impl ShareState {
         self.acknowledge_delivered(false, now_ms);
     }
     fn acknowledge_delivered(&mut self, processed: bool, now_ms: i64) {
+        let unacknowledged: usize = self.delivered.values().map(|b| b.unacknowledged).sum();
         for batch in std::mem::take(&mut self.delivered).into_values() {
             self.on_processed(now_ms - batch.active_ms);
             let accept = processed && !batch.panicked.load(Ordering::Acquire);
             let kind =
                 Some(if accept { AcknowledgeType::Accept } else { AcknowledgeType::Release });
+            // Any of several records may have ended a poll loop, perhaps before the others ran.
+            let is_suspect = unacknowledged > 1 || batch.suspicion != Suspicion::None;
+            let interrupted = !accept && batch.is_queue && !batch.pooled && is_suspect;
             for (first, last, lock) in batch.runs() {
                 // If an automatic release fails, the record is redelivered all the same.
-                let range = AckRange { internal: !accept, ..AckRange::internal(first, last, kind) };
+                let range = AckRange {
+                    internal: !accept,
+                    interrupted,
+                    ..AckRange::internal(first, last, kind)
+                };
                 self.submit(batch.node, batch.partition, range, batch.loss(lock, now_ms), now_ms);
             }
         }
