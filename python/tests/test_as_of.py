@@ -264,7 +264,8 @@ def test_an_aggregate_of_a_backlog_is_exact_or_refused(node: Node, group: str) -
         node.write(source, [*events[100:], ("a", {"shop": "a", "n": 0}, ago(20) + 160)])
         queries.execute(f"RESUME {table}")
         for time_ms in (ago(20) + i for i in (0, 50, 159, 199)):
-            found = text_rows(row.values() for row in queries.find(table, as_of=time_ms))
+            rows = queries.find(table, as_of=time_ms, timeout=120)
+            found = text_rows(row.values() for row in rows)
             exact = f"{select} WHERE _timestamp <= to_timestamp_millis({time_ms}) GROUP BY 1"
             assert sorted(found) == sorted(node.rows("streams", exact))
         assert queries.get(table, "b", as_of=ago(20) + 160)

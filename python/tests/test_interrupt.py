@@ -8,12 +8,13 @@ def test_joins_and_scans(python, tmp_path):
         from wellhead import _executor, _topic_table
 
         signal.signal(signal.SIGINT, signal.default_int_handler)
-        call, armed = _executor._call, threading.Lock()
+        call, locks = _executor._call, {}
 
-        def interrupting(*args):
-            if armed.acquire(blocking=False):
+        def interrupting(program, *args):
+            # Once per query: a cancelled one may still have a call in flight on another thread.
+            if locks.setdefault(program, threading.Lock()).acquire(blocking=False):
                 _thread.interrupt_main()
-            return call(*args)
+            return call(program, *args)
 
         def assert_interrupted(work):
             try:
@@ -25,12 +26,10 @@ def test_joins_and_scans(python, tmp_path):
         _executor._call = interrupting
         numbers = pa.table({"n": range(1_000_000), "k": pa.repeat(1, 1_000_000)})
         for on in ["true", "a.k = b.k", "a.n < b.k AND b.n < a.k", "a.k = b.k AND a.n < b.k"]:
-            armed = threading.Lock()
             joined = wellhead.sql(f"SELECT a.n FROM t a JOIN t b ON {on} ORDER BY b.n, a.n LIMIT 1",
                                   t=numbers)
             assert_interrupted(joined.select("n").collect if on == "true" else joined.to_pylist)
 
-        armed = threading.Lock()
         small = wellhead.sql("SELECT count(*) AS c FROM t a JOIN t b USING (n)", t=numbers[:9])
         assert_interrupted(small.to_pylist)
         assert small.to_pylist() == [{"c": 9}]

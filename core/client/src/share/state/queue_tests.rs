@@ -198,7 +198,7 @@ fn leaders_with_a_backlog_take_turns_unless_the_jobs_are_quick() {
         q.poll(demand, 0);
         let sizes = (0..2).filter_map(|node| match q.s.next_request(node, q.brokers.now)? {
             ShareRequest::Fetch(fetch) => Some(fetch.max_records),
-            other => panic!("{other:?}"),
+            ShareRequest::Acknowledge(other) => panic!("{other:?}"),
         });
         assert_eq!(sizes.collect::<Vec<_>>(), fetches);
     }
