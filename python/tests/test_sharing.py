@@ -8,6 +8,7 @@ import socket
 import stat
 import subprocess
 import sys
+import tempfile
 import threading
 from contextlib import ExitStack
 from urllib.parse import urlsplit
@@ -365,3 +366,21 @@ def test_a_second_notebook_attaches_and_can_start_over(data, spawn, monkeypatch)
     notebook("wellhead.load([{'n': 1}], 'u')")
     delete(data)
     assert "0 topics" in notebook("result = repr(magic('wellhead', data))")
+
+
+def test_the_owner_restores_a_removed_socket(data, spawn, monkeypatch):
+    with tempfile.TemporaryDirectory(dir="/tmp") as sockets:
+        monkeypatch.setenv("WELLHEAD_SOCKET_DIR", sockets)
+        owner = spawn("broker = Broker(data)")
+        shutil.rmtree(os.path.dirname(socket_of(data)))
+        with Broker(data, shared=True) as broker:
+            assert (broker.owner_pid, append(data, "a")) == (owner.pid, 0)
+        assert stat.S_IMODE(os.stat(os.path.dirname(socket_of(data))).st_mode) == 0o700
+
+
+def test_the_console_shows_a_removed_directory_as_offline(data, spawn):
+    url = spawn("broker = Broker(data); console = broker.console()")("result = console.url")
+    assert [disk["offline"] for disk in call(url, "cluster/disks")["disks"]] == [False]
+    delete(data)
+    data.mkdir()
+    assert [disk["offline"] for disk in call(url, "cluster/disks")["disks"]] == [True]

@@ -49,7 +49,9 @@ fn describe_one(
     wanted: &BTreeMap<String, Vec<i32>>,
 ) -> DescribeLogDirsResult {
     let log_dir = dir.path.to_string_lossy().into_owned();
-    if !dir.log.as_ref().is_ok_and(|log| log.offline().is_none()) {
+    // A log notices that its directory was removed only at the next write.
+    let is_removed = !node.metadata.disk().exists(&dir.path);
+    if is_removed || !dir.log.as_ref().is_ok_and(|log| log.offline().is_none()) {
         return DescribeLogDirsResult {
             error_code: Code::KAFKA_STORAGE_ERROR.get(),
             log_dir,

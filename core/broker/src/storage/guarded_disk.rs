@@ -68,7 +68,7 @@ impl Disk for GuardedDisk {
         self.disk.read_dir(path)
     }
     fn exists(&self, path: &Path) -> bool {
-        self.disk.exists(path)
+        self.disk.exists(path) && self.check(path).is_ok()
     }
     fn is_link(&self, path: &Path) -> bool {
         self.disk.is_link(path)

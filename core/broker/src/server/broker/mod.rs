@@ -449,8 +449,14 @@ impl Instance {
     }
 
     fn accept_attachments(self: &Arc<Self>) {
-        if let Some(running) = &*self.running.lock() {
-            running.ownership.listen(&running.server, &self.name, &self.owner.greeting);
+        if let Some(running) = &mut *self.running.lock()
+            && let Ok(socket) = self.owner.record.socket.clone()
+        {
+            let (name, greeting) = (self.name.clone(), self.owner.greeting.clone());
+            running.ownership.listen(&running.server, &name, &greeting);
+            let task =
+                ownership::maintain_socket(Arc::downgrade(&self.running), socket, name, greeting);
+            running.tasks.push(Task::spawn_on(&self.node.runtime, task));
         }
         let mut instances = instances().lock();
         instances.retain(|_, instance| instance.strong_count() > 0);

@@ -1,7 +1,7 @@
 //! What a broker offers to processes that share its directory: a record that names it, a Unix
 //! socket, and a greeting with what a successor needs.
 
-use super::{BrokerKind, seed};
+use super::{BrokerKind, Running, seed};
 use crate::network::listeners::Listener;
 use crate::node::Node;
 use crate::storage::process_files::{FileLock, OwnerRecord, PresenceScan};
@@ -13,10 +13,13 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Weak;
+use std::time::Duration;
 use wellhead_base::process::PerProcess;
 use wellhead_net::Server;
 
 pub(crate) const SOCKET_DIR_VARIABLE: &str = "WELLHEAD_SOCKET_DIR";
+const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The published record of a running broker. Dropping it withdraws the record and the socket.
 pub(super) struct Ownership {
@@ -58,6 +61,25 @@ impl Drop for Ownership {
     fn drop(&mut self) {
         if let Ok(socket) = &self.record.socket {
             let _ = fs::remove_file(socket);
+        }
+    }
+}
+
+/// Binds the socket again whenever its file is gone, as after a cleanup of `/tmp`.
+pub(super) async fn maintain_socket(
+    running: Weak<Mutex<Option<Running>>>,
+    socket: PathBuf,
+    name: String,
+    greeting: Greeting,
+) {
+    loop {
+        tokio::time::sleep(SOCKET_CHECK_INTERVAL).await;
+        if !socket.exists()
+            && socket.parent().is_some_and(|dir| create_private_dir(dir).is_ok())
+            && let Some(running) = running.upgrade()
+            && let Some(running) = &*running.lock()
+        {
+            running.ownership.listen(&running.server, &name, &greeting);
         }
     }
 }
@@ -144,16 +166,21 @@ fn new_socket_path() -> Result<PathBuf, String> {
 }
 
 fn private_socket_path(base: &Path) -> io::Result<PathBuf> {
+    let dir = base.join(format!("wellhead-{}", rustix::process::geteuid().as_raw()));
+    create_private_dir(&dir)?;
+    let path = dir.join(format!("{:016x}.sock", seed().map_err(io::Error::other)?));
+    std::os::unix::net::SocketAddr::from_pathname(&path)?;
+    Ok(path)
+}
+
+fn create_private_dir(dir: &Path) -> io::Result<()> {
     let user = rustix::process::geteuid().as_raw();
-    let dir = base.join(format!("wellhead-{user}"));
-    DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let found = dir.symlink_metadata()?;
     if !found.is_dir() || found.uid() != user || found.mode() & 0o077 != 0 {
         return Err(io::Error::other(format!("{} is not private to this user", dir.display())));
     }
-    let path = dir.join(format!("{:016x}.sock", seed().map_err(io::Error::other)?));
-    std::os::unix::net::SocketAddr::from_pathname(&path)?;
-    Ok(path)
+    Ok(())
 }
 
 /// The record in a copy of a directory names the socket of the original, which may be running.
