@@ -325,3 +325,17 @@ def test_a_background_view_replaces_that_of_an_earlier_run(monkeypatch):
     first, second = LiveView(frame).start(), LiveView(frame).start().start()
     assert display.call_count == 3 and second._thread.is_alive() and not first._thread.is_alive()
     second.stop()
+
+
+def test_options_may_quote_column_names(orders, monkeypatch):
+    shown = []
+    monkeypatch.setattr("wellhead.notebook._plot.notebook_display", lambda: lambda *_, **__: None)
+    monkeypatch.setattr("wellhead.notebook._plot.draw", lambda _, chart: shown.append(chart.y))
+    for option in ['"item,units sold"', "item,'units sold'"]:
+        orders(f'%%wellhead --plot {option}\nSELECT item, n AS "units sold" FROM orders')
+    assert shown == [["units sold"]] * 2
+
+
+def test_the_listing_omits_the_internal_topics_of_queries(orders):
+    orders("%%wellhead --server\nCREATE TABLE t AS SELECT item, sum(n) FROM orders GROUP BY item")
+    assert repr(orders("%wellhead")).splitlines()[0].endswith(": 2 topics")

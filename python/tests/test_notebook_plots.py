@@ -37,7 +37,10 @@ def test_a_sorted_line_per_group(changed, options, want):
     assert [(line.get_label(), list(line.get_ydata())) for line in lines] == list(want.items())
 
 
-@pytest.mark.parametrize("columns", [GRID, {"x": ["p", "q"], "y": [1, 3], "z": [2, 4]}])
+@pytest.mark.parametrize(
+    "columns",
+    [GRID, {"x": ["p", "q"], "y": [1, 3], "z": [2, 4]}, {"x": list("pqpp"), "y": [1, 4, 2, 3]}],
+)
 def test_bars_do_not_overlap(columns):
     bars = sorted(drawn(columns, kind="bar").patches, key=lambda bar: bar.get_x())
     assert [bar.get_height() for bar in bars] == [1, 2, 3, 4]

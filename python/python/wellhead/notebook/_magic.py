@@ -6,6 +6,7 @@ say, and that a mistake is told in a few lines and not by a page of calls.
 
 import os
 import re
+import shlex
 from typing import Any, Dict, List, Optional
 
 from IPython.core.error import UsageError  # type: ignore[import-not-found,unused-ignore]
@@ -85,7 +86,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
                     result = queries._execute(cell, self._parameters(cell), 30, is_repeatable=True)
                 return print(result) if isinstance(result, str) else result
             if cell is not None:
-                return self._ask(cell, line.split())
+                return self._ask(cell, shlex.split(line))
             if _QUESTION.match(line):
                 return self._ask(line, [])
             if line:

@@ -3,6 +3,7 @@
 import datetime
 import io
 import math
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -95,12 +96,18 @@ def draw(axes: Any, chart: Chart) -> None:
 
 
 def _bars(axes: Any, chart: Chart) -> list[Any]:
-    """The bars of a category stand side by side."""
+    """The bars of a category stand side by side, also those of one series."""
     places = {category: at for at, category in enumerate(chart.categories)}
     width, artists = 0.8 / max(len(chart.series), 1), []
     for nth, series in enumerate(chart.series):
-        xs = [places[label(x)] - 0.4 + (nth + 0.5) * width for x, _ in series.points]
-        artists.append(axes.bar(xs, [y for _, y in series.points], width, label=series.label))
+        slots = [places[label(x)] for x, _ in series.points]
+        counts, xs = Counter(slots), []
+        edges = {slot: slot - 0.4 + nth * width for slot in counts}
+        widths = [width / counts[slot] for slot in slots]
+        for slot, share in zip(slots, widths):
+            xs.append(edges[slot] + share / 2)
+            edges[slot] += share
+        artists.append(axes.bar(xs, [y for _, y in series.points], widths, label=series.label))
     ticks = chart.categories[:: math.ceil(len(places) / TICKS_MAX) or 1]
     is_crowded = len(ticks) * max(map(len, ticks), default=0) > AXIS_CHARACTERS
     style = {"rotation": 30, "ha": "right"} if is_crowded else {}

@@ -28,7 +28,7 @@ LETTERS = 80
 def _topics(admin: AdminClient, patience: float) -> List[Tuple[str, int, int]]:
     """The cluster's topics: partitions and records. Those that are internal are left out."""
     found = admin.list_topics(timeout=patience).topics
-    names = sorted(n for n in found if not n.startswith("_"))
+    names = sorted(n for n in found if not n.startswith(("_", "wellhead-query-", "wellhead-sql-")))
     all = [TopicPartition(n, p) for n in names for p in found[n].partitions]
     counts = dict.fromkeys(names, 0)
     for sign, of in ((1, OffsetSpec.latest()), (-1, OffsetSpec.earliest())):
