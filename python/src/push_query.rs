@@ -104,6 +104,9 @@ impl PushQuery {
             .unwrap_or_default();
         serde_json::to_string(&told).map_err(|e| PyValueError::new_err(e.to_string()))
     }
+    fn warnings(&self, py: Python<'_>) -> Vec<String> {
+        py.detach(|| lock(self.query.get()).iter().flat_map(Query::warnings).cloned().collect())
+    }
     fn close(&self, py: Python<'_>) {
         if self.query.in_owning_process() {
             py.detach(|| drop(lock(self.query.get()).take()));

@@ -2,11 +2,14 @@
 
 import io
 import sys
+import time
 
 import pyarrow as pa
 import pytest
 
 import wellhead
+from wellhead.admin import AdminClient, NewTopic
+from wellhead.notebook._live import opened
 
 
 def rows(broker, name):
@@ -109,6 +112,61 @@ def test_stored_queries_follow_a_replacement(tmp_path):
         with pytest.raises(ValueError, match=r"cannot replace .* read large \(reader\)"):
             replace(d=4)
         assert rows(broker, "sales") == [("c", 1.5)]
+
+
+def test_repeated_replacements_leave_no_topics_behind(tmp_path):
+    def topic_count():
+        queries.catch_up()
+        with AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin:
+            return len(admin.list_topics(timeout=30).topics)
+
+    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+        wellhead.load([{"k": "a", "n": 1}], "sales", broker)
+        queries.execute("CREATE TABLE totals AS SELECT k, sum(n) AS n FROM sales GROUP BY k")
+        before = topic_count()
+        for n in (2, 3):
+            wellhead.load([{"k": "a", "n": n}], "sales", broker, replace=True)
+            assert topic_count() == before
+    with wellhead.Broker(tmp_path) as broker:
+        wellhead.load([{"k": "a", "n": 4}], "sales", broker, again=True)
+        assert rows(broker, "totals") == [("a", 7)]
+
+
+def test_a_compacted_topic_is_not_replaced(broker, topic):
+    with AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin:
+        compacted = NewTopic(topic, 1, config={"cleanup.policy": "compact"})
+        admin.create_topics([compacted])[topic].result(30)
+    with pytest.raises((ValueError, wellhead.KafkaException), match="that is not compacted"):
+        wellhead.load([{"n": 1}], topic, broker, key="n", replace=True)
+
+
+def test_results_of_queries_are_not_replaced(tmp_path):
+    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+        wellhead.load([{"n": 1}], "sales", broker)
+        queries.execute("CREATE STREAM large AS SELECT n FROM sales WHERE n > 0")
+        with pytest.raises(ValueError, match="results of the stored query large"):
+            wellhead.load([{"n": 2}], "large", broker, replace=True)
+        assert rows(broker, "large") == [(1,)]
+
+
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_a_live_query_warns_of_a_replacement(broker, topic, is_recreated):
+    wellhead.load([{"n": 1}], topic, broker)
+    view = opened(f'SELECT sum(n) FROM "{topic}" EMIT CHANGES', broker, {})
+    deadline = time.monotonic() + 60
+    try:
+        while not view.look(0.1):
+            assert time.monotonic() < deadline
+        assert not view.warnings
+        if is_recreated:
+            with AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin:
+                admin.delete_topics([topic])[topic].result(30)
+        wellhead.load([{"n": 2}], topic, broker, replace=True)
+        while not (view.look(0.1) and view.warnings):
+            assert time.monotonic() < deadline
+        assert f"records of {topic} were replaced" in view.warnings[0]
+    finally:
+        view.close()
 
 
 def test_a_replacement_names_the_groups_that_read_the_topic(broker, topic, consumer, group):

@@ -8,12 +8,13 @@
 //! | `topics`, `sample` | the schema of a topic without a declaration |
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
-//! | `push` | queries with EMIT |
+//! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `stored` | the client of the cluster's catalog |
 //!
 //! Only what the crate `wellhead` exports is a stable interface.
 
 mod bounded;
+mod deletions;
 mod engine;
 mod namespace;
 mod parameters;

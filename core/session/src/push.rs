@@ -1,5 +1,7 @@
 //! Push queries (`SELECT ... EMIT`). They run on the caller's thread, and leave nothing behind.
 
+use crate::deletions::DeletionMonitor;
+use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::Result;
@@ -17,6 +19,7 @@ pub struct PushQuery {
     select_list: Vec<usize>,
     /// The rows that LIMIT still allows.
     remaining: usize,
+    deletions: DeletionMonitor,
 }
 
 impl PushQuery {
@@ -25,7 +28,7 @@ impl PushQuery {
         catalog: &Catalog,
         properties: &[(String, String)],
         until: Until,
-        timeout: Duration,
+        topics: &Topics,
     ) -> Result<PushQuery> {
         let remaining = select.limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
         let unlimited = Statement::Select(sql::Query { limit: None, ..select.clone() });
@@ -34,7 +37,11 @@ impl PushQuery {
         let QueryResult::Query(node) = catalog.execute(&mut plan, &unlimited)? else {
             unreachable!("a SELECT has a node");
         };
-        let query = Query::open(&plan, node, properties, until, timeout)?;
+        let query = Query::open(&plan, node, properties, until, topics.timeout)?;
+        let checked = plan.check()?;
+        let live = checked.sources().filter(|(_, s)| until == Until::Dropped && !s.from_latest);
+        let sources: Vec<_> = live.map(|(_, source)| source.topic.as_str()).collect();
+        let deletions = DeletionMonitor::new(topics, &sources);
         let listed = catalog.result_fields().filter(|_| until == Until::Now || !query.is_table());
         let projection = listed.map(|names| projection(query.schema(), names)).transpose()?;
         let schema = projection.as_ref().map_or(query.schema(), |(schema, _)| schema);
@@ -43,7 +50,7 @@ impl PushQuery {
             Some(names) => self::projection(schema, &names)?.1,
             None => (0..schema.len()).collect(),
         };
-        Ok(PushQuery { query, until, types, projection, select_list, remaining })
+        Ok(PushQuery { query, until, types, projection, select_list, remaining, deletions })
     }
 
     /// The indexes of the columns to display.
@@ -63,6 +70,10 @@ impl PushQuery {
     pub fn dropped_records(&self) -> DroppedRecords {
         self.query.dropped_records()
     }
+    /// Names the sources whose records were replaced or deleted since the query began.
+    pub fn warnings(&self) -> &[String] {
+        &self.deletions.warnings
+    }
     /// Ends the query after at most this many further rows.
     pub fn limit(&mut self, rows: usize) {
         self.remaining = self.remaining.min(rows);
@@ -81,6 +92,7 @@ impl PushQuery {
             let rows = self.query.finish(std::mem::take(&mut self.remaining), keep_waiting)?;
             return Ok(rows.map(|rows| vec![self.project(rows)]));
         }
+        self.deletions.poll();
         let mut chunks = self.query.next(wait)?;
         for chunk in chunks.iter_mut().flatten() {
             *chunk = self.project(chunk.slice(0, chunk.len().min(self.remaining)));

@@ -216,13 +216,7 @@ impl Session {
     /// Starts a query with EMIT, for a caller who polls it.
     pub fn open(&self, select: &sql::Query, catalog: &Catalog) -> Result<PushQuery> {
         let until = if self.options.bounds_push_queries { Until::Now } else { Until::Dropped };
-        PushQuery::open(
-            select,
-            catalog,
-            &self.streams_properties(),
-            until,
-            self.names.topics.timeout,
-        )
+        PushQuery::open(select, catalog, &self.streams_properties(), until, &self.names.topics)
     }
 
     fn push(&self, select: &sql::Query, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
@@ -239,7 +233,8 @@ impl Session {
             }
             let dropped = query.dropped_records();
             let dropped = dropped.entries().iter().map(ToString::to_string);
-            sink.warnings(scope.warnings.iter().cloned().chain(dropped).collect());
+            let warnings = scope.warnings.iter().chain(query.warnings()).cloned();
+            sink.warnings(warnings.chain(dropped).collect());
             if sink.wants_more() {
                 next = query.next(POLL_INTERVAL, &mut || sink.wants_more())?;
             }

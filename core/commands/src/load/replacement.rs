@@ -161,7 +161,8 @@ fn delete_before(admin: &Admin, job: &Job, offsets: &[i64]) -> Result<()> {
     let offsets: Vec<_> = (0..).zip(offsets).map(at).collect();
     let error = admin.delete_records(&offsets, job.timeout)?.into_iter().find_map(|p| p.error);
     let needs = "deleting records needs the Delete permission and a topic that is not compacted";
-    error.map_or(Ok(()), |e| Err(context(needs, &e)))
+    let refusals = [Code::TOPIC_AUTHORIZATION_FAILED, Code::POLICY_VIOLATION];
+    error.map_or(Ok(()), |e| Err(if refusals.contains(&e.code) { context(needs, &e) } else { e }))
 }
 
 fn rebuild_readers(admin: &Admin, job: &Job, is_dry_run: bool) -> Result<Vec<String>> {

@@ -19,6 +19,9 @@ use wellhead_streams::sql::stored::parse_script;
 pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> {
     let topic = &request.topic;
     session.authorize_topic(Operation::Delete, topic)?;
+    if request.is_dry_run {
+        check_no_writer(session, topic)?;
+    }
     let readers = session.catalog.jobs().filter(|(_, job)| job.reads.contains(topic));
     let (kept, queries): (Vec<&Object>, Vec<_>) = readers
         .map(|(object, _)| &**object)
@@ -37,6 +40,18 @@ pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> 
         lines.extend(groups_notice(session, topic));
     }
     Ok(lines)
+}
+
+/// A query would never write its deleted results again.
+fn check_no_writer(session: &Session<'_>, topic: &str) -> Result<()> {
+    let mut jobs = session.catalog.jobs().map(|(object, _)| object);
+    let writer = jobs.find(|object| object.output_topic().is_some_and(|output| output == topic));
+    let Some(writer) = writer else { return Ok(()) };
+    let name = if session.may_manage(writer) { &writer.name } else { "of another user" };
+    Err(Error::invalid_arg(format!(
+        "it holds the results of the stored query {name}. Remove that query, or load into \
+         another topic"
+    )))
 }
 
 fn rebuild_queries(

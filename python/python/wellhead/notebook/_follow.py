@@ -52,7 +52,9 @@ class Rows:
         self.ended = frames is None
         for f in frames or ():
             self._take(Frame(f))
-        return bool(frames)
+        new = [warning for warning in self._query.warnings() if warning not in self.warnings]
+        self.warnings += new
+        return bool(frames or new)
 
     def _take(self, f: Frame) -> None:
         if self._key is None:

@@ -2,7 +2,8 @@
 //! state.
 //!
 //! Internal topics change only while the group has no members. A change writes new topics and then
-//! commits once, so a crash at any point leaves the old generation intact. It is not deleted.
+//! commits once, so a crash at any point leaves the old generation intact. It is deleted only when
+//! a stored query was rebuilt from its sources.
 //! docs/guides/state.md describes it for users.
 
 mod attempts;
@@ -659,7 +660,9 @@ impl Deployer<'_> {
         for (store, reason) in
             target.rebuilds.iter().filter(|(store, _)| !target.is_source_table(store))
         {
-            if observed.has_state() {
+            if self.is_backfill(target) {
+                tracing::info!("{application}: the store {store} was backfilled");
+            } else if observed.has_state() {
                 tracing::warn!(
                     "{application}: the store {store} was rebuilt from its sources: {reason}"
                 );
@@ -670,6 +673,17 @@ impl Deployer<'_> {
                 );
             }
         }
+        self.retire_topics(observed, target);
+    }
+
+    /// Whether a statement or a replaced source has made a stored query start over.
+    fn is_backfill(&self, target: &TargetState) -> bool {
+        target.replays_all && self.connection.cluster.supervision().is_some()
+    }
+
+    /// Names the previous generation's topics. A backfill, which may recur daily, deletes them.
+    fn retire_topics(&self, observed: &ObservedState, target: &TargetState) {
+        let application = &self.config.application;
         let [used, mut unused] = [&target.manifest, &observed.recorded].map(|manifest| {
             let tables = SourceTable::all(&target.plan, manifest, application, &observed.counts);
             let mut topics = manifest.topics(application);
@@ -677,6 +691,9 @@ impl Deployer<'_> {
             topics
         });
         unused.retain(|topic| !used.contains(topic) && observed.topics.contains_key(topic));
+        if self.is_backfill(target) {
+            unused.retain(|topic| self.connection.cluster.delete_topic(topic).is_err());
+        }
         if !unused.is_empty() {
             tracing::warn!(
                 "{application} no longer uses {}; delete them once you have verified the results",
