@@ -92,6 +92,14 @@ def test_a_deleted_queue_is_gone_and_its_successor_repeats_no_job(broker, admin,
         assert values(queue) == [b"unfinished"]
 
 
+def test_work_creates_a_deleted_queue_again(broker, admin, topic):
+    with JobQueue(topic, broker, max_attempts=1) as queue:
+        result(admin.delete_consumer_groups([topic]))
+        queue.put("fails")
+        queue.work(lambda job: 1 / 0, until_empty=True)
+        assert sum(p.dead_lettered for p in queue.status()) == 1
+
+
 def test_a_queue_cannot_take_a_consumer_groups_id(broker, consumer, fill, topic, group):
     fill(topic, 1)
     consumer().commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)

@@ -81,7 +81,8 @@ class JobQueue:
             resources.callback(give_back, broker)
             self._config = {**resolve_paths(config or {}), "bootstrap.servers": address}
             self._admin = resources.enter_context(AdminClient(self._config))
-            self._admin.create_queue(name, self.group, partitions, settings).result()
+            self._create = partial(self._admin.create_queue, name, self.group, partitions, settings)
+            self._create().result()
             self._producer = resources.enter_context(Producer(self._config))
             self._resources = resources.pop_all()
 
@@ -148,6 +149,9 @@ class JobQueue:
         With `until_empty`, it returns when all jobs are finished, including delayed and retried
         ones. It waits through an outage, and after SIGTERM it raises SystemExit.
         """
+        # Joining a deleted queue would start a plain share group, which discards failed jobs.
+        if self._is_missing():
+            self._create().result()
         with Sigterm() as sigterm, ShareConsumer(self.consumer_config) as consumer:
             consumer.subscribe([self.name])
             on_idle = self._is_empty if until_empty else None
@@ -215,6 +219,14 @@ class JobQueue:
 
     def __exit__(self, exc_type: Any, exc_value: Any, exc_traceback: Any) -> None:
         self._resources.__exit__(exc_type, exc_value, exc_traceback)
+
+    def _is_missing(self) -> bool:
+        """False if that is unknown: the pool waits through an outage, and reports other errors."""
+        request = self._admin.list_share_group_offsets(self.group, request_timeout=5)
+        try:
+            return all(p.topic != self.name for p in request.result())
+        except KafkaException as e:
+            return bool(e.args[0].code() == KafkaError.GROUP_ID_NOT_FOUND)
 
     def _is_empty(self) -> bool:
         # The request blocks the pool, so it must not wait for the end of an outage.
