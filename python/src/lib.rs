@@ -100,8 +100,6 @@ mod _wellhead {
     #[pymodule_export]
     use super::share::ShareConsumer;
     #[pymodule_export]
-    use super::worker_pool::WorkerPool;
-    #[pymodule_export]
     use super::shutdown::_end_clients;
     #[pymodule_export]
     use super::sql::{_sql_names, SqlProgram, SqlScan};
@@ -116,6 +114,8 @@ mod _wellhead {
     use super::types::TopicPartition;
     #[pymodule_export]
     use super::wait::_forked;
+    #[pymodule_export]
+    use super::worker_pool::WorkerPool;
 
     #[pymodule_init]
     fn init(m: &Bound<'_, PyModule>) -> PyResult<()> {
