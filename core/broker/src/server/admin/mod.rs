@@ -28,15 +28,23 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Serves the listener's first address. Aborting the task also closes its connections.
+/// Requests wait for `is_open`, which says that the node's other listeners are bound.
 pub fn listen(
     node: &Arc<Node>,
     listener: &Listener,
     connections: watch::Receiver<usize>,
+    is_open: watch::Receiver<bool>,
 ) -> Result<(SocketAddr, Task<()>)> {
     let handler_node = node.clone();
     let response = move |request: Request<Incoming>| -> http::ResponseFuture {
         let (node, connections) = (handler_node.clone(), *connections.borrow());
-        Box::pin(async move { handle(&node, &request, connections).await })
+        let mut is_open = is_open.clone();
+        Box::pin(async move {
+            if is_open.wait_for(|is_open| *is_open).await.is_err() {
+                return plain(StatusCode::SERVICE_UNAVAILABLE, "The node failed to start.\n");
+            }
+            handle(&node, &request, connections).await
+        })
     };
     let tls = node.certificate_of(listener);
     let service = HttpService {

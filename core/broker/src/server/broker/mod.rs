@@ -359,6 +359,15 @@ impl Instance {
             install_extension(&node)?;
             let name = canonical(dir).to_string_lossy().into_owned();
             server.listen_in_process(in_process::listen(&name)?);
+            let mut keep = |(address, task)| {
+                tasks.push(task);
+                address
+            };
+            // It binds first, so a script that waits for the broker's port can read the metrics.
+            let (set_open, is_open) = watch::channel(false);
+            let admin = node.config.admin.as_ref();
+            let admin = admin.map(|l| admin::listen(&node, l, server.watch_connections(), is_open));
+            let admin = admin.transpose()?.map(&mut keep);
             let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
             for (number, l) in node.config.listeners.iter().enumerate() {
                 let bound = listen(&server, number, l)?;
@@ -371,13 +380,6 @@ impl Instance {
             if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
                 address_file::write(&node);
             }
-            let mut keep = |(address, task)| {
-                tasks.push(task);
-                address
-            };
-            let admin = node.config.admin.as_ref();
-            let admin = admin.map(|l| admin::listen(&node, l, server.watch_connections()));
-            let admin = admin.transpose()?.map(&mut keep);
             for listener in &node.config.registry {
                 let _ = node.registry_address.set(keep(registry::listen(&node, listener)?));
             }
@@ -385,6 +387,7 @@ impl Instance {
             for listener in &node.config.ingest {
                 let _ = node.ingest_address.set(keep(super::ingest::listen(&node, listener)?));
             }
+            set_open.send_replace(true);
             Ok((name, listening, admin, serve_controller_listeners(&node)?))
         })();
         let (name, listening, admin, controller_server) = match opened {
