@@ -453,7 +453,13 @@ fn the_state_log_is_pruned() {
     assert_eq!(a.acknowledge(1..=14_000, &[RELEASE, REJECT].repeat(7_000)), Code::NONE);
     until(|| c.offset(STATE_TOPIC, -2).1 + 1 == c.offset(STATE_TOPIC, -1).1);
     node.restart(&properties);
-    let o = describe(&mut node.client());
+    let mut c = node.client();
+    // Loading a state of this size can outlast one request.
+    until(|| {
+        let code = c.call(1, &describe_request()).groups[0].topics[0].partitions[0].error_code;
+        Code(code) != Code::COORDINATOR_NOT_AVAILABLE
+    });
+    let o = describe(&mut c);
     assert_eq!((o.start_offset, o.lag, o.discarded), (0, 7_001, 7_000));
 }
 
