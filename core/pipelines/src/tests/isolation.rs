@@ -238,7 +238,8 @@ fn a_query_that_cannot_keep_its_budget_fails_alone() {
     list("capped", "8 MiB");
     user.run(&format!("INSERT INTO orders VALUES {}", ["('tea', 30000)"; 100].join(",")));
     user.client.catch_up(TIMEOUT).unwrap();
-    until("the full group", || user.query("capped")["warnings"].to_string().contains("is full"));
+    // The cause is in the column `error`, and in `warnings` after a restart.
+    until("the full group", || user.query("capped").to_string().contains("is full"));
     // Under a lower budget, the stored group is too large to load from disk.
     list("hog", "8 MiB");
     user.run("INSERT INTO orders VALUES ('tea', 0)");
