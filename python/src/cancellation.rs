@@ -1,15 +1,22 @@
 //! The token with which `wellhead/_interrupt.py` stops a query or a scan.
 
 use pyo3::prelude::*;
+#[cfg(feature = "full")]
+pub use wellhead_query as token;
+
+/// A build without one-off SQL does not link that crate, but still scans topics.
+#[cfg(not(feature = "full"))]
+#[path = "../../core/query/src/cancellation.rs"]
+pub mod token;
 
 #[pyclass(name = "_Cancellation", module = "wellhead._wellhead", frozen)]
-pub struct Cancellation(pub wellhead_query::Cancellation);
+pub struct Cancellation(pub token::Cancellation);
 
 #[pymethods]
 impl Cancellation {
     #[new]
     fn new() -> Self {
-        Self(wellhead_query::Cancellation::default())
+        Self(token::Cancellation::default())
     }
     fn cancel(&self) {
         self.0.cancel();

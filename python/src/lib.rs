@@ -12,8 +12,8 @@ mod arrow;
 mod batch;
 mod broker;
 mod callbacks;
-#[cfg(feature = "full")]
 mod cancellation;
+#[cfg(feature = "full")]
 mod command;
 #[cfg(feature = "full")]
 mod console;
@@ -60,7 +60,6 @@ mod _wellhead {
     use super::batch::Batch;
     #[pymodule_export]
     use super::broker::Broker;
-    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::cancellation::Cancellation;
     #[cfg(feature = "full")]
@@ -101,6 +100,7 @@ mod _wellhead {
     use super::share::ShareConsumer;
     #[pymodule_export]
     use super::shutdown::_end_clients;
+    #[cfg(feature = "full")]
     #[pymodule_export]
     use super::sql::{_sql_names, SqlProgram, SqlScan};
     #[pymodule_export]
