@@ -3,7 +3,7 @@
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 
 pub const INTEGER_WIDTHS: [usize; 4] = [1, 2, 4, 8];
-/// Shorter integers cannot be told from text or flags.
+/// Shorter integers are indistinguishable from text or flags.
 pub const GUESSED_WIDTHS: [usize; 2] = [4, 8];
 
 pub fn integer(bytes: &[u8], widths: &[usize]) -> Option<String> {

@@ -105,7 +105,7 @@ impl SharePartition {
         }
     }
 
-    /// Locks the records that nobody holds, and that a late acknowledgement can still decide.
+    /// Locks the unlocked records to which a late acknowledgement still applies.
     fn relock(&mut self, now: Now, holder: &Holder, acknowledgement: &Acknowledgement) {
         let Acknowledgement { offsets, kind, .. } = acknowledgement;
         let qualifies = |attempts: Attempts| match kind {
