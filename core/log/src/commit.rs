@@ -10,11 +10,10 @@
 //! and syncing the segments directly.
 
 use crate::error::LogError;
-use crate::job::{SyncCost, SyncJob, SyncMode};
-use crate::journal::run_jobs;
+use crate::job::{SyncCost, SyncJob};
+use crate::job_runner::{CONCURRENT_SYNCS_MAX, run_jobs};
 use crate::queue::WakeReason;
 use crate::shared::DirShared;
-use crate::store::Store;
 use crate::sync::Syncer;
 use std::sync::Arc;
 use std::thread::{Builder, ScopedJoinHandle};
@@ -106,8 +105,8 @@ pub(crate) fn run_once(shared: &DirShared) -> Result<usize, LogError> {
     result.map(|()| group.len())
 }
 
-/// Makes one group durable: first the journaled partitions with one sync, then the rest file by
-/// file. Each partition is notified as soon as it is durable, with no lock held.
+/// Makes one group durable: first the journaled partitions with one sync, then the rest a few
+/// at a time. They are notified as soon as those are durable, with no lock held.
 fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError> {
     let store = &*shared.store;
     // Before the journal's lock is released.
@@ -135,7 +134,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
             if written {
                 p.finish_journaled_job(job);
             } else {
-                finish_directly(store, &p, job).map_err(failed)?;
+                run_jobs(store, std::slice::from_ref(&p), &[job], false).map_err(failed)?;
             }
             to_notify.push(p);
         }
@@ -146,49 +145,28 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     } else {
         drop(journal);
     }
-    let mut direct = group.iter().zip(&chosen).filter(|c| !c.1).map(|c| c.0);
-    if shares_flush {
-        sync_together(shared, &direct.by_ref().cloned().collect::<Vec<_>>())?;
+    // Producers wait for the first kind, and not for the sync of a segment that was rolled.
+    let mut direct = [Vec::new(), Vec::new()];
+    for ((p, cost), _) in group.iter().zip(&costs).zip(&chosen).filter(|c| !c.1) {
+        direct[usize::from(!shares_flush && !cost.can_journal)].push(p.clone());
     }
-    for p in direct {
-        let journal = shared.journal.lock();
-        // Another thread's sync may have failed since.
-        store.offline().map_or(Ok(()), Err)?;
-        finish_directly(store, p, p.take_job()).map_err(failed)?;
-        drop(journal);
-        p.call_hook();
+    let together = if shares_flush { usize::MAX } else { CONCURRENT_SYNCS_MAX };
+    for partitions in direct.iter().flat_map(|kind| kind.chunks(together)) {
+        sync_together(shared, partitions)?;
     }
     let mut journal = shared.journal.lock();
     journal.maintain(store).map_err(failed)
 }
 
-/// Syncs the files of these partitions with one flush of the drive, and only then notifies them.
+/// Syncs the files of these partitions, and only then notifies them.
 fn sync_together(shared: &DirShared, partitions: &[Arc<Syncer>]) -> Result<(), LogError> {
     let store = &*shared.store;
     let journal = shared.journal.lock();
+    // Another thread's sync may have failed since.
     store.offline().map_or(Ok(()), Err)?;
     let jobs: Vec<SyncJob> = partitions.iter().map(|p| p.take_job()).collect();
     run_jobs(store, partitions, &jobs, false).map_err(|e| store.go_offline(&e))?;
     drop(journal);
     partitions.iter().for_each(|p| p.call_hook());
-    Ok(())
-}
-
-/// Syncs a partition's files. The caller holds the journal's lock.
-fn finish_directly(store: &Store, p: &Syncer, job: SyncJob) -> Result<(), LogError> {
-    if !job.sync {
-        return Ok(());
-    }
-    let root =
-        || store.disk.sync_dir(&store.path).map_err(|e| LogError::io("syncing", &store.path, e));
-    match job
-        .run(&*store.disk, p.folder().path(), SyncMode::Full)
-        .and_then(|()| if job.root_entry { root() } else { Ok(()) })
-    {
-        Ok(()) => p.finish_job(&job),
-        // The partition was deleted during the sync.
-        Err(_) if p.folder().is_deleted() => {}
-        Err(e) => return Err(e),
-    }
     Ok(())
 }

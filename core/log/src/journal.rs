@@ -17,7 +17,8 @@
 
 use crate::error::LogError;
 use crate::files::{is_full, is_resource_exhausted};
-use crate::job::{SyncCost, SyncJob, SyncMode};
+use crate::job::{SyncCost, SyncJob};
+use crate::job_runner::run_jobs;
 use crate::store::Store;
 use crate::sync::Syncer;
 use std::collections::{HashMap, VecDeque};
@@ -537,45 +538,6 @@ pub(crate) fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result
     let jobs: Vec<SyncJob> = partitions.iter().map(|p| p.take_all()).collect();
     let all = partitions.len() >= SYNC_ALL_FROM && store.sync_file_system();
     run_jobs(store, partitions, &jobs, all)
-}
-
-/// Runs and finishes a job of each partition, with one flush of the drive where that is a separate
-/// step. `all` says that the directory's file system was synced after the jobs were taken.
-pub(crate) fn run_jobs(
-    store: &Store,
-    partitions: &[Arc<Syncer>],
-    jobs: &[SyncJob],
-    all: bool,
-) -> Result<(), LogError> {
-    let mode = SyncMode::for_group(&*store.disk);
-    let (mut root, mut deleted) = (false, Vec::new());
-    for (i, (p, job)) in partitions.iter().zip(jobs).enumerate() {
-        let is_elsewhere = || p.folder().is_on_other_file_system();
-        if all && !is_elsewhere() {
-            job.unpin();
-            continue;
-        }
-        // The flush below does not reach a folder that is linked to another volume.
-        let mode = if mode == SyncMode::Full || is_elsewhere() { SyncMode::Full } else { mode };
-        match job.run(&*store.disk, p.folder().path(), mode) {
-            Ok(()) => root |= job.root_entry,
-            // The partition was deleted during the sync.
-            Err(_) if p.folder().is_deleted() => deleted.push(i),
-            Err(e) => return Err(e),
-        }
-    }
-    if root {
-        mode.dir(&*store.disk, &store.path)?;
-    }
-    if mode == SyncMode::WriteBack && jobs.iter().any(SyncJob::has_files) {
-        store.flush_drive()?;
-    }
-    for (i, (p, job)) in partitions.iter().zip(jobs).enumerate() {
-        if job.sync && !deleted.contains(&i) {
-            p.finish_job(job);
-        }
-    }
-    Ok(())
 }
 
 fn path(store: &Store, file: usize) -> PathBuf {

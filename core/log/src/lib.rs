@@ -16,7 +16,7 @@
 //! | `state`, `recover`, `gap` | changes under a partition's state lock |
 //! | `key_index` | the search for a key; each segment holds its index state |
 //! | `replay`, `journal` | the commit journal |
-//! | `sync`, `job`, `queue`, `read`, `view` | durability, the high watermark and reads |
+//! | `sync`, `job`, `job_runner`, `queue`, `read`, `view` | durability, visibility and reads |
 //! | `partition_dir` | a partition's identity and health |
 //! | `store`, `offset_checkpoints`, `disk_full`, `reserve`, `findings`, `trash` | shared state |
 //! | the rest | file formats and names |
@@ -47,6 +47,7 @@ mod gap;
 mod index;
 mod inspect;
 mod job;
+mod job_runner;
 mod journal;
 mod key_index;
 mod map;

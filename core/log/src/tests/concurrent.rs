@@ -1,8 +1,11 @@
 //! Many threads at once: appends, reads, retention and compaction of the same log.
 
 use super::util::*;
+use crate::sim::{Fault, Op, SimDisk};
 use crate::*;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 use wellhead_record::BuilderOptions;
 
 /// Ends the other threads' loops also when this one panics.
@@ -145,4 +148,45 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
         }
     });
     dir.close().unwrap();
+}
+
+#[test]
+fn a_group_syncs_its_files_at_once_and_fails_as_a_whole() {
+    for fails in [false, true] {
+        let sim = SimDisk::new();
+        let options = LogDirOptions { journal_bytes: 0, ..LogDirOptions::default() };
+        let f = Fixture::on(sim.disk(), "/data".into(), options, None);
+        let dir = f.open();
+        let logs = [0, 1, 2, 3].map(|i| dir.partition("t", i, ID, LogConfig::default()).unwrap());
+        let append = |log: &Arc<PartitionLog>| log.append(&mut batch(&["a"]), info()).unwrap();
+        for log in &logs {
+            append(log);
+            log.flush().unwrap();
+        }
+        // Each sync of a segment announces itself, and waits until its sender is dropped.
+        let (announce, syncs) = mpsc::channel();
+        sim.set_on_sync(Some(Arc::new(move |name| {
+            let (resume, paused) = mpsc::channel::<()>();
+            if name.contains(".log") && announce.send(resume).is_ok() {
+                paused.recv().unwrap_err();
+            }
+        })));
+        let next_sync = || syncs.recv_timeout(Duration::from_secs(60)).expect("a sync begins");
+        append(&logs[0]);
+        let first = next_sync();
+        for log in &logs[1..] {
+            append(log);
+        }
+        drop(first);
+        let group = [next_sync(), next_sync(), next_sync()];
+        if fails {
+            sim.inject(Op::Sync, 2, Fault::Eio);
+        }
+        drop((group, syncs));
+        for log in &logs[1..] {
+            let flushed = log.flush();
+            assert_eq!(matches!(flushed, Err(LogError::Offline(_))), fails, "{flushed:?}");
+            assert_eq!(log.high_watermark(), if fails { 1 } else { 2 });
+        }
+    }
 }
