@@ -96,7 +96,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     let month = t.field(lenient)?;
     t.eat(b"-")?;
     let day = t.field(lenient)?;
-    if !(1..=12).contains(&month) || !(1..=days_in(year, month)).contains(&day) {
+    if !(1..=12).contains(&month) || day < 1 || day > 28 && day > days_in(year, month) {
         return None;
     }
     let midnight = days_of(year, month, day) * DAY_MS;

@@ -31,6 +31,27 @@ pub enum ParseError {
 /// Parses a number at `scale`, rounding half away from zero. Returns the unscaled value and whether
 /// it is exact. Accepts an exponent but no whitespace.
 pub fn read(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
+    read_short(text, scale).map_or_else(|| read_any(text, scale), |units| Ok((units, true)))
+}
+
+/// Digits with an optional point, which fit 64 bits and need no rounding.
+#[inline]
+fn read_short(text: &[u8], scale: u8) -> Option<i128> {
+    if !(1..=18).contains(&text.len()) || scale > 18 || text == b"." {
+        return None;
+    }
+    let (mut units, mut places) = (0u64, None);
+    for (at, byte) in text.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => units = units * 10 + u64::from(byte - b'0'),
+            b'.' if places.is_none() => places = Some((text.len() - at - 1) as u8),
+            _ => return None,
+        }
+    }
+    Some(i128::from(units) * pow10(scale.checked_sub(places.unwrap_or(0))?))
+}
+
+fn read_any(text: &[u8], scale: u8) -> Result<(i128, bool), ParseError> {
     let parts = NumberParts::of(text).ok_or(ParseError::NotANumber)?;
     // The number of leading digits that fit the scale. It may be negative or exceed the digit
     // count.
@@ -269,6 +290,13 @@ impl<'de> Deserialize<'de> for Decimal {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn short_numbers_parse_as_any_other(text in "[0-9]{0,18}[.]?[0-9.]{0,4}", scale in 0..21u8) {
+            prop_assert_eq!(read(text.as_bytes(), scale), read_any(text.as_bytes(), scale));
+        }
+    }
 
     #[test]
     fn parsing_is_exact() {

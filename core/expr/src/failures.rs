@@ -45,7 +45,7 @@ impl FailureKind {
         match self {
             FailureKind::Overflow => "cast an operand to a wider decimal or to float",
             FailureKind::DatetimeOverflow => "check the units of the operands",
-            FailureKind::StringTooLong => "ask for a result of at most 1,000,000 bytes",
+            FailureKind::StringTooLong => "ask for a result of at most 1 MiB",
             FailureKind::DivisionByZero => "divide by nullif(x, 0) if null is intended",
             FailureKind::Conversion => "use TRY_CAST if null is intended",
             FailureKind::InvalidArgument => "use try(...) if null is intended",

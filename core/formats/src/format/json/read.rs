@@ -52,7 +52,10 @@ impl Cells<'_> {
     fn append_ints(&self, rows: Range<usize>, scratch: &mut [i64], column: &mut Column) -> usize {
         let parsed = rows.zip(&mut *scratch).map_while(|(row, slot)| {
             let Range { start, end } = self.range(row);
-            parse_suffix(self.block.window(end - WINDOW_BYTES), end - start).map(|x| *slot = x)
+            let is_negative = start < end && self.block.window(start)[0] == b'-';
+            let digits = end - start - usize::from(is_negative);
+            parse_suffix(self.block.window(end - WINDOW_BYTES), digits)
+                .map(|x| *slot = if is_negative { -x } else { x })
         });
         let count = parsed.count();
         column.ints(&scratch[..count]);

@@ -135,9 +135,9 @@ impl Shape {
             return 0;
         }
         let mut positions = std::array::from_fn(|row| block.record(row).start as u16);
-        let (mut matching, mut skipped) = (pending, [Span::NONE; BLOCK_ROWS]);
+        let mut matching = pending;
         for step in &self.steps {
-            let spans = step.field.map_or(&mut skipped, |field| &mut out[field]);
+            let spans = step.field.map(|field| &mut out[field]);
             matching = step.advance(block, matching, &mut positions, spans);
         }
         for row in rows_of(matching) {
@@ -162,7 +162,7 @@ impl Step {
         block: &Block,
         mut rows: RowSet,
         positions: &mut [u16; BLOCK_ROWS],
-        spans: &mut BlockSpans,
+        mut spans: Option<&mut BlockSpans>,
     ) -> RowSet {
         for row in rows_of(rows) {
             if let Some(start) = self.literal.skip(block, positions[row].into())
@@ -170,8 +170,10 @@ impl Step {
                     .map(|end| (end, false))
                     .or_else(|| self.skip_value(block, start))
             {
-                let base = block.record(row).start;
-                spans[row] = Span::new(start - base, end - base, escaped);
+                if let Some(spans) = &mut spans {
+                    let base = block.record(row).start;
+                    spans[row] = Span::new(start - base, end - base, escaped);
+                }
                 positions[row] = end as u16;
             } else {
                 rows ^= 1 << row;
@@ -193,7 +195,7 @@ impl Step {
     }
 }
 
-/// The end of an ASCII string without escapes, or of a short number without sign and exponent.
+/// The end of an ASCII string without escapes, or of a short number without an exponent.
 #[inline]
 fn skip_simple_value(block: &Block, start: usize) -> Option<usize> {
     let byte = |at: usize| block.window(at)[0];
@@ -207,6 +209,7 @@ fn skip_simple_value(block: &Block, start: usize) -> Option<usize> {
             }
         }
     }
+    let start = start + usize::from(byte(start) == b'-');
     let mut digits = digits_len(block.window(start));
     let mut end = start + digits;
     if digits == 0 || byte(start) == b'0' && digits > 1 {
