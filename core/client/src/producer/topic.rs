@@ -189,7 +189,9 @@ impl Topic {
     ) -> Result<&'a Arc<Accumulator>> {
         let n = parts.len();
         // Other negative partitions fail the lookup below.
-        let partition = if r.partition == PARTITION_ANY {
+        let partition = if r.partition == PARTITION_ANY && n == 1 {
+            0
+        } else if r.partition == PARTITION_ANY {
             let chosen = RNG.with_borrow_mut(|rng| {
                 let keyless =
                     matches!(partitioning.partitioner, Partitioner::Random) && r.key.is_none();

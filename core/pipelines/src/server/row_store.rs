@@ -4,19 +4,18 @@
 //! partitions are fetched does not matter. A scan picks the latest of them by [`RowVersion`].
 
 use super::node::check_free_space;
-use std::collections::BTreeMap;
-use std::ops::{Bound, Range};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::RowVersion;
+use wellhead_streams::state::Rows;
 use wellhead_streams::state::lsm::{ExtentFile, LsmSnapshot, LsmTree, OnEntry};
+use wellhead_streams::state::packed::PackedTree;
 
 const CACHE_BYTES: usize = 6 << 20;
 const BUFFER_BYTES_MAX: usize = 2 << 20;
-/// A buffered row's share of the map, and the headers of its allocations.
-const ENTRY_OVERHEAD_BYTES: usize = 128;
 /// A flush yields the CPU after this many rows. A lower priority alone lets it finish its time
 /// slice while a lookup waits.
 const FLUSH_STEP_ROWS: usize = 256;
@@ -38,10 +37,10 @@ pub struct Row {
 }
 
 impl Row {
-    fn encode(&self, key: &[u8]) -> (Arc<[u8]>, Arc<[u8]>) {
+    fn encode(&self, key: &[u8]) -> (Vec<u8>, Vec<u8>) {
         let [offset, timestamp] = [self.offset, self.timestamp_ms].map(i64::to_be_bytes);
         let value = [&offset, &timestamp, &*self.columns].concat();
-        ([key, &self.partition.to_be_bytes()].concat().into(), value.into())
+        ([key, &self.partition.to_be_bytes()].concat(), value)
     }
 
     fn decode<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a [u8], Row)> {
@@ -71,8 +70,7 @@ pub struct RowStore {
 
 #[derive(Default)]
 struct Buffer {
-    entries: BTreeMap<Arc<[u8]>, Arc<[u8]>>,
-    bytes: usize,
+    entries: PackedTree,
     /// All that has left the buffer.
     flushed: Arc<LsmSnapshot>,
 }
@@ -81,15 +79,14 @@ impl RowStore {
     pub fn create(directory: PathBuf) -> Result<RowStore> {
         let file = ExtentFile::create(&directory, CACHE_BYTES).map_err(storage_error)?;
         check_free_space(&directory)?;
-        Ok(RowStore { buffer: RwLock::default(), tree: Mutex::default(), file, directory })
+        let tree = Mutex::new(LsmTree::write_optimized());
+        Ok(RowStore { buffer: RwLock::default(), tree, file, directory })
     }
 
     pub fn put(&self, key: &[u8], row: &Row) -> Result<()> {
-        let size = |value: &[u8]| key.len() + value.len() + ENTRY_OVERHEAD_BYTES;
         let ((at, value), mut buffer) = (row.encode(key), self.buffer_mut());
-        buffer.bytes += size(&value);
-        buffer.bytes -= buffer.entries.insert(at, value).as_deref().map_or(0, size);
-        let is_full = buffer.bytes >= BUFFER_BYTES_MAX;
+        buffer.entries.insert(&at, &value);
+        let is_full = buffer.entries.bytes() >= BUFFER_BYTES_MAX;
         drop(buffer);
         if is_full { self.flush() } else { Ok(()) }
     }
@@ -119,25 +116,27 @@ impl RowStore {
         if keys.is_empty() {
             return Ok(());
         }
-        let buffer = self.buffer();
-        let bounds = (Bound::Included(keys.start), Bound::Excluded(keys.end));
-        let range = buffer.entries.range::<[u8], _>(bounds);
-        let buffered: Vec<_> = range.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let (buffer, mut copied_keys, mut values) =
+            (self.buffer(), Rows::default(), Rows::default());
+        for (key, value, _) in buffer.entries.range(keys.start).take_while(|e| e.0 < keys.end) {
+            copied_keys.push(key);
+            values.push(value);
+        }
         let flushed = buffer.flushed.clone();
         drop(buffer);
 
-        let (mut buffered, mut more) = (buffered.into_iter().peekable(), true);
+        let (mut buffered, mut more) = (copied_keys.iter().zip(values.iter()).peekable(), true);
         let scanned = flushed.scan(keys.start, &mut |key, stored| {
-            while let Some((next, value)) = buffered.next_if(|(next, _)| more && **next < *key) {
-                more = each(&next, &value)?;
+            while let Some((next, value)) = buffered.next_if(|(next, _)| more && *next < key) {
+                more = each(next, value)?;
             }
-            let update = buffered.next_if(|(next, _)| **next == *key).map(|(_, value)| value);
-            more = more && key < keys.end && each(key, update.as_deref().unwrap_or(stored))?;
+            let update = buffered.next_if(|(next, _)| *next == key).map(|(_, value)| value);
+            more = more && key < keys.end && each(key, update.unwrap_or(stored))?;
             Ok(more)
         });
         scanned.map_err(storage_error)??;
         while more && let Some((key, value)) = buffered.next() {
-            more = each(&key, &value)?;
+            more = each(key, value)?;
         }
         Ok(())
     }
@@ -146,11 +145,11 @@ impl RowStore {
     fn flush(&self) -> Result<()> {
         check_free_space(&self.directory)?;
         let (mut tree, buffer) = (self.tree.lock(), self.buffer());
-        let mut changes = (1..).zip(&buffer.entries).map(|(count, (key, value))| {
+        let mut changes = (1..).zip(buffer.entries.range(&[])).map(|(count, (key, value, _))| {
             if count % FLUSH_STEP_ROWS == 0 {
                 std::thread::yield_now();
             }
-            (&**key, Some(&**value))
+            (key, Some(value))
         });
         tree.write(&self.file, &mut changes).map_err(storage_error)?;
         drop(buffer);
@@ -176,6 +175,7 @@ fn storage_error(e: impl std::fmt::Display) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
     use wellhead_base::env::Rng;
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
             let row = Row { partition: partition.into(), offset, timestamp_ms, columns };
             store.put(&[key], &row).unwrap();
             model.entry(key).or_default().insert(partition, row);
-            let buffered: usize = store.buffer().entries.values().map(|value| value.len()).sum();
+            let buffered: usize = store.buffer().entries.range(&[]).map(|e| e.1.len()).sum();
             assert!(buffered < BUFFER_BYTES_MAX);
 
             let (mut found, starts) = (Vec::new(), [0, offset / 2]);

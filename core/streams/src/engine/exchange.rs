@@ -48,7 +48,7 @@ impl Task {
                 || requested > last.requested
                 || last.complete < requested.min(marker.complete)
         });
-        (changed || sender.wrote_rows).then_some(marker)
+        (changed || sender.uncommitted_rows > 0).then_some(marker)
     }
 }
 
@@ -111,7 +111,7 @@ impl Engine {
                     continue;
                 }
                 let sender = self.task(from)?.senders.entry(node).or_default();
-                sender.wrote_rows = true;
+                sender.uncommitted_rows += rows.len();
                 if shared.timing.nodes[node].timed {
                     sender.ahead.push_back((watermark, read_at, rows.len()));
                 }
@@ -249,6 +249,12 @@ impl Engine {
         self.repartition_mode == RepartitionMode::Topics && self.tasks.values().any(changed)
     }
 
+    /// Whether a sender would soon pause, unless a commit releases its rows.
+    pub(crate) fn has_full_sender(&self) -> bool {
+        let mut senders = self.tasks.values().flat_map(|task| task.senders.values());
+        senders.any(|sender| sender.uncommitted_rows >= AHEAD_ROWS_MAX / 2)
+    }
+
     /// Assigns the rows that were written to the commit that begins now.
     pub fn prepare_commit(&mut self) {
         for task in
@@ -258,7 +264,7 @@ impl Engine {
                 if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
                     let sender = task.senders.entry(node).or_default();
                     (sender.commit, sender.marker) = (marker.commit, Some(marker));
-                    (sender.marker_due, sender.wrote_rows) = (true, false);
+                    (sender.marker_due, sender.uncommitted_rows) = (true, 0);
                 }
             }
         }

@@ -11,7 +11,8 @@ use std::collections::VecDeque;
 pub(super) struct RepartitionSender {
     /// The last commit that was attempted.
     pub commit: CommitId,
-    pub wrote_rows: bool,
+    /// The rows that it has written since then.
+    pub uncommitted_rows: usize,
     /// The marker of that commit, and whether it is still to be written.
     pub marker: Option<RepartitionHeader>,
     pub marker_due: bool,

@@ -28,6 +28,9 @@ pub(crate) const MARKER: u8 = 3;
 pub(super) const ROWS_PER_RECORD: usize = 4096;
 pub(super) const RECORD_BYTES: usize = 64 << 10;
 
+/// What `put_row` adds to a short row without headers, and its share of the record headers.
+const ROW_OVERHEAD_BYTES: usize = 20;
+
 /// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct CommitId {
@@ -114,10 +117,10 @@ pub(super) fn put_origin(out: &mut Vec<u8>, chunk: &Chunk) {
 
 /// `body` is from `encode_rows`.
 pub(super) fn put_row(out: &mut Vec<u8>, chunk: &Chunk, row: usize, body: &[u8]) {
-    out.push(chunk.op(row) as u8);
-    out.extend_from_slice(&chunk.times[row].to_be_bytes());
     let offset = chunk.origin.as_ref().and_then(|o| o.offsets.get(row)).unwrap_or(&-1);
-    out.extend_from_slice(&offset.to_be_bytes());
+    let mut head = [chunk.op(row) as u8; 17];
+    head[1..].copy_from_slice([chunk.times[row], *offset].map(i64::to_be_bytes).as_flattened());
+    out.extend_from_slice(&head);
     put_bytes(out, chunk.headers_of(row).unwrap_or_default());
     put_bytes(out, body);
 }
@@ -127,8 +130,10 @@ pub(super) fn read_rows(schema: &Arc<Schema>, mut bytes: &[u8]) -> Result<Chunk>
     let from = &mut bytes;
     let topic = String::from_utf8_lossy(take_bytes(from)?);
     let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
-    let (mut ops, mut times, mut offsets) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut headers, mut bodies) = (SparseHeaders::default(), Vec::new());
+    let count = (from.len() / ROW_OVERHEAD_BYTES).min(ROWS_PER_RECORD);
+    let (mut times, mut offsets) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let (mut ops, mut bodies) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    let mut headers = SparseHeaders::default();
     while !from.is_empty() {
         ops.push(take_op(from)?);
         times.push(rows::take_u64(from)? as i64);
@@ -140,8 +145,10 @@ pub(super) fn read_rows(schema: &Arc<Schema>, mut bytes: &[u8]) -> Result<Chunk>
         return Err(rows::corrupt_row());
     }
     if offsets[0] < 0 {
-        offsets.clear();
+        offsets = Vec::new();
     }
+    // They outlive this call, and wide rows fill little of them.
+    [&mut times, &mut offsets].into_iter().for_each(|column| column.shrink_to(2 * ops.len()));
     let columns = rows::decode(&types_of(schema), bodies, Layout::Plain)?;
     let mut chunk = Chunk::new(schema.clone(), columns, times)
         .with_headers(headers.finish(ops.len()))
@@ -240,6 +247,7 @@ impl Repartition {
     ) {
         let mut batch = OutputBatch::new(&self.topic, partition);
         let plain = encode_rows(part);
+        batch.values.bytes.reserve(plain.bytes.len() + ROW_OVERHEAD_BYTES * part.len() + 256);
         let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
         let mut row = 0;
         while row < part.len() {

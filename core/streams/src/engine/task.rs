@@ -315,7 +315,12 @@ impl Task {
             };
             self.hold_rows(shared, reader, &chunk.times);
             if shared.budget.is_none() {
-                self.offer(env, node, reader, chunk)?;
+                let mut rest = chunk;
+                while let used = self.offer(env, node, reader, rest.clone())?
+                    && used < rest.len()
+                {
+                    rest = rest.split_at(used).1;
+                }
                 continue;
             }
             let (mut from, mut rows_max) = (0, chunk.len());
@@ -349,7 +354,7 @@ impl Task {
         Err(e.reworded(format!("for the key {key}, {}", e.message())))
     }
 
-    /// Passes rows of `node` to one reader. Returns how many it took: all, without a budget.
+    /// Passes rows of `node` to one reader. Returns how many it took.
     fn offer(
         &mut self,
         env: &mut TaskContext<'_>,

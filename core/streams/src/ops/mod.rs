@@ -231,10 +231,13 @@ pub struct Counters {
 pub trait Operator: Send {
     /// Processes a chunk from input `port`. An operator implements either this or `process_some`.
     fn process(&mut self, port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        self.process_some(port, chunk, usize::MAX, cx).map(drop)
+        let rows = chunk.len();
+        let used = self.process_some(port, chunk, usize::MAX, cx)?;
+        debug_assert_eq!(used, rows, "this operator needs `process_some`");
+        Ok(())
     }
-    /// Like `process`, but it may stop once it has loaded or emitted `bytes_max`. Returns the
-    /// number of finished rows. The caller forwards the output, then offers the other rows again.
+    /// Like `process`, but it may stop early, as when it has loaded or emitted `bytes_max`. Returns
+    /// the number of finished rows. The caller forwards the output, then offers the others again.
     fn process_some(
         &mut self,
         port: usize,

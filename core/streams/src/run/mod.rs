@@ -10,6 +10,7 @@
 pub mod admin;
 mod aio;
 mod assignor;
+mod change_batch;
 mod client_config;
 mod commit_log;
 mod compaction;

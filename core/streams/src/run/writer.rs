@@ -74,7 +74,7 @@ struct ChangelogEnd {
 }
 
 /// How many records go to the producer in one call, which may hold a partition's lock throughout.
-const RECORDS_PER_SEND: usize = 256;
+pub(super) const RECORDS_PER_SEND: usize = 256;
 
 /// How long a full queue may go without any delivery.
 const FULL_QUEUE_TIMEOUT: Duration = Duration::from_secs(300);
@@ -212,7 +212,7 @@ impl RecordWriter {
         value: Option<&[u8]>,
     ) -> Result<()> {
         let large = value.filter(|value| value.len() > VALUE_BYTES_MAX);
-        if large.is_none() && !self.fragmented.contains_key(key) {
+        if large.is_none() && !self.has_fragments(key) {
             return self.send_tracked(topic, partition, key, value);
         }
         let mut parts = large.unwrap_or_default().chunks(VALUE_BYTES_MAX);
@@ -223,6 +223,11 @@ impl RecordWriter {
             self.send_tracked(topic, partition, &fragments::key(key, index), parts.next())?;
         }
         self.send_tracked(topic, partition, key, large.map(fragments::trailer).as_deref().or(value))
+    }
+
+    /// Whether a value of this key was written in fragments.
+    pub(super) fn has_fragments(&self, key: &[u8]) -> bool {
+        self.fragmented.contains_key(key)
     }
 
     /// Writes every entry of a store to a changelog.
@@ -264,7 +269,16 @@ impl RecordWriter {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<()> {
-        self.send_all(&[ProducerRecord {
+        self.send_all(&[Self::tracked(topic, partition, key, value)])
+    }
+    /// A changelog record.
+    pub(super) fn tracked<'a>(
+        topic: &'a str,
+        partition: i32,
+        key: &'a [u8],
+        value: Option<&'a [u8]>,
+    ) -> ProducerRecord<'a> {
+        ProducerRecord {
             topic,
             partition,
             key: Some(key),
@@ -272,7 +286,7 @@ impl RecordWriter {
             headers: &[],
             timestamp_ms: 0,
             token: TRACKED,
-        }])
+        }
     }
     /// Starts tracking a newly assigned changelog partition at its end offset.
     pub fn track_changelog(&mut self, topic: &Arc<str>, partition: i32, next: i64) {

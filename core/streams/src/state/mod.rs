@@ -4,8 +4,8 @@
 //! all drained changes in order to an empty store reproduces the original, except for expired
 //! entries.
 
-mod inline_key;
 pub mod lsm;
+pub mod packed;
 pub mod rows;
 pub mod sorted;
 pub(crate) mod spill;

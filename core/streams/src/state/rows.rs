@@ -43,6 +43,7 @@ impl Rows {
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
+    #[inline]
     pub fn get(&self, row: usize) -> &[u8] {
         let start = if row == 0 { 0 } else { self.ends[row - 1] };
         &self.bytes[start..self.ends[row]]
@@ -54,6 +55,7 @@ impl Rows {
         self.bytes.clear();
         self.ends.clear();
     }
+    #[inline]
     pub fn push(&mut self, row: &[u8]) {
         self.bytes.extend_from_slice(row);
         self.ends.push(self.bytes.len());
@@ -152,9 +154,11 @@ fn put_ordered(out: &mut Vec<u8>, text: &[u8]) {
 }
 
 /// A timestamp as `encode` writes it.
+#[inline]
 pub(crate) fn put_time(time: i64, out: &mut Vec<u8>) {
-    out.push(1);
-    out.extend_from_slice(&(time as u64 ^ SIGN).to_be_bytes());
+    let mut bytes = [1; 9];
+    bytes[1..].copy_from_slice(&(time as u64 ^ SIGN).to_be_bytes());
+    out.extend_from_slice(&bytes);
 }
 
 pub(crate) fn put_len(out: &mut Vec<u8>, mut n: usize) {
@@ -166,6 +170,15 @@ pub(crate) fn put_len(out: &mut Vec<u8>, mut n: usize) {
 }
 
 impl TypedColumn<'_> {
+    /// The values of an integer or timestamp column without nulls.
+    fn integers(&self) -> Option<&[i64]> {
+        match self {
+            TypedColumn::Int(a) if a.null_count() == 0 => Some(a.values()),
+            TypedColumn::Time(a) if a.null_count() == 0 => Some(a.values()),
+            _ => None,
+        }
+    }
+
     fn put(&self, row: usize, layout: Layout, out: &mut Vec<u8>) {
         let valid = match self {
             TypedColumn::Bool(a) => a.is_valid(row),
@@ -206,6 +219,11 @@ impl TypedColumn<'_> {
             }
             TypedColumn::Decimal(a) => {
                 out.extend_from_slice(&(a.value(row) as u128 ^ WIDE_SIGN).to_be_bytes());
+            }
+            TypedColumn::Text(a) if layout == Layout::Plain => {
+                let range = nested::range(a.value_offsets(), row);
+                put_len(out, range.len());
+                append_range(out, a.value_data(), range);
             }
             TypedColumn::Text(a) => text(out, a.value(row).as_bytes()),
             TypedColumn::Bytes(a) => text(out, a.value(row)),
@@ -249,9 +267,18 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
         return;
     }
 
+    let cols: Vec<_> = cols.iter().map(|column| (column.integers(), column)).collect();
+    let row_bytes = |(_, column): &(_, &TypedColumn<'_>)| match column {
+        TypedColumn::Text(a) => 3 * len + (a.value_offsets()[len] - a.value_offsets()[0]) as usize,
+        _ => 9 * len,
+    };
+    rows.bytes.reserve(cols.iter().map(row_bytes).sum());
     for row in 0..len {
-        for c in &cols {
-            c.put(row, layout, &mut rows.bytes);
+        for (integers, column) in &cols {
+            match integers {
+                Some(values) => put_time(values[row], &mut rows.bytes),
+                None => column.put(row, layout, &mut rows.bytes),
+            }
         }
         rows.ends.push(rows.bytes.len());
     }
@@ -273,6 +300,7 @@ pub(crate) fn take<'a>(from: &mut &'a [u8], n: usize) -> Result<&'a [u8]> {
     *from = rest;
     Ok(head)
 }
+#[inline]
 pub(crate) fn take_len(from: &mut &[u8]) -> Result<usize> {
     let mut n = 0usize;
     for shift in (0..35).step_by(7) {
@@ -290,7 +318,9 @@ pub(crate) fn take_u64(from: &mut &[u8]) -> Result<u64> {
 
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_len(out, bytes.len());
-    out.extend_from_slice(bytes);
+    if !bytes.is_empty() {
+        out.extend_from_slice(bytes);
+    }
 }
 pub(crate) fn take_bytes<'a>(from: &mut &'a [u8]) -> Result<&'a [u8]> {
     let n = take_len(from)?;
@@ -497,7 +527,15 @@ pub fn decode<'a>(
             None => builds.iter_mut().for_each(ColumnBuilder::null),
             Some(mut from) => {
                 for b in &mut builds {
-                    b.read(&mut from, layout, &mut scratch)?;
+                    // Most columns are integers, for which the call would cost more than the work.
+                    if let ColumnBuilder::Int(b) | ColumnBuilder::Time(b) = b
+                        && let Some(([1, value @ ..], rest)) = from.split_first_chunk::<9>()
+                    {
+                        b.append_value((u64::from_be_bytes(*value) ^ SIGN) as i64);
+                        from = rest;
+                    } else {
+                        b.read(&mut from, layout, &mut scratch)?;
+                    }
                 }
                 if !from.is_empty() {
                     return Err(corrupt_row());

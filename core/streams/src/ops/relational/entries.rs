@@ -67,9 +67,15 @@ impl<'a> StoredRow<'a> {
 /// The prefix of a partition's entries of one kind.
 pub(super) fn prefix(kind: u8, partition: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(partition.len() + 48);
-    key.push(kind);
-    put_bytes(&mut key, partition);
+    set_prefix(&mut key, kind, partition);
     key
+}
+
+/// Replaces the contents of `key` with a `prefix`.
+pub(super) fn set_prefix(key: &mut Vec<u8>, kind: u8, partition: &[u8]) {
+    key.clear();
+    key.push(kind);
+    put_bytes(key, partition);
 }
 
 /// The partition of a key that begins with a `prefix`.

@@ -58,11 +58,12 @@ struct Candidates {
     pairs: ChunkBuilder,
     /// The size of the joined rows.
     bytes: usize,
+    /// That of the last probe.
+    prefix: Vec<u8>,
 }
 
 /// A row that was added to the store or removed from it.
 struct Change<'a> {
-    key: Vec<u8>,
     row: StoredRow<'a>,
     adds: bool,
     candidates: Range<usize>,
@@ -98,10 +99,10 @@ impl SymmetricJoin {
         found: &mut Candidates,
     ) -> Result<Option<Vec<u8>>> {
         let side = usize::from(own.0[0] == ROW);
-        let prefix = prefix(SIDES[side], entries::partition_of(own.0)?);
+        entries::set_prefix(&mut found.prefix, SIDES[side], entries::partition_of(own.0)?);
         let ttl_ms = self.expiry.ttl_ms().map_or(u64::MAX, i64::unsigned_abs);
         let (bytes_max, mut next) = (BATCH_BYTES.min(self.store.step_bytes()), None);
-        self.store.scan_from(&prefix, from, &mut |key, value| {
+        self.store.scan_from(&found.prefix, from, &mut |key, value| {
             if found.bytes >= bytes_max {
                 next = Some(key.to_vec());
                 return Ok(false);
@@ -136,7 +137,7 @@ impl SymmetricJoin {
     fn join(
         &mut self,
         side: usize,
-        changes: &[Change<'_>],
+        (changes, keys): (&[Change<'_>], &Rows),
         mut found: Candidates,
         cx: &mut Cx<'_>,
     ) -> Result<()> {
@@ -154,7 +155,8 @@ impl SymmetricJoin {
             }
             return Ok(());
         }
-        for change @ Change { key, row, adds, candidates, .. } in changes {
+        for (change @ Change { row, adds, candidates, .. }, key) in changes.iter().zip(keys.iter())
+        {
             let (op, inverse) =
                 if *adds { (Op::Insert, Op::Delete) } else { (Op::Delete, Op::Insert) };
             let mut count = change.matches;
@@ -190,7 +192,7 @@ impl SymmetricJoin {
             }
             if let Some(next_candidate) = change.next_candidate.clone() {
                 self.unfinished = Some(UnfinishedChange {
-                    key: key.clone(),
+                    key: key.to_vec(),
                     row: row.encode(),
                     stored_time: change.stored_time,
                     adds: *adds,
@@ -221,8 +223,8 @@ impl SymmetricJoin {
         let stored = StoredRow { time: stored_time, ..row };
         let next_candidate = self.probe((&key, stored), &next_candidate, &mut found)?;
         let (side, candidates) = (usize::from(key[0] != ROW), 0..found.keys.len());
-        let change = Change { key, row, adds, candidates, stored_time, matches, next_candidate };
-        self.join(side, &[change], found, cx)
+        let change = Change { row, adds, candidates, stored_time, matches, next_candidate };
+        self.join(side, (&[change], &Rows { ends: vec![key.len()], bytes: key }), found, cx)
     }
 
     /// Updates and returns a row's number of matches. None: the row was retracted meanwhile.
@@ -256,13 +258,12 @@ impl SymmetricJoin {
             (row.time, row.mark) = (stored.time, stored.mark);
             self.store.remove(key);
         }
-        let timer = match self.expiry.lifetime {
+        let time = match self.expiry.lifetime {
             Lifetime::Unbounded => return Ok(Some(row)),
-            Lifetime::Ttl { .. } => entries::timed_key(TIMER, row.time, key),
-            Lifetime::Window { .. } => {
-                entries::timed_key(TIMER, self.expiry.time_of(chunk, i), key)
-            }
+            Lifetime::Ttl { .. } => row.time,
+            Lifetime::Window { .. } => self.expiry.time_of(chunk, i),
         };
+        let timer = entries::timed_key(TIMER, time, key);
         if adds {
             self.store.put(&timer, &[]);
         } else {
@@ -299,6 +300,7 @@ impl Operator for SymmetricJoin {
         let values = self.layout.sides[side].codec.values(chunk.value_columns(), chunk.len());
         let (mut changes, mut found) = (Vec::with_capacity(used), Candidates::default());
         let (mut late, mut no_key) = (Vec::new(), SkippedRows::default());
+        let (mut key, mut changed_keys) = (Vec::new(), Rows::default());
         let changes_nothing = |old: usize| {
             old + 1 < chunk.len()
                 && (chunk.op(old), chunk.op(old + 1)) == (Op::Before, Op::After)
@@ -319,7 +321,7 @@ impl Operator for SymmetricJoin {
                 late.push(i as u32);
                 continue;
             }
-            let mut key = prefix(SIDES[side], keys.get(i));
+            entries::set_prefix(&mut key, SIDES[side], keys.get(i));
             if self.layout.sides[side].append_only {
                 key.extend_from_slice(&entries::sortable(time));
             }
@@ -330,15 +332,8 @@ impl Operator for SymmetricJoin {
                 if can_match { self.probe((&key, row), &[], &mut found)? } else { None };
             let (is_full, candidates) = (next_candidate.is_some(), first..found.keys.len());
             let (stored_time, row) = (row.time, StoredRow { time, ..row });
-            changes.push(Change {
-                key,
-                row,
-                adds,
-                candidates,
-                stored_time,
-                matches: 0,
-                next_candidate,
-            });
+            changed_keys.push(&key);
+            changes.push(Change { row, adds, candidates, stored_time, matches: 0, next_candidate });
             if is_full {
                 used = i + 1;
                 break;
@@ -348,7 +343,7 @@ impl Operator for SymmetricJoin {
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));
         }
-        self.join(side, &changes, found, cx)?;
+        self.join(side, (&changes, &changed_keys), found, cx)?;
         self.input = (used < input.len()).then(|| (side, input.split_at(used).1));
         Ok(self.input.is_some() || self.unfinished.is_some())
     }

@@ -69,7 +69,12 @@ impl JoinLayout {
         }
         let right = right.filter(|_| matches!(self.rules.matches, Matches::All));
         let [left, right] = [left, right].map(|key| key.map_or(0, |key| fnv::hash(&[key])));
-        format!("\x01{left:016x}{right:016x}\0\0")
+        let bits = u128::from(left) << 64 | u128::from(right);
+        let mut id = String::with_capacity(35);
+        id.push('\x01');
+        let digit = |n: u32| char::from(b"0123456789abcdef"[(bits >> (4 * n)) as usize & 15]);
+        id.extend((0..32).rev().map(digit));
+        id + "\0\0"
     }
 
     /// Appends a result: `own` with its match, or padded with nulls.

@@ -22,6 +22,7 @@ use crate::state::rows::{self, Layout, Rows, corrupt_row};
 use crate::state::sorted::SortedStore;
 use crate::state::{KeyIndex, Store};
 use crate::types::{Schema, Type};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Result, fnv};
@@ -30,6 +31,7 @@ use wellhead_expr::limits::check_result;
 const RANKING: &str = "one group's ranking";
 /// The memory of a `RankedRow` beside its key and value.
 const RANKED_ROW_BYTES: usize = 96;
+const SINGLE_ROWS_PER_STEP: usize = 2048;
 /// With more partitions, the rows of one slice rarely share one.
 const MEASURED_PARTITIONS_MAX: usize = 1024;
 
@@ -65,7 +67,7 @@ enum TieBreak {
 }
 
 /// A row of a partition's result.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct RankedRow {
     key: Vec<u8>,
     sort_key_end: usize,
@@ -183,7 +185,10 @@ impl TopN {
                 beyond = Some(key.to_vec());
                 return Ok(false);
             };
-            result.push(RankedRow { key: key.to_vec(), sort_key_end, rank, value: value.to_vec() });
+            // With room for the rank.
+            let mut row = Vec::with_capacity(value.len() + 9);
+            row.extend_from_slice(value);
+            result.push(RankedRow { key: key.to_vec(), sort_key_end, rank, value: row });
             Ok(true)
         })?;
         let computed = self.window_functions(partition, &result)?;
@@ -231,10 +236,10 @@ impl TopN {
         !self.spec.emit_final || self.append_only && self.spec.limit.is_some()
     }
 
-    fn output_key(&self, partition: &[u8], index: usize) -> Vec<u8> {
-        let mut key = partition.to_vec();
+    fn output_key<'a>(&self, partition: &'a [u8], index: usize) -> Cow<'a, [u8]> {
+        let mut key = Cow::Borrowed(partition);
         if !self.spec.is_single_row() {
-            put_int(index + 1, &mut key);
+            put_int(index + 1, key.to_mut());
         }
         key
     }
@@ -261,29 +266,35 @@ impl TopN {
         Ok(())
     }
 
-    /// Has the effect of a `put` and a `flush`, without reading the partition again.
+    /// Has the effect of a `put` and a `flush`, without reading the partition again. `new` has the
+    /// row's key, and is left with buffers for the next row.
     fn replace_single_row(
         &mut self,
         partition: &[u8],
-        (key, row): (Vec<u8>, StoredRow<'_>),
+        row: StoredRow<'_>,
+        new: &mut RankedRow,
         result: &mut Vec<RankedRow>,
         out: &mut ChunkBuilder,
     ) -> Result<()> {
-        if result.first().is_some_and(|old| old.key < key) {
+        if result.first().is_some_and(|old| old.key < new.key) {
             return Ok(());
         }
-        let (mut value, old) = (row.encode(), result.pop());
-        check_result(RANKING, key.len() + value.len() + RANKED_ROW_BYTES)?;
-        old.iter().for_each(|old| self.store.remove(&old.key));
-        self.store.put(&key, &value);
+        row.encode_into(&mut new.value);
+        (new.sort_key_end, new.rank) = (row.mark, 1);
+        check_result(RANKING, new.key.len() + new.value.len() + RANKED_ROW_BYTES)?;
+        result.iter().for_each(|old| self.store.remove(&old.key));
+        self.store.put(&new.key, &new.value);
         if self.spec.column.is_some() {
-            put_int(1, &mut value);
+            put_int(1, &mut new.value);
         }
-        result.push(RankedRow { key, sort_key_end: row.mark, rank: 1, value });
-        if self.spec.emit_final {
-            return Ok(());
+        if !self.spec.emit_final {
+            self.emit_changes(partition, [result, std::slice::from_ref(new)], row.time, out)?;
         }
-        self.emit_changes(partition, [old.as_slice(), result], row.time, out)
+        match result.first_mut() {
+            Some(old) => std::mem::swap(old, new),
+            None => *result = vec![new.clone()],
+        }
+        Ok(())
     }
 
     fn emit_changes(
@@ -294,11 +305,10 @@ impl TopN {
         out: &mut ChunkBuilder,
     ) -> Result<()> {
         for index in 0..old.len().max(new.len()) {
+            let key = self.output_key(partition, index);
             let [old, new] =
                 [old, new].map(|rows| rows.get(index).map(|row| StoredRow::decode(&row.value)));
-            let mut push = |op, row| {
-                out.push(op, &[&self.output_key(partition, index)], StoredRow { time, ..row }, &[]);
-            };
+            let mut push = |op, row| out.push(op, &[&key], StoredRow { time, ..row }, &[]);
             match (old.transpose()?, new.transpose()?) {
                 (Some(old), Some(new)) if old.values != new.values => {
                     push(Op::Before, old);
@@ -355,14 +365,17 @@ impl Operator for TopN {
         bytes_max: usize,
         cx: &mut Cx<'_>,
     ) -> Result<usize> {
+        let keeps_single_rows =
+            self.append_only && self.spec.is_single_row() && self.spec.columns.is_empty();
+        // Such rows are emitted one by one, so a longer chunk would only leave the CPU's cache.
+        let is_long = keeps_single_rows && chunk.len() > SINGLE_ROWS_PER_STEP;
+        let chunk = if is_long { chunk.slice(0, SINGLE_ROWS_PER_STEP) } else { chunk };
         let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let (sort_keys, tie_keys) = (self.order.encode(&chunk)?, self.tie_keys(&chunk)?);
         let (mut slots, mut all) = (KeyIndex::default(), Vec::new());
         let (mut out, mut late) = (ChunkBuilder::default(), Vec::new());
-        let mut deferred = Vec::new();
-        let keeps_single_rows =
-            self.append_only && self.spec.is_single_row() && self.spec.columns.is_empty();
+        let (mut deferred, mut spare) = (Vec::new(), RankedRow::default());
         let (mut used, mut loaded_bytes, mut no_value) = (chunk.len(), 0, SkippedRows::default());
         for (i, partition) in partitions.iter().enumerate() {
             if loaded_bytes > bytes_max && slots.find(partition).is_none() {
@@ -405,24 +418,26 @@ impl Operator for TopN {
                 entries::remove_partition(&mut self.store, ROW, partition)?;
                 touched.result.clear();
             }
-            let mut key = prefix(ROW, partition);
+            let key = &mut spare.key;
+            entries::set_prefix(key, ROW, partition);
             key.extend_from_slice(sort_keys.get(i));
-            let behind = touched.result.last().is_some_and(|last| *key > *last.sort_key());
-            if self.append_only && behind && self.next_rank(&touched.result, &key).is_none() {
+            let behind = touched.result.last().is_some_and(|last| **key > *last.sort_key());
+            if self.append_only && behind && self.next_rank(&touched.result, key).is_none() {
                 continue;
             }
             let row = StoredRow::new(&chunk, i, values.get(i), key.len());
             key.extend_from_slice(tie_keys.get(i));
             if matches!(self.ties, TieBreak::Time | TieBreak::Key { unique: false, .. }) {
-                entries::identify(&self.store, &mut key, row.values, adds)?;
+                entries::identify(&self.store, key, row.values, adds)?;
             }
             if adds && touched.is_single_row {
-                self.replace_single_row(partition, (key, row), &mut touched.result, &mut out)?;
+                self.replace_single_row(partition, row, &mut spare, &mut touched.result, &mut out)?;
                 continue;
             } else if adds {
-                self.store.put(&key, &row.encode());
+                row.encode_into(&mut spare.value);
+                self.store.put(key, &spare.value);
             } else {
-                self.store.remove(&key);
+                self.store.remove(key);
             }
             touched.changed_by = Some(i);
             // A temporal join with the latest row per key needs every version.

@@ -211,6 +211,15 @@ fn results_larger_than_a_batch_are_complete() {
 }
 
 #[test]
+fn every_row_of_a_long_batch_may_become_the_top_row() {
+    let mut run = Run::new(|a, _| a.rank(&[], [desc("v")]).top(1).to(out()));
+    let expected: Vec<String> = (0..5000).map(|n| format!("x,{n}")).collect();
+    let rows: Vec<_> = expected.iter().map(|row| (None, Some(row.as_bytes()), 1)).collect();
+    run.driver.pipe_batch("a", 0, &rows).unwrap();
+    assert!(run.output() == expected);
+}
+
+#[test]
 fn the_first_row_per_key_is_a_table_if_the_statement_asks_for_one() {
     let builder = Builder::new();
     builder.sql("CREATE STREAM a (g string, v int)").unwrap();

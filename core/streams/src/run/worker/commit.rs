@@ -2,6 +2,7 @@
 
 use super::{Worker, WorkerState};
 use crate::engine::{Checkpoint, TaskId};
+use crate::run::change_batch::ChangeBatch;
 use crate::run::commit_log::{CommitRecord, HISTORY_LOST};
 use crate::run::fragments::entry_key;
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION};
@@ -69,7 +70,8 @@ impl Worker {
             self.commit_and_snapshot(r)?;
         } else if is_full
             || r.dirty && since >= self.config.commit_interval_ms
-            || since >= EXCHANGE_COMMIT_MS && r.engine.has_pending_markers()
+            || (since >= EXCHANGE_COMMIT_MS || r.engine.has_full_sender())
+                && r.engine.has_pending_markers()
         {
             self.log_dropped_records(r, false);
             self.start_commit(r)?;
@@ -207,23 +209,26 @@ impl Worker {
         while let Some(b) = r.engine.next_output() {
             r.writer.write(&b)?;
         }
-        let mut failed = None;
-        let (options, writer) = (&self.options, &mut r.writer);
-        let (mut store, mut topic, mut task) = (String::new(), String::new(), None);
-        r.engine.drain(&mut |id, spec, key, value| {
-            if store != spec.name || task != Some(id) {
-                (store, topic, task) =
-                    (spec.name.clone(), options.changelog_topic(&spec.name), Some(id));
+        let (options, writer, mut written) = (&self.options, &mut r.writer, Ok(()));
+        let (mut store, mut task, mut batch) = (String::new(), None, ChangeBatch::default());
+        let mut write = |id: TaskId, name: &str, key: &[u8], value: Option<&[u8]>| {
+            if store != name || task != Some(id) {
+                batch.flush(writer)?;
+                (store, task) = (name.to_owned(), Some(id));
+                batch = ChangeBatch::new(options.changelog_topic(name), id.partition);
                 // The first change is written twice: see `Connection::is_prefix_intact`.
-                if failed.is_none() && !writer.is_transactional() {
-                    failed = writer.write_change(&topic, id.partition, key, value).err();
+                if !writer.is_transactional() {
+                    batch.write(writer, key, value)?;
                 }
             }
-            if failed.is_none() {
-                failed = writer.write_change(&topic, id.partition, key, value).err();
+            batch.write(writer, key, value)
+        };
+        r.engine.drain(&mut |id, spec, key, value| {
+            if written.is_ok() {
+                written = write(id, &spec.name, key, value);
             }
         });
-        failed.map_or_else(|| r.engine.check_state(), Err)
+        written.and_then(|()| batch.flush(&mut r.writer)).and_then(|()| r.engine.check_state())
     }
 
     /// The input positions and changelog end offsets, with their metadata.

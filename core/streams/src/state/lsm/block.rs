@@ -1,11 +1,24 @@
 //! A block of sorted entries: their keys and payloads, the offset of each key and payload, and the
 //! offset of that table. Offsets are little-endian u32.
 
+use std::cmp::Ordering;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 pub const BLOCK_BYTES: usize = 4096;
+
+/// The order of `[u8]`. Most keys differ in their first words, which saves a call of `memcmp`.
+#[inline]
+pub fn compare(mut a: &[u8], mut b: &[u8]) -> Ordering {
+    while let Some(((x, a_rest), (y, b_rest))) = a.split_first_chunk().zip(b.split_first_chunk()) {
+        if x != y {
+            return u64::from_be_bytes(*x).cmp(&u64::from_be_bytes(*y));
+        }
+        (a, b) = (a_rest, b_rest);
+    }
+    a.iter().cmp(b)
+}
 
 /// What a key maps to. It is encoded as a tag and its fields.
 pub enum Payload<'a> {
@@ -22,6 +35,7 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
+    #[inline]
     pub fn push(&mut self, key: &[u8], payload: Payload<'_>) {
         self.mark();
         self.bytes.extend_from_slice(key);
@@ -59,7 +73,7 @@ impl BlockBuilder {
 }
 
 pub struct Block {
-    pub bytes: Box<[u8]>,
+    pub bytes: Vec<u8>,
     /// The number of entries.
     pub len: usize,
     table: usize,
@@ -69,13 +83,15 @@ impl Block {
     /// The bytes must have passed their checksum.
     pub fn new(bytes: Vec<u8>) -> Block {
         let table = u32::from_le_bytes(*bytes.last_chunk().expect("a block has a table")) as usize;
-        Block { len: (bytes.len() - table) / 8, table, bytes: bytes.into() }
+        Block { len: (bytes.len() - table) / 8, table, bytes }
     }
 
+    #[inline]
     pub fn key(&self, entry: usize) -> &[u8] {
         self.field(2 * entry)
     }
 
+    #[inline]
     pub fn payload(&self, entry: usize) -> Payload<'_> {
         let position = |b: &[u8]| u64::from_le_bytes([b[0], b[1], b[2], b[3], b[4], b[5], 0, 0]);
         match self.field(2 * entry + 1) {
@@ -96,14 +112,16 @@ impl Block {
         let (mut low, mut high) = (0, self.len);
         while high - low > 1 {
             let middle = low + (high - low) / 2;
-            *(if self.key(middle) <= key { &mut low } else { &mut high }) = middle;
+            *(if compare(self.key(middle), key).is_le() { &mut low } else { &mut high }) = middle;
         }
         low
     }
 
+    #[inline]
     fn field(&self, index: usize) -> &[u8] {
-        let b = &self.bytes[self.table + 4 * index..];
-        let bounds = u64::from_le_bytes([b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]]);
+        let bounds =
+            self.bytes[self.table + 4 * index..].first_chunk().expect("it has two offsets");
+        let bounds = u64::from_le_bytes(*bounds);
         &self.bytes[bounds as u32 as usize..(bounds >> 32) as usize]
     }
 }

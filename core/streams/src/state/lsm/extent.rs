@@ -16,6 +16,7 @@ use wellhead_record::crc32c;
 use wellhead_sys::ext::{FileExt, OpenOptionsExt};
 
 const EXTENT_BYTES: u64 = 32 << 10;
+const BUFFER_BYTES: usize = 16 << 10;
 const CHECKSUM_BYTES: usize = 4;
 
 #[cfg(test)]
@@ -91,12 +92,15 @@ pub(crate) struct ExtentChain {
     /// How many extents were freed at the front.
     released: u64,
     end: u64,
+    /// The bytes before `end` that `buffer` has not written yet.
+    buffered: Vec<u8>,
 }
 
 impl ExtentChain {
     pub fn new(file: &Arc<ExtentFile>) -> ExtentChain {
         let id = file.last_chain.fetch_add(1, Relaxed);
-        ExtentChain { file: file.clone(), id, extents: VecDeque::new(), released: 0, end: 0 }
+        let (extents, released, end, buffered) = Default::default();
+        ExtentChain { file: file.clone(), id, extents, released, end, buffered }
     }
 
     pub fn end(&self) -> u64 {
@@ -105,12 +109,32 @@ impl ExtentChain {
 
     /// Returns the frame's position.
     pub fn append(&mut self, payload: &[u8]) -> io::Result<Range<u64>> {
+        let frame = self.buffer(payload)?;
+        self.flush().map(|()| frame)
+    }
+
+    /// Like `append`, but the frame can be read only after a `flush`.
+    pub(super) fn buffer(&mut self, payload: &[u8]) -> io::Result<Range<u64>> {
         let (start, checksum) = (self.end, self.checksum(self.end, payload));
-        // One system call for a small frame, and no copy of a large one.
-        let (head, tail) = payload.split_at(payload.len().saturating_sub(8192));
-        self.write(head)?;
-        self.write(&[tail, &checksum].concat())?;
+        // No copy of a large frame.
+        let (head, tail) = payload.split_at(payload.len().saturating_sub(BUFFER_BYTES / 2));
+        if !head.is_empty() || self.buffered.len() + tail.len() + CHECKSUM_BYTES > BUFFER_BYTES {
+            self.flush()?;
+            self.write(self.end, head)?;
+        }
+        if !self.buffered.is_empty() {
+            self.buffered.reserve_exact(BUFFER_BYTES - self.buffered.len());
+        }
+        self.buffered.reserve_exact(tail.len() + CHECKSUM_BYTES);
+        self.buffered.extend_from_slice(tail);
+        self.buffered.extend_from_slice(&checksum);
+        self.end += (payload.len() + CHECKSUM_BYTES) as u64;
         Ok(start..self.end)
+    }
+
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        let bytes = std::mem::take(&mut self.buffered);
+        self.write(self.end - bytes.len() as u64, &bytes)
     }
 
     /// Damage is reported as `InvalidData`.
@@ -150,7 +174,7 @@ impl ExtentChain {
         (crc32c(payload) ^ crc32c(place.as_flattened())).to_be_bytes()
     }
 
-    fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    fn write(&mut self, mut position: u64, mut bytes: &[u8]) -> io::Result<()> {
         #[cfg(test)]
         if Fault::DiskFull.strikes() {
             return Err(ErrorKind::StorageFull.into());
@@ -158,15 +182,15 @@ impl ExtentChain {
         #[cfg(test)]
         IO_BYTES.with(|[_, written]| written.set(written.get() + bytes.len()));
         while !bytes.is_empty() {
-            if self.end.is_multiple_of(EXTENT_BYTES) {
+            if position.is_multiple_of(EXTENT_BYTES) {
                 self.extents.push_back(self.file.allocate()?);
             }
-            let (offset, len) = self.locate(self.end, bytes.len());
+            let (offset, len) = self.locate(position, bytes.len());
             let part = &bytes[..len];
             #[cfg(test)]
             let part = if Fault::LostWrites.strikes() { &[] } else { part };
             self.file.file.write_all_at(part, offset)?;
-            (bytes, self.end) = (&bytes[len..], self.end + len as u64);
+            (bytes, position) = (&bytes[len..], position + len as u64);
         }
         Ok(())
     }

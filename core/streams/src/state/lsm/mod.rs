@@ -17,6 +17,7 @@ mod run;
 mod tests;
 mod tree;
 
+pub(crate) use block::compare;
 pub(crate) use extent::ExtentChain;
 pub use extent::ExtentFile;
 #[cfg(test)]

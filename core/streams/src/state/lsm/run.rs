@@ -85,7 +85,7 @@ impl RunWriter {
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         let payload = match value {
             None => Payload::Tombstone,
-            Some(large) if large.len() > BLOCK_BYTES => Payload::Frame(self.chain.append(large)?),
+            Some(large) if large.len() > BLOCK_BYTES => Payload::Frame(self.chain.buffer(large)?),
             Some(small) => Payload::Inline(small),
         };
         self.keys += 1;
@@ -126,7 +126,7 @@ impl RunWriter {
     fn close(&mut self, level: usize) -> io::Result<Block> {
         let open = &mut self.levels[level];
         let (block, separator) = (open.entries.finish(), std::mem::take(&mut open.separator));
-        let frame = self.chain.append(&block.bytes)?;
+        let frame = self.chain.buffer(&block.bytes)?;
         self.push_at(level + 1, &separator, Payload::Frame(frame)).map(|()| block)
     }
 }
@@ -152,6 +152,7 @@ impl RunCursor {
         Ok(RunCursor { run: run.clone(), parents, entry: block.floor(key), block })
     }
 
+    #[inline]
     pub fn key(&self) -> &[u8] {
         self.block.key(self.entry)
     }

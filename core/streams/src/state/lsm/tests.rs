@@ -39,8 +39,10 @@ fn first(snapshot: &LsmSnapshot, from: &[u8], count: usize) -> Changes {
 #[test]
 fn reads_equal_those_of_a_map() {
     // Long common prefixes make the index deep.
-    for prefix_bytes in [0, 1500] {
-        let ((file, mut tree), mut model, mut rng) = (create(), Changes::new(), Rng::seeded(1));
+    for (prefix_bytes, mut tree) in
+        [(0, LsmTree::default()), (1500, LsmTree::default()), (0, LsmTree::write_optimized())]
+    {
+        let ((file, _), mut model, mut rng) = (create(), Changes::new(), Rng::seeded(1));
         let key = |n: u64| format!("{}{n}", "k".repeat(prefix_bytes)).into_bytes();
         for round in 0..150 {
             let (mut changes, start) = (Changes::new(), rng.below(400));
@@ -115,7 +117,8 @@ fn a_failed_write_loses_no_earlier_entry() {
     let ((file, mut tree), mut model) = (create(), Changes::new());
     for key in 0..40 {
         FAULT.set(Some(Fault::DiskFull));
-        FAULT_DELAY.set(usize::from(key % 8));
+        // The write of the run fails, that of its merge, or none.
+        FAULT_DELAY.set(usize::from(key % 4));
         match tree.write(&file, &mut [(&[key][..], Some(&[key][..]))].into_iter()) {
             Ok(()) => drop(model.insert(vec![key], Some(vec![key]))),
             Err(e) => assert_eq!(e.kind(), std::io::ErrorKind::StorageFull),

@@ -3,7 +3,7 @@
 //!
 //! Each write advances the merges by a multiple of its own size, which bounds its duration.
 
-use super::block::BLOCK_BYTES;
+use super::block::{BLOCK_BYTES, compare};
 use super::extent::ExtentFile;
 use super::filter::KeyHash;
 use super::gaps::Gaps;
@@ -25,6 +25,8 @@ pub struct LsmTree {
     /// The oldest first.
     tiers: Vec<Tier>,
     snapshot: Arc<LsmSnapshot>,
+    /// How many runs of similar size a new one leaves unmerged.
+    spare_runs: usize,
 }
 
 enum Tier {
@@ -40,6 +42,12 @@ struct Merge {
 }
 
 impl LsmTree {
+    /// It merges four runs at a time. That halves the copies, and a read visits half as many runs
+    /// again.
+    pub fn write_optimized() -> LsmTree {
+        LsmTree { spare_runs: 2, ..LsmTree::default() }
+    }
+
     /// Applies changes whose keys ascend strictly.
     pub fn write(
         &mut self,
@@ -76,11 +84,18 @@ impl LsmTree {
 
     fn push(&mut self, file: &Arc<ExtentFile>, run: Arc<Run>, mut bytes: u64) -> io::Result<()> {
         let mut inputs = vec![run];
-        while let Some(Tier::Run(older)) =
-            self.tiers.pop_if(|tier| matches!(tier, Tier::Run(run) if run.bytes() <= 2 * bytes))
-        {
-            bytes += older.bytes();
-            inputs.insert(0, older);
+        loop {
+            let is_similar =
+                |tier: &&Tier| matches!(tier, Tier::Run(run) if run.bytes() <= 2 * bytes);
+            let similar = self.tiers.iter().rev().take_while(is_similar).count();
+            if similar <= self.spare_runs {
+                break;
+            }
+            for tier in self.tiers.drain(self.tiers.len() - similar..).rev() {
+                let Tier::Run(older) = tier else { unreachable!("only runs were counted") };
+                bytes += older.bytes();
+                inputs.insert(0, older);
+            }
         }
         self.tiers.push(if inputs.len() == 1 {
             Tier::Run(inputs.remove(0))
@@ -201,7 +216,7 @@ impl MergeCursor {
     }
 
     fn advance(&mut self) -> io::Result<()> {
-        while matches!(&self.0[..], [(a, _), (b, _), ..] if a.key() == b.key()) {
+        while matches!(&self.0[..], [(a, _), (b, _), ..] if compare(a.key(), b.key()).is_eq()) {
             self.advance_one(1)?;
         }
         self.advance_one(0)
@@ -219,7 +234,7 @@ impl MergeCursor {
     /// Moves a cursor back to its place.
     fn sift(&mut self, mut at: usize) {
         while let [a, b, ..] = &mut self.0[at..]
-            && a.0.key().cmp(b.0.key()).then(a.1.cmp(&b.1)).is_gt()
+            && compare(a.0.key(), b.0.key()).then(a.1.cmp(&b.1)).is_gt()
         {
             std::mem::swap(a, b);
             at += 1;

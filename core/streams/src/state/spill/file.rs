@@ -6,7 +6,7 @@
 use super::disk::DiskBudget;
 use super::{Change, MemoryBudget, OnEntry};
 use crate::advice;
-use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree};
+use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree, compare};
 use crate::state::rows::{self, Rows};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
@@ -130,7 +130,7 @@ impl SpillFile {
         let mut changes = Vec::with_capacity(blocks.iter().map(Rows::len).sum());
         changes.extend(blocks.iter().flat_map(Rows::iter).map(decode));
         // The sort is stable, so the last change of a key wins.
-        changes.sort_by_key(|(key, _)| *key);
+        changes.sort_by(|a, b| compare(a.0, b.0));
         let mut latest = changes.chunk_by(|a, b| a.0 == b.0).map(|same| same[same.len() - 1]);
         let extents = self.extents(state)?;
         state.trees.entry(id).or_default().write(&extents, &mut latest)
