@@ -18,7 +18,8 @@ use wellhead_record::partitioner::Partitioner;
 /// The defaults of librdkafka, of Java and of Sarama.
 const KNOWN_PARTITIONERS: [Partitioner; 3] =
     [Partitioner::ConsistentRandom, Partitioner::Murmur2Random, Partitioner::Fnv1aRandom];
-/// How many keys of each batch of a stream are checked. Of a table, all are.
+/// How many keys throughout each batch of a stream are checked, and how many at its end, where a
+/// change of its producer begins. Of a table, all are.
 const CHECKED_KEYS: usize = 32;
 /// Fewer keys could fit an earlier partition count by chance.
 const GROWTH_KEYS_MIN: usize = 16;
@@ -137,14 +138,16 @@ impl KeyReader {
         self.checks_empty && set.keys().any(|key| is_blank(key) && self.is_checked(key))
     }
 
-    /// Calls `each` with every `step`th record whose partition matters, and its re-encoded key.
+    /// Calls `each` with every `step`th record and the last ones, if their partition matters, and
+    /// with their re-encoded keys.
     pub fn read(
         &mut self,
         set: &RecordSet,
         step: usize,
         mut each: impl FnMut(KeyAtOffset<'_>, &[u8]),
     ) -> Result<()> {
-        let records = (0..set.len()).step_by(step).filter_map(|i| set.get(i));
+        let tail = set.len().saturating_sub(CHECKED_KEYS);
+        let records = (0..tail).step_by(step).chain(tail..set.len()).filter_map(|i| set.get(i));
         let mut records: Vec<KeyAtOffset<'_>> =
             records.filter(|r| self.is_checked(r.key)).map(|r| (r.offset, r.key)).collect();
         let Some((decoder, encoder)) = &mut self.codec else {

@@ -138,6 +138,8 @@ pub trait Cluster {
     /// The high watermarks, with a short timeout. A partition with an open transaction is neither
     /// caught up nor idle: its rows would be late once they are committed.
     fn probe(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>>;
+    /// The partition counts of the topics, with a very short timeout.
+    fn partition_counts(&self, topics: &[&str]) -> Result<Vec<(String, i32)>>;
     /// Succeeds if the group does not exist, and fails while it has members.
     fn delete_group(&self, group: &str) -> Result<()>;
     /// Returns offsets in request order. `committed` selects the `read_committed` isolation level.
@@ -536,6 +538,10 @@ impl Cluster for KafkaCluster {
         let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
         let found = self.admin.list_offsets(&specs, false, PROBE_TIMEOUT)?;
         found.into_iter().map(|(_, end)| Ok(end?.offset)).collect()
+    }
+    fn partition_counts(&self, topics: &[&str]) -> Result<Vec<(String, i32)>> {
+        let found = self.admin.describe_topics(topics, PROBE_TIMEOUT / 4)?;
+        Ok(found.iter().map(|t| (t.name.to_string(), t.partitions.len() as i32)).collect())
     }
     fn delete_group(&self, group: &str) -> Result<()> {
         let group = group.to_owned();

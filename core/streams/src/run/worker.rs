@@ -6,6 +6,7 @@ mod commit;
 mod dead_letters;
 mod exactly_once;
 mod global_tables;
+mod growth;
 mod idle_member;
 mod inputs;
 mod key_versions;

@@ -74,6 +74,7 @@ pub enum Bug {
     SnapshotsNeverAge,
     SinksAreNotRepaired,
     OutagesAreFatal,
+    GrowthIsUnnoticed,
 }
 
 thread_local!(static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) });

@@ -4,7 +4,8 @@
 use super::cluster::{Faults, World};
 use super::log::SimRecord;
 use super::{
-    ALL, Guarantee, NONE, PARTITIONS, SCENARIO, Scenario, SimApplication, UPSTREAM, each_seed,
+    ALL, Bug, Guarantee, NONE, PARTITIONS, PLANTED, SCENARIO, Scenario, SimApplication, UPSTREAM,
+    each_seed,
 };
 use crate::build::Builder;
 use crate::engine::partition_of;
@@ -293,6 +294,37 @@ fn totals_survive_edits_whenever_processes_die() {
         }
         assert_eq!(program.finish(), counts_by(&input, group_of));
     });
+}
+
+/// The group does not rebalance by itself here, as it would only after seconds.
+#[test]
+fn no_row_of_a_new_partition_is_late_or_misplaced() {
+    let counted = |seed: u64| {
+        let by = ["k", "g"][seed as usize % 2];
+        let select = format!("SELECT {by}, count(*) AS n FROM a GROUP BY {by}, TUMBLE('1s')");
+        let sql = format!("{STREAMS} CREATE STREAM out AS {select} EMIT FINAL");
+        let program = program(seed, &sql, [1, 3][seed as usize / 2 % 2], NONE);
+        let row = |n: i64, partitions| {
+            let key = format!("k{}", n % 20);
+            let partition = partition_of(Murmur2, key.as_bytes(), partitions);
+            (TopicPartition::new("in", partition), record(&key, n as u64 % 7, 1, n * 100))
+        };
+        program.churn();
+        program.append(&(0..100).map(|n| row(n, PARTITIONS)).collect());
+        program.settle();
+        program.world.add_topic("in", 2 * PARTITIONS - 1);
+        program.append(&(100..200).chain([9000]).map(|n| row(n, 2 * PARTITIONS - 1)).collect());
+        program.settle();
+        program.world.clock.advance(10_000);
+        program.settle();
+        let values = program.committed("out").into_iter().filter_map(|record| record.value);
+        let counts = values.map(|value| total(&[String::from_utf8(value).unwrap()].into()));
+        counts.sum::<i64>()
+    };
+    each_seed(8, |seed| assert_eq!(counted(seed), 200));
+    PLANTED.set(Some(Bug::GrowthIsUnnoticed));
+    assert!(counted(1) < 200);
+    PLANTED.set(None);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Feeds records to the engine and monitors their partitions: gaps, key placement, end offsets and
 //! idleness.
 
+use super::growth::GrowthCheck;
 use super::source_tables::TableProgress;
 use super::{Worker, WorkerState};
 use crate::dropped::{DropReason, Example};
@@ -45,6 +46,7 @@ pub struct InputState {
     pub tables: BTreeMap<TopicPartition, TableProgress>,
     /// Partitions that are paused, since too many of their rows wait for others.
     pub paused: BTreeSet<TopicPartition>,
+    pub growth: GrowthCheck,
 }
 
 /// When each of these last happened, on the monotonic clock.
@@ -77,7 +79,8 @@ impl InputTimes {
 
 impl Worker {
     /// Restarts before records of a recreated topic are processed and committed under the old id.
-    /// The consumer starts such a topic again, which shows unless it was at the beginning.
+    /// The consumer starts such a topic again, which shows unless it was at the beginning. It also
+    /// restarts if a source has more partitions.
     pub(super) fn verify_topics(
         &self,
         r: &mut WorkerState,
@@ -114,9 +117,8 @@ impl Worker {
             in_doubt = !inputs.is_empty() && self.cluster.probe(&inputs).is_ok();
             r.times.verified_ms = now;
         }
-        if in_doubt {
-            r.needs_restart |= self.topics_changed(r)?;
-        }
+        r.needs_restart |=
+            if in_doubt { self.topics_changed(r)? } else { self.sources_have_grown(r, events) };
         Ok(())
     }
 
