@@ -233,6 +233,9 @@ impl Coordinator {
             (state.unwrap_or(1), status.error.is_some())
         };
         let (mut placed, wanted) = (1, object.instances().wanted);
+        if let Some(node) = self.catalog.node_of(object.id).filter(|_| wanted > 1) {
+            status.error = status.error.take().map(|e| format!("on node {node}: {e}"));
+        }
         for (_, node) in self.catalog.active_siblings(object) {
             let starting = Status { state: QueryState::Starting, ..Status::default() };
             let reported =
@@ -248,7 +251,8 @@ impl Coordinator {
             placed += 1;
         }
         if placed < wanted && self.is_ready(object) {
-            let why = "no other node that runs queries has room for its budget";
+            let why =
+                "each needs its own node that is up, runs queries and has room for its budget";
             warn(status, &format!("it runs {placed} of {wanted} instances, because {why}"));
         }
     }

@@ -53,7 +53,8 @@ pub fn check(node: &Node, client: &PrincipalAdmin, query: &Object) -> Result<()>
     }
     Err(Error::invalid_arg(format!(
         "{name} cannot use {wanted} instances, because its sources have at most {partitions} \
-         partition(s): lower the option instances, or add partitions with `wellhead topic alter`"
+         partition(s): lower the option instances, or add partitions with `wellhead topic alter` \
+         before the query is created. Existing state keeps its number of partitions"
     )))
 }
 

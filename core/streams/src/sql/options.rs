@@ -345,6 +345,10 @@ impl<'a> OptionReader<'a> {
     pub fn finish(self) -> Result<()> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
             None => Ok(()),
+            Some((n, _)) if n == "instances" => Err(Error::invalid_arg(
+                "there is no option instances here: only a stored query has it \
+                 (`wellhead sql --server`)",
+            )),
             Some((n, _)) => {
                 let known: Vec<&str> = self
                     .known
