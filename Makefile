@@ -411,7 +411,8 @@ bench-tiered: checkout test-packages-python ## tiered storage against MinIO [ARG
 
 bench-programs: build
 	@$(STEP) "benchmark programs" cargo build --locked --quiet --release $(PACKAGES) \
-		-p wellhead-bench-programs --example measure --example large_cluster
+		-p wellhead-bench-programs --example measure --example large_cluster \
+		-p wellhead-tpch --bin wellhead-tpch
 
 # `bench/compare --help` lists the parts for ONLY, and the FIGURES.
 compare: export WELLHEAD_BIN := $(BIN)/wellhead

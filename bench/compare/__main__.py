@@ -28,6 +28,8 @@ import replication
 import secure
 import sql
 import streams
+import synced_writers
+import tpch
 import transactions
 from settings import OPTIONS, ROUNDS
 
@@ -37,7 +39,8 @@ Figure = Callable[..., None]
 OPTIONAL = {"partitions", "transaction_intervals", "transaction_failover", "rebalances"}
 OPTIONAL |= {"growth", "large_cluster"}
 # These figures take a list of their cases.
-CASES = {"stream_rates": streams.WORKLOADS, "nexmark": nexmark.QUERIES, "growth": growth.FEATURES}
+CASES = {"stream_rates": streams.WORKLOADS, "nexmark": nexmark.QUERIES, "tpch": tpch.QUERIES}
+CASES |= {"growth": growth.FEATURES}
 
 
 def by_name(*figures: Figure) -> dict[str, Figure]:
@@ -51,7 +54,8 @@ def of_module(measure: Figure, *names: str) -> dict[str, Figure]:
 PARTS: dict[str, dict[str, Figure]] = {
     "broker": broker.FIGURES,
     "secure": secure.FIGURES,
-    "cluster": by_name(replication.replicated, replication.failover, cluster.many),
+    "cluster": by_name(replication.replicated, replication.failover, cluster.many)
+    | by_name(synced_writers.synced_writers),
     "transactions": by_name(
         transactions.transaction_rate,
         transactions.transaction_intervals,
@@ -61,7 +65,7 @@ PARTS: dict[str, dict[str, Figure]] = {
     "event-store": by_name(event_store.conditional_appends, event_store.key_reads),
     "clients": of_module(clients.measure, *clients.FIGURES),
     "package": of_module(package.measure, "import"),
-    "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark)
+    "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark, tpch.tpch)
     | by_name(engines.restore, engines.stream_latency)
     | of_module(streams.measure, "processes", "exactly-once"),
     "sql": {"sql": partial(sql.measure, names=[])},

@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import statistics
 import subprocess
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -21,6 +22,11 @@ from settings import OPTIONS, scaled
 Engine = Callable[[Query, str, str], float]
 
 FLINK = "flink"
+FLINK_KAFKA = """'properties.bootstrap.servers' = '{address}',
+    'properties.receive.buffer.bytes' = '-1', 'properties.send.buffer.bytes' = '-1'"""
+FLINK_SOURCE = """'scan.bounded.mode' = 'latest-offset',
+    'properties.max.poll.records' = '10000', 'properties.fetch.max.wait.ms' = '10'"""
+FLINK_SINK = "'properties.batch.size' = '262144', 'properties.linger.ms' = '20'"
 EVENTS = {"all": 1_000_000, "no-bids": 8_000_000, "empty": 0}
 TOO_SHORT = "too short to measure"
 WATERMARK = "WATERMARK FOR ts AS ts - INTERVAL '4' SECOND"
@@ -57,13 +63,11 @@ def run_wellhead(address: str, query: Query, prefix: str, output: str) -> float:
 def run_flink(
     request: Callable[[str], float], address: str, query: Query, prefix: str, output: str
 ) -> float:
-    kafka = f"""'properties.bootstrap.servers' = '{address}', 'value.format' = 'json',
-        'properties.receive.buffer.bytes' = '-1', 'properties.send.buffer.bytes' = '-1'"""
+    kafka = FLINK_KAFKA.format(address=address) + ", 'value.format' = 'json'"
     script = [
         f"""CREATE TABLE {name} ({columns}, ms BIGINT, extra STRING, ts AS TO_TIMESTAMP_LTZ(ms, 3),
         {WATERMARK}) WITH ('connector' = 'kafka', 'topic' = '{prefix}-{name}', {kafka},
-        'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset',
-        'properties.max.poll.records' = '10000', 'properties.fetch.max.wait.ms' = '10')"""
+        'scan.startup.mode' = 'earliest-offset', {FLINK_SOURCE})"""
         for name, columns in COLUMNS.items()
     ]
     key, connector = "", "'kafka'"
@@ -73,8 +77,7 @@ def run_flink(
         script = [create.replace("BIGINT", "BIGINT NOT NULL") for create in script]
     script += [
         f"""CREATE TABLE {output} {key} WITH ('connector' = {connector}, 'topic' = '{output}',
-        {kafka}, 'properties.batch.size' = '262144', 'properties.linger.ms' = '20')
-        AS {query.sql}"""
+        {kafka}, {FLINK_SINK}) AS {query.sql}"""
     ]
     return request(" ".join(";".join(script).split()))
 
@@ -184,5 +187,8 @@ def nexmark(f: Figures, names: list[str]) -> None:
         "checkpoints. The results of the warm-up runs must be equal. Published Nexmark "
         f"figures use neither topics nor JSON, and are not comparable. {common.machine()}."
     )
+    ratios = [f.ratio(name, "rate", {"side": OURS}, {"side": FLINK}) for name in names]
+    if all(ratios):
+        rows.append(["geometric mean", "", "", "", spread([statistics.geometric_mean(ratios)])])
     head = ["query", "result rows", OURS, FLINK, "ratio"]
     section("nexmark", "Nexmark", [text, "", *table(head, rows)])

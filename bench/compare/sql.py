@@ -1,4 +1,5 @@
-"""The 20 flight queries: `wellhead sql` over topics of JSON, beside DuckDB over Parquet.
+"""The 20 flight queries: `wellhead sql` over topics of JSON, beside DuckDB over Parquet and
+over the same JSON lines.
 
 Each run is a new process. The figure is CPU time without start-up, and Wellhead's includes the
 broker's. WELLHEAD_COMPARE_SQL_COPIES=10 repeats the flights ten times."""
@@ -15,7 +16,7 @@ from common import BUILD, REPO, Wellhead, machine, run, section, spread, table, 
 
 COPIES = int(os.environ.get("WELLHEAD_COMPARE_SQL_COPIES", "1"))
 STARTUP = "SELECT 1 AS n"
-SIDES = ("wellhead", "wellhead, cached", "duckdb")
+SIDES = ("wellhead", "wellhead, cached", "duckdb, Parquet", "duckdb, JSON")
 FILES = ("flights", "weather", "planes", "airlines")
 QUERIES = {
     "count": "SELECT count(*) AS n FROM flights",
@@ -51,11 +52,15 @@ QUERIES = {
 # Python's start-up varies by more than a query takes, so the process subtracts its own.
 DUCKDB = """
 import duckdb, json, sys, time
-folder, startup, query = sys.argv[1:]
+folder, form, startup, query = sys.argv[1:]
 c = duckdb.connect()
 c.sql("SET enable_progress_bar = false")
 for t in %r:
-    c.sql(f"CREATE VIEW {t} AS SELECT * FROM '{folder}/{t}.parquet'")
+    source = f"'{folder}/{t}.parquet'"
+    if form == "JSON":  # with declared columns, so that it samples nothing
+        columns = {name: kind for name, kind, *_ in c.sql(f"DESCRIBE FROM {source}").fetchall()}
+        source = f"read_ndjson('{folder}/{t}.json', columns = {columns})"
+    c.sql(f"CREATE VIEW {t} AS SELECT * FROM {source}")
 c.execute(startup).fetchall()
 started = time.process_time()
 result = c.execute(query).fetchall()
@@ -110,8 +115,9 @@ def measure_query(f, broker, data, declarations, name):
     run_wellhead(broker, declarations + query, "on")
     runs = [run_wellhead(broker, declarations + query, mode) for mode in ("off", "on")]
     startup = statistics.median(run_wellhead(broker, declarations + STARTUP)[1] for _ in range(3))
-    *want, times = rows(run([sys.executable, "-c", DUCKDB, data, STARTUP, query]))
-    f.note(f"sql: {name}", "duckdb", **times)
+    for form in ("JSON", "Parquet"):
+        *want, times = rows(run([sys.executable, "-c", DUCKDB, data, form, STARTUP, query]))
+        f.note(f"sql: {name}", f"duckdb, {form}", **times)
     for side, (result, cpu) in zip(SIDES, runs):
         f.note(f"sql: {name}", side, cpu_ms=(cpu - startup) * 1000, startup_ms=startup * 1000)
         if not want or not same(result, want):
@@ -139,18 +145,20 @@ def report(f, names):
         return [f.values(f"sql: {name}", value, side=side) for name in names]
 
     totals = [[sum(one_round) for one_round in zip(*values(side))] for side in SIDES]
-    ratio = statistics.median(totals[1]) / statistics.median(totals[2])
+    uncached, cached, parquet, lines = map(statistics.median, totals)
     body = [[name, *map(spread, runs)] for name, *runs in zip(names, *map(values, SIDES))]
     body.append(["all", *map(spread, totals)])
     startups = [[ms for runs in values(side, "startup_ms") for ms in runs] for side in SIDES]
     body.append(["start-up (subtracted)", *map(spread, startups)])
     text = (
         f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
-        "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet. Each run is a new process. "
+        "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet or the same JSON lines. "
+        "Each run is a new process. "
         "The [scan cache](reference/sql.md#the-scan-cache) is off by default; a cached query "
         "is repeated with it on. Figures are CPU milliseconds, including the broker's, without "
         "start-up: declaring the tables and running SELECT 1, and for DuckDB loading Python. "
         f"Medians of {f.rounds} alternating runs, with the range in brackets. The cached queries "
-        f"take {ratio:.2f} times DuckDB's CPU. {machine()}."
+        f"take {cached / parquet:.2f} times DuckDB's CPU over Parquet, and the uncached ones "
+        f"{uncached / lines:.2f} times its CPU over JSON. {machine()}."
     )
     section("sql", "One-off queries", [text, "", *table(["query", *SIDES], body)])

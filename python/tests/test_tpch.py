@@ -17,6 +17,7 @@ from typing import Any
 import duckdb
 import pyarrow
 import pytest
+from tpch_schema import LIMITS, TABLES, columns, declaration
 
 import wellhead
 
@@ -24,20 +25,6 @@ GENERATOR = Path(os.environ.get("WELLHEAD_BIN", "wellhead")).with_name("wellhead
 pytestmark = pytest.mark.skipif(not GENERATOR.exists(), reason="tests/tpch is not built")
 SCALE = os.environ.get("WELLHEAD_TPCH_SCALE", "0.0004")
 
-TYPES = {"*": "bigint", "#": "bigint", "$": "decimal(15,2)", "@": "date"}
-#: The prefix and the columns of each table. `*` marks the key, and unmarked columns are text.
-TABLES = {
-    "region": "r *regionkey name comment",
-    "nation": "n *nationkey name #regionkey comment",
-    "part": "p *partkey name mfgr brand type #size container $retailprice comment",
-    "supplier": "s *suppkey name address #nationkey phone $acctbal comment",
-    "partsupp": "ps *partkey *suppkey #availqty $supplycost comment",
-    "customer": "c *custkey name address #nationkey phone $acctbal mktsegment comment",
-    "orders": """o *orderkey #custkey orderstatus $totalprice @orderdate orderpriority clerk
-        #shippriority comment""",
-    "lineitem": """l *orderkey #partkey #suppkey *linenumber $quantity $extendedprice $discount $tax
-        returnflag linestatus @shipdate @commitdate @receiptdate shipinstruct shipmode comment""",
-}
 SALES = """lineitem JOIN part ON p_partkey = l_partkey JOIN supplier ON s_suppkey = l_suppkey
     JOIN orders ON o_orderkey = l_orderkey JOIN customer ON c_custkey = o_custkey
     JOIN nation s ON s.n_nationkey = s_nationkey JOIN nation c ON c.n_nationkey = c_nationkey
@@ -69,23 +56,10 @@ PARAMETERS = {
     21: "s.n_name FROM sales",
     22: "13, 31, 23, 29, 30, 18, 17",
 }
-#: The specification states these limits beside the texts.
-LIMITS = {2: 100, 3: 10, 10: 20, 18: 100, 21: 100}
 
 Row = dict[str, str]
 #: The rows of each table, by record key.
 Snapshot = dict[str, dict[str, Row]]
-
-
-def columns(table: str, mark: str = "") -> dict[str, str]:
-    prefix, *names = TABLES[table].split()
-    marked = [name for name in names if name.startswith(mark)]
-    return {f"{prefix}_{name.lstrip('*#$@')}": TYPES.get(name[0], "varchar") for name in marked}
-
-
-def declaration(table: str) -> str:
-    listed = ", ".join(map(" ".join, columns(table).items()))
-    return f"CREATE TABLE {table} ({listed}, PRIMARY KEY ({', '.join(columns(table, '*'))}))"
 
 
 def snapshots(folder: Path) -> list[Snapshot]:
