@@ -268,11 +268,13 @@ pub fn encode(types: &[Type], columns: &[ArrayRef], len: usize, layout: Layout, 
     }
 
     let cols: Vec<_> = cols.iter().map(|column| (column.integers(), column)).collect();
-    let row_bytes = |(_, column): &(_, &TypedColumn<'_>)| match column {
-        TypedColumn::Text(a) => 3 * len + (a.value_offsets()[len] - a.value_offsets()[0]) as usize,
+    // Too low an estimate would double the buffer for its last bytes.
+    let column_bytes = |(_, column): &(_, &TypedColumn<'_>)| match column {
+        TypedColumn::Text(a) => 6 * len + (a.value_offsets()[len] - a.value_offsets()[0]) as usize,
+        TypedColumn::Decimal(_) => 17 * len,
         _ => 9 * len,
     };
-    rows.bytes.reserve(cols.iter().map(row_bytes).sum());
+    rows.bytes.reserve(cols.iter().map(column_bytes).sum::<usize>() + 16);
     for row in 0..len {
         for (integers, column) in &cols {
             match integers {

@@ -296,7 +296,7 @@ fn totals_survive_edits_whenever_processes_die() {
     });
 }
 
-/// The group does not rebalance by itself here, as it would only after seconds.
+/// The group rebalances only a second after the topic has grown.
 #[test]
 fn no_row_of_a_new_partition_is_late_or_misplaced() {
     let counted = |seed: u64| {
@@ -314,6 +314,11 @@ fn no_row_of_a_new_partition_is_late_or_misplaced() {
         program.settle();
         program.world.add_topic("in", 2 * PARTITIONS - 1);
         program.append(&(100..200).chain([9000]).map(|n| row(n, 2 * PARTITIONS - 1)).collect());
+        for _ in 0..200 {
+            program.turn();
+            program.world.clock.advance(5);
+        }
+        program.world.group.borrow_mut().rebalance();
         program.settle();
         program.world.clock.advance(10_000);
         program.settle();

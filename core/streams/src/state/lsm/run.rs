@@ -85,7 +85,7 @@ impl RunWriter {
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         let payload = match value {
             None => Payload::Tombstone,
-            Some(large) if large.len() > BLOCK_BYTES => Payload::Frame(self.chain.buffer(large)?),
+            Some(large) if large.len() > BLOCK_BYTES => Payload::Frame(self.chain.append(large)?),
             Some(small) => Payload::Inline(small),
         };
         self.keys += 1;
@@ -93,6 +93,11 @@ impl RunWriter {
             filter.insert(KeyHash::of(key));
         }
         self.push_at(0, key, payload)
+    }
+
+    /// Frees its buffer, for which the memory budget has no share between writes.
+    pub fn pause(&mut self) -> io::Result<()> {
+        self.chain.flush()
     }
 
     /// None if it has no entries.

@@ -124,6 +124,7 @@ impl Merge {
     fn advance(mut self: Box<Self>, mut bytes: u64, is_oldest: bool) -> io::Result<Option<Tier>> {
         while let Some(entry) = self.cursor.current() {
             if bytes == 0 {
+                self.output.pause()?;
                 return Ok(Some(Tier::Merging(self)));
             }
             let (key, value) = (entry.key(), entry.value()?);
