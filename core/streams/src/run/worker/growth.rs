@@ -41,6 +41,10 @@ impl Worker {
         }
         let topics: Vec<&str> = counts.keys().map(String::as_str).collect();
         let found = self.cluster.partition_counts(&topics);
+        if let Err(e) = &found {
+            let application = &self.config.application;
+            tracing::info!("{application}: cannot check its sources for new partitions: {e}");
+        }
         let backoff_ms = if found.is_ok() { 0 } else { FAILURE_BACKOFF_MS };
         *check = GrowthCheck { checked_ms: Some(now + backoff_ms), spanned_ms: 0 };
         found.iter().flatten().any(|(topic, n)| counts.get(topic).is_some_and(|known| n > known))
