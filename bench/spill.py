@@ -44,7 +44,8 @@ def memory_mb(field: str, pid: int | str = "self") -> float:
 
 
 def run_application(address: str, source: str, budget: str, state_dir: str) -> None:
-    app = ws.App(f"{source}-{budget}", address, state_dir=state_dir, state_max_bytes=budget)
+    name = f"{Path(state_dir).name}-{source}-{budget}"
+    app = ws.App(name, address, state_dir=state_dir, state_max_bytes=budget)
     app.stream(source, {"v": int}, key="k").group_by("k").agg(n=ws.count())
     rss_mb, data_mb, started = memory_mb("VmRSS"), memory_mb("RssAnon"), time.perf_counter()
     peak_data_mb, cpu_s = data_mb, time.process_time()

@@ -1,7 +1,9 @@
 """Measures Wellhead beside its rivals on this machine.
 
 Each run prints a JSON line, each figure a table, and the end lists the regression checks. A
-complete figure of at least five rounds also replaces its section of docs/benchmarks.md.
+complete figure of at least five rounds is stored under the command's commit and this machine.
+Once all figures are there, they replace docs/benchmarks.md. Without a selection, the missing
+ones are measured.
 """
 
 import argparse
@@ -23,9 +25,12 @@ import growth
 import idle
 import nexmark
 import package
+import page
+import processes
 import queries
 import replication
 import secure
+import spilling
 import sql
 import streams
 import synced_writers
@@ -67,7 +72,8 @@ PARTS: dict[str, dict[str, Figure]] = {
     "package": of_module(package.measure, "import"),
     "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark, tpch.tpch)
     | by_name(engines.restore, engines.stream_latency)
-    | of_module(streams.measure, "processes", "exactly-once"),
+    | by_name(processes.processes, spilling.spilled_state)
+    | {"exactly-once": streams.measure},
     "sql": {"sql": partial(sql.measure, names=[])},
     "queries": by_name(queries.query_failover, queries.pull_queries, idle.idle_queries),
     "growth": by_name(growth.growth, growth.large_cluster),
@@ -102,23 +108,38 @@ def main() -> None:
     args = parse_args()
     common.BUILD.mkdir(parents=True, exist_ok=True)
     common.Wellhead.binary = args.binary.absolute()
-    common.warn(common.run([args.binary.absolute(), "--version"]).strip())
+    version = common.run([args.binary.absolute(), "--version"]).strip()
+    common.warn(version)
     OPTIONS.scale, OPTIONS.has_rivals = args.scale, not args.no_rivals
-    OPTIONS.writes_docs = args.rounds >= ROUNDS and args.scale == 1
-    OPTIONS.writes_docs &= not (args.cases or args.no_rivals)
+    results = page.Results(common.BUILD / "results", version, common.machine())
+    required = [name for name in FIGURES if name not in OPTIONAL]
     selected = args.figures or [name for part in args.only for name in PARTS[part]]
+    if args.rounds >= ROUNDS and args.scale == 1 and not (args.cases or args.no_rivals):
+        OPTIONS.results = results.folder
+        selected = selected or results.missing(required)
+    else:
+        selected = selected or required
     f, failed = common.Figures(args.rounds), []
-    for name in selected or [name for name in FIGURES if name not in OPTIONAL]:
+    for name in selected:
         began = time.monotonic()
+        f.all.clear()
+        common.SECTIONS.clear()
         try:
             FIGURES[name](f, *([args.cases or list(CASES[name])] if name in CASES else []))
         except (Exception, SystemExit):  # One failure must not cost the other figures.
             traceback.print_exc()
             failed.append(name)
+        else:
+            if OPTIONS.results and common.SECTIONS:
+                results.store(name, f.all, common.SECTIONS)
         common.warn(f"{name} took {time.monotonic() - began:.0f} s")
     for verdict, checks in (("ok", f.held), ("FAILED", f.short)):
         for check in checks:
             print(f"{verdict}: {check}")
+    if OPTIONS.results and (missing := results.missing(required)):
+        common.warn(f"docs/benchmarks.md is unchanged: it still needs {','.join(missing)}")
+    elif OPTIONS.results:
+        page.write(results, list(FIGURES), common.DOCS)
     if failed:
         sys.exit(f"these figures failed: {', '.join(failed)}")
 

@@ -12,9 +12,9 @@ import time
 from contextlib import ExitStack
 
 import saturation
-from common import KAFKA, OURS, Kafka, Nats, Wellhead, go_program, java, jars, led, librdkafka_performance, machine, number, plot, run, section, spread, steady, table, timed, topic, warn
-from harness import await_idle, fixed_rate, prefault_page_cache, wellhead
-from settings import OPTIONS, scaled
+from common import KAFKA, OURS, Kafka, Nats, Wellhead, go_program, java, jars, led, librdkafka_performance, number, plot, run, section, spread, steady, table, timed, topic, warn
+from harness import await_idle, await_removal, fixed_rate, prefault_page_cache, wellhead
+from settings import KAFKA_PROMPT_DELETION, OPTIONS, scaled
 
 FIGURES = {}
 
@@ -42,7 +42,7 @@ class Pair:
     """Both sides at once; only one of them has something to do at a time."""
 
     def __enter__(self):
-        self.servers = [fresh(s) for s in sides()]
+        self.servers = [Kafka(**KAFKA_PROMPT_DELETION) if s == KAFKA else Wellhead() for s in sides()]
         for s in self.servers:
             s.start()
         for s in self.servers:
@@ -152,7 +152,9 @@ def drop(server, name):
 
     admin = AdminClient({"bootstrap.servers": server.address})
     admin.delete_topics([name])[name].result(60)
-    os.sync()  # The next run must not pay for this one's dirty pages.
+    # The next run must not pay for this one's files and dirty pages.
+    await_removal([node.folder / "data" for node in getattr(server, "nodes", [server])], name)
+    os.sync()
 
 
 @figure
@@ -170,8 +172,7 @@ def throughput(f):
 
 def show_throughput(f):
     lines = [
-        f"librdkafka's own performance tool (`rdkafka_performance`, 2.11.1) against each broker in turn: acks=all, 4 partitions, 100 B and no codec unless the case says otherwise; linger 5 ms. Medians of {f.rounds} runs "
-        f"with their range. {machine()}; the client runs beside the broker on the same cores, so that the client's share is in every rate.",
+        "librdkafka's own performance tool (`rdkafka_performance`, 2.11.1) against each broker in turn: acks=all, 4 partitions, 100 B and no codec unless the case says otherwise; linger 5 ms.",
         "",
     ]
     rows = []
@@ -185,7 +186,7 @@ def show_throughput(f):
     cases = [c for c in CASES if f.rows("throughput", case=c)]
     series = {s: [f.values("throughput", "broker_cpu_s_per_gb", side=s, case=c, durability="page-cache") for c in cases] for s in sides()}
     lines.append(plot("throughput-broker_cpu_s_per_gb", "Broker CPU for a GB in and out, page-cache", "CPU seconds", cases, series))
-    section("throughput", "Throughput of one node", lines)
+    section("Throughput of one node", lines)
     base = {"case": "100 B", "durability": "page-cache"}
     for what in ("produce", "consume"):
         f.at_least(f"librdkafka, 100 B, acks=all: {what}", f.ratio("throughput", f"{what}_per_s", {"side": OURS, **base}, {"side": KAFKA, **base}), 1)
@@ -211,7 +212,7 @@ def nats(f):
                     f.note("nats", s.name, durability="page-cache", client=f"{s.name} (Go)", size=size, records=records, broker_cpu_s=clock.cpu(), memory_mb=s.rss_mb()[1], **values)
     rows = [[f"{number(size)} B", s, *(spread(f.values("nats", k, side=s, size=size), scale) for k, scale in (("produce_per_s", 1e-3), ("consume_per_s", 1e-3), ("broker_cpu_s", 1), ("memory_mb", 1)))]
             for size in (100, 1_000) for s in ("nats", OURS)]
-    section("nats", "NATS JetStream", [f"NATS JetStream 2.15 (file storage, its default: acknowledged from the page cache) with its Go client's asynchronous publishing and pull fetches of 10,000, beside our broker and our Go client: one stream, one partition. Medians of {f.rounds}.", "",
+    section("NATS JetStream", ["NATS JetStream 2.15 (file storage, its default: acknowledged from the page cache) with its Go client's asynchronous publishing and pull fetches of 10,000, beside our broker and our Go client: one stream, one partition.", "",
                                        *table(["records", "broker and client", "produce, 1000/s", "consume, 1000/s", "broker CPU s", "memory MB"], rows)])
 
 
@@ -258,7 +259,7 @@ def start(f):
         "",
     ]
     titles = ["broker", "first acknowledged record, ms", "memory MB", "its own", "idle CPU %"]
-    section("start", "Start", [*text, *table(titles, rows)])
+    section("Startup", [*text, *table(titles, rows)])
 
 
 @figure
@@ -293,7 +294,7 @@ def group(f):
         for s in servers:
             s.close()
     rows = [[c, s, spread(f.values("group", "first_record_ms", side=s, client=c))] for c in clients for s in sides()]
-    section("group", "A new group", ["From `subscribe` to the first record, in a new group of one member. Kafka has `group.initial.rebalance.delay.ms=0`; its default adds 3 s.", "",
+    section("A new group", ["From `subscribe` to the first record, in a new group of one member. Kafka has `group.initial.rebalance.delay.ms=0`; its default adds 3 s.", "",
                                      *table(["client", "broker", "first record, ms"], rows)])
     f.at_most("first record of a new group (our client)", f.median("group", "first_record_ms", side=OURS, client="wellhead"), 100, "ms")
 
@@ -315,14 +316,13 @@ def latency(f):
                     for s in servers:
                         if s.name == side:
                             paced(f, s, durability, rate, seconds, n)
-    lines = [f"acks=all, no linger, 100 B, 4 partitions, our client (`wellhead bench produce --rate`) against each; {seconds} s a run, medians of {f.rounds}. A record's time runs from the moment it was due, so that a stall counts for every record it held up "
-             "(coordinated omission corrected).", ""]
+    lines = [f"acks=all, no linger, 100 B, 4 partitions, our client (`wellhead bench produce --rate`) against each; {seconds} s a run. Latency counts from the time a record was due.", ""]
     rows = [[number(r), s, d, *(spread(f.values("latency", k, side=s, durability=d, rate=r)) for k in ("p50_ms", "p99_ms", "p999_ms", "max_ms", "broker_cpu_s"))] for r in rates for s, d in cases if f.rows("latency", side=s)]
     lines += table(["records/s", "broker", "durability", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "broker CPU s"], rows)
     groups = [f"{number(r)}/s {p}" for r in rates for p in ("p50", "p99", "p99.9")]
     series = {s: [f.values("latency", k, side=s, durability="page-cache", rate=r) for r in rates for k in ("p50_ms", "p99_ms", "p999_ms")] for s in (OURS, KAFKA)}
     lines.append(plot("latency", "Acknowledgement at a fixed rate, page-cache", "milliseconds", groups, {s: v for s, v in series.items() if any(v)}))
-    section("latency", "Latency at a fixed rate", lines)
+    section("Latency at a fixed rate", lines)
 
 
 def paced(f, server, durability, rate, seconds, n):
@@ -410,7 +410,7 @@ def disk(folder):
 
 
 def show_fsync(f):
-    lines = [f"Records are acknowledged after the disk sync; Kafka runs with `flush.messages=1`. Medians of {f.rounds} alternating runs. `dd` in the same folder: {spread(f.values('dd', 'once_mb_s'))} MB/s with one fdatasync after 1 GB, "
+    lines = [f"Records are acknowledged after the disk sync; Kafka runs with `flush.messages=1`. `dd` in the same folder: {spread(f.values('dd', 'once_mb_s'))} MB/s with one fdatasync after 1 GB, "
              f"{spread(f.values('dd', 'each_mb_s'))} MB/s with one after each 256 KB.", ""]
     rows = []
     for side, durability in ((OURS, "fsync"), (KAFKA, "fsync"), (OURS, "page-cache")):
@@ -424,7 +424,7 @@ def show_fsync(f):
     for durability, client, side in ((d, c, s) for d in ("fsync", "page-cache") for c in ("librdkafka", "wellhead") for s in sides()):
         got = {"side": side, "durability": durability, "client": client}
         rows.append(["1 KB to each of 1,000 partitions", client, side, durability, f"{spread(f.values('fsync-1000', 'again_ms', **got))} ms; the first time {spread(f.values('fsync-1000', 'first_ms', **got))} ms"])
-    section("fsync", "Acknowledged after fsync", lines + table(["load", "client", "broker", "durability", "figure"], rows))
+    section("Acknowledged after fsync", lines + table(["load", "client", "broker", "durability", "figure"], rows))
     ours, theirs = {"side": OURS}, {"side": KAFKA}
     f.at_least("fsync, 64 partitions, 1 KB batches", f.ratio("fsync-64", "produce_per_s", {"durability": "fsync", **ours}, theirs), 20)
     for client in ("wellhead", "librdkafka"):
@@ -501,7 +501,7 @@ def show_restart(f):
     for s in sides():
         col = lambda k, scale=1.0: spread(f.values("restart", k, side=s), scale)
         rows.append(["6,200, 2.7 GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
-    section("restart", "Restart", [f"From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done; medians of {f.rounds}. Records of 10 KB over all partitions; another 100 MB are written to them before each kill. After a kill, Kafka also waits for its old session to expire, 9 s by default. Memory is RssAnon, which excludes mapped files.", "",
+    section("Restart", ["From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done. Records of 10 KB over all partitions; another 100 MB are written to them before each kill. After a kill, Kafka also waits for its old session to expire, 9 s by default. Memory is RssAnon, which excludes mapped files.", "",
                                    *table(["partitions and data", "broker", "memory MB", "after kill -9, s", "clean stop, s", "start after it, s", "memory then MB"], rows)])
     many = {"side": OURS, "partitions": 6200}
     f.at_most("6,200 partitions and 2.7 GB: memory", f.median("restart", "memory_anon_mb", **many), 60, "MB")
@@ -525,6 +525,6 @@ def partitions(f):
                     time.sleep(5)
                     f.note("partitions", side, partitions=n, create_ms=made, memory_anon_mb=after, kb_per_partition=(after - before) * 1024 / n, idle_cpu_percent=saturation.mark((s.cpu() - cpu) / 5 * 100, busy))
     rows = [[number(n), s, *(spread(f.values("partitions", k, side=s, partitions=n)) for k in ("create_ms", "memory_anon_mb", "kb_per_partition", "idle_cpu_percent"))] for n in counts for s in sides()]
-    section("partitions", "What a partition costs", [f"Empty partitions, at most 1,000 per topic, created 5,000 per request; memory and idle CPU once the broker has created their logs (RssAnon); medians of {f.rounds}.", "",
+    section("What a partition costs", ["Empty partitions, at most 1,000 per topic, created 5,000 per request; memory and idle CPU once the broker has created their logs (RssAnon).", "",
                                                      *table(["partitions", "broker", "made in ms", "memory MB", "KB a partition", "idle CPU %"], rows)])
     f.at_most("create 5,000 partitions", f.median("partitions", "create_ms", side=OURS, partitions=5_000), 500, "ms")

@@ -5,7 +5,7 @@ import json
 import sys
 
 import broker
-from common import HERE, OURS, Wellhead, go_program, machine, plot, run, section, spread, steady, table, topic
+from common import HERE, OURS, Wellhead, go_program, plot, run, section, spread, steady, table, topic
 
 RECORDS = 2_000_000
 # Of Python's ways, as many as each takes a second or more for; the first columns of a process load half of pandas.
@@ -109,14 +109,14 @@ def show_rates(f):
     for client in clients:
         for s in dict.fromkeys(r["side"] for r in f.rows("client")):
             col = lambda verb, k, scale=1.0: spread(f.values("client", k, side=s, client=client, verb=verb), scale)
-            rows.append([client, s, *(col(verb, k, scale) for verb in ("produce", "consume") for k, scale in (("per_s", 1e-3), ("cpu_us", 1), ("broker_cpu_us", 1)))])
-    lines = [f"2 M records of 100 B, 4 partitions, acks=all, page-cache, linger 5 ms; medians of {f.rounds} alternating runs. {machine()}; client and broker share the cores. "
-             "The Java tools start a new JVM for each run, so their figures include JIT compilation and understate a warm client. The broker's cost limits every client: two cores at 0.5 us a record are 4 M/s for a client that costs nothing.", "",
-             *table(["client", "broker", "produce, 1000/s", "client CPU us/record", "broker CPU us", "consume, 1000/s", "client CPU us/record", "broker CPU us"], rows)]
+            rows.append([client, *(col(verb, k, scale) for verb in ("produce", "consume") for k, scale in (("per_s", 1e-3), ("cpu_us", 1), ("broker_cpu_us", 1)))])
+    lines = ["2 M records of 100 B, 4 partitions, acks=all, linger 5 ms, and a Wellhead broker (page-cache). "
+             "The Java tools start a new JVM for each run, so their figures include JIT compilation and understate a warm client.", "",
+             *table(["client", "produce, 1000/s", "client CPU us/record", "broker CPU us", "consume, 1000/s", "client CPU us/record", "broker CPU us"], rows)]
     for verb in ("produce", "consume"):
         series = {s: [[v / 1000 for v in f.values("client", "per_s", side=s, client=c, verb=verb)] for c in clients] for s in (OURS,)}
         lines.append(plot(f"clients-{verb}", f"Clients: {verb}, 100 B", "1000 records/s", clients, {s: v for s, v in series.items() if any(v)}))
-    section("clients", "Clients", lines)
+    section("Clients", lines)
     for verb in ("produce", "consume"):
         for s in (OURS,):
             on = {"side": s, "verb": verb}
@@ -132,9 +132,9 @@ def show_python(f):
             for s in dict.fromkeys(r["side"] for r in f.rows("python")):
                 got = f.rows("python", way=way, client=module, side=s)
                 if got:
-                    rows.append([title, module, s, spread([r["per_s"] for r in got], 1e-3), *(spread([r[k] for r in got]) for k in ("cpu_us", "broker_cpu_us"))])
-    section("python", "Python", [f"Records of 100 B, 4 partitions, acks=all, page-cache; CPython {sys.version.split()[0]}, one process, {machine()}; medians of {f.rounds} alternating runs.", "",
-                                 *table(["way", "package", "broker", "1000/s", "CPU us/record", "broker CPU us"], rows)])
+                    rows.append([title, module, spread([r["per_s"] for r in got], 1e-3), *(spread([r[k] for r in got]) for k in ("cpu_us", "broker_cpu_us"))])
+    section("Python", [f"Records of 100 B, 4 partitions, acks=all, a Wellhead broker (page-cache), and one process of CPython {sys.version.split()[0]}.", "",
+                                 *table(["call", "package", "1000 records/s", "CPU us/record", "broker CPU us"], rows)])
     for s in (OURS,):
         def times(way):
             return f.ratio("python", "per_s", {"client": "wellhead", "way": way, "side": s}, {"client": "confluent_kafka", "way": way, "side": s})

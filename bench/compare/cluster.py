@@ -11,9 +11,9 @@ from functools import cached_property
 
 import saturation
 from broker import sides
-from common import KAFKA, OURS, Kafka, Wellhead, free_port, java, machine, number, run, section, spread, table
+from common import KAFKA, OURS, Kafka, Wellhead, free_port, java, number, run, section, spread, table
 from harness import await_idle
-from settings import scaled
+from settings import KAFKA_PROMPT_DELETION, scaled
 
 TOGETHER = 120
 
@@ -27,7 +27,7 @@ class Three:
             voters = {i: free_port() for i in (1, 2, 3)}
             three = {"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3"}
             three["transaction.state.log.min.isr"] = "2"
-            self.nodes = [Kafka(i, voters, **three, **kafka_properties) for i in voters]
+            self.nodes = [Kafka(i, voters, **three, **KAFKA_PROMPT_DELETION, **kafka_properties) for i in voters]
         else:
             self.nodes = [Wellhead()]
 
@@ -121,9 +121,9 @@ def many(f):
             wait(lambda: cluster.led_without(node + 1))
             f.note("many", side, partitions=count, durability=own(side), made_s=made, memory_anon_mb=memory, idle_cpu_percent=idle, moved_s=saturation.mark(time.monotonic() - began, busy))
     rows = [[number(c), s, *(spread(f.values("many", k, side=s, partitions=c)) for k in ("made_s", "memory_anon_mb", "idle_cpu_percent", "moved_s"))] for c, s in cases]
-    section("many", "Many partitions on three nodes", ["Empty partitions with three replicas each. Memory (RssAnon) is that of the largest node, idle CPU that of all three. Then a node is killed that is not the controller; the last column is the time until a client "
-                                                       f"sees a new leader for each of its partitions. Kafka's time includes its default session timeout of 9 s. {machine()}.", "",
-                                                       *table(["partitions", "cluster", "made in s", "memory MB", "idle CPU %", "moved in s"], rows)])
+    section("Many partitions on three nodes", ["Empty partitions with three replicas each. Memory (RssAnon) is that of the largest node, idle CPU that of all three. Then a node is killed that is not the controller; the last column is the time until a client "
+                                                       "sees a new leader for each of its partitions. Kafka's time includes its default session timeout of 9 s.", "",
+                                                       *table(["partitions", "cluster", "created in s", "memory MB", "idle CPU %", "moved in s"], rows)])
     f.at_most("6,000 partitions x 3: memory of a node", f.median("many", "memory_anon_mb", side=OURS, partitions=6_000), 80, "MB")
     f.at_most("20,000 partitions fail over", f.median("many", "moved_s", side=OURS, partitions=20_000), 2, "s")
 

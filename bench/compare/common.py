@@ -29,6 +29,7 @@ REPO = HERE.parent.parent
 BUILD = REPO / "build" / "compare"
 DOCS = REPO / "docs"
 OURS, KAFKA = "wellhead", "kafka"
+SECTIONS: list[str] = []
 
 
 def finished(command, seconds, **kw):
@@ -337,8 +338,7 @@ class Figures:
     def note(self, figure, side, **values):
         row = {"figure": figure, "side": side, **{k: round(v, 4) if type(v) is float else v for k, v in values.items()}}
         self.all.append(row)
-        limits = {f"{k}_limit": v.reason for k, v in row.items() if saturation.reason_of(v)}
-        print(json.dumps(row | limits), flush=True)
+        print(json.dumps(saturation.with_reasons(row)), flush=True)
 
     def rows(self, figure, **match):
         return [r for r in self.all if r["figure"] == figure and all(r.get(k) == v for k, v in match.items())]
@@ -383,31 +383,21 @@ def table(head, rows):
     return ["| " + " | ".join(head) + " |", "|" + "---|" * len(head), *("| " + " | ".join(str(c) for c in r) + " |" for r in rows), ""]
 
 
-def section(name, title, lines):
-    """Puts lines between this section's marks in docs/benchmarks.md; the rest of the file is people's or other sections'."""
-    path = DOCS / "benchmarks.md"
-    begin, end = f"<!-- {name}: made by make compare -->", f"<!-- {name}: end -->"
-    text = path.read_text()
+def section(title, lines):
+    """Prints a section of docs/benchmarks.md, and adds it to SECTIONS."""
     prose = lambda line: line if line.startswith(("|", "!")) else textwrap.fill(line, 100, break_long_words=False, break_on_hyphens=False)
-    body = "\n".join(map(prose, lines)).rstrip()
-    if machine() not in " ".join(lines):
-        body += f"\n\nMeasured on {machine()}."
-    print(f"\n## {title}\n{body}\n", flush=True)
-    if not OPTIONS.writes_docs:
-        return
-    if begin not in text:
-        text = text.rstrip() + f"\n\n## {title}\n{begin}\n{end}\n"
-    head, rest = text.split(begin)
-    path.write_text(head + begin + "\n" + body + "\n" + end + rest.split(end, 1)[1])
+    SECTIONS.append(f"## {title}\n" + "\n".join(map(prose, lines)).rstrip() + "\n")
+    print(f"\n{SECTIONS[-1]}", flush=True)
 
 
 def plot(name, title, unit, groups, series):
     """Bars with their range: `series` has per side a list of the runs' values for each of `groups`. The line for the table."""
-    if not OPTIONS.writes_docs:
+    if not OPTIONS.results:
         return ""
     import matplotlib
 
     matplotlib.use("svg")
+    matplotlib.rcParams["svg.fonttype"] = "none"
     matplotlib.rcParams["svg.hashsalt"] = name  # the same figures make the same file
     import matplotlib.pyplot as plt
 
@@ -428,9 +418,7 @@ def plot(name, title, unit, groups, series):
     axes.margins(x=0.12)
     axes.legend(fontsize=7)
     axes.spines[["top", "right"]].set_visible(False)
-    to = DOCS / "plots"
-    to.mkdir(exist_ok=True)
-    fig.savefig(to / f"{name}.svg", metadata={"Date": None, "Creator": None}, bbox_inches="tight")
+    fig.savefig(OPTIONS.results / f"{name}.svg", metadata={"Date": None, "Creator": None}, bbox_inches="tight")
     plt.close(fig)
     return f"![{title}](plots/{name}.svg)\n"
 

@@ -8,7 +8,7 @@ from functools import partial
 
 import saturation
 import streams
-from common import OURS, Figures, Wellhead, machine, run, section, spread, table
+from common import OURS, Figures, Wellhead, run, section, spread, table
 from harness import Result, resident
 from settings import scaled
 from transactions import spawned
@@ -80,13 +80,13 @@ def stream_rates(f: Figures, workloads: list[str]) -> None:
     counts = ", ".join(f"{RECORDS[side]:,} for {side}" for side in commands)
     text = (
         f"JSON records of 66 bytes ({counts}), {streams.PARTITIONS} partitions, 1,000 keys. The "
-        f"engines share {machine()} with one Wellhead broker (fsync). Wellhead is timed from its "
+        "engines use one Wellhead broker (fsync). Wellhead is timed from its "
         "start to its last commit, and Kafka Streams from its first record in a warm JVM. The "
         "Python engines run as one process; their rate is that of the second half, and their CPU "
         "time includes their start."
     )
     head = ["workload", "engine", "records/s", "CPU us/record", "memory MB", "Wellhead's speedup"]
-    section("streams", "Streams", [text, "", *table(head, rows)])
+    section("Streams", [text, "", *table(head, rows)])
 
 
 def threads(f: Figures) -> None:
@@ -104,10 +104,10 @@ def threads(f: Figures) -> None:
     ]
     text = (
         f"A CPU-bound plan: regular expressions and MD5 for each of {records:,} records, then a "
-        f"count by key. The program and the broker share {machine()}."
+        "count by key."
     )
     head = ["`num.stream.threads`", "records/s", "CPU us/record", "speedup"]
-    section("threads", "Stream threads", [text, "", *table(head, rows)])
+    section("Stream threads", [text, "", *table(head, rows)])
     f.at_least("two stream threads beside one", speedups[2], 1.7)
 
 
@@ -124,9 +124,9 @@ def restore(f: Figures) -> None:
         [s, sources[w], *(spread(f.values("restore", k, side=s, workload=w)) for k in columns)]
         for s, w in dict.fromkeys((row["side"], row["workload"]) for row in f.rows("restore"))
     ]
-    text = f"A count with {keys:,} keys restarts in the process that computed it. {machine()}."
+    text = f"A count with {keys:,} keys restarts in the process that computed it."
     lines = [text, "", *table(["engine", "source", *columns.values()], rows)]
-    section("restore", "Streams: restore", lines)
+    section("Streams: restore", lines)
     seconds = f.median("restore", "restore_seconds", side=OURS, workload="restore")
     f.at_most("restore from the changelog", seconds, 0.5, "s")
 
@@ -164,8 +164,8 @@ def stream_latency(f: Figures) -> None:
     ]
     text = (
         f"A filter at {rate:,} records/s, from the time a record was due until its result is read. "
-        f"Kafka Streams has `linger.ms=0`. The broker is Wellhead (fsync). {machine()}."
+        "Kafka Streams has `linger.ms=0`. The broker is Wellhead (fsync)."
     )
     lines = [text, "", *table(["engine", *columns.values()], rows)]
-    section("stream_latency", "Streams: latency", lines)
+    section("Streams: latency", lines)
     f.at_most("streams latency: p99", f.median("stream_latency", "p99_ms", side=OURS), 10, "ms")

@@ -88,10 +88,10 @@ def conditional_appends(f: Figures) -> None:
         "of its own, and waits for the response. Wellhead's writers are tasks that share a Rust "
         f"`AsyncEventStore`. PostgreSQL {version} has a primary key on the key and the version, "
         f"and `{POSTGRES_SETTINGS}`. Its writers are pgbench's connections, with a prepared "
-        f"INSERT. Both are warm. Median and range of {f.rounds} runs of {SECONDS} s."
+        f"INSERT. Both are warm, and a run takes {SECONDS} s."
     )
     head = ["writers", "events per key", "wellhead (fsync)", "postgresql (fsync)", "ratio"]
-    section("conditional-appends", "Conditional appends", [text, "", *table(head, rows)])
+    section("Conditional appends", [text, "", *table(head, rows)])
 
 
 def disk_read_bytes(server: Wellhead) -> int:
@@ -123,8 +123,7 @@ def key_reads(f: Figures) -> None:
         "The median time of `read` for a key with 20 events, in milliseconds, on one node with "
         "default settings (fsync). A producer wrote the keys in turn, so each event is in another "
         "batch, and they span the log. A run reads 100 new keys, and is then repeated with "
-        "their pages cached. The last column has what a run read from the disk, for each size. "
-        f"Median and range of {f.rounds} runs."
+        "their pages cached. The last column has what a run read from the disk, for each size."
     )
     head = ["batches", "read", "1 million events", "100 million events", "ratio", "disk, MB"]
-    section("key-reads", "Reading one key", [text, "", *table(head, rows)])
+    section("Reading one key", [text, "", *table(head, rows)])

@@ -15,7 +15,7 @@ import saturation
 from broker import drop, sides
 from cluster import own
 from common import KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
-from settings import scaled
+from settings import KAFKA_PROMPT_DELETION, scaled
 
 Server = Wellhead | Kafka
 
@@ -37,6 +37,7 @@ def program() -> Path:
 @contextmanager
 def servers() -> Iterator[list[Server]]:
     limits = {f"group.{kind}.min.heartbeat.interval.ms": "1000" for kind in ("consumer", "share")}
+    limits |= KAFKA_PROMPT_DELETION
     with ExitStack() as stack:
         yield [stack.enter_context(Wellhead() if s == OURS else Kafka(**limits)) for s in sides()]
 
@@ -106,9 +107,9 @@ def rebalances(f: Figures) -> None:
         "Each of 60 partitions gets a record every 50 ms. A partition's time without records is "
         "the sum of its gaps of over 100 ms; the table has the mean. In the join, one more member "
         "joins a group with 1,000 partitions. The runs overlap. The tuned Kafka "
-        f"has our heartbeat interval of 1 s, and assigns without delay. {conditions(f)}"
+        "has our heartbeat interval of 1 s, and assigns without delay."
     )
-    section("rebalances", "Rebalances", [text, "", *table(["broker", *columns.values()], rows)])
+    section("Rebalances", [text, "", *table(["broker", *columns.values()], rows)])
     ratio = f.ratio("rebalance", "paused_s", {"side": OURS}, {"side": KAFKA})
     f.at_most("time without records", ratio, 0.2, "of Kafka's")
     f.at_most("a join settles in", f.median("rebalance", "settled_s", side=OURS), 1.5, "s")
@@ -153,12 +154,7 @@ def queues(f: Figures) -> None:
         "node. Each polls, accepts what it got, and waits for the broker's confirmation. Wellhead "
         "syncs acknowledgements to disk first, and Kafka does not. Latency runs from the time a "
         "record was due to be produced until that confirmation. Its rate is halved until both "
-        f"brokers sustain it. Kafka is warm. {conditions(f)}"
+        "brokers sustain it. Kafka is warm."
     )
     head = ["figure", "consumers", "wellhead (fsync)", "kafka (page-cache)", "ratio"]
-    section("queues", "Queues", [text, "", *table(head, rows)])
-
-
-def conditions(f: Figures) -> str:
-    runs = f"Median and range of {f.rounds} runs" if f.rounds > 1 else "One run"
-    return f"Kafka 4.4. {runs}, all processes on {common.machine()}."
+    section("Queues", [text, "", *table(head, rows)])

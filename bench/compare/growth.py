@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from common import OURS, Figures, Wellhead, machine, number, run, section, table
+from common import OURS, Figures, Wellhead, number, run, section, table
 from growth_loads import USUAL_SIZES, Node
 from harness import Result, cpu_seconds
 from settings import scaled
@@ -55,10 +55,10 @@ def growth(f: Figures, names: list[str]) -> None:
         "The CPU time and peak memory of a new node, at a usual size and at ten times that. The "
         "cost at size 1 is subtracted, since it would hide the growth. Linear growth is 10x; over "
         f"{GROWTH_MAX}x is flagged. Less than {FLOORS['cpu_ms']} ms or {FLOORS['memory_mb']} MB "
-        f"counts as that much. {machine()}."
+        "counts as that much."
     )
     head = ["what grows", "usual size", "CPU ms", "growth", "memory MB", "growth"]
-    section("growth", "Growth", [text, "", *table(head, rows)])
+    section("Growth", [text, "", *table(head, rows)])
 
 
 def large_cluster(f: Figures) -> None:
@@ -76,7 +76,7 @@ def large_cluster(f: Figures) -> None:
         f"The controller's state machine with {BROKERS} simulated brokers in three racks, and "
         f"{sizes[0]:,} or {sizes[1]:,} partitions with three replicas. Every decision is encoded, "
         "decoded and replayed. There is no network, disk or partition log. The last three columns "
-        f"are for the larger cluster. {machine()}."
+        "are for the larger cluster."
     )
     head = ["step", "CPU ms", "growth", "records", "largest batch MB", "peak memory MB"]
-    section("large_cluster", "A large cluster", [text, "", *table(head, rows)])
+    section("A large cluster", [text, "", *table(head, rows)])

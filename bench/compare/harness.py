@@ -7,6 +7,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import saturation
@@ -56,6 +57,15 @@ def await_idle(cpu: Callable[[], float], cores: float, timeout_s: int = 60) -> s
         if cpu() - before < cores:
             return None
     return saturation.BACKLOG
+
+
+def await_removal(directories: list[Path], topic: str, timeout_s: int = 60) -> None:
+    """Waits until a deleted topic's files are gone. Their removal stalls the syncs of a disk."""
+    deadline = time.monotonic() + timeout_s
+    while left := [path for folder in directories for path in folder.glob(f"{topic}-[0-9]*")]:
+        if time.monotonic() > deadline:
+            raise SystemExit(f"{left[0]} is still there, {timeout_s} s after its topic's deletion")
+        time.sleep(0.02)
 
 
 @contextmanager

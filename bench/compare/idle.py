@@ -2,7 +2,7 @@
 
 import time
 
-from common import OURS, Figures, Wellhead, machine, section, spread, table
+from common import OURS, Figures, Wellhead, section, spread, table
 from harness import Result, cpu_seconds, wellhead
 from settings import scaled
 
@@ -47,6 +47,6 @@ def idle_queries(f: Figures) -> None:
         [count, *(spread(f.values("idle", key, queries=count)) for key in ("cpu_ms", "memory_mb"))]
         for count in nodes
     ]
-    text = f"One node whose stored queries, counts by key, have no new input. {machine()}."
+    text = "One node whose stored queries, counts by key, have no new input."
     head = ["stored queries", "CPU ms per second", "resident MB"]
-    section("idle_queries", "Idle stored queries", [text, "", *table(head, rows)])
+    section("Idle stored queries", [text, "", *table(head, rows)])

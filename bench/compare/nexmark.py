@@ -185,10 +185,10 @@ def nexmark(f: Figures, names: list[str]) -> None:
         "The CPU time of a job with 50 events is subtracted. Flink runs in one warm JVM, but "
         "compiles each job's generated code again. Wellhead writes changelogs, and Flink no "
         "checkpoints. The results of the warm-up runs must be equal. Published Nexmark "
-        f"figures use neither topics nor JSON, and are not comparable. {common.machine()}."
+        "figures use neither topics nor JSON, and are not comparable."
     )
     ratios = [f.ratio(name, "rate", {"side": OURS}, {"side": FLINK}) for name in names]
     if all(ratios):
         rows.append(["geometric mean", "", "", "", spread([statistics.geometric_mean(ratios)])])
     head = ["query", "result rows", OURS, FLINK, "ratio"]
-    section("nexmark", "Nexmark", [text, "", *table(head, rows)])
+    section("Nexmark", [text, "", *table(head, rows)])

@@ -3,7 +3,7 @@ import, beside other clients of Kafka."""
 
 import sys
 
-from common import HERE, Figures, machine, run, section, spread, table
+from common import HERE, Figures, run, section, spread, table
 
 MODULES = ("wellhead", "confluent_kafka", "kafka", "aiokafka")
 RUNS = 21
@@ -22,7 +22,7 @@ def measure(f: Figures, names: list[str]) -> None:
     told = (
         f"The wheel of `make wheel` has {size:.1f} MB. Each import is the first statement of a new "
         f"CPython {sys.version.split()[0]}, its files in the page cache; medians of {RUNS} runs in "
-        f"turn. {machine()}."
+        "turn."
     )
-    section("package", "The Python package", [told, "", *table(["", "ms"], rows)])
+    section("The Python package", [told, "", *table(["", "ms"], rows)])
     f.at_most("import wellhead", f.median("import", "ms", side="wellhead"), 100, "ms")

@@ -4,20 +4,24 @@ The processes form their group on an empty topic and are paused while the backlo
 time runs from their release until all have caught up, so it leaves out their start.
 """
 
+import itertools
 import json
 import signal
-import statistics
 import subprocess
 import time
 from pathlib import Path
 
-Figures = dict[str, float]
+from common import OURS, Figures, Wellhead, section, spread, table
+from harness import Result
+from settings import scaled
+from streams import measure_program
 
+RECORDS = 10_000_000
 PARTITIONS = (2, 64)
 PROCESSES = (1, 2)
 
 
-def catch_up(members: list["subprocess.Popen[str]"]) -> list[Figures]:
+def catch_up(members: list["subprocess.Popen[str]"]) -> list[Result]:
     for member in members:
         print(file=member.stdin, flush=True)
     return [json.loads(member.stdout.readline()) for member in members if member.stdout]
@@ -25,7 +29,7 @@ def catch_up(members: list["subprocess.Popen[str]"]) -> list[Figures]:
 
 def once(
     program: Path, bootstrap: str, topic: str, records: int, partitions: int, processes: int
-) -> Figures:
+) -> Result:
     subprocess.run([program, "topic", bootstrap, topic, str(partitions)], check=True)
     command = [str(program), "member", "windowed-words", bootstrap, topic]
     members = [
@@ -61,22 +65,21 @@ def once(
     }
 
 
-def table(program: Path, bootstrap: str, records: int, rounds: int) -> list[str]:
-    """Measures each case `rounds` times in turn, and returns lines of Markdown."""
-    runs: dict[tuple[int, int], list[Figures]] = {(n, p): [] for n in PARTITIONS for p in PROCESSES}
-    for turn in range(rounds):
-        for (partitions, processes), figures in runs.items():
-            topic = f"group-{partitions}-{processes}-{turn}"
-            figures.append(once(program, bootstrap, topic, records, partitions, processes))
-    lines = [
-        f"Count by another key in 10 s windows without grace, over a backlog of {records:,} "
-        f"records; medians of {rounds} alternating runs, without the start. Two processes exchange "
-        "rows and watermarks through a repartition topic (fsync). No row was late.",
-        "",
-        "| partitions | processes | records/s | CPU us/record | memory MB of one |",
-        "|---|---|---|---|---|",
+def processes(f: Figures) -> None:
+    cases, records = list(itertools.product(PARTITIONS, PROCESSES)), scaled(RECORDS)
+    for partitions, count in cases * f.rounds:
+        with Wellhead() as broker:
+            result = once(measure_program(), broker.address, "words", records, partitions, count)
+        f.note("processes", OURS, partitions=partitions, processes=count, **result)
+    columns = {"rate": "records/s", "cpu": "CPU us/record", "memory": "memory MB of one"}
+    rows = [
+        [p, n, *(spread(f.values("processes", k, partitions=p, processes=n)) for k in columns)]
+        for p, n in cases
     ]
-    for (partitions, processes), figures in runs.items():
-        rate, cpu, memory = (statistics.median(run[name] for run in figures) for name in figures[0])
-        lines.append(f"| {partitions} | {processes} | {rate:,.0f} | {cpu:.2f} | {memory:.0f} |")
-    return lines
+    text = (
+        f"Count by another key in 10 s windows without grace, over a backlog of {records:,} "
+        "records, without the start. Two processes exchange rows and watermarks through a "
+        "repartition topic (fsync). No row was late."
+    )
+    head = ["partitions", "processes", *columns.values()]
+    section("Streams: two processes", [text, "", *table(head, rows)])

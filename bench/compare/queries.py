@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import Three, wait
-from common import BUILD, OURS, Figures, Wellhead, machine, section, spread, table
+from common import BUILD, OURS, Figures, Wellhead, section, spread, table
 
 KEYS = 100_000
 LOOKUPS = 3_000
@@ -136,10 +136,10 @@ def query_failover(f: Figures) -> None:
         assert counted == p.sent, f"{p.sent} records were sent, and {counted} counted"
     text = (
         "The time from a signal to the query's node until every partition has a committed result "
-        f"of new input. The state has 100 keys. {machine()}, which three nodes share."
+        "of new input, on three nodes. The state has 100 keys."
     )
     rows = [[s.name, spread(f.values("query_failover", "s", signal=s.name))] for s in SIGNALS]
-    section("query_failover", "Stored query failover", [text, "", *table(["signal", "s"], rows)])
+    section("Stored query failover", [text, "", *table(["signal", "s"], rows)])
     f.at_most("stored query: slowest failover", max(f.values("query_failover", "s")), 2, "s")
 
 
@@ -166,14 +166,14 @@ def pull_queries(f: Figures) -> None:
             f.note("pull_queries", OURS, updates=updates, p50_ms=p50_ms, p99_ms=p99_ms)
     text = (
         f"Lookups from Python in a table of {KEYS:,} keys, at {RATE:,} lookups "
-        f"a second, with each node as the bootstrap server. {machine()}, which three nodes share."
+        "a second. There are three runs, one with each of three nodes as the bootstrap server."
     )
     rows = [
         [n, *(spread(f.values("pull_queries", key, updates=n)) for key in ("p50_ms", "p99_ms"))]
         for n in UPDATE_RATES
     ]
     head = ["updates/s (fsync)", "p50 ms", "p99 ms"]
-    section("pull_queries", "Pull queries", [text, "", *table(head, rows)])
+    section("Pull queries", [text, "", *table(head, rows)])
     f.at_most("pull query: p99", max(f.values("pull_queries", "p99_ms")), 5, "ms")
 
 

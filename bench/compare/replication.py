@@ -14,14 +14,14 @@ from typing import Any
 import saturation
 from broker import drop, librdkafka_consume, librdkafka_produce, sides
 from cluster import Three, elections, own, wait
-from common import KAFKA, OURS, Figures, machine, section, spread, table
+from common import KAFKA, OURS, Figures, section, spread, table
 from harness import Result, await_idle, fixed_rate, prefault_page_cache, wellhead
 from settings import KAFKA_FAST_FAILOVER, scaled
 
 PARTITIONS = 6
 RECORDS = 2_000_000
 CLIENTS = ("librdkafka", OURS)
-RATE, SECONDS = 20_000, 5
+RATE, SECONDS = 20_000, 10
 LINGERS_MS = (0, 5)
 TOPIC_NUMBERS = itertools.count()
 
@@ -109,14 +109,14 @@ def replicated(f: Figures) -> None:
     head = ["cluster", "durability"]
     lines = [
         f"{RECORDS:,} records of 100 B, {PARTITIONS} partitions, `acks=all`, `linger.ms=5` and "
-        f"`min.insync.replicas=2`. All nodes and the client share {machine()}.",
+        "`min.insync.replicas=2`.",
         "",
         *table(["client", *head, "produced/s", "consumed/s", "CPU s of all nodes"], rates),
-        f"Acknowledgement latency at {rate:,} records/s, with Wellhead's client:",
+        f"Acknowledgement latency in {SECONDS} s at {rate:,} records/s, with Wellhead's client:",
         "",
         *table(["`linger.ms`", *head, "p50 ms", "p99 ms", "p99.9 ms"], times),
     ]
-    section("replicated", "Throughput with three replicas", lines)
+    section("Throughput with three replicas", lines)
 
 
 class AvailabilityProbe(threading.Thread):
@@ -212,10 +212,10 @@ def failover(f: Figures) -> None:
         f"partitions every {PROBE_PAUSE_S * 1000:.0f} ms, with at most one record in flight for "
         "each, so no backlog forms. Kafka waits for the session timeout, 9 s by default. Wellhead "
         "detects the closed port of a killed process; after a power failure it also waits for its "
-        f"session timeout. All nodes share {machine()}."
+        "session timeout."
     )
     lines = [text, "", *table(["event", "cluster", *columns.values()], rows)]
-    section("failover", "Failover in a cluster of three", lines)
+    section("Failover in a cluster of three", lines)
     for event in (LEADER, CONTROLLER):
         ours, kafka = ({"side": side, "event": event} for side in (OURS, TUNED_KAFKA))
         f.at_most(

@@ -6,6 +6,7 @@ that tables and checks show the reason.
 
 import statistics
 from collections.abc import Callable, Sequence
+from typing import Any
 
 BACKLOG = "saturated"
 GENERATOR = "generator-bound"
@@ -37,6 +38,17 @@ def mark(value: float, reason: str | None) -> float:
 
 def reason_of(value: object) -> str | None:
     return value.reason if isinstance(value, Limited) else None
+
+
+def with_reasons(row: dict[str, Any]) -> dict[str, Any]:
+    """A run's values for JSON, where a limited one needs a second key for its reason."""
+    return row | {f"{key}_limit": why for key, value in row.items() if (why := reason_of(value))}
+
+
+def from_reasons(row: dict[str, Any]) -> dict[str, Any]:
+    """The inverse of `with_reasons`."""
+    keys = [key for key in row if not key.endswith("_limit")]
+    return {key: mark(row[key], row.get(f"{key}_limit")) for key in keys}
 
 
 def check_latency(

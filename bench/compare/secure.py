@@ -5,7 +5,7 @@ import re
 import subprocess
 
 from broker import Clock, bench, fresh, librdkafka_consume, sides
-from common import BUILD, KAFKA, OURS, Wellhead, free_port, machine, run, section, spread, table, topic
+from common import BUILD, KAFKA, OURS, Wellhead, free_port, run, section, spread, table, topic
 
 FIGURES = {}
 RECORDS, SIZE, PARTITIONS = 1_000_000, 1_000, 4
@@ -75,5 +75,5 @@ def tls(f):
         for s, _ in servers:
             s.close()
     rows = [[c, h, s, *(spread(f.values("tls", k, side=s, how=h, client=c)) for k in ("consume_mb_s", "broker_cpu_s"))] for c in ("librdkafka", OURS) for h in ("plain", "TLS") for s in sides()]
-    section("tls", "Reading over TLS", [f"{RECORDS:,} records of 1 KB (page-cache) from {PARTITIONS} partitions, over TLS 1.3 and without it; medians of {f.rounds}. {machine()}, which the client shares: what it spends on decryption "
-                                        "is in every rate, and the broker's seconds are its own.", "", *table(["client", "connection", "broker", "MB/s", "broker CPU s for the GB"], rows)])
+    section("Reading over TLS", [f"{RECORDS:,} records of 1 KB (page-cache) from {PARTITIONS} partitions, over TLS 1.3 and without it. The client's decryption "
+                                        "takes a share of the same cores, so it limits every rate.", "", *table(["client", "connection", "broker", "MB/s", "broker CPU s for the GB"], rows)])

@@ -2,6 +2,7 @@
 
 import os
 from dataclasses import dataclass
+from pathlib import Path
 
 ROUNDS = 5
 
@@ -16,6 +17,8 @@ KAFKA_PROPERTIES = {
     "group.initial.rebalance.delay.ms": "0",
     "num.recovery.threads.per.data.dir": str(max(2, os.cpu_count() or 1)),
 }
+# By default, Kafka removes a deleted topic's files a minute later, during some other run.
+KAFKA_PROMPT_DELETION = {"log.segment.delete.delay.ms": "100", "log.initial.task.delay.ms": "1000"}
 KAFKA_FAST_FAILOVER = {
     "broker.session.timeout.ms": "3000",
     "broker.heartbeat.interval.ms": "500",
@@ -27,7 +30,8 @@ KAFKA_FAST_FAILOVER = {
 @dataclass
 class Options:
     scale: float = 1
-    writes_docs: bool = True
+    #: The folder that keeps this run's figures for the page, unless it is a trial run.
+    results: Path | None = None
     has_rivals: bool = True
 
 

@@ -12,7 +12,7 @@ import statistics
 import sys
 import time
 
-from common import BUILD, REPO, Wellhead, machine, run, section, spread, table, timed, warn
+from common import BUILD, REPO, Wellhead, run, section, spread, table, timed, warn
 
 COPIES = int(os.environ.get("WELLHEAD_COMPARE_SQL_COPIES", "1"))
 STARTUP = "SELECT 1 AS n"
@@ -145,7 +145,9 @@ def report(f, names):
         return [f.values(f"sql: {name}", value, side=side) for name in names]
 
     totals = [[sum(one_round) for one_round in zip(*values(side))] for side in SIDES]
-    uncached, cached, parquet, lines = map(statistics.median, totals)
+    for side, sums in zip(SIDES, totals):
+        for cpu_ms in sums:
+            f.note("sql", side, cpu_ms=cpu_ms)
     body = [[name, *map(spread, runs)] for name, *runs in zip(names, *map(values, SIDES))]
     body.append(["all", *map(spread, totals)])
     startups = [[ms for runs in values(side, "startup_ms") for ms in runs] for side in SIDES]
@@ -157,8 +159,6 @@ def report(f, names):
         "The [scan cache](reference/sql.md#the-scan-cache) is off by default; a cached query "
         "is repeated with it on. Figures are CPU milliseconds, including the broker's, without "
         "start-up: declaring the tables and running SELECT 1, and for DuckDB loading Python. "
-        f"Medians of {f.rounds} alternating runs, with the range in brackets. The cached queries "
-        f"take {cached / parquet:.2f} times DuckDB's CPU over Parquet, and the uncached ones "
-        f"{uncached / lines:.2f} times its CPU over JSON. {machine()}."
+        "The results must equal DuckDB's."
     )
-    section("sql", "One-off queries", [text, "", *table(["query", *SIDES], body)])
+    section("One-off queries", [text, "", *table(["query", *SIDES], body)])

@@ -8,7 +8,6 @@ import json
 import statistics
 import sys
 
-import processes
 from common import BUILD, HERE, Figures, Wellhead, jars, run, section, warn
 from settings import OPTIONS, scaled
 
@@ -87,9 +86,6 @@ def exactly_once(f: Figures, bootstrap: str) -> list[str]:
     return lines
 
 
-def measure(f, names):
+def measure(f):
     with Wellhead() as broker:
-        if "processes" in names:
-            section("processes", "Streams: two processes", processes.table(measure_program(), broker.address, scaled(RECORDS), f.rounds))
-        if "exactly-once" in names:
-            section("exactly-once", "Streams: exactly-once", exactly_once(f, broker.address))
+        section("Streams: exactly-once", exactly_once(f, broker.address))

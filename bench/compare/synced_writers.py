@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from cluster import Three
-from common import BUILD, HERE, OURS, Figures, machine, run, section, spread, table
+from common import BUILD, HERE, OURS, Figures, run, section, spread, table
 from harness import wellhead
 from replication import PARTITIONS, fresh_topic
 from settings import scaled
@@ -66,8 +66,7 @@ def synced_writers(f: Figures) -> None:
     text = (
         f"MB/s of record values that three replicas acknowledge (fsync, {PARTITIONS} partitions, "
         f"`wellhead bench produce`), in runs of about {SECONDS} s. Each plain writer appends 1 MiB "
-        "to its own file and calls `fdatasync`. The added time stands for a network disk. All "
-        f"processes share one disk and {machine()}."
+        "to its own file and calls `fdatasync`. The added time stands for a network disk."
     )
     head = ["ms added to a sync", "record, B", OURS, PLAIN, "ratio"]
-    section("synced_writers", "Three replicas beside the disk", [text, "", *table(head, rows)])
+    section("Three replicas beside the disk", [text, "", *table(head, rows)])

@@ -7,9 +7,12 @@ from types import SimpleNamespace
 import duckdb
 import growth
 import nexmark
+import page
 import pytest
 import replication
+import summary
 from common import HERE, Figures, spread
+from harness import await_removal
 from saturation import (
     BACKLOG,
     GENERATOR,
@@ -62,6 +65,50 @@ def test_no_target_is_met_against_a_limited_rival(ours: str | None, rival: str |
     f.note("x", "rival", rate=mark(1, rival))
     f.at_least("x", f.ratio("x", "rate", {"side": "ours"}, {"side": "rival"}), 4)
     assert bool(f.held) == (rival is None and ours != BACKLOG)
+
+
+def test_results_of_another_commit_or_machine_do_not_count(tmp_path):
+    runs = [{"figure": "x", "side": "ours", "rate": mark(10, GENERATOR), "client": "c"}]
+    page.Results(tmp_path, "0.4.0 (abc)", "2 cores").store("x", runs, ["## X"])
+    for other in (("0.4.0 (def)", "2 cores"), ("0.4.0 (abc)", "4 cores")):
+        assert page.Results(tmp_path, *other).missing(["x"]) == ["x"]
+    results = page.Results(tmp_path, "0.4.0 (abc)", "2 cores")
+    assert results.missing(["x", "y"]) == ["y"]
+    f, sections = results.load(["x", "y"])
+    assert (f.all, sections) == (runs, ["## X"])
+    assert reason_of(f.median("x", "rate")) == GENERATOR
+
+
+@pytest.mark.parametrize(
+    "unit, ours, theirs, verdict",
+    [
+        ("records/s", 30, 2, "15x better"),
+        ("ms", 30, 20, "**1.5x worse**"),
+        ("ms", 101, 100, "equal"),
+        ("ms", mark(1, GENERATOR), 2, "2.0x better, generator-bound"),
+        ("ms", 1, mark(2, GENERATOR), "inconclusive"),
+        ("ms", mark(9, BACKLOG), 2, "inconclusive"),
+    ],
+)
+def test_the_summary_names_losses_and_limits(unit, ours, theirs, verdict):
+    assert summary.cells(summary.Row("x", "x", "Kafka", unit, ours, theirs))[-1] == verdict
+
+
+def test_the_summary_of_a_suite_has_its_worst_case():
+    rows = [summary.Row(name, "x", "Flink", "CPU s", s, 4) for name, s in (("q1", 8), ("q2", 0.5))]
+    assert [(row.title, summary.factor(row)) for row in summary.extremes("S", rows)] == [
+        ("S: geometric mean", "2.0x better"),
+        ("S: best (q2)", "8.0x better"),
+        ("S: worst (q1)", "2.0x worse"),
+    ]
+
+
+def test_no_run_starts_while_a_deleted_topic_has_files(tmp_path):
+    (tmp_path / "load-10-0").mkdir()
+    await_removal([tmp_path], "load-1", timeout_s=-1)
+    (tmp_path / "load-1-0.abc-delete").mkdir()
+    with pytest.raises(SystemExit, match="abc-delete is still there"):
+        await_removal([tmp_path], "load-1", timeout_s=-1)
 
 
 def test_the_failover_probe_builds_no_backlog() -> None:

@@ -236,7 +236,7 @@ def tpch(f: Figures, names: list[str]) -> None:
         "Wellhead runs a materialized view. Otherwise the engines run as for [Nexmark](#nexmark), "
         "and the CPU time of a job with one record per table is subtracted. For Flink's sake, Q2, "
         "Q8 and Q9 list their tables in an order without a cross product, and Q22 averages a CASE. "
-        f"Each engine's result must equal DuckDB's. {common.machine()}."
+        "Each engine's result must equal DuckDB's."
     )
     head = ["query", "result rows", OURS, FLINK, "ratio"]
-    section("tpch", "TPC-H under changes", [text, "", *table(head, rows)])
+    section("TPC-H under changes", [text, "", *table(head, rows)])

@@ -20,7 +20,7 @@ import saturation
 from broker import drop, sides
 from cluster import Three, elections, own, wait
 from common import BUILD, HERE, KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
-from settings import scaled
+from settings import KAFKA_PROMPT_DELETION, scaled
 
 Cluster = Wellhead | Kafka | Three
 Result = dict[str, float]
@@ -161,7 +161,7 @@ def warm_up(cluster: Cluster) -> None:
 def new_cluster(side: str, nodes: int) -> Cluster:
     if nodes == 3:
         return Three(side)
-    return Wellhead() if side == OURS else Kafka()
+    return Wellhead() if side == OURS else Kafka(**KAFKA_PROMPT_DELETION)
 
 
 def ratio(f: Figures, load: Load, nodes: int) -> float | None:
@@ -192,10 +192,6 @@ def compare(f: Figures, loads: list[Load]) -> list[str]:
     return lines
 
 
-def conditions(f: Figures) -> str:
-    return f"Median and range of {f.rounds} runs. Brokers and clients share {common.machine()}."
-
-
 def transaction_rate(f: Figures) -> None:
     loads = [Load(SHORT_BACKOFF, 0), Load(SHORT_BACKOFF, 10)]
     text = (
@@ -206,9 +202,9 @@ def transaction_rate(f: Figures) -> None:
         "previous one's markers are written, so the client retries after 1 ms instead of 100; "
         "Wellhead holds the request instead. The producer has a delivery callback, as Python's "
         "always does. Without one, librdkafka sleeps 10 ms in each commit, and both brokers are "
-        f"equally fast back to back on one node. {conditions(f)}"
+        "equally fast back to back on one node."
     )
-    section("transaction_rate", "Transactions", [text, "", *compare(f, loads)])
+    section("Transactions", [text, "", *compare(f, loads)])
 
 
 def transaction_intervals(f: Figures) -> None:
@@ -220,9 +216,9 @@ def transaction_intervals(f: Figures) -> None:
         "The same load at other commit intervals. librdkafka uses transaction protocol v1. Java "
         "uses v2, with `batch.size=262144`. The rate without transactions is the limit of the "
         f"client and the log. Latency is measured at {FIXED_RATE:,} records/s, from the time a "
-        f"record was due until a `read_committed` consumer has it. {conditions(f)}"
+        "record was due until a `read_committed` consumer has it."
     )
-    section("transaction_intervals", "Transaction intervals", [text, "", *compare(f, loads)])
+    section("Transaction intervals", [text, "", *compare(f, loads)])
 
 
 def kill_coordinator(cluster: Three) -> Result:
@@ -254,12 +250,11 @@ def transaction_failover(f: Figures) -> None:
     text = (
         "librdkafka commits every 10 ms on three nodes, and its coordinator gets SIGKILL. That "
         "node also has replicas of the topic, but is not the controller. The LSO stall is the "
-        "longest time for which a `read_committed` consumer gets no record from a partition. "
-        f"{conditions(f)}"
+        "longest time for which a `read_committed` consumer gets no record from a partition."
     )
     rows = [
         [side, *(spread(f.values("lso_stall", key, side=side)) for key in ("stall_s", "aborts"))]
         for side in sides()
     ]
     lines = [text, "", *table(["cluster", "LSO stall, s", "aborted transactions"], rows)]
-    section("transaction_failover", "Transaction coordinator failover", lines)
+    section("Transaction coordinator failover", lines)

@@ -1,0 +1,189 @@
+"""The summary of docs/benchmarks.md: selected figures beside their rivals, as plots and tables."""
+
+import statistics
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+import nexmark_queries
+import saturation
+import streams
+import tpch
+from common import KAFKA, OURS, Figures, number, table
+
+Selection = dict[str, object]
+
+LOWER_IS_BETTER = ("ms", "s", "CPU s", "CPU ms", "CPU us", "MB")
+CACHED: Selection = {"durability": "page-cache"}
+SYNCED: Selection = {"durability": "fsync"}
+
+
+class Row(NamedTuple):
+    title: str
+    anchor: str
+    rival: str
+    unit: str
+    ours: float
+    theirs: float
+
+    @property
+    def advantage(self) -> float:
+        """Above 1 if Wellhead is better."""
+        ratio = saturation.ratio(self.ours, self.theirs)
+        inverse = saturation.mark(1 / ratio, saturation.reason_of(ratio))
+        return inverse if self.unit in LOWER_IS_BETTER else ratio
+
+
+class Source(NamedTuple):
+    """The runs of one section, and the selections of Wellhead's side and of its rival's."""
+
+    f: Figures
+    figure: str
+    anchor: str
+    rival: str
+    ours: Selection
+    theirs: Selection
+
+    def row(self, title: str, metric: str, unit: str, **case: object) -> Row:
+        sides = [self.f.median(self.figure, metric, **s | case) for s in (self.ours, self.theirs)]
+        if None in sides:
+            raise SystemExit(f"the summary lacks runs of {self.figure} for: {title}")
+        return Row(title, self.anchor, self.rival, unit, *sides)
+
+
+def beside_kafka(f: Figures, figure: str, anchor: str, **ours: object) -> Source:
+    return Source(f, figure, anchor, "Kafka", {"side": OURS, **ours}, {"side": KAFKA})
+
+
+def beside(f: Figures, figure: str, anchor: str, rival: str, side: str) -> Source:
+    return Source(f, figure, anchor, rival, {"side": OURS}, {"side": side})
+
+
+def one_node(f: Figures) -> Iterator[Row]:
+    start = beside_kafka(f, "start", "startup")
+    yield start.row("Startup to the first acknowledged record", "first_ack_ms", "ms")
+    yield start.row("Idle memory", "memory_mb", "MB")
+    restart = beside_kafka(f, "restart", "restart")
+    yield restart.row("Restart after kill -9, 6,200 partitions", "killed_ms", "ms")
+    rates = beside_kafka(f, "throughput", "throughput-of-one-node", **SYNCED)
+    yield rates.row("Broker CPU, 2 M records of 100 B", "broker_cpu_s", "CPU s", case="100 B")
+    yield rates.row("Producing 10 KB records", "produce_mb_s", "MB/s", case="10 KB")
+    synced = beside_kafka(f, "fsync-1", "acknowledged-after-fsync")
+    title = "Producing 10 KB records, both fsync"
+    yield synced.row(title, "mb_s", "MB/s", client=OURS, size=10_000)
+    for name, ours in (("", SYNCED), (", both page-cache", CACHED)):
+        latency = beside_kafka(f, "latency", "latency-at-a-fixed-rate", **ours)
+        yield latency.row(f"p99 at 1,000 records/s{name}", "p99_ms", "ms", rate=1000)
+    queue = beside_kafka(f, "records/s, 500 per poll", "queues")
+    yield queue.row("A job queue, one consumer", "records_per_s", "records/s", members=1)
+    for writers, name in ((1, "one writer"), (64, "64 writers")):
+        figure = f"appends of {writers} writers with 1 events per key"
+        appends = beside(f, figure, "conditional-appends", "PostgreSQL", "postgresql")
+        yield appends.row(f"Conditional appends, {name}, both fsync", "appends_per_s", "appends/s")
+
+
+def three_nodes(f: Figures) -> Iterator[Row]:
+    for name, ours in (("", SYNCED), (", both page-cache", CACHED)):
+        replicas = beside_kafka(f, "replicated", "throughput-with-three-replicas", **ours)
+        yield replicas.row(f"Three replicas: producing{name}", "produce", "records/s", client=OURS)
+        yield replicas.row(f"Three replicas: p99 without linger{name}", "p99_ms", "ms", linger_ms=0)
+    commits = beside_kafka(f, "transactions/s, back to back", "transactions")
+    yield commits.row("Three replicas: transactions", "transactions_per_s", "commits/s", nodes=3)
+    side = "kafka, 3 s sessions"
+    failover = beside(f, "failover", "failover-in-a-cluster-of-three", "Kafka", side)
+    title = "Pause after kill -9 of a leader, Kafka tuned"
+    yield failover.row(title, "gap_ms", "ms", event="a leader, kill -9")
+
+
+def extremes(suite: str, rows: list[Row]) -> Iterator[Row]:
+    """The geometric mean of a suite's cases, its best case, and its worst."""
+    sides = [[row.ours for row in rows], [row.theirs for row in rows]]
+    ours, theirs = map(statistics.geometric_mean, sides)
+    yield rows[0]._replace(title=f"{suite}: geometric mean", ours=ours, theirs=theirs)
+    for name, pick in (("best", max), ("worst", min)):
+        row = pick(rows, key=lambda row: row.advantage)
+        yield row._replace(title=f"{suite}: {name} ({row.title})")
+
+
+def processing(f: Figures) -> Iterator[Row]:
+    engines = beside(f, "streams", "streams", "Kafka Streams", "kafka-streams")
+    rows = [engines.row(name, "rate", "records/s", workload=name) for name in streams.WORKLOADS]
+    yield from extremes("Streams", rows)
+    latency = beside(f, "stream_latency", "streams-latency", "Kafka Streams", "kafka-streams")
+    yield latency.row("Streams: p99 of a filter", "p99_ms", "ms")
+    rows = [
+        beside(f, name, "nexmark", "Flink", "flink").row(name, "rate", "events/CPU s")
+        for name in nexmark_queries.QUERIES
+    ]
+    yield from extremes("Nexmark", rows)
+    rows = [
+        beside(f, f"tpch {name}", "tpc-h-under-changes", "Flink", "flink").row(
+            name, "cpu_s", "CPU s"
+        )
+        for name in tpch.QUERIES
+    ]
+    yield from extremes("TPC-H under changes", rows)
+    for title, ours, form in (
+        ("20 one-off queries", OURS, "JSON"),
+        ("20 one-off queries", OURS, "Parquet"),
+        ("20 one-off queries, cached", "wellhead, cached", "Parquet"),
+    ):
+        sides: list[Selection] = [{"side": ours}, {"side": f"duckdb, {form}"}]
+        queries = Source(f, "sql", "one-off-queries", f"DuckDB on {form}", *sides)
+        yield queries.row(title, "cpu_ms", "CPU ms")
+    sides = [{"spills": True}, {"spills": False}]
+    spill = Source(f, "spill", "streams-state-beyond-memory", "itself in memory", *sides)
+    for keys in ("uniform", "Zipf"):
+        yield spill.row(f"State on disk, {keys} keys", "records_per_s", "records/s", keys=keys)
+    sides = [{"processes": 2}, {"processes": 1}]
+    two = Source(f, "processes", "streams-two-processes", "one process", *sides)
+    yield two.row("Two processes, per record", "cpu", "CPU us", partitions=2)
+
+
+def factor(row: Row) -> str:
+    ratio = max(row.advantage, 1 / row.advantage)
+    text = f"{ratio:.0f}x" if ratio >= 9.95 else f"{ratio:.1f}x"
+    return "equal" if text == "1.0x" else f"{text} {'better' if row.advantage > 1 else 'worse'}"
+
+
+def cells(row: Row) -> list[str]:
+    verdict = f"**{factor(row)}**" if factor(row).endswith("worse") else factor(row)
+    if reason := saturation.reason_of(row.advantage):
+        verdict = f"{verdict}, {reason}" if reason == saturation.GENERATOR else "inconclusive"
+    values = [number(row.ours), f"{number(row.theirs)} ({row.rival})"]
+    return [f"[{row.title}](#{row.anchor})", row.unit, *values, verdict]
+
+
+def plot(title: str, rows: list[Row], path: Path) -> None:
+    import matplotlib.pyplot as plt
+
+    rows = [r for r in rows if saturation.reason_of(r.advantage) in (None, saturation.GENERATOR)]
+    with plt.rc_context({"svg.hashsalt": path.stem, "svg.fonttype": "none", "font.size": 9}):
+        figure, axes = plt.subplots(figsize=(5.5, 0.27 * len(rows) + 0.6))
+        colors = ["#1f6f8b" if row.advantage >= 1 else "#c7893b" for row in rows]
+        labels = [f"{row.title} ({row.rival})" for row in rows]
+        bars = axes.barh(labels, [row.advantage - 1 for row in rows], left=1, color=colors)
+        axes.bar_label(bars, list(map(factor, rows)), padding=3, fontsize=8)
+        ticks = [0.1, 1, 10, 100]
+        axes.set(xscale="log", xlim=(0.01, 1500), ylim=(len(rows) - 0.4, -0.6), title=title)
+        axes.set_xticks(ticks, ["10x worse", "equal", "10x", "100x better"])
+        axes.minorticks_off()
+        axes.axvline(1, color="#555", linewidth=0.8)
+        axes.spines[["top", "right", "left"]].set_visible(False)
+        axes.tick_params(axis="y", length=0)
+        figure.savefig(path, metadata={"Date": None, "Creator": None}, bbox_inches="tight")
+        plt.close(figure)
+
+
+def section(f: Figures, plots: Path) -> str:
+    groups = {
+        "summary-broker": ("The event store", [*one_node(f), *three_nodes(f)]),
+        "summary-processing": ("Stream processing and SQL", list(processing(f))),
+    }
+    lines = ["## Summary"]
+    for name, (title, rows) in groups.items():
+        plot(f"{title}: Wellhead beside each rival", rows, plots / f"{name}.svg")
+        lines += [f"![{title}: Wellhead beside each rival](plots/{name}.svg)", ""]
+    for title, rows in groups.values():
+        lines += table([title, "unit", "Wellhead", "rival", "Wellhead is"], map(cells, rows))
+    return "\n".join(lines)
