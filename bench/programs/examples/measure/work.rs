@@ -209,6 +209,9 @@ pub fn restore(bootstrap: &str, topic: &str, records: &str) -> Result<()> {
         let app = App::start(&plan, Functions::default(), config.clone())?;
         app.wait_running(WAIT)?;
         finish(&app, &probe, records, Instant::now())?;
+        // In each commit, a task writes its first change to the changelog twice.
+        let first = app.metrics(WAIT)?;
+        let repeats = if name == "restore" { first.tasks as i64 * first.commits as i64 } else { 0 };
         app.stop(WAIT)?;
         let begun = Instant::now();
         let app = App::start(&plan, Functions::default(), config)?;
@@ -216,9 +219,10 @@ pub fn restore(bootstrap: &str, topic: &str, records: &str) -> Result<()> {
         let seconds = begun.elapsed().as_secs_f64();
         let m = app.metrics(WAIT)?;
         app.stop(WAIT)?;
-        if (m.restored_changelog + m.restored_snapshot) as i64 != records {
+        let restored = (m.restored_changelog + m.restored_snapshot) as i64;
+        if !(records..=records + repeats).contains(&restored) {
             return Err(Error::invalid_arg(format!(
-                "expected {records} restored entries, got {m:?}"
+                "expected {records} restored entries and up to {repeats} repeats, got {m:?}"
             )));
         }
         println!(
