@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures one node's tiered storage against MinIO, and prints a table for each part.
 
-docs/benchmarks.md has the method. Needs Linux, minio, openssl, curl and the Python packages of the
-tests. All servers listen on free ports of the loopback interface.
+docs/internals/tiered-storage.md has the method. Needs Linux, minio, openssl, curl and the Python
+packages of the tests. All servers listen on free ports of the loopback interface.
 """
 
 import argparse

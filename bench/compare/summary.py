@@ -14,8 +14,8 @@ from common import KAFKA, OURS, Figures, number, table
 Selection = dict[str, object]
 
 LOWER_IS_BETTER = ("ms", "s", "CPU s", "CPU ms", "CPU us", "MB")
-CACHED: Selection = {"durability": "page-cache"}
 SYNCED: Selection = {"durability": "fsync"}
+CLASSES: dict[str, Selection] = {"": SYNCED, ", both page-cache": {"durability": "page-cache"}}
 
 
 class Row(NamedTuple):
@@ -71,9 +71,14 @@ def one_node(f: Figures) -> Iterator[Row]:
     synced = beside_kafka(f, "fsync-1", "acknowledged-after-fsync")
     title = "Producing 10 KB records, both fsync"
     yield synced.row(title, "mb_s", "MB/s", client=OURS, size=10_000)
-    for name, ours in (("", SYNCED), (", both page-cache", CACHED)):
-        latency = beside_kafka(f, "latency", "latency-at-a-fixed-rate", **ours)
-        yield latency.row(f"p99 at 1,000 records/s{name}", "p99_ms", "ms", rate=1000)
+    reads = beside_kafka(f, "tls", "reading-over-tls")
+    for how in ("plain", "TLS"):
+        title = f"Reading with librdkafka, {how}"
+        yield reads.row(title, "consume_mb_s", "MB/s", client="librdkafka", how=how)
+    for rate in sorted(set(f.values("latency", "rate"))):
+        for name, ours in CLASSES.items():
+            latency = beside_kafka(f, "latency", "latency-at-a-fixed-rate", **ours)
+            yield latency.row(f"p99 at {rate:,} records/s{name}", "p99_ms", "ms", rate=rate)
     queue = beside_kafka(f, "records/s, 500 per poll", "queues")
     yield queue.row("A job queue, one consumer", "records_per_s", "records/s", members=1)
     for writers, name in ((1, "one writer"), (64, "64 writers")):
@@ -83,7 +88,7 @@ def one_node(f: Figures) -> Iterator[Row]:
 
 
 def three_nodes(f: Figures) -> Iterator[Row]:
-    for name, ours in (("", SYNCED), (", both page-cache", CACHED)):
+    for name, ours in CLASSES.items():
         replicas = beside_kafka(f, "replicated", "throughput-with-three-replicas", **ours)
         yield replicas.row(f"Three replicas: producing{name}", "produce", "records/s", client=OURS)
         yield replicas.row(f"Three replicas: p99 without linger{name}", "p99_ms", "ms", linger_ms=0)
@@ -180,7 +185,12 @@ def section(f: Figures, plots: Path) -> str:
         "summary-broker": ("The event store", [*one_node(f), *three_nodes(f)]),
         "summary-processing": ("Stream processing and SQL", list(processing(f))),
     }
-    lines = ["## Summary"]
+    lines = [
+        "## Summary",
+        "Unless a row names the class, Wellhead syncs each write, and Kafka does not. The rows are",
+        "medians. Their sections have the ranges, and a small difference often lies within them.",
+        "",
+    ]
     for name, (title, rows) in groups.items():
         plot(f"{title}: Wellhead beside each rival", rows, plots / f"{name}.svg")
         lines += [f"![{title}: Wellhead beside each rival](plots/{name}.svg)", ""]
