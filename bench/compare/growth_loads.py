@@ -202,7 +202,7 @@ def sink_rows(node: Node, size: int) -> None:
 
 def sink_targets() -> Any:
     """The servers of the interop tests."""
-    sys.path.append(str(REPO / "tests" / "interop"))
+    sys.path.insert(0, str(REPO / "tests" / "interop"))  # python/tests has a conftest too
     return importlib.import_module("sink_targets")
 
 
