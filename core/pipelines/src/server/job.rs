@@ -125,8 +125,19 @@ struct Driver {
     /// The records that earlier instances of this revision have dropped and committed.
     dropped_before: u64,
     is_compaction_paused: Option<bool>,
-    /// `Siblings::changes` and `Instance::rebalances` when siblings were last retired.
-    retired_at: Option<(Option<u64>, usize)>,
+    /// `Siblings::changes` and the group's events when siblings were last retired.
+    retired_at: Option<(Option<u64>, GroupEvents)>,
+}
+
+/// These change whenever a retired sibling may be back in the group.
+#[derive(Clone, Copy, PartialEq)]
+struct GroupEvents {
+    /// It can join once more before it stops.
+    rebalances: usize,
+    /// A new coordinator loads the members of the last completed rebalance.
+    metadata_changes: u64,
+    /// An instance that is starting sees no rebalances, so it looks every second.
+    starting_second: Option<i64>,
 }
 
 impl Driver {
@@ -200,11 +211,19 @@ impl Driver {
         Ok(())
     }
 
-    /// A retired sibling may join the group once more before it stops. As a static member it would
-    /// then keep partitions for a whole session, so each rebalance is a reason to look.
+    fn group_events(&self) -> GroupEvents {
+        let is_starting = self.supervisor.status.state == QueryState::Starting;
+        GroupEvents {
+            rebalances: self.instance.as_ref().map_or(0, Instance::rebalances),
+            metadata_changes: self.node.metadata_changes.load(Ordering::Relaxed),
+            starting_second: is_starting.then(|| self.node.now_ms() / 1000),
+        }
+    }
+
+    /// As a static member, a retired sibling would otherwise stay for a whole session.
     fn retire_siblings(&mut self, assignment: &Assignment) -> Result<()> {
         let changes = assignment.siblings.as_ref().map(|siblings| siblings.changes);
-        let now = (changes, self.instance.as_ref().map_or(0, Instance::rebalances));
+        let now = (changes, self.group_events());
         if self.retired_at != Some(now) {
             let fences = self.retired_at.is_none_or(|(before, _)| before != changes);
             scale_out::retire(&self.node, &assignment.object, &assignment.retired(), fences)?;

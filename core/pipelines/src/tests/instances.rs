@@ -2,6 +2,7 @@
 
 use super::*;
 use serde_json::json;
+use wellhead_client::admin::{MemberDescription, OffsetSpec};
 
 const VISITS: &str = "CREATE STREAM visits (id int KEY, page string, at timestamp)
     WITH (timestamp = 'at', partitions = 3);";
@@ -19,14 +20,22 @@ fn cluster(directories: &[tempfile::TempDir]) -> (Vec<Broker>, User) {
 }
 
 impl User {
+    fn group_of(&self, name: &str) -> String {
+        let plan = self.run(&format!("EXPLAIN {name}")).to_json().unwrap();
+        plan[plan.find(PREFIX).unwrap()..][..PREFIX.len() + 16].to_owned()
+    }
+
+    fn members(&self, group: &str) -> Vec<MemberDescription> {
+        let found = self.admin.describe_groups(&[group], TIMEOUT).unwrap().remove(0).1;
+        found.map(|group| group.members).unwrap_or_default()
+    }
+
     /// Waits until this many instances run, and each has partitions.
     #[track_caller]
     fn await_instances(&self, name: &str, count: usize) {
-        let plan = self.run(&format!("EXPLAIN {name}")).to_json().unwrap();
-        let group = &plan[plan.find(PREFIX).unwrap()..][..PREFIX.len() + 16];
+        let group = self.group_of(name);
         until(&format!("{count} instances of {name}"), || {
-            let (row, found) = (self.query(name), self.admin.describe_groups(&[group], TIMEOUT));
-            let members = found.unwrap().remove(0).1.map(|group| group.members).unwrap_or_default();
+            let (row, members) = (self.query(name), self.members(&group));
             row["state"] == "running"
                 && row["nodes"].as_str().unwrap().split(", ").count() == count
                 && members.len() == count
@@ -135,6 +144,71 @@ fn the_state_is_converted_when_a_source_gains_partitions() {
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.column("SELECT n FROM ids", "n"), [2; 30]);
     user.await_instances("ids", 2);
+}
+
+/// A removed member returns if its coordinator fails before it has stored the group again.
+#[test]
+fn a_conversion_does_not_wait_for_a_retired_sibling_that_has_returned() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let pages = |more: &str| {
+        format!(
+            "CREATE OR REPLACE TABLE pages WITH (instances = 2) AS
+             SELECT page, count(*) AS n{more} FROM visits GROUP BY page;"
+        )
+    };
+    user.run(&format!("{VISITS} {}", pages("")));
+    user.visit(0);
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.run("PAUSE pages");
+    let group = user.group_of("pages");
+    let remove = |instance: &str| {
+        let mut members = user.members(&group);
+        members.retain(|member| member.group_instance_id.as_deref() == Some(instance));
+        let ids: Vec<_> = members.iter().map(|member| member.member_id.as_str()).collect();
+        user.admin.remove_members(&group, &ids, TIMEOUT).unwrap();
+    };
+    // The session outlasts the test, so only a removal ends the membership.
+    let join = |instance: &str| {
+        let own = [
+            ("group.id", group.as_str()),
+            ("group.instance.id", instance),
+            ("session.timeout.ms", "1800000"),
+            ("max.poll.interval.ms", "1800000"),
+        ];
+        let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let consumer = Consumer::new(user.properties.iter().cloned().chain(own)).unwrap();
+        consumer.subscribe(&["visits"]).unwrap();
+        consumer
+    };
+    remove(&group);
+    let other = join("other");
+    let generation = |member: &Consumer| {
+        drop(member.poll(1, Duration::from_millis(10)));
+        member.group_metadata().map_or(0, |metadata| metadata.generation_id)
+    };
+    until("the other member", || generation(&other) > 0);
+    let first_generation = generation(&other);
+
+    // The first instance proposes its plan after it has retired its siblings.
+    let plans = [(TopicPartition::new(format!("{group}-streams-plan"), 0), OffsetSpec::Latest)];
+    let end = || user.admin.list_offsets(&plans, false, TIMEOUT).unwrap().remove(0).1.unwrap();
+    let before = end().offset;
+    std::thread::scope(|scope| {
+        // The statement waits for the start.
+        scope.spawn(|| user.run(&format!("{} RESUME pages", pages(", sum(id) AS ids"))));
+        until("the proposal", || end().offset > before);
+        let sibling = join(&format!("{group}-1"));
+        until("the sibling", || {
+            drop(sibling.poll(1, Duration::ZERO));
+            generation(&other) > first_generation
+        });
+        drop((sibling, other));
+        remove("other");
+    });
+    user.client.catch_up(TIMEOUT).unwrap();
+    assert_eq!(user.column("SELECT ids FROM pages", "ids"), [210, 225]);
+    assert_eq!(user.query("pages")["restarts"], 0);
 }
 
 #[test]
