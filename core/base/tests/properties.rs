@@ -424,9 +424,8 @@ The names are Apache Kafka 4.4's. A broker takes its properties from `wellhead s
 `-c NAME=VALUE`, or the arguments of an embedded `Broker`. *Dynamic* properties can also be changed
 while the broker runs, for example with `kafka-configs.sh --alter`.
 
-Invalid values and unknown names are rejected. The exceptions are values with which release 0.1.0
-ran: a gzip level or a retention of 0 applies with a warning, and an invalid value of a property
-that 0.1.0 ignored is ignored with a warning.
+Invalid values and unknown names are rejected, apart from
+[a few that only cause a warning](../guides/upgrading.md#from-010).
 
 `wellhead.connection.NAME.KEY` defines a named connection for [sinks](../guides/sinks.md). These
 properties are static, and are never described or logged.
