@@ -416,7 +416,8 @@ def plot(name, title, unit, groups, series):
     axes.set_xlabel(unit, fontsize=8)
     axes.set_title(title, fontsize=9, loc="left")
     axes.margins(x=0.12)
-    axes.legend(fontsize=7)
+    if len(series) > 1:
+        axes.legend(fontsize=7)
     axes.spines[["top", "right"]].set_visible(False)
     fig.savefig(OPTIONS.results / f"{name}.svg", metadata={"Date": None, "Creator": None}, bbox_inches="tight")
     plt.close(fig)

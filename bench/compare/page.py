@@ -24,7 +24,8 @@ does by default. **fsync** acknowledges after it, as Wellhead does by default. U
 the class, each broker has its default.
 
 A **saturated** system did not sustain the load, so its figure would describe a backlog. With
-**generator-bound**, the load generator was the limit, and the system is at least this fast."""
+**generator-bound**, the load generator used a whole core or fell behind its schedule, so the system
+is at least this fast. The system's own stalls can cause the latter."""
 
 
 class Results:

@@ -80,7 +80,8 @@ def one_node(f: Figures) -> Iterator[Row]:
             latency = beside_kafka(f, "latency", "latency-at-a-fixed-rate", **ours)
             yield latency.row(f"p99 at {rate:,} records/s{name}", "p99_ms", "ms", rate=rate)
     queue = beside_kafka(f, "records/s, 500 per poll", "queues")
-    yield queue.row("A job queue, one consumer", "records_per_s", "records/s", members=1)
+    title = "A job queue, one consumer, 500 per poll"
+    yield queue.row(title, "records_per_s", "records/s", members=1)
     for writers, name in ((1, "one writer"), (64, "64 writers")):
         figure = f"appends of {writers} writers with 1 events per key"
         appends = beside(f, figure, "conditional-appends", "PostgreSQL", "postgresql")
@@ -91,7 +92,9 @@ def three_nodes(f: Figures) -> Iterator[Row]:
     for name, ours in CLASSES.items():
         replicas = beside_kafka(f, "replicated", "throughput-with-three-replicas", **ours)
         yield replicas.row(f"Three replicas: producing{name}", "produce", "records/s", client=OURS)
-        yield replicas.row(f"Three replicas: p99 without linger{name}", "p99_ms", "ms", linger_ms=0)
+        for linger, how in ((0, "without"), (5, "with")):
+            title = f"Three replicas: p99 {how} linger{name}"
+            yield replicas.row(title, "p99_ms", "ms", linger_ms=linger)
     commits = beside_kafka(f, "transactions/s, back to back", "transactions")
     yield commits.row("Three replicas: transactions", "transactions_per_s", "commits/s", nodes=3)
     side = "kafka, 3 s sessions"
@@ -182,7 +185,7 @@ def plot(title: str, rows: list[Row], path: Path) -> None:
 
 def section(f: Figures, plots: Path) -> str:
     groups = {
-        "summary-broker": ("The event store", [*one_node(f), *three_nodes(f)]),
+        "summary-broker": ("The broker", [*one_node(f), *three_nodes(f)]),
         "summary-processing": ("Stream processing and SQL", list(processing(f))),
     }
     lines = [
