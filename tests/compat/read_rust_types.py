@@ -7,7 +7,7 @@ field breaks it. A type that only signatures expose has no path, and is listed a
 import re
 from pathlib import Path
 
-from read_rust import TYPE, Module, Names, Workspace, describe, parts
+from read_rust import TEST_ONLY, TYPE, Module, Names, Workspace, describe, parts
 
 Definition = tuple[Module, str]
 #: Signatures expose these for tests and for the other crates. They lead to the implementation.
@@ -85,9 +85,9 @@ def breaks(released: Names, checkout: Path) -> list[str]:
     return found
 
 
-def unnamed(checkout: Path) -> Names:
+def unnamed(checkout: Path, private: re.Pattern[str] = TEST_ONLY) -> Names:
     """The members of the types without a path, which `read_rust` does not list."""
-    workspace = Workspace(checkout)
+    workspace = Workspace(checkout, private)
     return {
         name: "member"
         for item, paths in reachable(workspace).items()

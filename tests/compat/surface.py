@@ -61,6 +61,11 @@ READ: dict[str, Callable[[], Names]] = {
     "functions.txt": lambda: results("functions"),
     "tables.txt": lambda: lines(run(WELLHEAD.with_name("compat-tables"))),
 }
+#: A name that is `#[doc(hidden)]` does not become stable, but stays so if it is listed already.
+DOCUMENTED: dict[str, Callable[[], Names]] = {
+    "rust.txt": lambda: read_rust.read(CHECKOUT, read_rust.HIDDEN),
+    "rust-unnamed.txt": lambda: read_rust_types.unnamed(CHECKOUT, read_rust.HIDDEN),
+}
 
 
 def lines(text: str) -> Names:
@@ -101,6 +106,8 @@ def main() -> None:
         old, new = load(name), read()
         if found := breaks(old, new):
             sys.exit("\n".join([f"{name} has breaks; nothing was added to it:", *found]))
+        if name in DOCUMENTED:
+            new = {key: new[key] for key in new.keys() & {*old, *DOCUMENTED[name]()}}
         save(name, new)
         print(f"{name}: {len(old)} names, {len(new.keys() - old.keys())} added")
 
