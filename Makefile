@@ -209,11 +209,12 @@ skips:
 surface: test-setup ## adds new public names to the lists in tests/compat
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/surface.py
 
-fixture: test-setup ## stores this version's data for tests/compat: make fixture NAME=v4
+fixture: test-setup ## stores this version's data for tests/compat: make fixture NAME=v5
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_data.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_cluster.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_features.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_tiered.py $(NAME)
+	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_pipelines.py $(NAME)
 
 test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=its-checkout
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)
