@@ -49,6 +49,7 @@ fn quietly(seed: u64) -> Run {
 /// Seeds that once failed, for `--regressions`.
 const REGRESSIONS: &[u64] = &[
     417,
+    536,
     604,
     694,
     778,

@@ -219,7 +219,8 @@ impl RepairPlan<'_> {
         if store.checkpoints.cleaner_offset(topic, partition) > prefix.end {
             store.checkpoints.set_cleaner_offset(topic, partition, prefix.end)?;
         }
-        let watermark = Some(store.checkpoints.watermark(topic, partition).min(prefix.end));
+        // The files may be an older copy, which ends in records that were never committed.
+        let watermark = Some(0);
         let mut checkpoint = store.checkpoints.begin();
         checkpoint.set(
             topic,

@@ -67,6 +67,26 @@ fn a_repair_survives_a_power_cut_at_every_step() {
 }
 
 #[test]
+fn the_high_watermark_does_not_vouch_for_an_older_copy() {
+    let (sim, segment) = (SimDisk::new(), Path::new("/data/t-0/00000000000000000000.log"));
+    let dir = in_memory(&sim).open();
+    let p = open(&dir);
+    for (offset, epoch) in [(0, 1), (1, 2), (2, 2)] {
+        p.append_as_follower(&mut led(offset, 1, epoch), epoch).unwrap();
+    }
+    p.flush().unwrap();
+    p.set_high_watermark(3).unwrap();
+    dir.close().unwrap();
+    drop((p, dir));
+    // Its second record is one that the leader of epoch 2 did not have.
+    sim.damage(segment, |bytes| *bytes = [led(0, 1, 1), led(1, 1, 1)].concat());
+    let dir = in_memory(&sim).open();
+    assert_eq!(open(&dir).checkpointed_watermark(), 3);
+    assert_eq!(heal(&dir).unwrap(), Some(2));
+    assert_eq!(open(&dir).checkpointed_watermark(), 0);
+}
+
+#[test]
 fn only_a_sole_replica_continues_after_a_gap() {
     let sim = damaged(true, |b| b.truncate(200));
     let dir = in_memory(&sim).open();
