@@ -352,7 +352,7 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored
 	@$(STEP) "streams simulations" env WELLHEAD_SEEDS=60 cargo test --locked --quiet \
 		-p wellhead-streams --lib -- sim::a_count_is sim::an_idle_member sim::rows_that_wait \
-		_repartitions_count_once
+		_repartitions_count_once live_outer_joins
 	@$(STEP) fuzzing $(MAKE) fuzz FUZZ_SEED=1
 	@$(STEP) "other platforms" $(MAKE) check-platforms
 	@$(MAKE) skips

@@ -15,6 +15,8 @@ use wellhead_base::btree::CollectBTree;
 const WATERMARK: &str = "wm.";
 /// Per repartition that the task writes: epoch and sequence of the commit.
 const SENT: &str = "sent.";
+/// Per such repartition: `RepartitionSender::dip`.
+const DIP: &str = "dip.";
 /// Per sender of a repartition partition: how far its rows are processed beyond the offset.
 const PROCESSED: &str = "skip";
 /// Of a source partition: its greatest processed event time, and 1 if it is live.
@@ -187,8 +189,10 @@ impl Engine {
             }
         }
         for (node, sender) in task.senders.iter().filter(|(_, sender)| sender.commit.epoch > 0) {
-            let name = format!("{SENT}{}", short_name(&self.shared.repartitions[node].topic));
-            out.0.insert(name, vec![sender.commit.epoch, sender.commit.sequence]);
+            let name = short_name(&self.shared.repartitions[node].topic);
+            out.0
+                .insert(format!("{SENT}{name}"), vec![sender.commit.epoch, sender.commit.sequence]);
+            out = out.with(&format!("{DIP}{name}"), sender.dip);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
         for (port, queue) in
@@ -353,12 +357,13 @@ impl Engine {
         for (node, repartition) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
             let sender = self.tasks.get_mut(&id).and_then(|task| task.senders.get_mut(node));
+            let name = short_name(&repartition.topic);
             if let Some(sender) = sender
-                && let &[epoch, sequence] =
-                    from.list(&format!("{SENT}{}", short_name(&repartition.topic)))
+                && let &[epoch, sequence] = from.list(&format!("{SENT}{name}"))
                 && (epoch, sequence) > (sender.commit.epoch, sender.commit.sequence)
             {
                 sender.commit = CommitId { epoch, sequence };
+                sender.dip = from.get(&format!("{DIP}{name}"));
             }
         }
         let Some(task) = self.task_of(topic, partition).and_then(|id| self.tasks.get_mut(&id))

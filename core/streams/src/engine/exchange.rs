@@ -219,7 +219,7 @@ impl Engine {
                 let mut hold = Hold::default();
                 if let Some(inputs) = self.shared.holds.repartitions.get(node) {
                     let is_held = is_derived || delays_results && !inputs.buffers.is_empty();
-                    hold.upstream = if is_held { NEVER } else { hold.upstream };
+                    hold.upstream = if is_held { NEVER } else { sender.dip.unwrap_or(NO_HOLD) };
                     hold.released = task.watermarks.get(&from.domain).copied().unwrap_or(NEVER);
                 }
                 if sender.commit.epoch > 0 {
@@ -262,9 +262,7 @@ impl Engine {
         {
             for node in task.senders.keys().copied().collect::<Vec<_>>() {
                 if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
-                    let sender = task.senders.entry(node).or_default();
-                    (sender.commit, sender.marker) = (marker.commit, Some(marker));
-                    (sender.marker_due, sender.uncommitted_rows) = (true, 0);
+                    task.senders.entry(node).or_default().prepare(marker);
                 }
             }
         }
@@ -274,7 +272,11 @@ impl Engine {
     pub fn finish_commit(&mut self) {
         for (node, sender) in self.tasks.values_mut().flat_map(|task| &mut task.senders) {
             if let Some(marker) = sender.marker.filter(|_| std::mem::take(&mut sender.marker_due)) {
-                self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
+                let dip = sender.dip.map(|upstream| Hold { upstream, ..marker.hold });
+                for hold in dip.into_iter().chain([marker.hold]) {
+                    let marker = RepartitionHeader { hold, ..marker };
+                    self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
+                }
             }
         }
     }

@@ -1,6 +1,6 @@
 //! A task's state as a sender and as a receiver in the `exchange` protocol.
 
-use super::holds::Hold;
+use super::holds::{Hold, NO_HOLD};
 use super::inbox::QueueItem;
 use super::queued_rows::QueuedRows;
 use super::repartition::{CommitId, RepartitionHeader};
@@ -18,6 +18,11 @@ pub(super) struct RepartitionSender {
     pub marker_due: bool,
     /// The hold for its next marker.
     pub hold: Hold,
+    /// The lowest `Hold::upstream` since the last commit.
+    pub lowest_hold: Option<i64>,
+    /// That of the last commit's rows, if it is below the holds of the markers around them. The
+    /// rows that it has delayed would otherwise be late at their receivers.
+    pub dip: Option<i64>,
     /// Watermark, stamp and size of the chunks that may still wait at their receivers.
     pub ahead: VecDeque<(i64, i64, usize)>,
 }
@@ -25,6 +30,22 @@ pub(super) struct RepartitionSender {
 impl RepartitionSender {
     pub fn next_commit(&self) -> CommitId {
         CommitId { sequence: self.commit.sequence.saturating_add(1), ..self.commit }
+    }
+
+    /// Assigns the rows that were written to the commit of this marker. It also covers those of an
+    /// earlier commit whose marker is still due.
+    pub fn prepare(&mut self, marker: RepartitionHeader) {
+        let written = self.marker.filter(|_| !self.marker_due);
+        let announced =
+            written.map_or(NO_HOLD, |last| last.hold.upstream).min(marker.hold.upstream);
+        let unsent = self.marker.filter(|_| self.marker_due);
+        let lowest = [
+            self.lowest_hold.take().filter(|_| self.uncommitted_rows > 0),
+            unsent.map(|unsent| self.dip.unwrap_or(unsent.hold.upstream)),
+        ];
+        self.dip = lowest.into_iter().flatten().min().filter(|time| *time < announced);
+        (self.commit, self.marker) = (marker.commit, Some(marker));
+        (self.marker_due, self.uncommitted_rows) = (true, 0);
     }
 }
 

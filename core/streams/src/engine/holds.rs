@@ -6,6 +6,7 @@
 
 use super::boundary::SourceState;
 use super::emission::Emission;
+use super::exchange_state::RepartitionSender;
 use super::hold_plan::TimeInputs;
 use super::inbox::{DequeueMode, InputQueue, NEVER, QueueId};
 use super::queued_rows::{QueuedRows, max_time};
@@ -194,6 +195,11 @@ impl Engine {
         self.update_skew_holds();
         // Holds fall first, because what one operator emits must not advance the next too far.
         self.lower_holds()?;
+        if self.repartition_mode == RepartitionMode::Topics {
+            self.update_senders(|sender, Hold { upstream, .. }| {
+                sender.lowest_hold = Some(sender.lowest_hold.unwrap_or(NO_HOLD).min(upstream));
+            });
+        }
         if self.has_emissions() {
             self.continue_emissions()?;
             has_advanced = true;
@@ -201,14 +207,20 @@ impl Engine {
         for (&node, inputs) in &shared.holds.operators {
             has_advanced |= self.update_operator(node, inputs, !self.emits_from(node))?;
         }
+        self.update_senders(|sender, hold| sender.hold = hold);
+        Ok(has_advanced)
+    }
+
+    /// Gives each sender the present hold on its repartition.
+    fn update_senders(&mut self, update: fn(&mut RepartitionSender, Hold)) {
+        let shared = self.shared.clone();
         for (&node, inputs) in &shared.holds.repartitions {
             let hold = self.hold_of(node, inputs, None);
             let from = shared.tasks_of(shared.plan.nodes[node].inputs[0].node);
             for (_, task) in self.tasks.range_mut(from) {
-                task.senders.entry(node).or_default().hold = hold;
+                update(task.senders.entry(node).or_default(), hold);
             }
         }
-        Ok(has_advanced)
     }
 
     pub(super) fn lower_holds(&mut self) -> Result<()> {

@@ -12,6 +12,7 @@ use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 
 mod replays;
+mod rescaling;
 mod split_keys;
 mod wall_clock;
 
