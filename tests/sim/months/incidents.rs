@@ -217,6 +217,9 @@ impl Months<'_> {
 
     fn exhaust_transaction_reserve(&mut self, slot: usize) -> Checked {
         self.machines.note("exhausted reserves");
+        // A new block of producer ids is metadata, which may release more of the reserve. The rest
+        // of that space would then hold the transaction's record.
+        self.init('g', Protocol::V2)?;
         self.machines
             .disk(slot)
             .damage(Path::new(RESERVE), |bytes| bytes.truncate(bytes.len() / 2));
