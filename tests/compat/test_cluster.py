@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, ResourceType
 
 import kit
 from kit import WELLHEAD, Server, differences, until
@@ -27,11 +27,20 @@ def spread(address: str, brokers: set[int]) -> bool:
     return all(set(p.isrs) == brokers and p.leader in brokers for p in partitions)
 
 
+def from_node(address: str, topic: str) -> set[str]:
+    """The configs that a topic inherits from the settings of this one node."""
+    admin = AdminClient({"bootstrap.servers": address})
+    [described] = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]).values()
+    source = ConfigSource.DYNAMIC_BROKER_CONFIG.value
+    return {name for name, config in described.result().items() if config.source == source}
+
+
 @pytest.mark.parametrize("fixture", FIXTURES)
 def test_two_more_nodes_have_all_that_the_first_one_had(fixture: str, tmp_path: Path) -> None:
     want = unpack(fixture, tmp_path)["clean"]["everything"]
     home = tmp_path / "clean"
     first = Server(home)
+    mine = {topic: from_node(first.address, topic) for topic in want["topics"]}
     token = kit.run(WELLHEAD, "cluster", "token", "--data", home).strip()
     join = [f"wellhead.join={first.address}", f"wellhead.cluster.token={token}"]
     with Server(tmp_path / "second", *join) as second, Server(tmp_path / "third", *join) as third:
@@ -49,8 +58,7 @@ def test_two_more_nodes_have_all_that_the_first_one_had(fixture: str, tmp_path: 
         assert found["cluster"] == want["cluster"]
         assert not differences(want["groups"], found["groups"], "groups")
         # What was set for the first node alone went with it.
-        mine = {name.removeprefix("log.") for name in want["broker"]["1"]}
-        missing = [line for t in want["topics"] for line in lost(want, found, t, mine)]
+        missing = [line for t in want["topics"] for line in lost(want, found, t, mine[t])]
         assert not missing, "\n".join(missing[:20])
 
 
