@@ -472,3 +472,23 @@ fn a_lookup_stops_waiting_for_a_source_that_its_writer_no_longer_reads() {
     chain.settle(&[0, 1, 2]);
     assert!(chain.warnings(2).contains("the lookup in d may give other rows"));
 }
+
+/// Starts a query while the brokers do not know its new topics for that long.
+fn with_lagging_brokers(lag_ms: i64) -> Vec<String> {
+    let chain = Chain::calm(&[&sums("a")]);
+    chain.world.lags_until_ms.set(chain.world.clock.mono_ms() + lag_ms);
+    chain.append(&rows(0, 0));
+    chain.run(&[0], lag_ms);
+    chain.settle(&[0])
+}
+
+#[test]
+fn a_start_waits_until_the_brokers_know_its_new_topics() {
+    assert_eq!(with_lagging_brokers(2_000), over_backlog(&sums("a"), &rows(0, 0)));
+}
+
+#[test]
+#[should_panic(expected = "Unknown topic or partition")]
+fn a_topic_that_stays_unknown_fails_the_start() {
+    with_lagging_brokers(20_000);
+}

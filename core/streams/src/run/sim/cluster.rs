@@ -62,6 +62,8 @@ pub struct World {
     pub transaction_timeout: TransactionTimeout,
     /// Every request times out.
     pub is_down: Cell<bool>,
+    /// Until then, the leaders of an application's own topics do not know them.
+    pub lags_until_ms: Cell<i64>,
     /// Input that arrives while the next probe of end offsets is in flight.
     pub during_probe: RefCell<Vec<(TopicPartition, SimRecord)>>,
 
@@ -90,6 +92,7 @@ impl World {
             written_bytes: Cell::default(),
             transaction_timeout: TransactionTimeout::new(2_000, 300_000),
             is_down: Cell::default(),
+            lags_until_ms: Cell::default(),
             during_probe: RefCell::default(),
 
             other: RefCell::default(),

@@ -9,6 +9,10 @@ use wellhead_base::{Code, Error, Result};
 
 /// The shortest time between two warnings about one outage.
 const WARNING_INTERVAL_MS: i64 = 30_000;
+/// How long a broker may take to learn of a new topic.
+const PROPAGATION_MS: i64 = 5_000;
+/// An unknown topic after this time is another incident.
+const INCIDENT_MS: i64 = 60_000;
 
 #[derive(Default)]
 pub struct OutageState {
@@ -23,6 +27,8 @@ pub struct OutageState {
     /// The sum of the committed source offsets at the last rejection, and the rejections there.
     pub rejections: (i64, u32),
     lacks_source: Cell<bool>,
+    /// When a broker first did not know a topic other than the sources.
+    unknown_topic_ms: Option<i64>,
     warned_ms: Option<i64>,
 }
 
@@ -64,8 +70,9 @@ impl Worker {
                 self.report_outage(e);
                 return true;
             }
-            let restarts =
-                running.is_some_and(|r| r.needs_restart || self.topics_changed(r) != Ok(false));
+            let restarts = running
+                .is_some_and(|r| r.needs_restart || self.topics_changed(r) != Ok(false))
+                || self.awaits_propagation();
             if restarts {
                 tracing::warn!("{} restarts from its last commit: {e}", self.config.application);
             }
@@ -90,6 +97,16 @@ impl Worker {
         let is_known = |topic: &&String| committed.keys().any(|tp| *tp.topic == **topic);
         self.outage.lacks_source.set(self.outage.has_started || missing.iter().all(is_known));
         Ok(self.outage.lacks_source.get())
+    }
+
+    /// Whether the unknown topic may be a new one of the application, which a broker lacks so far.
+    fn awaits_propagation(&mut self) -> bool {
+        let now = self.clock.mono_ms();
+        self.outage.unknown_topic_ms.take_if(|first| now - *first >= INCIDENT_MS);
+        let sources = || self.plan.sources().map(|(_, source)| &source.topic);
+        topics::existing_among(&*self.cluster, sources())
+            .is_ok_and(|existing| sources().all(|topic| existing.contains_key(topic)))
+            && now - *self.outage.unknown_topic_ms.get_or_insert(now) < PROPAGATION_MS
     }
 
     fn report_outage(&mut self, cause: &Error) {

@@ -8,6 +8,7 @@ use crate::run::port::{Cluster, Consumer, Producer, TopicInfo, TransactionalProd
 use crate::run::transactions::Transactions;
 use std::cell::RefCell;
 use std::rc::Rc;
+use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::{NewTopic, OffsetSpec};
 use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
@@ -226,6 +227,11 @@ impl Cluster for SimCluster {
         committed: bool,
     ) -> Result<Vec<i64>> {
         self.world.inject_faults(self.id)?;
+        if self.world.clock.mono_ms() < self.world.lags_until_ms.get()
+            && partitions.iter().any(|tp| !super::super::INPUTS.contains(&&*tp.topic))
+        {
+            return Err(Error::code(Code::UNKNOWN_TOPIC_OR_PART));
+        }
         let topics = self.world.topics.borrow();
         let place = |tp| {
             if which == OffsetSpec::Earliest {
