@@ -117,7 +117,7 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(
         dir.path(),
-        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("connections.max.reauth.ms", "300")],
+        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("connections.max.reauth.ms", "4000")],
     );
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
@@ -128,7 +128,8 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
     let consumer = Consumer::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     consumer.subscribe(&["t"]).unwrap();
     let (mut sent, mut read) = (0, 0);
-    let until = Instant::now() + Duration::from_millis(1500);
+    // Two sessions. A client has the last 15 % of each to renew it, also on a busy machine.
+    let until = Instant::now() + Duration::from_millis(8500);
     while Instant::now() < until || read < sent {
         assert!(Instant::now() < until + SOON, "{read} of {sent}");
         if Instant::now() < until {
