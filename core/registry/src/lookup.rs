@@ -99,6 +99,10 @@ impl Session<'_> {
             schema.map_err(|why| if is_known { invalid(why) } else { invalid_schema(why) })?;
         let text = if normalize { schema.normalized(self.budget) } else { schema.canonical() }
             .map_err(invalid)?;
+        // A .proto file with nothing but comments.
+        if text.trim().is_empty() {
+            return Err(invalid_schema("Empty schema"));
+        }
         let mut lookup_fingerprints =
             vec![fingerprint([&*schema.lookup_text().map_err(invalid)?])];
         match schema {

@@ -560,3 +560,11 @@ fn a_group_of_a_descriptor_stays_one_or_is_refused() {
         assert!(error_of(descriptor).contains("the group g is not supported"));
     }
 }
+
+#[test]
+fn a_schema_of_comments_is_refused_as_empty() {
+    let mut r = Registry::default();
+    let (status, answer) = r.post("s", "// nothing", PROTOBUF);
+    assert!(status == 422 && answer.contains("Empty schema"), "{answer}");
+    assert!(r.topic.is_empty());
+}
