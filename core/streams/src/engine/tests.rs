@@ -1,6 +1,6 @@
 //! Watermarks within one engine, and the records between two. `run::sim` tests whole groups.
 
-use super::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
+use super::{Checkpoint, Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::build::Builder;
 use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
@@ -121,6 +121,27 @@ fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
         assert_eq!(results, counted);
         assert_eq!(receiver.watermarks().into_values().collect::<Vec<_>>(), [500]);
     }
+}
+
+/// A sender's hold falls and rises again. It commits, and dies before it writes the markers.
+#[test]
+fn a_successor_announces_the_lowest_hold_of_the_last_commit() {
+    let mut sender = half(0, RepartitionMode::Topics);
+    sender.take_over(1);
+    feed(&mut sender, "a", 0, row(500)).unwrap();
+    for state in sender.tasks.values_mut().flat_map(|task| task.senders.values_mut()) {
+        state.lowest_hold = Some(100);
+    }
+    sender.prepare_commit();
+    let metadata = sender.checkpoint("a", 0, 1).to_string();
+
+    let mut successor = half(0, RepartitionMode::Topics);
+    successor.resume("a", 0, 1, &Checkpoint::parse(Some(&metadata)));
+    successor.take_over(10);
+    let [marker] = &successor.take_outputs()[..] else { panic!("expected one marker") };
+    let repartition = successor.shared.repartitions.values().next().unwrap();
+    let (header, _) = repartition.read(marker.value(0).unwrap()).unwrap();
+    assert_eq!(header.hold.upstream, 100);
 }
 
 /// Two processes start to list end offsets at the same time. A write to both partitions lands
