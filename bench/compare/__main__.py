@@ -92,7 +92,7 @@ def parse_args() -> argparse.Namespace:
     add("--figures", type=names, default=[], help=", ".join(FIGURES))
     add("--cases", type=names, default=[], help="some cases of one of: " + ", ".join(CASES))
     add("--rounds", type=int, default=ROUNDS)
-    add("--scale", type=float, default=1, help="shrinks most loads, for a smoke test")
+    add("--scale", type=float, default=1, help="multiplies most loads; below 1 for a smoke test")
     add("--no-rivals", action="store_true", help="skips Kafka and the other stream engines")
     args = parser.parse_args()
     cases = CASES.get(",".join(args.figures), {})

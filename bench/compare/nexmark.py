@@ -175,7 +175,7 @@ def nexmark(f: Figures, names: list[str]) -> None:
         if OPTIONS.has_rivals and (jars := common.jars(FLINK, FLINK)):
             request = stack.enter_context(resident(*flink_command(jars)))
             engines[FLINK] = partial(run_flink, request, broker.address)
-            for _ in range(scaled(6) - 1):
+            for _ in range(min(scaled(6), 6) - 1):
                 engines[FLINK](QUERIES["q2"], "all", "warm_up")
         rows = [measure_query(f, db, broker, engines, name) for name in names]
     text = (

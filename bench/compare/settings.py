@@ -39,5 +39,5 @@ OPTIONS = Options()
 
 
 def scaled(size: int) -> int:
-    """A count of records or seconds, reduced for a smoke test."""
+    """A count of records or seconds, times `--scale`."""
     return max(1, round(size * OPTIONS.scale))
