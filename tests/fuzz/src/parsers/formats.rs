@@ -64,14 +64,20 @@ pub fn registry_schema(data: &[u8]) {
     for kind in ["AVRO", "JSON", "PROTOBUF"] {
         let mut state = State::default();
         for schema in data.split(|b| *b == SEPARATOR).take(3).map(String::from_utf8_lossy) {
-            let body = json!({ "schemaType": kind, "schema": schema }).to_string();
-            let request = |target| Request { method: "POST", target, body: body.as_bytes() };
-            let decision = state.decide(request("/subjects/s/versions"), "fuzz");
+            let post = |state: &State, target, schema: &str| {
+                let body = json!({ "schemaType": kind, "schema": schema }).to_string();
+                state.decide(Request { method: "POST", target, body: body.as_bytes() }, "fuzz")
+            };
+            let decision = post(&state, "/subjects/s/versions", &schema);
             for r in decision.records {
                 state.replay(r.key.as_bytes(), r.value.as_deref().map(str::as_bytes), 0).unwrap();
             }
             if decision.response.status == 200 {
-                let found = state.decide(request("/subjects/s"), "fuzz").response;
+                // As in Confluent's registry, a blank schema stands for the latest one.
+                let registered: Value = decision.response.body.parse().unwrap();
+                let latest = registered["schema"].as_str().unwrap();
+                let text = if schema.trim().is_empty() { latest } else { &schema };
+                let found = post(&state, "/subjects/s", text).response;
                 assert_eq!(found.status, 200, "{}", found.body);
             }
         }
