@@ -170,7 +170,7 @@ fn finish(session: &mut Session, args: &Sql, signals: &Signals) -> CommandResult
             if args.server && args.data.is_some() && !args.dry_run {
                 session.catch_up_stored();
             }
-            session.queries.catch_up()
+            session.queries.catch_up(&signals.not_interrupted())
         };
     }
     if session.queries.count() == 0 && !args.server {

@@ -44,6 +44,22 @@ struct Running {
     dropped: DroppedRecords,
 }
 impl Running {
+    /// A backlog may take any time, so `timeout` limits only the time without progress.
+    fn catch_up(&self, timeout: Duration, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
+        let mut last = (0, 0);
+        let mut has_progressed = || {
+            let Ok(m) = self.app.metrics(timeout) else { return false };
+            let now = (m.counters.records_in, m.counters.records_out);
+            std::mem::replace(&mut last, now) != now
+        };
+        let outcome = self.app.catch_up_while(timeout, &mut || keep_waiting() && has_progressed());
+        outcome.map_err(|e| {
+            let is_interrupted = e.code == Code::TIMED_OUT && !keep_waiting();
+            let reason =
+                if is_interrupted { "interrupted before it caught up" } else { e.message() };
+            Failure::new(format!("{}: {reason}", self.id))
+        })
+    }
     /// The records that the query dropped. Empty if it is not running.
     fn dropped(&self) -> DroppedRecords {
         let wait = Duration::from_secs(1);
@@ -140,7 +156,12 @@ impl ContinuousQueries {
         let app = App::start(&plan, Functions::default(), config)?;
         let started = app.wait_running(self.cluster.timeout);
         if let Err(e) = started.and_then(|()| resolver.record(&identity)) {
+            let is_restoring = app.state() == State::Restoring;
             let _ = app.stop(self.cluster.timeout);
+            if e.code == Code::TIMED_OUT && is_restoring {
+                let remedy = "If the query has a large state to restore, raise --timeout.";
+                return Err(Failure::new(e.message()).hint(remedy).into());
+            }
             if e.code == Code::TOPIC_ALREADY_EXISTS {
                 let ways = "CREATE OR REPLACE ... discards them, and WITH (topic = '...') selects \
                      another topic.";
@@ -264,7 +285,11 @@ impl ContinuousQueries {
 
     /// Waits until the session's queries that feed these topics have worked on everything that was
     /// there.
-    pub fn catch_up_upstream(&self, reads: &BTreeSet<String>) -> CommandResult {
+    pub fn catch_up_upstream(
+        &self,
+        reads: &BTreeSet<String>,
+        keep_waiting: &dyn Fn() -> bool,
+    ) -> CommandResult {
         let mut wanted = reads.clone();
         let mut feeding: Vec<&Running> = Vec::new();
         // One feeds another only where it was begun first.
@@ -275,18 +300,14 @@ impl ContinuousQueries {
             }
         }
         for q in feeding.into_iter().rev() {
-            q.app
-                .catch_up(self.cluster.timeout)
-                .map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
+            q.catch_up(self.cluster.timeout, keep_waiting)?;
         }
         Ok(())
     }
     /// The same for every query.
-    pub fn catch_up(&self) -> CommandResult {
+    pub fn catch_up(&self, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
         for q in &self.running {
-            q.app
-                .catch_up(self.cluster.timeout)
-                .map_err(|e| Failure::new(format!("{}: {}", q.id, e.message())))?;
+            q.catch_up(self.cluster.timeout, keep_waiting)?;
         }
         Ok(())
     }

@@ -208,10 +208,10 @@ impl Session {
     fn read(&mut self, statement: &ScriptStatement) -> Outcome {
         let scope = self.resolve(statement)?;
         let is_one_off = matches!(statement.standard(), Some(Statement::Ask(_)));
-        if is_one_off {
-            self.queries.catch_up_upstream(&scope.topics())?;
-        }
         let keep_waiting = self.signals.not_interrupted();
+        if is_one_off {
+            self.queries.catch_up_upstream(&scope.topics(), &keep_waiting)?;
+        }
         let mut poll = |is_live| {
             if is_live {
                 self.queries.failed()?;

@@ -21,8 +21,26 @@ impl WorkerHandle {
         make: impl FnOnce(Sender<T>) -> WorkerRequest,
         timeout: Duration,
     ) -> Result<T> {
+        self.request_while(make, timeout, &mut || false)
+    }
+
+    /// Each time that `timeout` passes, `keep_waiting` may grant another one.
+    pub fn request_while<T>(
+        &self,
+        make: impl FnOnce(Sender<T>) -> WorkerRequest,
+        timeout: Duration,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<T> {
         let (to, from) = bounded(1);
-        self.send(make(to), timeout).and_then(|()| self.receive(&from, timeout)).map_err(|e| {
+        let response = self.send(make(to), timeout).and_then(|()| {
+            loop {
+                match self.receive(&from, timeout) {
+                    Err(RecvTimeoutError::Timeout) if keep_waiting() => {}
+                    response => return response,
+                }
+            }
+        });
+        response.map_err(|e| {
             if e.is_timeout() {
                 let state = self.status.describe(&self.status.state.lock());
                 let text = format!("the application did not respond in time: {state}");
@@ -52,5 +70,34 @@ impl WorkerHandle {
     /// Returns whether the worker has exited within `timeout`.
     pub fn wait_terminated(&self, timeout: Duration) -> bool {
         self.receive(&never::<()>(), timeout) == Err(RecvTimeoutError::Disconnected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::shutdown::shutdown_channel;
+    use super::*;
+
+    #[test]
+    fn a_request_is_sent_once_and_awaited_while_the_caller_allows() {
+        let (_running, terminated) = shutdown_channel();
+        let (requests, queue) = bounded(8);
+        let status = SharedStatus::new(terminated.clone());
+        let handle = WorkerHandle { requests, status, terminated };
+
+        let mut timeouts = 0;
+        let response = handle.request_while(WorkerRequest::CatchUp, Duration::ZERO, &mut || {
+            timeouts += 1;
+            if timeouts == 3 {
+                let Ok(WorkerRequest::CatchUp(reply)) = queue.try_recv() else { panic!() };
+                reply.send(Ok(())).unwrap();
+            }
+            true
+        });
+        assert!(matches!(response, Ok(Ok(()))));
+        assert_eq!((timeouts, queue.len()), (3, 0));
+
+        let error = handle.request(WorkerRequest::CatchUp, Duration::ZERO).unwrap_err();
+        assert_eq!(error.code, Code::TIMED_OUT);
     }
 }

@@ -641,7 +641,17 @@ impl App {
     /// reflect them. It also waits for the transactions that are open in the sources.
     /// Windows then close without waiting for live partitions to become idle.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        self.request(WorkerRequest::CatchUp, timeout)??;
+        self.catch_up_while(timeout, &mut || false)
+    }
+    /// Like `catch_up`, but each time that `timeout` passes, `keep_waiting` may grant another one.
+    #[doc(hidden)]
+    pub fn catch_up_while(
+        &self,
+        timeout: Duration,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<()> {
+        self.check_not_in_callback()?;
+        self.handle.request_while(WorkerRequest::CatchUp, timeout, keep_waiting)??;
         self.router.catch_ups.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
