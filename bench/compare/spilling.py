@@ -44,7 +44,7 @@ def spilled_state(f: Figures) -> None:
             f.note("spill", OURS, keys=source, spills=bool(limit), **count(broker, source, limit))
     columns = {"records_per_s": "records/s", "cpu_s": "CPU s", "peak_data_mb": "memory MB"}
     rows = [
-        [source, f"{BUDGET_MIB} MiB" if limit else "none"]
+        [source, f"{limit / 2**20:g} MiB" if limit else "none"]
         + [spread(f.values("spill", key, keys=source, spills=bool(limit))) for key in columns]
         for source, limit in cases
     ]

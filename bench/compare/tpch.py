@@ -215,10 +215,11 @@ def measure_query(
 def tpch(f: Figures, names: list[str]) -> None:
     import duckdb
 
+    scale = round(SCALE * OPTIONS.scale, 6)
     properties = {"log.retention.ms": -1, "wellhead.durability": "page-cache"}
     with Wellhead(**properties) as broker, duckdb.connect() as db, ExitStack() as stack:
         generator = Wellhead.binary.with_name("wellhead-tpch")
-        common.run([generator, SCALE * OPTIONS.scale], cwd=broker.folder)
+        common.run([generator, scale], cwd=broker.folder)
         changes = sum(generate(db, broker, name) for name in TABLES)
         engines: dict[str, Engine] = {OURS: partial(run_wellhead, broker.address)}
         if OPTIONS.has_rivals and (jars := common.jars(FLINK, FLINK)):
@@ -231,7 +232,7 @@ def tpch(f: Figures, names: list[str]) -> None:
     if all(ratios):
         rows.append(["geometric mean", "", "", "", spread([statistics.geometric_mean(ratios)])])
     text = (
-        f"CPU seconds to maintain each query over a backlog of changes at scale factor {SCALE}: "
+        f"CPU seconds to maintain each query over a backlog of changes at scale factor {scale}: "
         f"all rows, then updates of a tenth and deletes of a twentieth ({changes:,} JSON records). "
         "Wellhead runs a materialized view. Otherwise the engines run as for [Nexmark](#nexmark), "
         "and the CPU time of a job with one record per table is subtracted. For Flink's sake, Q2, "
