@@ -307,10 +307,10 @@ impl LocalNode {
             );
         }
         let mut all = false;
-        let mut topics = BTreeSet::new();
+        let (mut topics, mut repurposed) = (BTreeSet::new(), BTreeSet::new());
         for r in records {
             match r {
-                _ if r.is_bookkeeping() => {}
+                _ if r.is_bookkeeping() => repurposed.extend(r.repurposed_topic()),
                 Record::Config { resource: Resource::Broker(_), .. } => all = true,
                 Record::Config { resource: Resource::Topic(name), .. } => {
                     topics.insert(name.as_str());
@@ -318,14 +318,14 @@ impl LocalNode {
                 _ => {}
             }
         }
-        if all || !topics.is_empty() {
+        if all || !topics.is_empty() || !repurposed.is_empty() {
             let image = self.metadata.image();
             if all {
                 self.config.apply_dynamic(&image);
             }
             for (id, _, p) in self.partitions.all() {
                 if let Some(topic) = image.topic_by_id(id)
-                    && (all || topics.contains(&*topic.name))
+                    && (all || topics.contains(&*topic.name) || repurposed.contains(&id))
                 {
                     p.log.set_config(self.log_config(&image, topic));
                 }

@@ -17,6 +17,7 @@ mod groups;
 mod log_dirs;
 mod log_pages;
 mod members;
+pub(crate) mod purposes;
 mod queue_topics;
 mod queues;
 mod quotas;

@@ -15,6 +15,7 @@ use wellhead::admin::{
     ResourceType,
 };
 use wellhead::{Admin, Code, PartitionMetadata, TopicMetadata, TopicPartition};
+use wellhead_base::props::purpose::{self, Purpose};
 
 pub fn run(global: &Global, command: Topic) -> CommandResult {
     if let Topic::Restore(args) = command {
@@ -297,6 +298,20 @@ fn configs(
     Ok(topics.iter().map(|t| entries.remove(&*t.name).unwrap_or_default()).collect())
 }
 
+/// Tells the cluster what a topic is for, and prints a warning if its retention conflicts.
+pub fn declare_purpose(cluster: &Cluster, admin: &Admin, topic: &str, purpose: Purpose) {
+    if let Some(warning) = admin.declare_purpose(topic, purpose, cluster.timeout) {
+        note(format_args!("Warning: {warning}"));
+    }
+}
+
+/// The purposes among a topic's configs.
+pub fn purposes(entries: &[ConfigEntry]) -> Vec<&str> {
+    let list =
+        entries.iter().find(|e| e.name == purpose::PROPERTY).and_then(|e| e.value.as_deref());
+    list.unwrap_or_default().split_terminator(',').filter(|name| *name != "none").collect()
+}
+
 /// A topic's configuration value, whatever its source.
 pub fn config(cluster: &Cluster, admin: &Admin, topic: &str, name: &str) -> Option<String> {
     let resource = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
@@ -409,6 +424,7 @@ fn described_json(t: &TopicMetadata, entries: &[ConfigEntry], rows: &[Described]
         "internal": t.internal,
         "partitions": partitions,
         "config": set,
+        "purposes": purposes(entries),
     })
 }
 
@@ -421,9 +437,13 @@ fn print_described(
     let durability =
         entries.iter().find(|e| e.name == "wellhead.durability").and_then(|e| e.value.as_deref());
     let durability = durability.map_or(String::new(), |d| format!(", durability {d}"));
+    let purposes = match purposes(entries).join(",") {
+        list if list.is_empty() => list,
+        list => format!(", purpose {list}"),
+    };
     let count = t.partitions.len();
     out.line(&format!(
-        "{} (id {}): {count} partition{}{durability}",
+        "{} (id {}): {count} partition{}{durability}{purposes}",
         t.name,
         t.id,
         if count == 1 { "" } else { "s" }

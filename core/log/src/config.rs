@@ -71,6 +71,8 @@ pub struct LogConfig {
     pub retention_bytes: i64,
     /// `retention.ms`: segments whose newest record is older are deleted. Negative: no limit.
     pub retention_ms: i64,
+    /// `retention.ms` counts from a segment's last write if that is later than its newest record.
+    pub retains_from_arrival: bool,
     /// `cleanup.policy`.
     pub cleanup: CleanupPolicy,
     /// `min.cleanable.dirty.ratio`.
@@ -116,6 +118,7 @@ impl Default for LogConfig {
             max_message_bytes: 1_048_588,
             retention_bytes: -1,
             retention_ms: 7 * 86_400_000,
+            retains_from_arrival: false,
             cleanup: CleanupPolicy { delete: true, compact: false },
             min_cleanable_dirty_ratio: 0.5,
             min_compaction_lag_ms: 0,

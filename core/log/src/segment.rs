@@ -128,7 +128,13 @@ pub(crate) struct Segment {
     pub created_ms: i64,
     /// The time of the last write, which is the segment's age if its records have no timestamps.
     written_ms: AtomicI64,
+    arrival_ms: AtomicI64,
     pub verified: VerifiedRanges,
+}
+
+fn modified_ms(file: &std::fs::File) -> Option<i64> {
+    let since_epoch = file.metadata().ok()?.modified().ok()?.duration_since(std::time::UNIX_EPOCH);
+    i64::try_from(since_epoch.ok()?.as_millis()).ok()
 }
 
 impl Segment {
@@ -153,6 +159,7 @@ impl Segment {
             times: Mutex::new(Some(SegmentTimestamps::NONE)),
             created_ms: now_ms,
             written_ms: now_ms.into(),
+            arrival_ms: now_ms.into(),
             verified: VerifiedRanges::new(0),
         })
     }
@@ -164,6 +171,7 @@ impl Segment {
         now_ms: i64,
     ) -> Result<Self, LogError> {
         let log = LogFile::existing(pool, dir.join(file_name(base, "log")));
+        let modified_ms = log.open()?.as_file().and_then(modified_ms);
         let size = log.open()?.len().map_err(|e| LogError::io("measuring", log.path(), e))?;
         if size > i64::from(i32::MAX) as u64 {
             return Err(LogError::corrupt(
@@ -195,6 +203,7 @@ impl Segment {
             times: Mutex::new(None),
             created_ms: now_ms,
             written_ms: now_ms.into(),
+            arrival_ms: modified_ms.map_or(now_ms, |ms| ms.min(now_ms)).into(),
             verified: VerifiedRanges::new(size),
         })
     }
@@ -202,8 +211,13 @@ impl Segment {
     pub(crate) fn written_ms(&self) -> i64 {
         self.written_ms.load(Ordering::Relaxed)
     }
+    /// Like [`Self::written_ms`], but a restart does not reset it: the file keeps that time.
+    pub(crate) fn arrival_ms(&self) -> i64 {
+        self.arrival_ms.load(Ordering::Relaxed)
+    }
     pub(crate) fn set_written(&self, now_ms: i64) {
         self.written_ms.store(now_ms, Ordering::Relaxed);
+        self.arrival_ms.store(now_ms, Ordering::Relaxed);
     }
 
     /// Bytes of whole batches.

@@ -13,6 +13,9 @@ pub struct TopicDescription {
     pub id: String,
     pub partitions: usize,
     pub configs: BTreeMap<String, String>,
+    /// The declared purposes, without which the default retention would delete a restored topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purposes: Option<String>,
 }
 
 /// The name of a chunk or a page.

@@ -4,6 +4,7 @@
 pub mod broker;
 pub mod client;
 pub mod group;
+pub mod purpose;
 mod tolerated;
 pub mod topic;
 mod unused;

@@ -259,8 +259,15 @@ pub const TABLE: &[Property] = &[
         "none",
         "The hash that fixes each key's partition, which conditional appends need: consistent is \
          the default of Wellhead and librdkafka, and murmur2 is Java's. It can be set only when \
-         the topic is created. The brokers then reject misplaced keys, more partitions and \
-         wellhead.durability=page-cache.",
+         the topic is created, or has one partition. The brokers then reject misplaced keys, more \
+         partitions and wellhead.durability=page-cache.",
+    ),
+    row(
+        "wellhead.purpose",
+        Kind::ListOf(&["none", "table", "events", "history", "queue", "output", "managed"]),
+        "none",
+        "What the topic is for, which decides its default retention and whether it gains \
+         replicas. The broker learns it from the topic's use, unless it is set here.",
     ),
     row(
         "wellhead.tier.interval.ms",

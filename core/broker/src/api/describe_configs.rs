@@ -2,7 +2,7 @@
 
 use super::codes::default_message;
 use super::request::{RequestBody, RequestContext};
-use super::topic_schemas;
+use super::{topic_purposes, topic_schemas};
 use crate::config::{Source, Synonym, broker_synonyms, group_synonyms, topic_synonyms, type_id};
 use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
@@ -52,6 +52,7 @@ pub(super) fn handle(
             };
             let allowed = match r.resource_type {
                 _ if is_schema => Ok(()),
+                TOPIC if topic_purposes::checks_retention(&authorizer, &r) => Ok(()),
                 TOPIC => authorizer.topic(Operation::DescribeConfigs, &r.resource_name),
                 GROUP if opens_queue(node, &authorizer, &r) => Ok(()),
                 GROUP => authorizer.group(Operation::DescribeConfigs, &r.resource_name),

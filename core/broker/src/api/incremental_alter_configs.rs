@@ -4,10 +4,11 @@ use super::alter_configs::{apply_changes, authorize_alter};
 use super::codes::code_and_message;
 use super::describe_configs::check_broker;
 use super::request::{RequestBody, RequestContext};
-use super::topic_schemas;
+use super::{topic_purposes, topic_schemas};
 use crate::node::Node;
 use std::collections::HashSet;
 use std::sync::Arc;
+use wellhead_base::props::purpose;
 use wellhead_base::{Code, Error, loggers};
 use wellhead_net::ServiceReply;
 use wellhead_state::image::{AlterConfig, AlterOp, AlterResource, Resource};
@@ -28,6 +29,11 @@ pub(super) fn handle(
         && !request.validate_only
     {
         return Ok(topic_schemas::alter(node.clone(), context, request.resources.remove(0)));
+    }
+    if matches!(&request.resources[..], [r] if r.resource_type == purpose::RESOURCE_TYPE)
+        && !request.validate_only
+    {
+        return Ok(topic_purposes::declare(node.clone(), context, request.resources.remove(0)));
     }
     let authorizer = context.authorizer(node);
     let (allowed, forbidden): (Vec<_>, Vec<_>) = request

@@ -80,6 +80,7 @@ mod share_group_heartbeat;
 mod streams_groups;
 mod sync_group;
 mod throttling;
+mod topic_purposes;
 mod topic_schemas;
 mod transactions;
 mod txn_offset_commit;
@@ -172,6 +173,9 @@ const DESCRIBE_CLUSTER: &[RequiredPermission] = &[(Describe, Cluster)];
 const ALTER_CLUSTER: &[RequiredPermission] = &[(Alter, Cluster)];
 const CLUSTER_ACTION: &[RequiredPermission] = &[(ClusterAction, Cluster)];
 const ALTER_CONFIGS: &[RequiredPermission] = &[
+    // These two are for declaring a topic's purpose.
+    (Alter, Cluster),
+    (Create, Cluster),
     (AlterConfigs, Topic),
     (AlterConfigs, Cluster),
     (AlterConfigs, Group),

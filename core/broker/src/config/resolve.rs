@@ -1,6 +1,7 @@
-//! The one resolver of settings: which source (topic, broker, cluster, file, default) gives a
-//! property its value. The log, the replicas and DescribeConfigs all read through it.
+//! The one resolver of settings: which source (topic, purpose, broker, cluster, file, default)
+//! gives a property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::props::{self, Property, broker, group, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, KeyPlacement, LogConfig};
 use wellhead_record::partitioner::Partitioner;
@@ -52,6 +53,10 @@ pub fn topic_synonyms(
     let mut out = Vec::new();
     if let Some(value) = topic.and_then(|t| t.configs.get(p.name)) {
         out.push(Synonym::new(p.name, value, Source::Topic));
+    }
+    if let Some(value) = topic.and_then(|t| image.purpose_default(t, p.name)) {
+        out.push(Synonym::new(p.name, &value, Source::Default));
+        return out;
     }
     for (name, factor) in topic::broker_synonyms(p.name) {
         let row = props::find(broker::TABLE, name)
@@ -165,6 +170,7 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
         max_message_bytes: int("max.message.bytes").max(batch_bytes_min) as u64,
         retention_bytes: int("retention.bytes"),
         retention_ms: int("retention.ms"),
+        retains_from_arrival: topic.is_some_and(|t| image.has_purpose(t, Purpose::Output)),
         cleanup: CleanupPolicy {
             delete: policy.split(',').any(|p| p.trim() == "delete"),
             // A new default must not compact a log whose older records are only in the bucket.

@@ -12,8 +12,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
+use wellhead_base::props::purpose::{self, Purpose};
 use wellhead_base::{Code, Error, Result};
-use wellhead_state::controller::reconcile::plan_replicas;
+use wellhead_state::image::is_internal;
 
 const DIRECTORY: &str = "stored-queries";
 
@@ -64,15 +65,17 @@ impl Host {
         node.metadata.image().nodes().filter(|b| b.active()).map(|b| b.id).collect()
     }
 
-    /// The reassignments that bring the selected topics closer to `factor` replicas: each has a
-    /// topic, a partition and its new replicas.
-    pub fn plan_replicas(
-        &self,
-        factor: usize,
-        is_selected: &dyn Fn(&str) -> bool,
-    ) -> Vec<(Arc<str>, i32, Vec<i32>)> {
-        let Ok(node) = self.node() else { return Vec::new() };
-        plan_replicas(&node.metadata.image(), factor, is_selected)
+    /// Whether the topic lacks this purpose, and a declaration by the client would add it.
+    pub fn can_add_purpose(&self, identity: &Identity, topic: &str, purpose: Purpose) -> bool {
+        let is_missing = self.node().is_ok_and(|node| {
+            let image = node.metadata.image();
+            image.topic(topic).is_some_and(|topic| {
+                !topic.configs.contains_key(purpose::PROPERTY) && !image.has_purpose(topic, purpose)
+            })
+        });
+        is_missing
+            && !is_internal(topic)
+            && self.authorizer(identity).is_ok_and(|a| a.permits_purpose(topic, purpose))
     }
 
     /// The nodes with a replica of the selected topics.

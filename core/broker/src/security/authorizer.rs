@@ -15,6 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
 use wellhead_auth::{Principal, host};
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
 use wellhead_state::image::MetadataImage;
@@ -214,6 +215,19 @@ impl RequestAuthorizer {
             .then_some(())
             .ok_or(Code::TOPIC_AUTHORIZATION_FAILED)
     }
+    /// A purpose keeps records for longer. A mere reader may declare one only if it may create
+    /// topics, and so could keep a copy anyway.
+    pub fn permits_purpose(&self, topic: &str, purpose: Purpose) -> bool {
+        let on_topic = |operation| self.permits(operation, Kind::Topic, topic);
+        let on_cluster = |operation| self.permits(operation, Kind::Cluster, CLUSTER);
+        if purpose == Purpose::Managed {
+            return on_cluster(Operation::Alter);
+        }
+        on_topic(Operation::Write)
+            || on_topic(Operation::AlterConfigs)
+            || on_topic(Operation::Read) && on_cluster(Operation::Create)
+    }
+
     pub fn group(&self, operation: Operation, name: &str) -> Result<(), Code> {
         self.authorize(operation, Kind::Group, name)
             .then_some(())

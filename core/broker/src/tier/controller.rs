@@ -104,7 +104,9 @@ impl Tier {
         }
         let mut writes = Vec::new();
         for (topic, archive) in &topics {
-            let first = Arc::new(Manifest::first(describe(topic), self.local.clock.wall_ms()));
+            let described =
+                describe(topic, self.local.metadata.image().declared_purposes(topic.id));
+            let first = Arc::new(Manifest::first(described, self.local.clock.wall_ms()));
             for partition in archive.partitions..topic.partitions.len() as i32 {
                 let archive =
                     Archive::new(self.store.clone(), archive.id, partition, Arc::new(|| ()));

@@ -47,7 +47,7 @@ impl TopicSettings {
             is_copy_disabled: text("remote.log.copy.disable") == "true",
             interval_ms: int("wellhead.tier.interval.ms").min(interval_max_ms),
             writer: WriterSettings {
-                topic: describe(topic),
+                topic: describe(topic, image.declared_purposes(topic.id)),
                 chunk_bytes: dynamic_int(config, &image, "wellhead.tier.chunk.bytes").max(1) as u64,
                 keeps_local: archive.keeps_local,
                 allows_unclean: rules(config, &image, topic).unclean,
@@ -87,11 +87,12 @@ impl TopicSettings {
     }
 }
 
-pub(super) fn describe(topic: &Topic) -> TopicDescription {
+pub(super) fn describe(topic: &Topic, purposes: Option<&str>) -> TopicDescription {
     let mut configs = topic.configs.clone();
     configs.retain(|name, _| !name.ends_with(".throttled.replicas"));
     let (name, id) = (topic.name.to_string(), topic.id.to_string());
-    TopicDescription { name, id, partitions: topic.partitions.len(), configs }
+    let purposes = purposes.map(str::to_owned);
+    TopicDescription { name, id, partitions: topic.partitions.len(), configs, purposes }
 }
 
 /// A copy's own properties count even if the copied metadata says otherwise.

@@ -166,7 +166,8 @@ impl Append {
         };
         let message = format!(
             "cannot append conditionally to topic {}: {reason}. Expect ANY, or use a topic that \
-             was created with wellhead.key.index and wellhead.key.partitioner",
+             was created with wellhead.key.index and wellhead.key.partitioner. On a topic with one \
+             partition, `wellhead topic alter` can set them to true and consistent",
             topic.name
         );
         Err(Error::new(code, message))

@@ -1,9 +1,10 @@
-//! Creates a missing topic with the settings of a system of record.
+//! Creates a missing topic with the settings of a system of record, and checks an existing one.
 
 use super::routing::Call;
-use crate::admin::{NewTopic, topics};
+use crate::admin::{NewTopic, purposes, topics};
 use crate::cluster::{RequestClass, Target};
 use std::time::Duration;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::event_store::APPEND_IF_API_KEY;
 
@@ -83,7 +84,28 @@ pub(super) async fn ensure_topic(mut call: Call, mut options: StoreOptions) -> R
         }
         call.retry_after(error).await?;
     }
+
+    let topic = &call.router.topic;
+    if let Some(warning) = purposes::declare(call.deadline.clone(), topic, Purpose::Events).await {
+        tracing::warn!("{warning}");
+    }
+    if !options.configs.is_empty() {
+        warn_of_unapplied_configs(&call, &options.configs).await;
+    }
     Ok(())
+}
+
+async fn warn_of_unapplied_configs(call: &Call, wanted: &[(String, String)]) {
+    let topic = &call.router.topic;
+    match purposes::differing_configs(call.deadline.clone(), topic, wanted).await {
+        Ok(actual) if actual.is_empty() => {}
+        Ok(actual) => tracing::warn!(
+            "the topic {topic} keeps {}, because a store's topic settings apply only to a new \
+             topic. `wellhead topic alter` changes them",
+            actual.join(", ")
+        ),
+        Err(e) => tracing::debug!("cannot compare the settings of topic {topic}: {e}"),
+    }
 }
 
 async fn create(call: &Call, options: &StoreOptions) -> Result<()> {

@@ -5,6 +5,7 @@ use crate::address::{host, is_loopback, is_wildcard, try_connect};
 use crate::connect::Cluster;
 use crate::fail::Failure;
 use crate::global::Global;
+use crate::topic::purposes;
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::panic::resume_unwind;
@@ -12,6 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, Code, Error, Metadata};
+use wellhead_base::props::purpose;
 
 /// The longest wait for one of several nodes.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -98,6 +100,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     advertised(found, &cluster, &admin, &metadata);
     controller(found, &metadata);
     partitions(found, &metadata);
+    single_replicas(found, &cluster, &admin, &metadata);
     super::tier::check(found, &admin, &metadata, cluster.timeout);
     durability(found, &cluster, &admin, metadata.originating_broker.id);
 }
@@ -229,6 +232,32 @@ fn partitions(found: &mut Findings, metadata: &Metadata) {
             "replicas",
             format!("{behind} partition(s) are under-replicated"),
             "A broker is down or slow; a second failure may lose what acks=1 acknowledged.",
+        );
+    }
+}
+
+/// Reports the tables, stores, queues and results of which a cluster has only one copy.
+fn single_replicas(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: &Metadata) {
+    let single: Vec<_> = (metadata.topics.iter())
+        .filter(|topic| topic.partitions.iter().any(|p| p.replicas.len() == 1))
+        .map(|topic| ConfigResource { kind: ResourceType::Topic, name: topic.name.to_string() })
+        .collect();
+    if metadata.brokers.len() < 2 || single.is_empty() {
+        return;
+    }
+
+    // The check of durability reports a broker that does not describe configs.
+    let described = admin.describe_config(&single, purpose::PROPERTY, cluster.timeout);
+    let mut exposed = described.unwrap_or_default();
+    exposed.retain(|(_, entries)| entries.as_ref().is_ok_and(|e| !purposes(e).is_empty()));
+    if let Some((ConfigResource { name, .. }, _)) = exposed.first() {
+        let replicas = metadata.brokers.len().min(3);
+        found.warning(
+            "replication factor",
+            format!("{} topic(s) with a purpose have one replica, {name} first", exposed.len()),
+            format!(
+                "One failed disk loses them: `wellhead topic alter {name} --replicas {replicas}`."
+            ),
         );
     }
 }

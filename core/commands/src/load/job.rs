@@ -16,6 +16,7 @@ use wellhead::streams::sql::Statement;
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_base::paths::WorkingDir;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{BadRow, Column, Finding, Reader, TimeUnit, UnreadableRows};
 
 /// Rows between checkpoints, and so the most that a resumed load must check again.
@@ -27,7 +28,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Job {
     fn new_topic(&self) -> NewTopic {
-        // Retention must not delete rows with old timestamps.
+        // Apache Kafka and earlier releases know no purposes, and would delete old rows.
         let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
         NewTopic {
             name: self.topic.clone(),
@@ -249,6 +250,7 @@ impl<'a> Target<'a> {
         let (id, partitions, is_new) = ensure_topic(admin, &job.new_topic(), job.timeout)?;
         let offsets = |spec| job.offsets(admin, partitions, spec).ok();
         outcome.topic_created = is_new;
+        outcome.notices.extend(admin.declare_purpose(&job.topic, Purpose::History, job.timeout));
         outcome.had_records = !(is_new || job.again || job.replace)
             && offsets(OffsetSpec::Earliest) != offsets(OffsetSpec::Latest);
         let replacement =
@@ -372,7 +374,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
         if let Some(last) = outcome.files.last_mut() {
             last.stopped |= !observer.should_commit();
         }
-        outcome.notices = replacement.finish(check_complete(&outcome.files), &schemas)?;
+        outcome.notices.extend(replacement.finish(check_complete(&outcome.files), &schemas)?);
         for (store, rows, checksum) in deferred {
             // As in any load, the checkpoint is optional.
             let _ = store.commit(rows, true, checksum);
@@ -384,6 +386,18 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
 
 pub(super) fn stopped() -> Error {
     Error::new(Code::DESTROY, "the load was cancelled")
+}
+
+/// The broker rejects a whole batch, whose row numbers are `rows`.
+fn rejected_time(topic: &str, rows: &[u64], error: &Error) -> Error {
+    let (first, last) = (rows.first().unwrap_or(&0), rows.last().unwrap_or(&0));
+    error.reworded(format!(
+        "{}: a time in rows {first} to {last} is further ahead than the topic's \
+         message.timestamp.after.max.ms (by default an hour), or older than its \
+         message.timestamp.before.max.ms. Correct the time or its zone, or raise that limit with \
+         `wellhead topic alter {topic}`",
+        error.message()
+    ))
 }
 
 struct FileSender<'a, 'job> {
@@ -571,7 +585,10 @@ impl FileSender<'_, '_> {
                         self.done.refused.add(BadRow { line: row, text: String::new(), why });
                     }
                 }
-                Some(e) => {
+                Some(mut e) => {
+                    if e.code == Code::INVALID_TIMESTAMP {
+                        e = rejected_time(&self.job.topic, &report.tokens, &e);
+                    }
                     self.done.lost += n;
                     self.done.why.get_or_insert(e);
                 }

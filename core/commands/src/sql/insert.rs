@@ -3,9 +3,11 @@
 use super::error::{Outcome, StatementError};
 use crate::connect::Cluster;
 use crate::fail::Failure;
+use crate::topic::declare_purpose;
 use std::time::{Duration, Instant};
 use wellhead::streams::{Expr, sql};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord};
+use wellhead_base::props::purpose::Purpose;
 
 /// Produces the rows and returns the status message.
 pub fn values(
@@ -19,6 +21,9 @@ pub fn values(
     let (entry, ..) = catalog.find(into)?;
     let records = catalog.encode_rows(into, columns, rows)?;
     let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
+    if records.iter().any(|record| record.timestamp.is_some()) {
+        declare_purpose(cluster, admin, &topic, Purpose::Output);
+    }
     let mut properties = vec![("message.timeout.ms", "30000"), ("linger.ms", "1")];
     // The default sends an empty key to any partition, which makes its readers repartition.
     if records.iter().all(|record| record.key.is_some()) {

@@ -12,6 +12,7 @@ use super::{insert, print};
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
 use crate::stderr::{note, print_status};
+use crate::topic::declare_purpose;
 use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::admin::NewTopic;
@@ -21,6 +22,7 @@ use wellhead::streams::run::{ExistingOutput, default_topic_config, history};
 use wellhead::streams::sql::{self, Catalog, Kind, Position, QueryResult, Show, Statement};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_session::{Parameters, Scope, is_read};
 
 /// How long the prompt waits for the names that it completes.
@@ -386,7 +388,14 @@ impl Session {
         let (entry, _, _) = catalog.find(name)?;
         // A view has no topic.
         let Some(sink) = &entry.sink else { return Ok(()) };
+        let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
+        let protect = || {
+            if table {
+                declare_purpose(&self.cluster, &self.admin, &sink.topic, Purpose::Table);
+            }
+        };
         if self.partitions(&sink.topic)?.is_some() {
+            protect();
             let apply = |ms| history::apply(&self.admin, &sink.topic, ms, self.cluster.timeout);
             return Ok(history_ms.map_or(Ok(()), apply)?);
         }
@@ -405,10 +414,11 @@ impl Session {
             ))
             .into());
         };
-        let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
         let mut configs = default_topic_config(table);
         configs.extend(history_ms.map(history::topic_config));
-        Ok(self.make_topic(&sink.topic, partitions, configs)?)
+        self.make_topic(&sink.topic, partitions, configs)?;
+        protect();
+        Ok(())
     }
     /// The partition count, or None if the topic does not exist.
     fn partitions(&self, topic: &str) -> Outcome<Option<i32>> {

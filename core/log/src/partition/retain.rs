@@ -106,7 +106,17 @@ impl PartitionLog {
             }
             Err(e) => return Err(e),
         };
-        Ok(if max >= 0 { max } else { segment.written_ms() })
+        Ok(self.retention_start_ms(segment, max))
+    }
+
+    fn retention_start_ms(&self, segment: &Segment, max_timestamp: i64) -> i64 {
+        if self.config().retains_from_arrival {
+            max_timestamp.max(segment.arrival_ms())
+        } else if max_timestamp >= 0 {
+            max_timestamp
+        } else {
+            segment.written_ms()
+        }
     }
 
     /// [`Self::retain_replica`] for a log without other replicas.
@@ -225,7 +235,7 @@ impl PartitionLog {
         let segments = self.syncer.view().segments.clone();
         segments.iter().enumerate().filter(|(_, s)| s.size() > 0).all(|(i, s)| {
             let times = s.times(&*store.disk, config.index_interval_bytes, i + 1 < segments.len());
-            let newest = times.map(|t| if t.max.0 >= 0 { t.max.0 } else { s.written_ms() });
+            let newest = times.map(|t| self.retention_start_ms(s, t.max.0));
             newest.is_ok_and(|newest| now_ms.saturating_sub(newest) > config.retention_ms)
         })
     }

@@ -3,7 +3,7 @@
 
 use super::job::JobThread;
 use super::node::{Node, spawn};
-use super::replication::Replicator;
+use super::purposes::PurposeReconciler;
 use super::view::Views;
 use crate::catalog::{Catalog, ObjectId};
 use crate::protocol::{QueryState, Report, Status, Version, try_again};
@@ -107,7 +107,7 @@ impl Runner {
 
     fn run(&self) {
         let (node, mut swept) = (&self.node, (Version::default(), 0));
-        let mut replicator = Replicator::default();
+        let mut purposes = PurposeReconciler::default();
         // The node's capacity depends on its queries, so a report without them would evict some.
         while !self.is_stopping.load(Ordering::SeqCst) && node.sync(None).is_err() {
             node.heartbeat.wait(HEARTBEAT_RETRY);
@@ -126,7 +126,7 @@ impl Runner {
             }
             self.assign(&synced.catalog, sent_ms);
             self.views.evict(&synced.catalog, sent_ms);
-            replicator.poll(node, &synced.catalog);
+            purposes.poll(node, &synced.catalog);
             let current = (synced.version, self.jobs.lock().len());
             if std::mem::replace(&mut swept, current) != current {
                 self.delete_unused_directories(&synced.catalog);

@@ -5,6 +5,7 @@ use super::checks::{
 };
 use super::compile::{self, Compiled};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
+use super::purposes::declare_table;
 use super::session::Session;
 use super::{dead_letters, renames, replace, show};
 use crate::catalog::{DesiredState, Object};
@@ -177,6 +178,7 @@ impl<'a> Execution<'a> {
             let is_updated = self.request.updated.contains(&name);
             let state =
                 if is_updated { "was updated by an earlier statement" } else { "is unchanged" };
+            let warning = warning + &declare_table(session, &object)?;
             return Ok(Executed::message(format!("{name} {state}{warning}")));
         }
         await_drops(session, &object)?;
@@ -209,6 +211,7 @@ impl<'a> Execution<'a> {
             None if replaces_inferred_schema => self.plan_edit(None, &object)?,
             None => (vec![object], format!("Created {kind} {name}")),
         };
+        let warning = warning + &declare_table(session, &objects[0])?;
         let history_ms = self.statement.standard().and_then(Statement::declared_history_ms);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
             topic.configs.extend(history_ms.map(history::topic_config));

@@ -535,7 +535,7 @@ fn with_partition_changes(
     let follow_ups: [fn(&MetadataImage, &MetadataImage) -> Vec<Record>; 3] = [
         |next, before| Vec::from_iter(next.raise_automatically(before)),
         |next, _| next.agree_on_defaults(),
-        growth::replicate_application_state,
+        growth::replicate_on_join,
     ];
     for follow_up in follow_ups {
         for r in follow_up(&next, image) {

@@ -10,7 +10,6 @@ use super::{Controller, DecisionContext, growth, reassignment};
 use crate::image::{MetadataImage, Partition, Record, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use wellhead_base::TopicId;
 
 /// Bounds the metadata batch of one step; the next step continues.
@@ -156,7 +155,11 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
             SHARE_STATE_TOPIC => policy.share_state_factor,
             _ => None,
         };
-        let minimum = if internal { own_factor.unwrap_or(policy.internal_factor) } else { 0 };
+        let minimum = if internal {
+            own_factor.unwrap_or(policy.internal_factor)
+        } else {
+            growth::managed_factor(image, topic)
+        };
         let factors = image.remembered_factors(topic);
         for (index, p) in (0..).zip(&topic.partitions) {
             if records.len() >= RECORDS_PER_STEP_MAX {
@@ -197,30 +200,6 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
         }
     }
     records
-}
-
-/// New replicas for those partitions of the selected topics that have fewer than `factor`, and can
-/// get more now. For topics whose factor the controller does not know.
-pub fn plan_replicas(
-    image: &MetadataImage,
-    factor: usize,
-    is_selected: &dyn Fn(&str) -> bool,
-) -> Vec<(Arc<str>, i32, Vec<i32>)> {
-    let (leaving, mut lazy_placer, mut plan) = (image.decommissioning_nodes(), None, Vec::new());
-    for topic in image.topics().filter(|topic| is_selected(&topic.name)) {
-        for (index, p) in (0..).zip(&topic.partitions) {
-            if p.replicas.len() >= factor || p.leader < 0 || p.reassigning() {
-                continue;
-            }
-            let placer = lazy_placer.get_or_insert_with(|| placer(image, is_selected, &leaving));
-            let mut target = placer.resize(&p.replicas, factor, &leaving);
-            if target.len() > p.replicas.len() && plan.len() < RECORDS_PER_STEP_MAX {
-                placer.balance_leader(&mut target);
-                plan.push((topic.name.clone(), index, target));
-            }
-        }
-    }
-    plan
 }
 
 /// An in-sync replica is not given up while the node that could replace it is merely down.

@@ -323,6 +323,7 @@ impl MetadataImage {
                             check_config_change(topic, &next)?;
                             self.check_tier_configs(topic, &next)?;
                             self.alter_key_configs(topic, &mut next)?;
+                            self.check_keeps_events(topic, &next)?;
                         }
                     } else if let Resource::Group(id) = resource {
                         self.check_group_configs(id, &next)?;

@@ -59,9 +59,14 @@ impl MetadataImage {
     pub(super) fn alter_key_configs(&self, topic: &Topic, next: &mut Configs) -> Result<(), Error> {
         let current = partitioner(&topic.configs);
         if partitioner(next) != current {
+            // Every hash puts every key into a sole partition.
+            if current.is_none() && topic.partitions.len() == 1 {
+                return self.create_key_configs(next, 1);
+            }
             return Err(invalid_config(&format!(
-                "{PARTITIONER} of the topic {} is {} and cannot change, because its records are \
-                 already placed: create another topic and copy them",
+                "{PARTITIONER} of the topic {} is {} and cannot change, because it would not match \
+                 the partitions of existing records: create a topic with that setting, and copy \
+                 any records to it",
                 topic.name,
                 current.unwrap_or("none")
             )));

@@ -25,6 +25,7 @@ mod group_protocols;
 mod group_settings;
 mod key_index;
 mod names;
+mod purposes;
 mod queues;
 mod quotas;
 mod replay;

@@ -30,6 +30,7 @@ mod manifest;
 mod pacing;
 mod placement;
 mod port;
+mod purposes;
 mod query;
 mod ranges;
 mod record_filter;

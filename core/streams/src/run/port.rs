@@ -17,6 +17,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::lock::Mutex;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client as client;
 use wellhead_client::admin::{
@@ -131,6 +132,10 @@ pub trait Cluster {
         false
     }
     fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()>;
+    /// Declares what a topic is for, and returns a warning if retention conflicts with that.
+    fn declare_purpose(&self, _topic: &str, _purpose: Purpose) -> Option<String> {
+        None
+    }
     /// Stores a sink's schema, and returns notices about its changes.
     fn store_schema(&self, _topic: &str, _schema: TopicSchema) -> Result<Vec<String>> {
         Err(Error::code(Code::UNSUPPORTED_FEATURE))
@@ -527,6 +532,13 @@ impl Cluster for KafkaCluster {
         self.admin_request(move |admin, timeout| {
             set_topic_config(admin, &topic, &name, &value, timeout)
         })
+    }
+    fn declare_purpose(&self, topic: &str, purpose: Purpose) -> Option<String> {
+        let topic = topic.to_owned();
+        self.admin_request(
+            move |admin, timeout| Ok(admin.declare_purpose(&topic, purpose, timeout)),
+        )
+        .ok()?
     }
     fn store_schema(&self, topic: &str, schema: TopicSchema) -> Result<Vec<String>> {
         let topic = topic.to_owned();

@@ -345,6 +345,7 @@ pub fn create_missing(
         }
     }
     create(cluster, &new)?;
+    super::purposes::declare(cluster, engine.effective_plan());
     super::sink_schemas::store(cluster, engine.effective_plan(), &config.application);
     Ok(())
 }

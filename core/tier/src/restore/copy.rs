@@ -140,7 +140,9 @@ async fn copy_chunk(
             damaged(&path, "its batches have other offsets than the manifest expects")
         })
     };
-    let new = source.store.blocking(convert).await?;
+    let mut new = source.store.blocking(convert).await?;
+    // The retention of a query's output counts from its upload, not from its timestamps.
+    new.entry.newest_ms = new.entry.newest_ms.max(newest_ms);
     retry(|| target.archive.create_object(object, new.content.clone())).await?;
     target.copied_bytes.fetch_add(bytes, Ordering::Relaxed);
     Ok(NewChunk { content: Bytes::new(), ..new })

@@ -101,9 +101,12 @@ impl Writer {
             now_ms: self.clock.wall_ms(),
         };
         let chunk = self.with_log(move |log| build_chunk(log, context, &slice, limit)).await?;
-        let Some(NewChunk { content, entry, epochs, open, data_end }) = chunk else {
+        let Some(NewChunk { content, mut entry, epochs, open, data_end }) = chunk else {
             return Ok(false);
         };
+        if self.log.config().retains_from_arrival {
+            entry.newest_ms = entry.newest_ms.max(self.clock.wall_ms());
+        }
         self.archive.create_object(entry.object, content).await?;
         next.push(entry, &epochs);
         (next.open, next.data_end) = (open, data_end.or(next.data_end));

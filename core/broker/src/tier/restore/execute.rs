@@ -57,7 +57,8 @@ impl Tier {
         let (editors, mut copies) = (editors(restore, rng.next_u64()), Vec::new());
         for restored in &restore.topics {
             let (topic, Some(archive)) = (&restored.topic, restored.archive) else { continue };
-            let first = Manifest::first(describe(topic), self.local.clock.wall_ms());
+            let described = describe(topic, restored.purposes.as_deref());
+            let first = Manifest::first(described, self.local.clock.wall_ms());
             for (index, extent) in restored.extents.iter().enumerate() {
                 let target = CopyTarget {
                     archive: Archive::unobserved(&self.store, archive.id, index as i32),

@@ -49,6 +49,8 @@ pub(super) struct RestoredTopic {
     /// One for each partition.
     pub extents: Vec<Extent>,
     schema: Vec<String>,
+    /// The purposes that clients had declared.
+    pub purposes: Option<String>,
 }
 
 impl Tier {
@@ -77,6 +79,9 @@ impl Tier {
         let nodes = i16::try_from(nodes.count()).unwrap_or(i16::MAX).max(1);
         for restored in &mut topics {
             restored.configure(options, nodes)?;
+            if let Some(purposes) = restored.purpose_record() {
+                target.replay(&purposes).map_err(invalid_metadata)?;
+            }
             let topic = &restored.topic;
             let keeps_local = is_system(topic)
                 || log_config(&self.local.config, &target, Some(topic)).cleanup.compact;
@@ -164,6 +169,7 @@ fn select_topic(source: &Source, options: &Options, rng: &mut Rng) -> Result<Res
     let topic = Topic { name, id: new_id(rng), partitions: Vec::new(), configs };
     let mut restored = RestoredTopic::new(topic, known.map(|t| (&source.image, &**t)));
     restored.source_archive = Some(*archive);
+    restored.purposes = restored.purposes.or_else(|| described.purposes.clone());
     Ok(restored)
 }
 
@@ -243,6 +249,7 @@ impl RestoredTopic {
             source_archive: None,
             archive: None,
             extents: Vec::new(),
+            purposes: known.and_then(|(image, t)| image.declared_purposes(t.id)).map(str::to_owned),
             schema: schema.into_iter().flat_map(|(_, chunks)| chunks).map(str::to_owned).collect(),
         }
     }
@@ -263,6 +270,10 @@ impl RestoredTopic {
             return Err(Error::new(Code::INVALID_CONFIG, reason));
         }
         Ok(())
+    }
+
+    fn purpose_record(&self) -> Option<Record> {
+        self.purposes.clone().map(|list| Record::declared_purposes(self.topic.id, list))
     }
 
     pub fn leader_epoch(&self, partition: usize) -> i32 {
@@ -317,6 +328,7 @@ impl RestoredTopic {
                 _ => {}
             }
         }
+        records.extend(self.purpose_record());
         if let Some(archive) = self.archive {
             records.extend([archive.record(*id), Record::unfinished_archive(archive.id, false)]);
             for (partition, Extent { offsets, .. }) in (0..).zip(&self.extents) {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::controller::reconcile::ReconcilePolicy;
 use crate::image::GrowTopic;
+use wellhead_base::props::purpose::Purpose;
 
 const POLICY: ReconcilePolicy = ReconcilePolicy {
     is_internal: |name| name == "internal",
@@ -211,6 +212,34 @@ fn application_state_gains_replicas_once_as_a_node_grows_into_a_cluster() {
     c.reassign(topics[0], Some(&[1])).unwrap();
     recovery::start(&mut c, 2);
     assert_eq!(c.converge(topics[0]), [1]);
+}
+
+#[test]
+fn topics_with_a_purpose_gain_replicas_as_nodes_join() {
+    let mut c = Cluster::of(0);
+    recovery::start(&mut c, 1);
+    c.topic("store", &[1], &[("wellhead.key.partitioner", "consistent")]);
+    c.topic("table", &[1], &[]);
+    c.topic("exempt", &[1], &[("wellhead.purpose", "none")]);
+    for topic in ["table", "exempt"] {
+        c.run(|_, _, image| image.declare_purpose(topic, Purpose::Table)).unwrap();
+    }
+
+    (2..=4).for_each(|id| recovery::start(&mut c, id));
+    let topics = ["store", "table", "exempt"];
+    assert_eq!(topics.map(|topic| c.converge(topic).len()), [3, 3, 1]);
+    assert_eq!(topics.map(|topic| c.image.rules(c.image.topic(topic).unwrap()).min_isr), [2, 1, 1]);
+}
+
+#[test]
+fn only_managed_topics_gain_replicas_without_a_new_node() {
+    let (mut c, topics) = (Cluster::of(4), ["wellhead-query-1-a", "result", "table"]);
+    for topic in topics {
+        c.topic(topic, &[1], &[]);
+    }
+    c.run(|_, _, image| image.declare_purpose("result", Purpose::Managed)).unwrap();
+    c.run(|_, _, image| image.declare_purpose("table", Purpose::Table)).unwrap();
+    assert_eq!(topics.map(|topic| c.converge(topic).len()), [3, 3, 1]);
 }
 
 #[test]

@@ -1,0 +1,81 @@
+//! Declares the purposes of the catalog's topics, from which the broker derives their retention and
+//! the controller their replicas.
+
+use super::node::{Node, REQUEST_TIMEOUT, spawn};
+use super::session::Session;
+use crate::catalog::{Catalog, Object};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use wellhead_base::Result;
+use wellhead_base::props::purpose::Purpose;
+use wellhead_broker::extension::Identity;
+
+const CHECK_INTERVAL_MS: i64 = 1_000;
+
+/// Protects the existing topic of a table. Returns a line of warning if retention still applies.
+pub fn declare_table(session: &Session<'_>, object: &Object) -> Result<String> {
+    let topic = table_topic(object).filter(|topic| session.node.host.has_topic(topic));
+    let Some(topic) = topic.filter(|_| !session.is_dry_run) else { return Ok(String::new()) };
+
+    let client = session.node.admin(session.caller)?;
+    let warning = client.admin.declare_purpose(topic, Purpose::Table, REQUEST_TIMEOUT);
+    Ok(warning.map(|warning| format!("\nWarning: {warning}")).unwrap_or_default())
+}
+
+/// Covers the topics that are created after their statement, and the catalogs of earlier releases.
+#[derive(Default)]
+pub struct PurposeReconciler {
+    check_at_ms: i64,
+    /// The requests have their own thread, so that they cannot delay heartbeats.
+    requests: Option<JoinHandle<()>>,
+}
+
+impl PurposeReconciler {
+    /// Acts only on the catalog's leader. It keeps no progress, so a new leader just continues.
+    pub fn poll(&mut self, node: &Arc<Node>, catalog: &Catalog) {
+        if node.now_ms() < self.check_at_ms
+            || node.leader() != Ok(node.host.node_id())
+            || self.requests.as_ref().is_some_and(|thread| !thread.is_finished())
+        {
+            return;
+        }
+        self.check_at_ms = node.now_ms() + CHECK_INTERVAL_MS;
+
+        let missing = missing_purposes(node, catalog);
+        if !missing.is_empty() {
+            let node = node.clone();
+            let warn = |e| tracing::warn!("cannot protect the topics of stored queries yet: {e}");
+            let requests = move || declare(&node, missing).unwrap_or_else(warn);
+            self.requests = spawn("wellhead-purposes", requests).map_err(warn).ok();
+        }
+    }
+}
+
+fn missing_purposes(node: &Node, catalog: &Catalog) -> Vec<(String, Purpose)> {
+    let (mut missing, cluster) = (Vec::new(), Identity::node());
+    for object in catalog.live() {
+        let created = object.created_topics.iter().map(|t| (&**t, Purpose::Managed, &cluster));
+        let table = table_topic(object).map(|topic| (topic, Purpose::Table, &object.owner));
+        for (topic, purpose, declarer) in created.chain(table) {
+            if node.host.can_add_purpose(declarer, topic, purpose) {
+                missing.push((topic.to_owned(), purpose));
+            }
+        }
+    }
+    missing
+}
+
+fn declare(node: &Node, purposes: Vec<(String, Purpose)>) -> Result<()> {
+    let client = node.admin(&Identity::node())?;
+    for (topic, purpose) in purposes {
+        // The statement has reported the retention, and the next check repeats what has failed.
+        if let Some(warning) = client.admin.declare_purpose(&topic, purpose, REQUEST_TIMEOUT) {
+            tracing::debug!("{warning}");
+        }
+    }
+    Ok(())
+}
+
+fn table_topic(object: &Object) -> Option<&str> {
+    object.topic().filter(|_| object.kind() == "table")
+}

@@ -1,0 +1,29 @@
+//! Declares what an application uses its topics for, so that the broker's default retention spares
+//! the tables that it reads and the results that it writes.
+
+use super::port::Cluster;
+use super::table_sinks::sink_nodes;
+use crate::plan::{Checked, Kind, SourceKind};
+use std::collections::BTreeSet;
+use wellhead_base::props::purpose::Purpose;
+
+pub fn declare(cluster: &dyn Cluster, plan: &Checked) {
+    let mut uses = BTreeSet::new();
+    for (_, source) in plan.sources().filter(|(_, source)| source.kind != SourceKind::Stream) {
+        uses.insert((&source.topic, Purpose::Table));
+    }
+    for (at, sink) in sink_nodes(plan) {
+        uses.insert((&sink.topic, Purpose::Output));
+        let node = &plan.nodes[at];
+        let has_one_row = node.shape == Kind::Table && node.schema.key_len() == 0;
+        if has_one_row || node.writes_table(sink) {
+            uses.insert((&sink.topic, Purpose::Table));
+        }
+    }
+
+    for (topic, purpose) in uses {
+        if let Some(warning) = cluster.declare_purpose(topic, purpose) {
+            tracing::warn!("{warning}");
+        }
+    }
+}

@@ -1,0 +1,240 @@
+"""The broker's default retention spares a topic that has a purpose, whoever created it."""
+
+import json
+import os
+import subprocess
+import time
+from contextlib import ExitStack, contextmanager
+
+import pytest
+from conftest import heard
+from test_queue import configure, create_topic, log_start, result, secured  # noqa: F401
+
+import wellhead
+from wellhead import ANY, NEW, EventStore, JobQueue, KafkaException, QueryClient
+from wellhead.admin import AdminClient, ConfigResource
+from wellhead.streams import App
+
+pytestmark = pytest.mark.skipif(
+    "WELLHEAD_TEST_BOOTSTRAP" in os.environ, reason="the tests configure their own brokers"
+)
+OLD_MS = 1_700_000_000_000
+STORE = {"wellhead.key.index": "true", "wellhead.key.partitioner": "consistent"}
+TABLE = "CREATE TABLE t (k string KEY, n int)"
+COPY = """CREATE STREAM a (n int, at timestamp) WITH (timestamp = 'at', partitions = 1);
+          CREATE STREAM t (n int, at timestamp) WITH (timestamp = 'at');
+          INSERT INTO a VALUES (1, TIMESTAMP '2024-03-01 00:00:00');
+          INSERT INTO t SELECT n, at FROM a"""
+
+
+class Node:
+    def __init__(self, broker, admin):
+        self.address, self.admin = broker.listen, admin
+
+    def run(self, *words):
+        command = [os.environ["WELLHEAD_BIN"], "-b", self.address, *map(str, words)]
+        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, done
+        return done.stdout + done.stderr
+
+    def write_old(self, topic):
+        with wellhead.Producer({"bootstrap.servers": self.address}) as producer:
+            producer.produce(topic, '{"n": 1}', "k", timestamp=OLD_MS)
+            assert producer.flush(30) == 0
+
+    def await_retention(self):
+        """Three deletions enclose a whole run of retention."""
+        for _ in range(3):
+            self.write_old("plain")
+            heard(lambda: self.first_and_next("plain"), lambda offsets: len(set(offsets)) == 1)
+
+    def describe(self, topic):
+        return json.loads(self.run("topic", "describe", topic, "--json"))
+
+    def first_and_next(self, topic):
+        [partition] = self.describe(topic)["partitions"]
+        return partition["first_offset"], partition["next_offset"]
+
+    def assert_keeps(self, topic):
+        self.await_retention()
+        first, end = self.first_and_next(topic)
+        assert first == 0 < end
+
+    def setting(self, topic, name):
+        return result(self.admin.describe_configs([ConfigResource("topic", topic)]))[name].value
+
+
+@contextmanager
+def start(path, config=()):
+    config = {"log.retention.check.interval.ms": 20, **dict(config)}
+    with (
+        wellhead.Broker(path, "127.0.0.1:0", config=config) as broker,
+        AdminClient({"bootstrap.servers": broker.listen}) as admin,
+    ):
+        yield Node(broker, admin)
+
+
+@pytest.fixture
+def node(tmp_path):
+    with start(tmp_path) as node:
+        yield node
+
+
+def read_as_table(node):
+    app = App("reader", node.address)
+    app.sql(f"{TABLE}; SELECT n, count(*) AS c FROM t GROUP BY n")
+    with app:
+        app.catch_up(60)
+
+
+USES = {
+    "stored table": ("table", lambda node: node.run("sql", "--server", "-e", TABLE)),
+    "local table": ("table", lambda node: node.run("sql", "-e", TABLE)),
+    "application": ("table", read_as_table),
+    "store": ("events", lambda node: EventStore("t", node.address).close()),
+    "load": ("history", lambda n: wellhead.load([{"at": OLD_MS}], "t", n.address, time="at")),
+}
+
+
+@pytest.mark.parametrize("use", USES)
+def test_an_inherited_retention_no_longer_applies(tmp_path, caplog, use):
+    purpose, declare = USES[use]
+    with start(tmp_path) as node:
+        create_topic(node.admin, "t")
+        assert "retention" not in str(declare(node)) + caplog.text
+        node.write_old("t")
+        node.assert_keeps("t")
+        described = node.describe("t")
+        assert (described["purposes"], described["config"]) == ([purpose], {})
+
+    with start(tmp_path, {"log.retention.bytes": 0}) as node:
+        node.assert_keeps("t")
+        configure(node.admin, "topic", "t", {"wellhead.purpose": "none"})
+        heard(lambda: log_start(node.admin, "t"), bool)
+
+
+@pytest.mark.parametrize("use", USES)
+def test_an_explicit_retention_is_obeyed_and_reported(node, caplog, use):
+    create_topic(node.admin, "t", {"retention.ms": "60000"})
+    output = str(USES[use][1](node))
+    heard(lambda: output + caplog.text, lambda text: "t has retention.ms=60000, which" in text)
+    node.write_old("t")
+    heard(lambda: log_start(node.admin, "t"), bool)
+
+
+def test_reads_streams_and_dry_runs_give_no_purpose(node):
+    create_topic(node.admin, "t")
+    node.run("sql", "--server", "-e", f"EXPLAIN {TABLE}; CREATE STREAM t (n int); SELECT * FROM t")
+    assert node.describe("t")["purposes"] == []
+
+
+def test_a_stored_table_protects_its_recreated_topic(node):
+    create_topic(node.admin, "t")
+    with QueryClient(node.address) as queries:
+        queries.execute(TABLE)
+    result(node.admin.delete_topics(["t"]))
+    create_topic(node.admin, "t")
+    heard(lambda: node.setting("t", "retention.ms"), "-1".__eq__)
+
+
+def test_a_store_is_compacted_only_on_request(tmp_path):
+    with start(tmp_path, {"log.cleanup.policy": "compact,delete"}) as node:
+        create_topic(node.admin, "t", STORE)
+        node.write_old("t")
+        node.assert_keeps("t")
+        assert node.setting("t", "cleanup.policy") == "delete"
+
+        compact = {"cleanup.policy": "compact"}
+        with pytest.raises(KafkaException, match="INVALID_CONFIG.*wellhead.purpose=table"):
+            configure(node.admin, "topic", "t", compact)
+        configure(node.admin, "topic", "t", {**compact, "wellhead.purpose": "table"})
+        assert node.setting("t", "cleanup.policy") == "compact"
+
+
+def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
+    node.run("sql", "-e", "CREATE STREAM t (k string KEY, n int) WITH (partitions = 1)")
+    with EventStore("t", node.address, topic_config=STORE) as store:
+        store.append("ann", [{"n": 1}], expected=ANY)
+    heard(lambda: caplog.text, lambda text: "t keeps wellhead.key.index=false" in text)
+
+    configure(node.admin, "topic", "t", STORE)
+    with EventStore("t", node.address) as store:
+        store.append("bob", [{"n": 1}], expected=NEW)
+        with pytest.raises(wellhead.VersionConflict):
+            store.append("ann", [{"n": 2}], expected=NEW)
+
+
+@pytest.mark.parametrize("script", [COPY, COPY.rsplit(";", 1)[0].replace("INTO a", "INTO t")])
+def test_the_retention_of_output_counts_from_its_arrival(tmp_path, script):
+    with start(tmp_path) as node:
+        create_topic(node.admin, "t")
+        node.run("sql", "-e", script)
+        node.assert_keeps("t")
+    with start(tmp_path) as node:
+        node.assert_keeps("t")
+
+    [segment] = tmp_path.glob("t-0/*.log")
+    os.utime(segment, (time.time() - 8 * 86400,) * 2)
+    with start(tmp_path) as node:
+        heard(lambda: log_start(node.admin, "t"), bool)
+
+
+@pytest.mark.parametrize("purpose", ["history", "output"])
+def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purpose):
+    (tmp_path / "bucket").mkdir()
+    config = {
+        "wellhead.connection.b.url": f"file://{tmp_path}/bucket",
+        "wellhead.tier.connection": "b",
+        "wellhead.tier.interval.ms": 1,
+        "offsets.topic.num.partitions": 1,
+        "transaction.state.log.num.partitions": 1,
+    }
+    with start(tmp_path / "data", config) as node:
+        create_topic(node.admin, "t", {"remote.storage.enable": "true"})
+        USES["load"][1](node) if purpose == "history" else node.run("sql", "-e", COPY)
+
+    with start(tmp_path / "data", config) as node:
+        node.assert_keeps("t")
+        result(node.admin.delete_topics(["t"]))
+    with start(tmp_path / "data", config) as node:
+        assert "Retention" not in node.run("topic", "restore", "t", "--execute")
+        node.assert_keeps("t")
+        assert node.describe("t")["purposes"] == [purpose]
+
+
+def test_a_mere_reader_is_warned_but_changes_nothing(secured, caplog):  # noqa: F811
+    def retention_after_opening():
+        EventStore("t", secured.address, config=secured.config).close()
+        return result(secured.root.describe_configs([ConfigResource("topic", "t")]))["retention.ms"]
+
+    create_topic(secured.root, "t")
+    secured.grant("read", "topic", "t")
+    assert retention_after_opening().value == "604800000"
+    heard(lambda: caplog.text, lambda text: "needs the ACL Write or AlterConfigs" in text)
+    secured.grant("write", "topic", "t")
+    assert retention_after_opening().value == "-1"
+
+
+def test_a_load_names_the_limit_that_rejects_a_future_time(node):
+    with pytest.raises(Exception, match="rows 1 to 1 .* message.timestamp.after.max.ms"):
+        wellhead.load([{"at": int(time.time() + 7200) * 1000}], "t", node.address, time="at")
+
+
+def test_stores_and_queues_gain_replicas_and_doctor_names_the_rest(tmp_path):
+    with start(tmp_path / "1") as node, ExitStack() as others:
+        EventStore("store", node.address).close()
+        JobQueue("jobs", node.address).close()
+        create_topic(node.admin, "t")
+        token = node.run("cluster", "token", "--data", tmp_path / "1").split()[0]
+        for name in "23":
+            joined = wellhead.Broker(tmp_path / name, "127.0.0.1:0", join=node.address, token=token)
+            others.enter_context(joined)
+
+        def copies():
+            topics = node.admin.list_topics(timeout=30).topics
+            return [len(topics[t].partitions[0].isrs) for t in ("store", "jobs", "dlq.jobs", "t")]
+
+        heard(copies, [3, 3, 3, 1].__eq__)
+        heard(lambda: node.setting("store", "min.insync.replicas"), "2".__eq__)
+        node.run("sql", "-e", TABLE)
+        heard(lambda: node.run("doctor"), lambda text: "have one replica, t first" in text)
