@@ -19,8 +19,11 @@ from wire import PATIENCE_S, ask, text
 pytestmark = pytest.mark.upgrade
 
 
-def test_a_stored_query_sums_the_committed_records_at_each_step(tmp_path: Path) -> None:
-    with Cluster(released(RELEASES[0]), tmp_path, *PROPERTIES) as c:
+@pytest.mark.parametrize("version", RELEASES[: RELEASES.index("0.2.0")])
+def test_a_stored_query_sums_the_committed_records_at_each_step(
+    version: str, tmp_path: Path
+) -> None:
+    with Cluster(released(version), tmp_path, *PROPERTIES) as c:
         c.found()
         create(c.address, "ledger")
         d = Deployment(tmp_path, c.address)
@@ -41,14 +44,15 @@ def test_a_stored_query_sums_the_committed_records_at_each_step(tmp_path: Path) 
             c.settle()
             write_and_expect(1 + node.number)
         d.sql("CREATE TABLE counts AS SELECT item, count(*) AS n FROM ledger GROUP BY item")
-        with pytest.raises(AssertionError, match="wellhead cluster finalize"):
-            d.sql("CREATE TABLE bits AS SELECT item, bit_or(n) AS n FROM ledger GROUP BY item")
-        with pytest.raises(AssertionError, match="instances needs wellhead"):
-            d.sql("CREATE STREAM wide WITH (instances = 2) AS SELECT item FROM ledger")
+        if version == "0.3.0":
+            with pytest.raises(AssertionError, match="wellhead cluster finalize"):
+                d.sql("CREATE TABLE bits AS SELECT item, bit_or(n) AS n FROM ledger GROUP BY item")
+            with pytest.raises(AssertionError, match="instances needs wellhead"):
+                d.sql("CREATE STREAM wide WITH (instances = 2) AS SELECT item FROM ledger")
         for node in c.nodes:
             node.end()
         for node in c.nodes:
-            node.start(released(RELEASES[0]))
+            node.start(released(version))
         c.settle()
         write_and_expect(5)
         assert_eventually(lambda: [json.loads(v)["n"] for v in d.values("counts")[-1:]], [5])

@@ -5,6 +5,7 @@ restarted with this version. After each step every node must accept changes and 
 others, and no record may be refused, lost or duplicated.
 """
 
+import re
 import threading
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from confluent_kafka.admin import AdminClient
 
 import wire
 from cluster import Cluster, Writer, guards, logins, lost, schemas, until
-from kit import CHECKOUT, WELLHEAD, differences
+from kit import CHECKOUT, HERE, WELLHEAD, differences
 from make_cluster import add_user, avro, make_guards, make_schemas, register
 from make_topics import create, send
 from wire import FAR_MS, PATIENCE_S
@@ -22,7 +23,7 @@ from wire import FAR_MS, PATIENCE_S
 pytestmark = pytest.mark.upgrade
 
 PARTITIONS = 6
-RELEASES = ["0.3.0", "0.2.0"]
+RELEASES = re.findall(r"(?m)^([\d.]+):", (HERE / "releases.txt").read_text())
 
 
 class Traffic(threading.Thread):
