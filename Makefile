@@ -181,6 +181,11 @@ test-go: test-setup ## the Go packages' tests with the race detector, and the st
 test-compat: test-setup released ## data, clusters and programs of the releases; a rolling upgrade
 	@$(RUN) compat compat-cluster upgrade
 
+test-released: test-setup ## the last release's own tests, unedited, on this build [ONLY=go]
+	@$(STEP) "the last release's tests" \
+		env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/released.py
+	@$(MAKE) skips
+
 test-cluster: test-setup ## killed, isolated and paused nodes (as root), and hostile peers
 	@$(RUN) faults hostile
 
@@ -215,6 +220,7 @@ fixture: test-setup ## stores this version's data for tests/compat: make fixture
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_features.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_tiered.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_pipelines.py $(NAME)
+	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_operators.py $(NAME)
 
 test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=its-checkout
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)
@@ -347,6 +353,7 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 	@$(MAKE) lib examples data flights-go
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
+	@$(MAKE) test-released ONLY=
 	@$(MAKE) instructions UPDATE=
 	@$(STEP) simulations $(MAKE) sim
 	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 REPO = Path(__file__).resolve().parents[2]
 TIMES = REPO / "build" / "test-times"
@@ -79,13 +80,18 @@ def cargo(command: str, *options: str) -> list[str]:
     return ["cargo", command, *os.environ["WELLHEAD_TEST_CARGO"].split(), *options]
 
 
-def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
-    """Each test binary of the test build or of its first tier, with the name of its target."""
+def build_messages(first_tier: bool = False) -> list[Any]:
+    """Cargo's messages about the test build or its first tier, which name every artifact."""
     first = os.environ["WELLHEAD_FIRST_PACKAGES"] + " --lib --tests"
     targets = first if first_tier else os.environ["WELLHEAD_TEST_TARGETS"]
     build = cargo("build", *targets.split(), "--message-format=json")
     messages = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
-    for message in map(json.loads, messages.splitlines()):
+    return [json.loads(line) for line in messages.splitlines()]
+
+
+def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
+    """Each test binary of the test build or of its first tier, with the name of its target."""
+    for message in build_messages(first_tier):
         if not message.get("executable") or message["target"]["kind"] == ["bench"]:
             continue
         if message["profile"]["test"]:
@@ -248,6 +254,31 @@ def run(job: Job) -> Outcome:
     return Outcome(job, process.returncode == 0, seconds, cpu_seconds, output)
 
 
+def run_all(jobs: list[Job], on_outcome: Callable[[Outcome], None]) -> list[Outcome]:
+    # Background commands ignore SIGINT and SIGQUIT, and `nohup` ignores SIGHUP. Children inherit an
+    # ignored signal, so the tests that send one would hang; a handler is reset for them.
+    under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    if under_nohup:
+        signal.signal(signal.SIGHUP, lambda *_: None)
+    if sys.platform == "darwin":
+        # Its default of 256 open files is too low for tests that run several brokers at once.
+        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, OPEN_FILES_MACOS), hard))
+
+    with ThreadPoolExecutor(SLOTS) as pool:
+        try:
+            futures = [pool.submit(run, job) for job in jobs]
+            for future in as_completed(futures):
+                on_outcome(future.result())
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)
+            for group in list(running):
+                end_group(group)
+    return [future.result() for future in futures]
+
+
 def report(outcome: Outcome) -> None:
     if not outcome.passed:
         lines = outcome.output.splitlines()
@@ -275,30 +306,9 @@ def main(names: list[str]) -> int:
         return 0
     if not names or not set(names) <= set(SUITES):
         sys.exit(f"{__doc__}\nSuites: {' '.join(SUITES)}")
-    # Background commands ignore SIGINT and SIGQUIT, and `nohup` ignores SIGHUP. Children inherit an
-    # ignored signal, so the tests that send one would hang; a handler is reset for them.
-    under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
-    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
-    if under_nohup:
-        signal.signal(signal.SIGHUP, lambda *_: None)
-    if sys.platform == "darwin":
-        # Its default of 256 open files is too low for tests that run several brokers at once.
-        hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-        resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, OPEN_FILES_MACOS), hard))
     # Jobs start in this order, so the longest suites are named first.
     jobs = [job for name in names for job in SUITES[name]()]
-    failed = []
-    with ThreadPoolExecutor(SLOTS) as pool:
-        try:
-            for future in as_completed([pool.submit(run, job) for job in jobs]):
-                report(outcome := future.result())
-                if not outcome.passed:
-                    failed.append(outcome.job.name)
-        finally:
-            pool.shutdown(wait=False, cancel_futures=True)
-            for group in list(running):
-                end_group(group)
+    failed = [outcome.job.name for outcome in run_all(jobs, report) if not outcome.passed]
     if failed:
         print(f"Failed: {', '.join(failed)}")
     return bool(failed)
