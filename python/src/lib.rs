@@ -15,6 +15,7 @@ mod callbacks;
 mod cancellation;
 #[cfg(feature = "full")]
 mod command;
+mod compat;
 #[cfg(feature = "full")]
 mod console;
 mod consumer;
@@ -65,6 +66,8 @@ mod _wellhead {
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::command::_command;
+    #[pymodule_export]
+    use super::compat::_is_restored;
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::console::Console;

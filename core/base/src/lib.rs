@@ -6,6 +6,8 @@ pub mod bugs;
 pub mod build_info;
 pub mod cancellation;
 pub mod codes;
+#[doc(hidden)]
+pub mod compat;
 pub mod env;
 pub mod error;
 pub mod fnv;
