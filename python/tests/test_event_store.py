@@ -203,5 +203,6 @@ def test_read_and_write_each_need_only_their_own_acl(tmp_path):
             with pytest.raises(KafkaException) as denied:
                 writer.read("k")
             assert denied.value.args[0] == KafkaError.TOPIC_AUTHORIZATION_FAILED
-            with pytest.raises(KafkaException, match="AUTHORIZATION_FAILED"):
+            with pytest.raises(KafkaException, match="topic t: .* ACL Write") as denied:
                 reader.append("k", [{}], expected=version)
+            assert denied.value.args[0] == KafkaError.TOPIC_AUTHORIZATION_FAILED

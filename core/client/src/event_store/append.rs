@@ -114,6 +114,13 @@ impl Append {
                 );
                 Err(Error::new(Code::APPEND_OUTCOME_UNKNOWN, reason))
             }
+            Err(e) if is_denial(e.code) => {
+                let topic = &store.router.topic;
+                let reason = format!(
+                    "cannot append to topic {topic}: the user needs the ACL Write on that topic"
+                );
+                Err(Error::new(Code::TOPIC_AUTHORIZATION_FAILED, reason))
+            }
             Err(e) => Err(e),
         }
     }
@@ -308,6 +315,11 @@ fn is_producer_expired(code: Code) -> bool {
             | Code::OUT_OF_ORDER_SEQUENCE_NUMBER
             | Code::INVALID_PRODUCER_EPOCH
     )
+}
+
+/// InitProducerId answers with the cluster's error if the user has Write on no topic at all.
+fn is_denial(code: Code) -> bool {
+    matches!(code, Code::TOPIC_AUTHORIZATION_FAILED | Code::CLUSTER_AUTHORIZATION_FAILED)
 }
 
 /// Whether this error of Produce means that the batch is not in the topic.
