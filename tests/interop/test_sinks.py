@@ -465,16 +465,38 @@ def test_an_edited_table_equals_a_fresh_one(s: Setup) -> None:
     s.sinks("edited", "db")
     s.expect_shown("edited_db", written=1, dropped=1)
     s.sql("DROP SINK edited_db; CREATE OR REPLACE TABLE edited (id int KEY, n float, added int)")
-    s.sinks("edited", "db")
+    s.sinks("edited", "db", options=", drop_columns = true")
     s.expect_rows("edited", (1, 2, 3), (2, 0.5, None))
     s.expect_shown("edited_db", written=2, dropped=0)
+
+
+def test_a_removed_column_keeps_its_values_and_can_return(s: Setup) -> None:
+    redeclare = "DROP SINK kept_db; CREATE OR REPLACE TABLE kept (id int KEY, n int{})"
+    s.create("TABLE kept (id int KEY, n int, price int)")
+    s.produce("kept", ("1", '{"n":1,"price":7}'))
+    s.sinks("kept", "db")
+    s.expect_rows("kept", (1, 1, 7))
+
+    s.sql(redeclare.format(""))
+    s.sinks("kept", "db")
+    s.produce("kept", ("2", '{"n":2,"price":0.5}'))
+    s.expect_rows("kept", (1, 1, 7), (2, 2, None))
+    s.expect_status("kept_db", "running", "column(s) price, whose values in kept are now stale")
+
+    s.sql(redeclare.format(", price float"))
+    s.sinks("kept", "db")
+    s.expect_rows("kept", (1, 1, 7), (2, 2, 0.5))
+
+    s.create("STREAM appended (n int)")
+    with pytest.raises(AssertionError, match="drop_columns needs a table"):
+        s.sinks("appended", "db", options=", drop_columns = true")
 
 
 def test_a_sink_follows_an_edited_query(s: Setup) -> None:
     s.create("STREAM sales (n int)")
     s.produce_numbers("sales", [1, 2, 3])
     s.sql("CREATE TABLE totals AS SELECT n % 3 AS k, sum(n) AS old FROM sales GROUP BY n % 3")
-    s.sinks("totals", "db")
+    s.sinks("totals", "db", options=", drop_columns = true")
     s.expect_rows("totals", (0, 3), (1, 1), (2, 2))
     s.sql("""CREATE OR REPLACE TABLE totals AS
         SELECT n % 2 AS k, sum(n) AS renamed, max(n) AS added FROM sales GROUP BY n % 2""")
@@ -528,6 +550,20 @@ def test_a_folder_opens_by_its_name(s: Setup) -> None:
     s.expect_status("opened_folder", "waiting", "another partition_by")
 
 
+def test_options_restore_the_types_and_the_start_of_release_3(s: Setup) -> None:
+    s.sql("CREATE STREAM naive (at timestamp) WITH (partitions = 1, from = 'latest')")
+    s.produce_rows("naive", {"at": 0})
+    for path, option, zone in [("naive", ", layout = '0.3'", None), ("zoned", "", timezone.utc)]:
+        s.sinks("naive", "folder", options=f", from = 'earliest', path = '{path}'{option}")
+        epoch = datetime(1970, 1, 1, tzinfo=zone)
+        eventually(lambda: [row["at"] for row in s.rows("folder", path)], [epoch])
+
+    s.sinks("naive", "folder", options=", path = 'zoned', layout = '0.3'")
+    s.expect_status("naive_folder", "waiting", "another layout")
+    with pytest.raises(AssertionError, match="layout must be '0.3'"):
+        s.sinks("naive", "folder", options=", layout = 'old'")
+
+
 def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:
     enable = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
     s.minio.request("PUT", "/lake", "versioning=", enable)
@@ -577,7 +613,7 @@ def test_a_sink_keeps_the_rows_and_columns_of_others(s: Setup) -> None:
         s.sql("DROP SINK mixed_db; DROP TABLE mixed DELETE TOPIC")
         s.create(f"TABLE mixed (id int KEY, n string, f int {columns})")
         s.produce("mixed", (str(key), '{"n":"text","f":3}'))
-        s.sinks("mixed", "db")
+        s.sinks("mixed", "db", options=", drop_columns = true")
         rows.append((key, "text", 3, None, None))
         s.expect_rows("mixed", *rows)
 

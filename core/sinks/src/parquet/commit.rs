@@ -39,6 +39,8 @@ pub struct ParquetTarget {
     format: FileFormat,
     /// Until the first load, the layout for a new path.
     layout: Layout,
+    /// The sink has asked for `layout`, so a path with another one is an error.
+    requires_layout: bool,
     rng: Rng,
     files: Option<FileWriter>,
     is_probed: bool,
@@ -73,7 +75,21 @@ impl ParquetTarget {
         rng: Rng,
     ) -> ParquetTarget {
         let path = path.to_owned();
-        ParquetTarget { folder, path, format, layout, rng, files: None, is_probed: false }
+        ParquetTarget {
+            folder,
+            path,
+            format,
+            layout,
+            requires_layout: false,
+            rng,
+            files: None,
+            is_probed: false,
+        }
+    }
+
+    pub fn with_required_layout(mut self, layout: Option<Layout>) -> ParquetTarget {
+        (self.layout, self.requires_layout) = (layout.unwrap_or(self.layout), layout.is_some());
+        self
     }
 
     fn log_of(&self, layout: Layout) -> String {
@@ -218,7 +234,14 @@ impl Target for ParquetTarget {
     fn load(&mut self) -> Result<Option<Checkpoint>> {
         self.files = None;
         self.probe()?;
-        self.layout = self.find_layout()?;
+        let layout = self.find_layout()?;
+        if self.requires_layout && layout != self.layout {
+            return Err(Error::invalid_arg(
+                "the path was created with another layout, and readers cannot mix them: choose \
+                 another path, or remove the option layout",
+            ));
+        }
+        self.layout = layout;
         let log = self.log();
         let Some(version) = latest_version(&self.folder.list(&log)?) else {
             return self.check_has_no_files(&log).map(|()| None);

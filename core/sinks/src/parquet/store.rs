@@ -50,7 +50,9 @@ impl Connection for StoreConnection {
         }
         let partitioning = options.parse("partition_by", "'day' or 'hour'", Partitioning::parse)?;
         let format = FileFormat::new(source.columns()?, partitioning)?;
-        Ok(Arc::new(StorePath { store: self.store.clone(), path, format }))
+        let layout =
+            options.parse("layout", "'0.3'", |text| (text == "0.3").then_some(Layout::V1))?;
+        Ok(Arc::new(StorePath { store: self.store.clone(), path, format, layout }))
     }
 }
 
@@ -58,6 +60,7 @@ struct StorePath {
     store: Arc<Store>,
     path: String,
     format: FileFormat,
+    layout: Option<Layout>,
 }
 
 impl Destination for StorePath {
@@ -75,7 +78,9 @@ impl Destination for StorePath {
     fn target(&self, io: Io, rng: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {
         let folder = StoreFolder::new(io, &self.store);
         let layout = if environment.has_older_nodes { Layout::V1 } else { Layout::V2 };
-        Box::new(ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), layout, rng))
+        let target =
+            ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), layout, rng);
+        Box::new(target.with_required_layout(self.layout))
     }
 }
 

@@ -215,7 +215,7 @@ fn alter_columns(
                 Some(column) if is_retyped(column, old) => {
                     retype(session, table, column, attribute)
                 }
-                None if old.contains_key(name) => {
+                None if table.drops_columns && old.contains_key(name) => {
                     session.script(&format!("ALTER TABLE {qualified} DROP {}", quote(name)))
                 }
                 _ => Ok(()),
@@ -243,8 +243,10 @@ fn retype(session: &mut Session, table: &Table, column: &Column, old: &Attribute
     session.script(&format!("ALTER TABLE {table} ALTER {name} TYPE {ty} USING {cast}"))
 }
 
+/// A column that returns to the source may have stayed in the table with another type.
 fn is_retyped(column: &Column, old: &BTreeMap<String, String>) -> bool {
-    old.get(&column.name).is_some_and(|ty| *ty != column.ty.physical().to_string())
+    !old.is_empty()
+        && old.get(&column.name).is_none_or(|ty| *ty != column.ty.physical().to_string())
 }
 
 /// A primary key cannot hold the null group. In a table of the user's, it rejects that row.

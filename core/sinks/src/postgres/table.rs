@@ -26,6 +26,8 @@ pub struct Table {
     /// The indexes of the primary key's columns. Without any, rows are appended.
     pub key: Vec<usize>,
     pub is_stream: bool,
+    /// A column that the source loses is dropped, with its values.
+    pub drops_columns: bool,
     /// The quoted, schema-qualified name.
     pub qualified: String,
     schema: String,
@@ -60,10 +62,18 @@ impl Table {
         let columns = relation.columns()?;
         let key = primary_key(options.get("key"), &columns, source)?;
         check_columns(&columns, &key)?;
+        let drops_columns = options.flag("drop_columns")?.unwrap_or(false);
+        if drops_columns && source.is_stream {
+            return Err(Error::invalid_arg(
+                "the option drop_columns needs a table as the source, because PostgreSQL may have \
+                 the only copy of a stream's rows: remove it, and drop the columns in PostgreSQL",
+            ));
+        }
         Ok(Table {
             name: name.to_owned(),
             topic: source.topic.clone(),
             is_stream: source.is_stream,
+            drops_columns,
             key,
             hidden_rank: (source.key.iter().position(|field| field.name == HIDDEN_RANK))
                 .filter(|_| columns.iter().all(|column| column.name != RANK)),
