@@ -63,6 +63,8 @@ type Producer struct {
 	inTransaction bool
 	// commitInterrupted is set if Transaction returned before its commit had an outcome.
 	commitInterrupted atomic.Bool
+	// strictTransactions is the property wellhead.transaction.strict.
+	strictTransactions bool
 
 	eventsMax   int
 	eventQueue  []queuedEvent // not yet in the channel
@@ -169,6 +171,8 @@ func (p *Producer) open(s *settings) error {
 	if s.props["transactional.id"] != "" {
 		timeoutMs := s.number(60_000, "transaction.timeout.ms")
 		p.transactionTimeout = time.Duration(timeoutMs) * time.Millisecond
+		// The library has validated the value.
+		p.strictTransactions, _ = s.isTrue("wellhead.transaction.strict", restoresRelease3())
 	}
 	w, err := newWaiter(handle)
 	if err != nil {
@@ -268,7 +272,7 @@ func (p *Producer) ProduceBatch(msgs []*Message, deliveryChan chan Event) (n int
 // validate checks a message and returns its size.
 func (p *Producer) validate(msg *Message) (size int, err error) {
 	if msg == nil || msg.TopicPartition.Topic == nil || *msg.TopicPartition.Topic == "" {
-		return 0, errorf(ErrInvalidArg, "the message has no topic")
+		return 0, p.reject(errorf(ErrInvalidArg, "the message has no topic"))
 	}
 	size = len(msg.Key) + len(msg.Value)
 	for i := range msg.Headers {
@@ -281,10 +285,18 @@ func (p *Producer) validate(msg *Message) (size int, err error) {
 		encoded += recordOverhead + headerOverhead*len(msg.Headers)
 	}
 	if encoded > p.limits.messageBytes {
-		return 0, errorf(ErrMsgSizeTooLarge,
-			"the message has %d bytes, message.max.bytes is %d", encoded, p.limits.messageBytes)
+		return 0, p.reject(errorf(ErrMsgSizeTooLarge,
+			"the message has %d bytes, message.max.bytes is %d", encoded, p.limits.messageBytes))
 	}
 	return size, nil
+}
+
+// reject returns the error of an invalid message, after it has failed a strict transaction.
+func (p *Producer) reject(err Error) error {
+	if p.strictTransactions {
+		p.failTransaction(err)
+	}
+	return err
 }
 
 // bufferLocked buffers a message, and reports whether the buffer was empty.

@@ -43,7 +43,7 @@ cases! {
     UnwritableRows,
     /// An INSERT whose values are all null, except for the key, deletes that key from a table.
     NullInserts,
-    /// The ids of stored queries are listed with the prefix `made_`.
+    /// The query ids of `wellhead sql` begin with `made_` instead of `create_`.
     QueryIds,
 }
 
@@ -72,5 +72,19 @@ fn asks_for_release_3() -> Result<bool> {
             "the environment variable {VARIABLE} has the invalid value {value:?}. Set it to 0.3 \
              for the behaviour of that release, or unset it for the default, which is 0.4"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_every_case() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/compatibility.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        let cells = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+        let listed: Vec<_> = cells.filter(|cell| !cell.contains('=')).collect();
+        assert_eq!(listed, CASES.iter().map(|case| case.0).collect::<Vec<_>>());
     }
 }

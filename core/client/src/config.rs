@@ -12,6 +12,7 @@ use crate::security::{self, PropertySource, SaslAuthenticator};
 use crate::stats::ClientInstance;
 use std::sync::Arc;
 use std::time::Duration;
+use wellhead_base::compat::{self, Case};
 use wellhead_base::lock::Mutex;
 use wellhead_base::process::PerProcess;
 use wellhead_base::props::{Properties, client::TABLE, find};
@@ -84,6 +85,8 @@ pub(crate) struct TransactionConfig {
     pub timeout_ms: i32,
     /// The highest transaction protocol to use.
     pub version_max: i16,
+    /// A record that `send` rejects fails the transaction.
+    pub is_strict: bool,
     /// How long a missing topic is retried. It fails the transaction well before that times out.
     pub propagation_max_ms: i64,
 }
@@ -171,6 +174,7 @@ impl Config {
     pub fn read<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
+        compat::check()?;
         let props = Properties::read(&[TABLE], resolve_paths(pairs))?;
         let c = Config { props, shared_sasl: None };
         if !c.text("plugin.library.paths").is_empty() {
@@ -310,6 +314,11 @@ impl Config {
             id: id.into(),
             timeout_ms: timeout_ms as i32,
             version_max: self.int("wellhead.transaction.version") as i16,
+            is_strict: if self.is_set("wellhead.transaction.strict") {
+                self.flag("wellhead.transaction.strict")
+            } else {
+                Case::RejectedSends.is_restored()
+            },
             propagation_max_ms: self.int("topic.metadata.propagation.max.ms").min(timeout_ms / 2),
         }))
     }

@@ -258,7 +258,8 @@ impl Producer {
     /// - `STATE`: the producer is closed, or is transactional and has no open transaction.
     /// - The fatal error, if one has stopped the producer.
     ///
-    /// A rejected record is not part of an open transaction, which can still commit.
+    /// A rejected record is not part of an open transaction, which can still commit unless
+    /// `wellhead.transaction.strict` is set.
     pub fn send(&self, record: &ProducerRecord<'_>) -> Result<()> {
         self.send_as_of(record, None)
     }
@@ -283,7 +284,10 @@ impl Producer {
         let core = &*self.0.core;
         let Some(transaction) = &core.transaction else { return self.append(record, wall_ms) };
         transaction.check_open()?;
-        self.append(record, wall_ms).inspect_err(|_| {
+        self.append(record, wall_ms).inspect_err(|e| {
+            if core.cfg.transaction.as_ref().is_some_and(|cfg| cfg.is_strict) {
+                self.fail_batch(e);
+            }
             // A commit or abort may have seen this record as outstanding.
             if transaction.check_open().is_err() {
                 core.notify.notify_one();

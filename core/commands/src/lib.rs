@@ -114,6 +114,7 @@ fn log(command: &Command) {
 
 fn dispatch(cli: Cli) -> CommandResult {
     log(&cli.command);
+    wellhead_base::compat::check()?;
     let mut global = cli.global;
     let file = global.client_config.clone().or_else(|| {
         std::env::var_os("WELLHEAD_CLIENT_CONFIG").filter(|f| !f.is_empty()).map(Into::into)

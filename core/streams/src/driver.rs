@@ -15,6 +15,7 @@ use crate::types::nearest;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
+use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::ProducerRecord;
 
@@ -188,10 +189,16 @@ impl TestDriver {
             timestamp_ms: if batch.times[i] < 0 { 1 } else { batch.times[i] },
             ..ProducerRecord::to(&batch.topic)
         };
-        if let Some(letter) = TopicLimits::DEFAULT.reject(&record, self.wall_ms) {
+        let mut rejection = TopicLimits::DEFAULT.reject(&record, self.wall_ms);
+        let is_restored = rejection.is_some() && Case::UnwritableRows.is_restored();
+        if is_restored {
+            // The driver of release 0.3 had no limits, and failed only if it could not encode.
+            rejection = TopicLimits::NONE.reject(&record, self.wall_ms);
+        }
+        if let Some(letter) = rejection {
             let letter = letter.at(RecordPosition::of(batch.origin.as_deref(), i));
             let rules = SinkRules::by_topic(self.engine.plan())[&*batch.topic];
-            if rules.is_strict {
+            if rules.is_strict || is_restored {
                 return Err(Error::new(Code::BAD_MSG, letter.to_string()));
             }
             tracing::warn!("{letter}");

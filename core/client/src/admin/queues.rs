@@ -9,6 +9,7 @@ use super::group_configs::{
 use super::{Admin, AlterOp, ConfigChange, ConfigEntry, GroupType, ResourceType};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::DescribeConfigsRequest;
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
@@ -124,7 +125,7 @@ impl QueueSetup<'_> {
         }
         let changes = self.accepted_changes()?;
         let is_new = admin.ensure_topic(&queue.topic, queue.partitions, &[], timeout)?;
-        if !is_new && queue.partitions > 0 {
+        if !is_new && queue.partitions > 0 && !Case::QueuePartitions.is_restored() {
             admin.grow_topic(&queue.topic, queue.partitions, timeout)?;
         }
         self.prepare_dead_letters(&changes)?;

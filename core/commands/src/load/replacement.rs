@@ -122,7 +122,12 @@ fn transactional_id(job: &Job) -> String {
 /// None if the cluster does not allow this transaction.
 fn begin_transaction(job: &Job) -> Result<Option<Producer>> {
     let id = transactional_id(job);
-    let own = [("transactional.id", &*id), ("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS)];
+    let own = [
+        ("transactional.id", &*id),
+        ("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS),
+        // The load reports an oversized row itself, with its file and line.
+        ("wellhead.transaction.strict", "false"),
+    ];
     let producer = producer(job, &own)?;
     let refusals = [
         Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,

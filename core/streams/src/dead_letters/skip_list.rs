@@ -13,12 +13,14 @@ pub struct SkipList {
     names: BTreeSet<String>,
     /// None if nothing would restart the application with it.
     pub oversized: Option<Arc<OversizedRecords>>,
+    /// An unwritable or oversized row that is not listed is an error, whatever its source.
+    pub is_strict: bool,
 }
 
 impl SkipList {
     pub fn parse(names: &str) -> SkipList {
         let names = names.split(',').map(|name| name.trim().to_owned()).collect();
-        SkipList { names, oversized: None }
+        SkipList { names, oversized: None, is_strict: false }
     }
 
     pub fn contains(&self, name: &str) -> bool {

@@ -17,6 +17,7 @@ use arrow_array::{
     types::TimestampMillisecondType,
 };
 use std::sync::Arc;
+use wellhead_base::compat::Case;
 use wellhead_base::{Error, Result};
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::SqlType;
@@ -109,10 +110,12 @@ pub(super) fn encode(
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
     // A column list with only the key deletes it, unless the table has no other column.
     let deletes = table && has_values && at.iter().all(|i| *i < schema.key_len());
+    let nulls_delete = table && Case::NullInserts.is_restored();
     let written =
         encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| EncodedRecord {
             key: keys.next().filter(|_| !null(&key, row)),
-            value: (!(deletes || no_payload && null(&value, row))).then_some(bytes),
+            value: (!(deletes || (no_payload || nulls_delete) && null(&value, row)))
+                .then_some(bytes),
             timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| {
                 match c.data_type() {
                     arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().value(row),
@@ -121,7 +124,7 @@ pub(super) fn encode(
             }),
         });
     let written: Vec<EncodedRecord> = written.collect();
-    check_round_trip(entry, schema, &cells, &written, deletes)?;
+    check_round_trip(entry, schema, &cells, &written, deletes || nulls_delete)?;
     Ok(written)
 }
 

@@ -106,6 +106,15 @@ pub const ROWS: &[Property] = &[
     ),
     row(
         Producer,
+        "wellhead.transaction.strict",
+        &[],
+        Bool,
+        "false",
+        "Fail the open transaction if a send rejects its record, even if the program handles that \
+         error. QUEUE_FULL never fails it. With WELLHEAD_COMPAT=0.3, the default is true.",
+    ),
+    row(
+        Producer,
         "wellhead.transaction.version",
         &[],
         Int(1, 2),

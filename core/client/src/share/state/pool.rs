@@ -201,7 +201,7 @@ impl Pool {
     /// Records that a handler has returned.
     pub fn finish(&mut self, id: JobId, outcome: &JobOutcome, cx: &mut Context<'_>) {
         let Some(running) = self.running.remove(&id) else {
-            self.abandoned.remove(&id);
+            cx.consumer.wake.pools |= self.abandoned.remove(&id);
             return;
         };
         if cx.now_ms >= running.deadline_ms {
@@ -282,7 +282,8 @@ impl Pool {
                 self.isolation = Some(Isolation::Running(self.waiting[suspect].job.id()));
                 self.start(suspect, cx);
             }
-            let free = self.workers - self.running.len();
+            let replaces = cx.consumer.cfg.replaces_timed_out_handlers;
+            let free = self.workers - if replaces { self.running.len() } else { self.handlers() };
             if free == 0 || cx.process.reserved || !matches!(self.phase, Phase::Working) {
                 return self.set_demand(0, cx);
             }

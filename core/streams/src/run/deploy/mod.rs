@@ -249,9 +249,15 @@ impl Deployer<'_> {
             target.outdated_sinks.extend(edited);
         }
         if observed.group.is_empty() && !observed.committed.is_empty() {
-            tracing::info!(
-                "{application} has no group offsets, and resumes from its commit record"
-            );
+            let text = "has no group offsets, and resumes from its commit record";
+            if self.connection.cluster.supervision().is_some() {
+                tracing::info!("{application} {text}");
+            } else {
+                tracing::warn!(
+                    "{application} {text}. To start over instead, stop it and run `wellhead \
+                     streams reset {application}`"
+                );
+            }
         }
         if !target.needs_new_generation(&observed.recorded) {
             return self.continue_with(writer, observed, target);

@@ -9,6 +9,7 @@ use super::progress::ProgressState;
 use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
 use crate::engine::Engine;
 use crate::plan::{Kind, NodeKind};
+use crate::run::commit_log::CommitLog;
 use crate::run::deploy::{Deployment, StartOutcome};
 use crate::run::placement::PlacementMonitor;
 use crate::run::ranges::partitions_of;
@@ -17,6 +18,7 @@ use crate::run::writer::RecordWriter;
 use crate::run::{ExistingOutput, Metrics, Supervision, commit_log, sink_ownership, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
+use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
 
 /// How long startup waits for the members of an earlier generation to leave.
@@ -33,6 +35,12 @@ impl Worker {
         self.cluster.topics(None)?;
         self.outage.has_connected = true;
         self.remove_abandoned_member()?;
+        if !self.outage.has_started
+            && self.cluster.supervision().is_none()
+            && Case::DeletedGroups.is_restored()
+        {
+            self.start_over_without_group()?;
+        }
         if self.config.former != ExistingOutput::Joined {
             // A statement that cannot run replaces nothing.
             topics::sources(&*self.cluster, &self.plan, &self.config)?;
@@ -141,6 +149,31 @@ impl Worker {
         *self.status.waker.lock() = Some(running.consumer.waker());
         self.outage.has_started = true;
         Ok(Some(running))
+    }
+
+    /// Deletes the commit records if the group is gone, so that nothing restores its offsets.
+    fn start_over_without_group(&self) -> Result<()> {
+        let (connection, application) = (self.connection(), &self.config.application);
+        // The group is read last, because another process may make its first commit meanwhile.
+        let recorded: Vec<_> = CommitLog::load(connection, application)?.into_keys().collect();
+        if recorded.is_empty()
+            || !self.cluster.members(application)?.is_empty()
+            || !self.cluster.group_offsets(application)?.is_empty()
+        {
+            return Ok(());
+        }
+
+        // A process may have died while the markers of its first transaction were being written.
+        self.cluster.await_stable_offsets(application, &recorded)?;
+        if !self.cluster.group_offsets(application)?.is_empty() {
+            return Ok(());
+        }
+
+        tracing::warn!(
+            "{application} starts over, because its group was deleted or has expired and \
+             WELLHEAD_COMPAT is 0.3"
+        );
+        CommitLog::clear(connection, application)
     }
 
     /// None while other members use state that has to change.
