@@ -17,6 +17,7 @@ use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, State}
 use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
+use wellhead_base::compat::Case;
 use wellhead_base::props::nearest;
 
 /// The queries that run, in the order in which they were begun.
@@ -171,7 +172,11 @@ impl ContinuousQueries {
         }
         self.identities.started.insert(identity.application);
         self.identities.declared.extend(creates.map(|name| (name.to_owned(), text.clone())));
-        let word = if creates.is_some() { "create" } else { "insert" };
+        let word = match creates {
+            Some(_) if Case::QueryIds.is_restored() => "made",
+            Some(_) => "create",
+            None => "insert",
+        };
         let base = format!("{word}_{into}").replace(['.', '-'], "_");
         // One more than there are queries is enough to have one free.
         let id = (1..=self.running.len() + 1)
@@ -316,7 +321,7 @@ impl ContinuousQueries {
     pub fn terminate(&mut self, id: &str) -> Outcome {
         // Scripts for releases up to 0.3.0 have the prefix `made_`.
         let current = id.strip_prefix("made_").map_or(id.to_owned(), |id| format!("create_{id}"));
-        let Some(at) = self.running.iter().position(|q| q.id == current) else {
+        let Some(at) = self.running.iter().position(|q| q.id == id || q.id == current) else {
             let near = nearest(self.running.iter().map(|q| q.id.as_str()), id)
                 .map(|n| format!("; did you mean {n}?"))
                 .unwrap_or_default();

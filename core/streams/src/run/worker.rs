@@ -56,6 +56,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
+use wellhead_base::compat::Case;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
@@ -134,9 +135,13 @@ impl Worker {
             config.poll_records = config.poll_records.min((bytes / 16 / (8 * columns)).max(64));
         }
         let (cluster, shutdown) = (Rc::<dyn Cluster>::from(cluster), status.shutdown.clone());
-        Arc::make_mut(&mut settings.dead_letters.skipped).oversized = match cluster.supervision() {
+        let skipped = Arc::make_mut(&mut settings.dead_letters.skipped);
+        skipped.is_strict = cluster.supervision().is_none()
+            && settings.dead_letters.topic.is_none()
+            && Case::UnwritableRows.is_restored();
+        skipped.oversized = match cluster.supervision() {
             Some(node) => Some(node.oversized.clone()),
-            None => (!settings.fixed_identity).then(Arc::default),
+            None => (!settings.fixed_identity && !skipped.is_strict).then(Arc::default),
         };
         let mut pacer = Pacer::new(config.is_exactly_once(), config.commit_interval_ms);
         if cluster.supervision().is_some_and(|node| node.has_minimal_steps.load(Relaxed)) {
