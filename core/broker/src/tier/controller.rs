@@ -157,6 +157,19 @@ impl Tier {
         }
     }
 
+    /// Waits for the requested retention and the due purges, unless the bucket fails.
+    pub async fn finish_retention(&self) {
+        const POLL_INTERVAL: Duration = Duration::from_millis(50);
+        while self.has_connection && self.controller.error.lock().is_none() {
+            let is_busy = self.refresh_terms().iter().any(|(term, ..)| term.is_busy(&self.local));
+            if !is_busy && self.expired_archive().is_none() {
+                return;
+            }
+            self.has_work.notify_one();
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     fn expired_archive(&self) -> Option<DeletedArchive> {
         let now_ms = self.local.clock.expiry_ms().filter(|_| self.is_controller())?;
         let image = self.local.metadata.image();

@@ -6,6 +6,7 @@
 mod backlog;
 mod controller;
 mod failure_log;
+mod known_starts;
 pub(crate) mod restore;
 mod settings;
 mod status;
@@ -78,6 +79,7 @@ pub(crate) struct Tier {
     terms: Mutex<BTreeMap<(TopicId, i32), Arc<Term>>>,
     has_work: Arc<Notify>,
     has_finish_failed: AtomicBool,
+    known_starts: known_starts::KnownStarts,
     failure_log: Arc<failure_log::FailureLog>,
     controller: controller::State,
     restore: restore::State,
@@ -106,6 +108,7 @@ impl Tier {
         Arc::new(Tier {
             has_finish_failed: AtomicBool::new(false),
             failure_log: Arc::default(),
+            known_starts: known_starts::KnownStarts::read(&local),
             local,
             membership,
             store,
@@ -219,6 +222,9 @@ impl Tier {
             }
             Some(reader) => History::Archived(reader),
             None if bugs::on(Bug::MissingChunkOutOfRange) => History::Local,
+            None if self.is_known_local(&term, partition.log.partition(), local_start) => {
+                History::Local
+            }
             None => History::Unknown(Code::KAFKA_STORAGE_ERROR),
         }
     }

@@ -158,6 +158,14 @@ impl Term {
         self.state.lock().retention = Some(request);
     }
 
+    /// Whether a step is running, or one for a requested retention is about to.
+    pub fn is_busy(&self, local: &LocalNode) -> bool {
+        let is_writable = self.settings(local).is_some_and(|settings| !settings.is_read_only);
+        let state = self.state.lock();
+        let is_running = state.task.as_ref().is_some_and(|task| !task.is_finished());
+        is_writable && state.failure.is_none() && (is_running || state.retention.is_some())
+    }
+
     fn settings(&self, local: &LocalNode) -> Option<TopicSettings> {
         let log = &self.partition.log;
         TopicSettings::of(local, log.topic_id(), log.partition())
