@@ -5,12 +5,9 @@
 
 use crate::storage::process_files::PresenceScan;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use wellhead_base::TopicId;
 use wellhead_state::image::MetadataImage;
-
-/// How many ended processes are kept for group shards that have yet to load.
-const ENDED_MAX: usize = 64;
 
 pub(crate) fn with_process(mut incarnation: TopicId, process: Option<u64>) -> TopicId {
     if let Some(process) = process {
@@ -27,14 +24,8 @@ fn process_of(incarnation: TopicId) -> u64 {
 pub(crate) struct Processes {
     own: u64,
     running: Mutex<Vec<u64>>,
-    attached: Mutex<AttachedProcesses>,
-}
-
-#[derive(Default)]
-struct AttachedProcesses {
-    /// The number of open connections of each running process.
-    connections: BTreeMap<u64, usize>,
-    ended: VecDeque<u64>,
+    /// The number of open connections of each attached process that is running.
+    attached: Mutex<BTreeMap<u64, usize>>,
 }
 
 impl Processes {
@@ -45,27 +36,31 @@ impl Processes {
 
     pub fn running(&self) -> Vec<u64> {
         let mut running = self.running.lock().clone();
-        running.extend(self.attached.lock().connections.keys());
+        running.extend(self.attached.lock().keys());
         running
     }
 
-    /// The attached processes that ended last.
-    pub fn ended(&self) -> VecDeque<u64> {
-        self.attached.lock().ended.clone()
+    /// This process's id. None in a simulation, whose clients outlive the node.
+    pub fn own_with_clients(&self) -> Option<u64> {
+        wellhead_net::in_process::host_process().filter(|&process| process == self.own)
+    }
+
+    /// Whether another process could end without closing a connection to this node.
+    pub fn has_unconnected(&self) -> bool {
+        self.attached.lock().iter().any(|(&process, &open)| open == 0 && process != self.own)
     }
 
     /// Returns whether this is the attached process's only connection.
     pub fn connected(&self, process: u64) -> bool {
         let mut attached = self.attached.lock();
-        attached.ended.retain(|&ended| ended != process);
-        let connections = attached.connections.entry(process).or_default();
+        let connections = attached.entry(process).or_default();
         *connections += 1;
         *connections == 1
     }
 
     /// Returns whether that was the attached process's last connection.
     pub fn disconnected(&self, process: u64) -> bool {
-        self.attached.lock().connections.get_mut(&process).is_some_and(|connections| {
+        self.attached.lock().get_mut(&process).is_some_and(|connections| {
             *connections -= 1;
             *connections == 0
         })
@@ -74,19 +69,13 @@ impl Processes {
     /// Returns whether an attached process has ended. One that is connected has not, whatever an
     /// earlier scan found.
     pub fn update_attached(&self, scan: &PresenceScan) -> bool {
-        let AttachedProcesses { connections, ended } = &mut *self.attached.lock();
+        let mut connections = self.attached.lock();
         for &process in scan.running.iter().chain(&scan.ended) {
             connections.entry(process).or_default();
         }
-        let known = ended.len();
-        connections.retain(|process, open| {
-            let is_running = *open > 0 || scan.running.contains(process);
-            ended.extend((!is_running).then_some(process));
-            is_running
-        });
-        let has_ended = ended.len() > known;
-        ended.drain(..ended.len().saturating_sub(ENDED_MAX));
-        has_ended
+        let known = connections.len();
+        connections.retain(|process, open| *open > 0 || scan.running.contains(process));
+        connections.len() < known
     }
 
     /// Returns whether a process has ended.

@@ -21,7 +21,7 @@ pub(super) fn admit<'a>(
     let authorizer = context.authorizer(node);
     authorizer.group(Operation::Read, group_id).map_err(error)?;
     topics.into_iter().try_for_each(|t| authorizer.topic(Operation::Describe, t)).map_err(error)?;
-    Ok(MemberClient { id: context.client_id().to_owned(), host: context.client_host() })
+    Ok(MemberClient { id: context.client_id().to_owned(), host: context.client_host(node) })
 }
 
 /// UNSUPPORTED_VERSION is fatal to a client, so a node with stale metadata must not send it.

@@ -23,7 +23,8 @@ pub fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: JoinGroupRequest = body.decode(&context)?;
     let version = context.version();
-    let client = MemberClient { id: context.client_id().to_owned(), host: context.client_host() };
+    let client =
+        MemberClient { id: context.client_id().to_owned(), host: context.client_host(node) };
     let (group, member) = (request.group_id.clone(), request.member_id.clone());
     if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
         > GROUP_MEMBER_METADATA_BYTES_MAX

@@ -1,12 +1,12 @@
 //! A request as its handler sees it, and the ways to respond.
 
-use crate::coordinator::group::{EMBEDDED_HOST, attached_host};
 use crate::node::Node;
 use crate::security::quotas::{Quota, QuotaType};
 use bytes::{Bytes, BytesMut};
 use std::future::Future;
 use std::sync::Arc;
 use wellhead_net::{Frame, Peer, ServiceReply};
+use wellhead_state::group::host;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::{ApiKey, DecodeError, EncodeError, Message, Reader, Request, RequestHeader};
 
@@ -30,12 +30,13 @@ impl RequestContext {
         self.header.client_id.as_deref().unwrap_or("")
     }
     /// The client's address as Kafka prints it in group descriptions: `/127.0.0.1`.
-    pub fn client_host(&self) -> String {
+    pub fn client_host(&self, node: &Node) -> String {
         // A client in this process dies with the broker, even if it connects over TCP.
         if self.peer.in_this_process() {
-            EMBEDDED_HOST.to_owned()
+            let process = node.membership.processes.own_with_clients().filter(|_| !node.member());
+            process.map_or_else(|| host::EMBEDDED.to_owned(), host::embedded)
         } else if let Some(process) = self.peer.attached_process {
-            attached_host(process)
+            host::attached(process)
         } else {
             format!("/{}", self.peer.host())
         }

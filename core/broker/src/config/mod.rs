@@ -1,6 +1,7 @@
 //! A node's validated configuration (Kafka's `KafkaConfig`). The property tables are in
 //! `wellhead_base`, and dynamic configs are in the metadata image.
 
+pub(crate) mod remembered;
 mod resolve;
 pub(crate) mod seeds;
 pub(crate) mod warnings;
@@ -27,6 +28,10 @@ use wellhead_state::image::{GroupDefaults, MetadataImage};
 /// Static configuration of a node.
 pub struct Config {
     properties: Properties,
+    /// The properties with an empty value, which the directory forgets.
+    cleared: Vec<&'static str>,
+    /// The properties and connection keys that come from the directory.
+    pub(crate) inherited: std::collections::BTreeMap<String, String>,
     /// The base of the relative paths in `properties`, which are described as they were given.
     working_dir: WorkingDir,
     pub node_id: i32,
@@ -95,12 +100,13 @@ impl Config {
     fn read_pairs(pairs: &mut dyn Iterator<Item = (&str, &str)>) -> Result<Config> {
         let (mut kept, mut ineffective) = (Vec::new(), std::collections::BTreeSet::new());
         let (mut overrides, mut invalid) = (security::ListenerOverrides::default(), Vec::new());
-        let mut connections = Vec::new();
+        let (mut connections, mut cleared) = (Vec::new(), Vec::new());
         for (name, value) in pairs {
             let (name, value) = (name.trim(), value.trim());
             let known = broker::look_up(name, value)?;
             // An empty value is how server.properties says "not set", except for this prefix.
             if value.is_empty() && name != "errors.deadletterqueue.topic.name.prefix" {
+                cleared.extend(remembered::clearable(name));
                 continue;
             }
             match known {
@@ -131,7 +137,8 @@ impl Config {
             kept.push((name.to_owned(), value.to_owned()));
         }
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
-        let config = Config { connections, ..Self::of(properties, &overrides)? };
+        cleared.retain(|name| !properties.is_set(name));
+        let config = Config { connections, cleared, ..Self::of(properties, &overrides)? };
         let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
         for (name, error) in invalid {
             // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
@@ -249,6 +256,8 @@ impl Config {
             admission: RwLock::new(Arc::new(admission)),
             throttles: ReplicationThrottles::default(),
             properties,
+            cleared: Vec::new(),
+            inherited: std::collections::BTreeMap::new(),
             working_dir: WorkingDir::current(),
         })
     }
@@ -289,6 +298,8 @@ impl Config {
             };
             all.insert(name.to_owned(), value);
         }
+        all.extend(self.cleared.iter().map(|&name| (name.to_owned(), String::new())));
+        all.retain(|name, _| !self.inherited.contains_key(name));
         all
     }
 

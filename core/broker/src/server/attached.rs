@@ -1,6 +1,7 @@
 //! Notices the end of an attached process, so that its transactions and group memberships need not
 //! time out. A closed connection only prompts the check, since a live process may reconnect.
 
+use crate::cluster::Membership;
 use crate::node::Node;
 use crate::storage::process_files::PresenceScan;
 use std::path::PathBuf;
@@ -10,6 +11,15 @@ use wellhead_net::task::Task;
 
 /// The kernel may close a killed process's sockets before it releases its locks.
 const CHECK_DELAYS_MS: [u64; 3] = [5, 100, 2000];
+const SURVIVOR_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Watches the processes that have outlived the previous owner, until each has connected or ended.
+pub(super) async fn watch_survivors(node: Arc<Node>) {
+    while node.membership.processes.has_unconnected() {
+        tokio::time::sleep(SURVIVOR_CHECK_INTERVAL).await;
+        check(&node.membership, PathBuf::from(node.embedded_name())).await;
+    }
+}
 
 pub(crate) fn on_connect(node: &Node, process: u64) {
     if node.membership.processes.connected(process) && node.restricts_clients() {
@@ -32,15 +42,19 @@ pub(crate) fn on_disconnect(node: &Node, process: u64) {
             let Some(membership) = membership.upgrade().filter(|m| !m.local.stopping()) else {
                 return;
             };
-            let dir = dir.clone();
-            let scanned = wellhead_net::spawn_blocking(move || PresenceScan::of(&dir)).await;
-            let Ok(Ok(scan)) = scanned else { continue };
-            if membership.processes.update_attached(&scan) {
-                membership.on_process_ended();
-            }
-            if !scan.running.contains(&process) {
+            let scan = check(&membership, dir.clone()).await;
+            if scan.is_some_and(|scan| !scan.running.contains(&process)) {
                 return;
             }
         }
     });
+}
+
+/// Tells the coordinators if a process has ended.
+async fn check(membership: &Membership, dir: PathBuf) -> Option<PresenceScan> {
+    let scan = wellhead_net::spawn_blocking(move || PresenceScan::of(&dir)).await.ok()?.ok()?;
+    if membership.processes.update_attached(&scan) {
+        membership.on_process_ended();
+    }
+    Some(scan)
 }

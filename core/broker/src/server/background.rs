@@ -73,13 +73,13 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
     tasks
 }
 
-fn retention_period(node: &Node) -> Duration {
+pub(super) fn retention_period(node: &Node) -> Duration {
     node.config
         .millis("log.retention.check.interval.ms")
         .min(node.config.millis("producer.id.expiration.check.interval.ms"))
 }
 
-fn compaction_period(node: &Node) -> Duration {
+pub(super) fn compaction_period(node: &Node) -> Duration {
     dynamic_millis(&node.config, &node.metadata.image(), "log.cleaner.backoff.ms")
 }
 
@@ -167,16 +167,21 @@ async fn run_retention(node: Arc<Node>) {
             || node.partitions.all().iter().any(|p| p.2.full_replicas(now_ms) > 0)
         {
             left = period;
-            let (blocking, queues) =
-                (node.clone(), QueueOffsets::of_led_partitions(&node.shares.coordinator).await);
-            // If the work panicked, the next round may succeed.
-            let _ = node.spawn_blocking(move || apply_retention(&blocking, &queues)).await;
+            retain_all(&node).await;
         }
     }
 }
 
+pub(super) async fn retain_all(node: &Arc<Node>) {
+    let (blocking, queues) =
+        (node.clone(), QueueOffsets::of_led_partitions(&node.shares.coordinator).await);
+    // If the work panicked, the next round may succeed.
+    let _ = node.spawn_blocking(move || apply_retention(&blocking, &queues)).await;
+}
+
 fn apply_retention(node: &Node, queues: &QueueOffsets) {
     node.dirs.fill_reserves();
+    node.tier.store_starts();
     let mut all = partitions(node, |_| true);
     // A restored partition has no files until its first append, but its archive expires.
     let has_only_archive = |p: &Arc<Partition>| {
@@ -228,38 +233,41 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
     }
 }
 
-/// Compacts what is due, one log after the other, at the pace of
-/// `log.cleaner.io.max.bytes.per.second`.
 async fn run_log_cleaner(node: Arc<Node>) {
     loop {
         tokio::time::sleep(compaction_period(&node).max(Duration::from_millis(10))).await;
-        let finding = node.clone();
-        let compacted = node
-            .spawn_blocking(move || partitions(&finding, |config| config.cleanup.compact))
-            .await
-            .unwrap_or_default();
-        let queues = QueueOffsets::of_compacted_replicas(&node.shares.coordinator).await;
-        let unfinished = queues.unfinished(&node.metadata.image());
-        for partition in compacted {
-            let keep_from = unfinished.first_offset(&node, &partition.log);
-            let mut more = true;
-            while more && !node.stopping() {
-                let (working, replica) = (node.clone(), partition.clone());
-                // A panic in one partition must not stop the others.
-                let done =
-                    node.spawn_blocking(move || compact(&working, &replica, keep_from)).await;
-                let (bytes, left) = done.unwrap_or((0, false));
-                let rate = dynamic_text(
-                    &node.config,
-                    &node.metadata.image(),
-                    "log.cleaner.io.max.bytes.per.second",
-                );
-                let pause = throttle_time(bytes, rate.parse().unwrap_or(f64::MAX));
-                if !pause.is_zero() {
-                    tokio::time::sleep(pause).await;
-                }
-                more = left;
+        compact_all(&node).await;
+    }
+}
+
+/// Compacts what is due, one log after the other, at the pace of
+/// `log.cleaner.io.max.bytes.per.second`.
+pub(super) async fn compact_all(node: &Arc<Node>) {
+    let finding = node.clone();
+    let compacted = node
+        .spawn_blocking(move || partitions(&finding, |config| config.cleanup.compact))
+        .await
+        .unwrap_or_default();
+    let queues = QueueOffsets::of_compacted_replicas(&node.shares.coordinator).await;
+    let unfinished = queues.unfinished(&node.metadata.image());
+    for partition in compacted {
+        let keep_from = unfinished.first_offset(node, &partition.log);
+        let mut more = true;
+        while more && !node.stopping() {
+            let (working, replica) = (node.clone(), partition.clone());
+            // A panic in one partition must not stop the others.
+            let done = node.spawn_blocking(move || compact(&working, &replica, keep_from)).await;
+            let (bytes, left) = done.unwrap_or((0, false));
+            let rate = dynamic_text(
+                &node.config,
+                &node.metadata.image(),
+                "log.cleaner.io.max.bytes.per.second",
+            );
+            let pause = throttle_time(bytes, rate.parse().unwrap_or(f64::MAX));
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
             }
+            more = left;
         }
     }
 }

@@ -10,6 +10,7 @@ mod hanging_transactions;
 pub mod ingest;
 mod key_indexer;
 pub mod lifecycle;
+mod maintenance;
 mod registry;
 mod replica_mover;
 pub mod shared;

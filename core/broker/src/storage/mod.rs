@@ -7,3 +7,4 @@ pub mod log_dirs;
 pub(crate) mod moves;
 pub mod preflight;
 pub(crate) mod process_files;
+pub(crate) mod schedule;

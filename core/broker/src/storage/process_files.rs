@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use wellhead_base::env::OpenMode;
 use wellhead_base::process::CloseOnFork;
 use wellhead_log::real_disk;
-use wellhead_sys::ext::OpenOptionsExt;
+use wellhead_sys::ext::{MetadataExt, OpenOptionsExt};
 
 const OWNER: &str = "broker.process";
 const OWNER_BYTES_MAX: usize = 8192;
@@ -63,6 +63,9 @@ pub(crate) struct OwnerRecord {
     /// Where other processes attach, or why they cannot.
     pub socket: Result<PathBuf, String>,
     pub allows_takeover: bool,
+    /// False for release 0.4.0, whose properties the directory does not know.
+    #[serde(default)]
+    pub stores_settings: bool,
 }
 
 impl OwnerRecord {
@@ -79,6 +82,11 @@ impl OwnerRecord {
     /// The latest owner, which may have ended.
     pub fn last(dir: &Path) -> Option<Self> {
         Some(Self::read(dir)?.0)
+    }
+
+    /// The user as whom the latest owner ran.
+    pub fn last_user(dir: &Path) -> Option<u32> {
+        dir.join(OWNER).metadata().ok().map(|file| file.uid())
     }
 
     fn read(dir: &Path) -> Option<(Self, bool)> {
@@ -107,6 +115,11 @@ impl Presence {
     pub fn announce(dir: &Path, process: u64, nonce: u64) -> io::Result<Self> {
         let path = dir.join(format!("{PRESENCE_PREFIX}{process:016x}-{nonce:016x}.process"));
         Ok(Self { _lock: FileLock::create(&path, &[])?, path })
+    }
+
+    /// The user who owns the file.
+    pub fn user(&self) -> Option<u32> {
+        self.path.metadata().ok().map(|file| file.uid())
     }
 
     /// Whether the directory was deleted or replaced, even with a copy of itself.

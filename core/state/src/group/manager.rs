@@ -356,11 +356,11 @@ impl GroupMetadataManager {
         }
     }
 
-    /// Evicts all members on `host`, which are known to be dead, and rebalances their groups. This
+    /// Evicts all members whose host is known to be dead, and rebalances their groups. This
     /// includes static members, which must rejoin anyway.
-    pub fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
+    pub fn evict_hosts(&mut self, is_dead: &dyn Fn(&str) -> bool, now: Now, fx: &mut Effects) {
         for group in self.groups.values_mut() {
-            group.membership.remove_host(host, now, fx);
+            group.membership.remove_hosts(is_dead, now, fx);
             self.barrier.append(&group.id, group.membership.take_records(), fx);
         }
     }

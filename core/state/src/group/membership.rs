@@ -94,6 +94,6 @@ pub(super) trait Membership: Any + Debug + Send {
 
     fn on_deadline(&mut self, now: Now, fx: &mut Effects);
 
-    /// Removes the members that connected from `host`.
-    fn remove_host(&mut self, host: &str, now: Now, fx: &mut Effects);
+    /// Removes the members that connected from a dead host.
+    fn remove_hosts(&mut self, is_dead: &dyn Fn(&str) -> bool, now: Now, fx: &mut Effects);
 }

@@ -27,6 +27,7 @@ mod consumer;
 mod effects;
 mod entry;
 mod heartbeat;
+pub mod host;
 mod load;
 mod manager;
 mod membership;

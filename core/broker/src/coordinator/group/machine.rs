@@ -18,18 +18,11 @@ use wellhead_base::env::Rng;
 use wellhead_record::RecordRef;
 use wellhead_state::group::{
     AfterAppend, DeletedTopics, Effects, GroupConfig, GroupMetadataManager, GroupOverview,
-    ImageSnapshot, KeyValue, Now, Reply, Token, decode, no_op_record,
+    ImageSnapshot, KeyValue, Now, Reply, Token, decode, host, no_op_record,
 };
 use wellhead_state::image::OFFSETS_TOPIC;
 
-/// The stored client host of members that run in the broker's process.
-pub(crate) const EMBEDDED_HOST: &str = "/embedded";
 const HANDOVER_MS: i64 = 500;
-
-/// The stored client host of the members of an attached process.
-pub(crate) fn attached_host(process: u64) -> String {
-    format!("/attached-{process:016x}")
-}
 
 /// State that all group shards of a node share.
 #[derive(Default)]
@@ -237,15 +230,21 @@ impl StateMachine for GroupMachine {
         // In a cluster, embedded members may belong to another broker's process.
         let standalone = || self.context.membership.upgrade().is_some_and(|m| !m.is_member());
         if self.context.evict_embedded.load(Ordering::Acquire) && standalone() {
-            self.groups.evict_host(EMBEDDED_HOST, now, &mut self.effects);
+            self.groups.evict_hosts(
+                &|name| name.starts_with(host::EMBEDDED),
+                now,
+                &mut self.effects,
+            );
         }
         self.on_process_ended(now);
     }
 
+    /// A classic group stores an eviction only with its next assignment, so a load may bring back
+    /// the members of a process that ended several owners ago.
     fn on_process_ended(&mut self, now: Now) {
-        let ended = self.context.membership.upgrade().map(|m| m.processes.ended());
-        for process in ended.unwrap_or_default() {
-            self.groups.evict_host(&attached_host(process), now, &mut self.effects);
+        if let Some(running) = self.context.membership.upgrade().map(|m| m.processes.running()) {
+            let is_dead = |name: &str| host::process(name).is_some_and(|id| !running.contains(&id));
+            self.groups.evict_hosts(&is_dead, now, &mut self.effects);
         }
         self.touched = self.groups.iter().map(|group| group.id.clone()).collect();
     }

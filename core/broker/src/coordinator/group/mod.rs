@@ -10,7 +10,6 @@ mod share_topics;
 mod tests;
 
 pub use super::runtime::{CoordinatorResult, partition_of};
-pub(crate) use machine::{EMBEDDED_HOST, attached_host};
 
 use super::runtime::{BatchKind, CoordinatorRuntime, RuntimeConfig, read_operation, response};
 use crate::cluster::Membership;

@@ -177,6 +177,26 @@ impl<S: StateMachine> CoordinatorRuntime<S> {
         }
     }
 
+    /// Runs `f` on each shard once it has loaded, and skips those that are unavailable.
+    pub async fn for_each(&self, f: impl Fn(&mut S, Now) + Copy + Send + 'static) {
+        let mut receivers = Vec::new();
+        self.submit_all(|| {
+            let (operation, receiver) = read_operation(f);
+            receivers.push(receiver);
+            operation
+        });
+        for receiver in receivers {
+            let _ = receiver.await;
+        }
+    }
+
+    /// One round of expiry, in addition to the driver's.
+    pub async fn expire(&self) {
+        if let Some(wall_ms) = self.env.clock.expiry_ms() {
+            self.for_each(move |machine, now| machine.expire(Now { wall_ms, ..now })).await;
+        }
+    }
+
     /// No shard is added or resigns while `read` runs.
     pub fn with_shards<T>(&self, read: impl FnOnce(&Shards<S>) -> T) -> T {
         read(&self.shards.lock())

@@ -1,8 +1,10 @@
 //! The embeddable broker (Kafka's `BrokerServer`): opens a node, binds its listeners, and shuts it
 //! down gracefully.
 
+mod credentials;
 mod exposure;
 pub(super) mod ownership;
+mod settings;
 
 use crate::authentication::owner::{self, Access};
 use crate::cluster::certificate::{self, Ca, Certificate};
@@ -18,13 +20,17 @@ use crate::network::listeners::{AdvertisedEndpoint, reachable};
 use crate::node::{Node, NodeService};
 use crate::server::admin;
 use crate::server::lifecycle::Env;
+use crate::server::maintenance::Maintenance;
 use crate::server::registry;
 use crate::storage::guarded_disk::GuardedDisk;
 use crate::storage::log_dirs::LogDirPaths;
 use crate::storage::process_files::OwnerRecord;
 use crate::task::blocking::Blocking;
+use crate::tier::TierEnv;
+use credentials::PendingBucket;
 use ownership::{Greeting, Ownership};
 use parking_lot::Mutex;
+use settings::SettingsChange;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::net::{SocketAddr, TcpListener};
@@ -39,6 +45,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_log::{CommitMode, LogError, open_files_limit, real_disk};
 use wellhead_net::task::Task;
 use wellhead_net::{Server, ServerOptions, check_not_forked, in_process, runtime};
+use wellhead_tier::Limits;
 
 /// How long `open` waits for a new member to be unfenced.
 const JOIN_WAIT: Duration = Duration::from_secs(10);
@@ -96,12 +103,16 @@ struct Running {
     /// Reports metadata changes to the extension, if there is one.
     notifier: Option<Task<()>>,
     ownership: Ownership,
+    maintenance: Option<Maintenance>,
 }
 
 impl Running {
     async fn shut_down(self, node: &Arc<Node>, grace: Duration) -> Result<(), LogError> {
         if let Some(notifier) = self.notifier {
             extension::stop(node, notifier).await;
+        }
+        if let Some(maintenance) = self.maintenance {
+            maintenance.finish().await;
         }
         node.hand_over().await;
         node.begin_stop();
@@ -168,6 +179,7 @@ impl<E: Extension> ExtendedBroker<E> {
     /// would return, or its warnings. A missing directory is fine; one that is in use is an error.
     pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
         let mut config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        SettingsChange::prepare(dir, &mut config, BrokerKind::Server)?;
         join::adopt_node_id(dir, &mut config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         Node::inspect(dir, &config, &real_disk(), &clock, Rng::seeded(seed()?))
@@ -327,6 +339,8 @@ impl Instance {
         close_if_removed(&canonical(dir).to_string_lossy());
         check_ports_free(&config)?;
         let runtime = runtime()?;
+        let settings = SettingsChange::prepare(dir, &mut config, kind)?;
+        let pending_bucket = PendingBucket::of(&config);
         join::prepare(dir, &mut config, &runtime)?;
         let paths = LogDirPaths::new(dir, &config);
         let disk = GuardedDisk::new(real_disk(), &paths.all().map(|d| d.0).collect::<Vec<_>>());
@@ -341,7 +355,9 @@ impl Instance {
             open_files: open_files_limit(),
             dial: Arc::new(TcpDialer),
             process: Some(process),
-            tier: None,
+            tier: pending_bucket
+                .clone()
+                .map(|bucket| TierEnv { bucket, limits: Limits::default() }),
         };
         let node = Node::open(dir, config, env)?;
         disk.arm();
@@ -412,13 +428,22 @@ impl Instance {
                 return Err(e);
             }
         };
+        let settings = settings.commit(&node, dir);
         let ownership = Ownership::claim(&node, dir, process, kind);
+        if let Some(bucket) = &pending_bucket {
+            ownership.accept_credentials(bucket);
+        }
         let greeting = Greeting::of(&node, dir, &listening);
         let owner = Owner { record: ownership.record.clone(), greeting };
         tasks.extend(node.start());
+        tasks.push(Task::spawn_on(&runtime, super::attached::watch_survivors(node.clone())));
+        // A server may start before its machine's clock is set, and lives long enough to wait.
+        let resumes_work = kind == BrokerKind::Embedded && !node.member();
+        let maintenance = resumes_work.then(|| Maintenance::start(&node, settings)).flatten();
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
-        let running = Running { server, controller_server, tasks, notifier, ownership };
+        let running =
+            Running { server, controller_server, tasks, notifier, ownership, maintenance };
         let running = Arc::new(Mutex::new(Some(running)));
         // The task holds only weak references, so it ends with the node.
         let (sender, failed) = watch::channel(None);

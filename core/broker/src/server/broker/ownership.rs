@@ -1,6 +1,7 @@
 //! What a broker offers to processes that share its directory: a record that names it, a Unix
 //! socket, and a greeting with what a successor needs.
 
+use super::credentials::{self, PendingBucket};
 use super::{BrokerKind, Running, seed};
 use crate::network::listeners::Listener;
 use crate::node::Node;
@@ -36,6 +37,7 @@ impl Ownership {
         find_ended_processes(node, dir, previous.as_ref().map(|owner| owner.process), process);
         if let Some(Ok(socket)) = previous.map(|owner| owner.socket) {
             remove_if_stale(&socket);
+            remove_if_stale(&credentials::socket_path(&socket));
         }
         let refusal = refusal(node);
         let record = OwnerRecord {
@@ -43,10 +45,19 @@ impl Ownership {
             program: program_name(),
             process,
             allows_takeover: kind == BrokerKind::Embedded && refusal.is_none(),
+            stores_settings: true,
             socket: refusal.map_or_else(new_socket_path, Err),
         };
         let lock = record.publish(dir).inspect_err(log_unshareable).ok();
         Self { record, _lock: lock }
+    }
+
+    pub fn accept_credentials(&self, bucket: &PendingBucket) {
+        if let Ok(socket) = &self.record.socket
+            && let Err(e) = bucket.listen(socket)
+        {
+            tracing::warn!("attached processes cannot supply the bucket's credentials: {e}");
+        }
     }
 
     pub fn listen(&self, server: &Server, name: &str, greeting: &Greeting) {
@@ -63,6 +74,7 @@ impl Drop for Ownership {
     fn drop(&mut self) {
         if let Ok(socket) = &self.record.socket {
             let _ = fs::remove_file(socket);
+            let _ = fs::remove_file(credentials::socket_path(socket));
         }
     }
 }
@@ -92,6 +104,8 @@ pub(super) async fn maintain_socket(
 pub(crate) struct Greeting {
     /// With absolute paths.
     pub properties: BTreeMap<String, String>,
+    /// Those that come from the directory, where a successor finds them too.
+    pub inherited: BTreeMap<String, String>,
     /// The listener properties with which a successor keeps this broker's addresses.
     pub successor_listeners: BTreeMap<String, String>,
     pub listening: Vec<SocketAddr>,
@@ -119,6 +133,7 @@ impl Greeting {
         let ingest = config.ingest.first().zip(node.ingest_address.get());
         Self {
             properties: config.portable_properties(dir, node.embedded_name()),
+            inherited: config.inherited.clone(),
             successor_listeners: listeners,
             listening: listening.to_vec(),
             registry_url: node.registry_url(),

@@ -143,6 +143,7 @@ impl Attachment {
     ) -> Result<Arc<Self>> {
         close_if_removed(&election.name);
         let presence = announce(&election.dir)?;
+        election.check_user(presence.user())?;
         // Reading the properties again would repeat their warnings.
         let first = Cell::new(Some(config));
         let config = || first.take().map_or_else(|| Config::read(properties), Ok);
@@ -171,11 +172,17 @@ impl Attachment {
 
     fn add_handle(&self, properties: Properties) {
         let mut state = self.state.lock();
-        let in_effect = &state.owner.greeting.properties;
+        if let Err(e) = state.owner.remember_attached(&self.election.dir, &properties) {
+            tracing::warn!("the directory cannot remember these properties: {}", e.message());
+        }
+
+        let mut in_effect = state.owner.greeting.inherited.clone();
+        in_effect.extend(state.owner.greeting.properties.clone());
+        in_effect.extend(state.owner.lend_credentials(&properties).unwrap_or_default());
         let differs = |(name, value): &(&String, &String)| match in_effect.get(*name) {
             // Any port satisfies a listener on port 0.
             Some(current) => current != *value && !value.ends_with(":0"),
-            None => true,
+            None => !value.is_empty(),
         };
         let ignored: Vec<&str> = properties.iter().filter(differs).map(|(k, _)| &**k).collect();
         if !ignored.is_empty() {
@@ -207,6 +214,10 @@ impl Attachment {
     fn assume(&self, role: Role) -> bool {
         let mut state = self.state.lock();
         state.owner = role.owner();
+        // The first handle lends its credentials when it is added.
+        if state.handles > 0 {
+            state.owner.lend_credentials(&state.properties);
+        }
         state.may_take_over &= state.owner.record.allows_takeover;
         state.link = match role {
             Role::Owner(broker) => Link::Owning(broker),
@@ -347,8 +358,7 @@ fn directory_error(what: &str, dir: &Path, e: std::io::Error) -> Error {
     open_error(dir, &LogError::Io { what: what.into(), path: dir.to_owned(), source: Arc::new(e) })
 }
 
-/// A successor's properties. Without those of the previous owner, a command that takes over would
-/// apply the default retention to a service's records.
+/// A successor's properties. They include what the directory does not remember, such as secrets.
 fn inherit(previous: &Greeting, own: &Properties) -> Properties {
     let listeners = &previous.successor_listeners;
     let mut properties = previous.properties.clone();

@@ -67,6 +67,18 @@ impl Election {
         Ok(Self { name: dir.to_string_lossy().into_owned(), dir, runtime: runtime()?, install })
     }
 
+    /// Permissions stop other users, but root would leave files that the directory's user cannot
+    /// open. `own_user` owns the files that this process creates there, which a mount may decide.
+    pub fn check_user(&self, own_user: Option<u32>) -> Result<()> {
+        match OwnerRecord::last_user(&self.dir) {
+            Some(user @ 1..) if own_user == Some(0) => Err(self.conflict(&format!(
+                "it belongs to user {user}, who could not open the files that root creates. Run \
+                 this as that user (sudo -u '#{user}'), or give the directory to root (chown -R)"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Attaches or starts a broker, with retries until a timeout.
     pub fn run(&self, config: &dyn Fn() -> Result<Config>, clock: &dyn Clock) -> Result<Role> {
         let start_ms = clock.mono_ms();
@@ -200,6 +212,7 @@ mod tests {
             process: 1,
             socket: Ok(dir.path().join("s")),
             allows_takeover: true,
+            stores_settings: true,
         };
         let published = record.publish(dir.path()).unwrap();
         expect("process 7 (web) has it open, and its socket");

@@ -5,6 +5,7 @@ use super::{ClassicGroup, GroupState, Member, MemberClient, NEVER, detach};
 use crate::group::codec::{group_key, group_value};
 use crate::group::config::{GROUP_OPERATIONS, GroupConfig, JoinDelay};
 use crate::group::effects::{Effects, KeyValue, Now};
+use crate::group::host;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -96,11 +97,16 @@ impl ClassicGroup {
         }
     }
 
-    pub(crate) fn evict_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
+    pub(crate) fn evict_hosts(
+        &mut self,
+        is_dead: &dyn Fn(&str) -> bool,
+        now: Now,
+        fx: &mut Effects,
+    ) {
         let dead: Vec<String> = self
             .members
             .iter()
-            .filter(|(_, m)| m.client.host == host)
+            .filter(|(_, m)| is_dead(&m.client.host))
             .map(|(id, _)| id.clone())
             .collect();
         for id in &dead {
@@ -127,7 +133,7 @@ impl ClassicGroup {
                     member_id: id.clone(),
                     group_instance_id: m.instance_id.clone(),
                     client_id: m.client.id.clone(),
-                    client_host: m.client.host.clone(),
+                    client_host: host::described(&m.client.host),
                     member_metadata: if stable { m.metadata(protocol) } else { Bytes::new() },
                     // Members keep consuming their assignment until they rejoin.
                     member_assignment: m.assignment.clone(),

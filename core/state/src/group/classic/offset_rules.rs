@@ -95,7 +95,7 @@ impl Membership for ClassicGroup {
         self.checked(|group| group.on_time(now, fx));
     }
 
-    fn remove_host(&mut self, host: &str, now: Now, fx: &mut Effects) {
-        self.checked(|group| group.evict_host(host, now, fx));
+    fn remove_hosts(&mut self, is_dead: &dyn Fn(&str) -> bool, now: Now, fx: &mut Effects) {
+        self.checked(|group| group.evict_hosts(is_dead, now, fx));
     }
 }

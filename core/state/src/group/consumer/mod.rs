@@ -69,7 +69,7 @@ impl GroupMetadataManager {
                 rack_id: metadata.rack_id,
                 member_epoch: member.current.epoch,
                 client_id: metadata.client_id,
-                client_host: metadata.client_host,
+                client_host: super::host::described(&metadata.client_host),
                 subscribed_topic_names: metadata.subscribed_topic_names,
                 subscribed_topic_regex: metadata.subscribed_topic_regex,
                 assignment: describe_assignment(

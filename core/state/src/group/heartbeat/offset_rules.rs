@@ -103,8 +103,8 @@ impl<P: Protocol> Membership for HeartbeatGroup<P> {
         self.expire_members(now);
     }
 
-    fn remove_host(&mut self, host: &str, now: Now, _: &mut Effects) {
-        self.remove_if(now, |member| member.info().client_host == host);
+    fn remove_hosts(&mut self, is_dead: &dyn Fn(&str) -> bool, now: Now, _: &mut Effects) {
+        self.remove_if(now, |member| is_dead(member.info().client_host));
     }
 }
 

@@ -101,7 +101,7 @@ impl GroupMetadataManager {
                 rack_id,
                 member_epoch: member.current.epoch,
                 client_id,
-                client_host,
+                client_host: super::host::described(&client_host),
                 subscribed_topic_names,
                 assignment: described::Assignment { topic_partitions: topics.collect() },
             }

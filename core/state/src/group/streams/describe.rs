@@ -62,7 +62,7 @@ fn describe_member(id: &str, member: &Member<Streams>) -> wire::Member {
         instance_id: metadata.instance_id,
         rack_id: metadata.rack_id,
         client_id: metadata.client_id,
-        client_host: metadata.client_host,
+        client_host: crate::group::host::described(&metadata.client_host),
         topology_epoch: metadata.topology_epoch,
         process_id: metadata.process_id,
         user_endpoint: metadata

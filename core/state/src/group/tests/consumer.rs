@@ -222,7 +222,7 @@ fn offsets_are_kept_while_subscribed_and_for_the_retention_afterwards() {
     assert_eq!(w.delete(), Code::NON_EMPTY_GROUP);
     w.now.wall_ms += retention_ms;
     w.run(GroupMetadataManager::expire);
-    w.run(|groups, now, fx| groups.evict_host("/127.0.0.1", now, fx));
+    w.run(|groups, now, fx| groups.evict_hosts(&|host| host == "/127.0.0.1", now, fx));
     w.fail_over();
     w.run(GroupMetadataManager::expire);
     assert_eq!((w.type_and_state().1, w.offset("t")), ("Empty", Some(1)));

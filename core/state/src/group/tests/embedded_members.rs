@@ -24,7 +24,7 @@ fn restarted(instance: Option<&'static str>, other: bool) -> (World, Vec<String>
     w.groups = w.restarted();
     let mut fx = Effects::default();
     w.groups.loaded(w.now, &mut fx);
-    w.groups.evict_host("/embedded", w.now, &mut fx);
+    w.groups.evict_hosts(&|host| host == "/embedded", w.now, &mut fx);
     w.absorb(fx);
     (w, ids)
 }
