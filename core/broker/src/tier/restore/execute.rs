@@ -1,12 +1,14 @@
 //! Copies a restore's archives, and commits its metadata.
 
 use super::super::Tier;
+use super::super::controller::is_system;
 use super::super::settings::describe;
 use super::Job;
 use super::plan::{Restore, of_topic};
 use super::state::editors;
 use crate::cluster::commands;
 use crate::config::dynamic_int;
+use crate::storage::schedule::Schedule;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,6 +33,12 @@ impl Tier {
         job.status.lock().is_copied = true;
         job.may_create.notified().await;
         job.status.lock().is_copied = false;
+
+        // A new directory lacks the broker properties under which these records were kept.
+        if self.local.metadata.image().topics().all(|topic| is_system(topic)) {
+            let local = self.local.clone();
+            let _ = self.local.spawn_blocking(move || Schedule::remove(&local)).await;
+        }
 
         let count = ids.len();
         let committed = commands::run(&self.membership, move |image, rng| {
