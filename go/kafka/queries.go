@@ -45,6 +45,7 @@ func (a *AdminClient) ExecuteSQLParams(ctx context.Context, script string,
 }
 
 // PullQuery returns the committed rows of a stored table whose key equals or starts with key.
+// The result's Message warns if the table's query is stopped or behind.
 func (a *AdminClient) PullQuery(ctx context.Context, table string, key ...any) (SQLResult, error) {
 	values := append([]any{}, key...)
 	for i, value := range values {
@@ -57,7 +58,7 @@ func (a *AdminClient) PullQuery(ctx context.Context, table string, key ...any) (
 }
 
 // CatchUpQueries waits until the running stored queries have committed their current input. It does
-// not wait for sinks.
+// not wait for sinks, and logs a warning for each paused or parked query.
 func (a *AdminClient) CatchUpQueries(ctx context.Context) error {
 	_, err := adminCall[struct{}](ctx, a, adminOptions{}, "catch_up_queries", nil)
 	return err

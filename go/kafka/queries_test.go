@@ -4,6 +4,7 @@ package kafka
 
 import (
 	"context"
+	"strings"
 	"testing"
 )
 
@@ -38,4 +39,11 @@ func TestStoredQueries(t *testing.T) {
 	wantCode(t, err, ErrInvalidArg)
 	_, err = a.ExecuteSQL(ctx, "CREATE STREAM bad AS SELECT price FROM orders")
 	wantCode(t, err, ErrInvalidArg)
+
+	_, err = a.ExecuteSQL(ctx, "PAUSE totals")
+	must(t, err)
+	found, err = a.PullQuery(ctx, "totals", "tea")
+	if err != nil || !strings.Contains(found.Message, "the query totals is paused") {
+		t.Errorf("%+v, %v", found, err)
+	}
 }

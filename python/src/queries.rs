@@ -89,7 +89,21 @@ impl QueryClient {
             })
         })
     }
-    fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<()> {
-        self.run(py, move |c| c.catch_up(seconds(timeout)))
+    /// Returns the warnings.
+    fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Vec<String>> {
+        self.run(py, move |c| c.catch_up_with_warnings(seconds(timeout)))
+    }
+    #[staticmethod]
+    fn read_warnings(
+        py: Python<'_>,
+        properties: Vec<(String, String)>,
+        topic: String,
+        timeout: Option<f64>,
+    ) -> PyResult<Vec<String>> {
+        let work = move || {
+            Client::new(&properties).map(|c| c.read_warnings(&[topic].into(), seconds(timeout)))
+        };
+        // The scan reports invalid properties.
+        Ok(wait::run_with_stack(py, STACK_BYTES, work)?.unwrap_or_default())
     }
 }

@@ -18,6 +18,7 @@ pub fn run(args: &Serve) -> CommandResult {
     let plan = plan(args)?;
     // Listen before opening the broker, so that a signal during startup shuts down gracefully.
     let signal = stop::Signal::new()?;
+    wellhead_sys::crash::promise_clean_exit();
     raise_open_files_limit();
     disable_core_dumps();
     let broker = open(&plan, &signal)?;

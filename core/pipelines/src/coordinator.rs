@@ -245,6 +245,7 @@ impl Coordinator {
                 status.state = sibling.state;
                 status.error = sibling.error.as_ref().map(|e| format!("on node {node}: {e}"));
             }
+            status.is_behind |= sibling.is_behind;
             status.restarts = status.restarts.saturating_add(sibling.restarts);
             status.dropped = status.dropped.saturating_add(sibling.dropped);
             sibling.warnings.iter().flat_map(|all| all.lines()).for_each(|w| warn(status, w));

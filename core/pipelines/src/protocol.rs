@@ -24,6 +24,11 @@ pub enum NodeRequest {
         dependents: Vec<Object>,
     },
     CatchUp(ObjectId),
+    /// Like `CatchUp`, but does not wait for final windows. Release 0.4 refuses it.
+    AwaitInput {
+        id: ObjectId,
+        timeout_ms: u64,
+    },
     /// Returns the space of each of the node's log directories.
     Volumes,
 }

@@ -63,12 +63,17 @@ impl Namespace {
         let mut resolver = Resolver::new(self.declared.clone(), &load_cluster, &self.topics);
         resolver.is_external = is_external;
         let mut scope = resolver.resolve(statement)?;
-        if matches!(statement, Statement::Ask(query) if !query.explains() && !query.describes)
-            && scope.relations.iter().any(|relation| relation.origin == Origin::Cluster)
-            && let Err(e) = self.client.catch_up_topics(&scope.topics(), self.topics.timeout)
-        {
-            scope.warnings.push(format!("the result may be out of date: {}", e.message()));
-        }
+
+        let (topics, timeout) = (scope.topics(), self.topics.timeout);
+        let is_stored = scope.relations.iter().any(|relation| relation.origin == Origin::Cluster);
+        scope.warnings.extend(match statement {
+            Statement::Ask(query) if query.explains() || query.describes => Vec::new(),
+            Statement::Ask(_) if is_stored => self.client.prepare_read(&topics, timeout),
+            Statement::Ask(_) | Statement::Select(_) if !topics.is_empty() => {
+                self.client.read_warnings(&topics, timeout)
+            }
+            _ => Vec::new(),
+        });
         Ok(scope)
     }
 

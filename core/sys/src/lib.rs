@@ -5,11 +5,13 @@
 //! | `unix`, `signal`, `terminal`, `fork`, `process`, `wake` | what is the same on both systems |
 //! | `linux_fast` or `portable` | Linux's own calls, or the POSIX equivalents that macOS uses |
 //! | `linux` or `macos` | what has no POSIX equivalent |
+//! | `crash` | evidence that a process has crashed |
 //! | `procfs` | Linux's memory limits, below any root directory |
 //!
 //! The files of a pair define the same functions; `linux_fast` and `linux` document them. Building
 //! with `WELLHEAD_PORTABLE=1` selects `portable` on Linux, so that the tests can run it there.
 
+pub mod crash;
 mod fork;
 #[cfg(target_os = "linux")]
 mod linux;

@@ -8,6 +8,11 @@ pub fn memory_bytes(root: &Path) -> Option<usize> {
     Some(number(&root.join("proc/meminfo"), "MemTotal:")?.saturating_mul(1024))
 }
 
+/// How many processes the kernel has killed for lack of memory since it booted, in any cgroup.
+pub fn oom_kills(root: &Path) -> Option<usize> {
+    number(&root.join("proc/vmstat"), "oom_kill ")
+}
+
 /// The lowest memory limit of the process's cgroup (v1 or v2) and its ancestors.
 pub fn cgroup_bytes(root: &Path) -> Option<usize> {
     let memberships = std::fs::read_to_string(root.join("proc/self/cgroup")).ok()?;

@@ -91,7 +91,8 @@ class QueryClient:
     def catch_up(self, timeout: float | None = 30.0) -> None:
         """Waits until the running queries have committed their current input, but not for sinks."""
         self._admin._check("QueryClient")
-        self._client.catch_up(timeout)
+        for warning in self._client.catch_up(timeout):
+            warnings.warn(warning, RuntimeWarning, stacklevel=2)
 
     def close(self) -> None:
         """Closes the client, and the embedded broker if the client opened it."""

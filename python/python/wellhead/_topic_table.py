@@ -1,6 +1,7 @@
 """`TopicTable`: a topic as a table of DuckDB, polars, pandas, pyarrow or datafusion."""
 
 import json
+import logging
 from functools import cached_property, partial
 from types import SimpleNamespace
 from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Tuple
@@ -24,6 +25,7 @@ from ._wellhead import (
     _Cancellation,
     _configure_registry,
     _plan_check,
+    _QueryClient,
     _Table,
     _Told,
 )
@@ -291,6 +293,17 @@ class TopicTable:
 
     def _begin_query(self) -> None:
         self._topic.told.begin_query()
+        self._warn_if_stale()
+
+    def _warn_if_stale(self) -> None:
+        """Logs a warning if a stored query that feeds the topic is stopped or behind."""
+        topic = self._topic
+        # The session warns whenever it resolves a name.
+        is_resolved_now = "relation" not in vars(topic) and "columns" in topic.relation
+        if is_resolved_now or topic.is_view:
+            return
+        for warning in _QueryClient.read_warnings(topic.cluster.client(), self.name, self._timeout):
+            logging.getLogger("wellhead").warning(warning)
 
     def _scan(
         self, requested_schema: Optional[object] = None, cancellation: _Cancellation | None = None

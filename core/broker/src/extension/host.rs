@@ -50,6 +50,14 @@ impl Host {
         self.node().is_ok_and(|node| node.metadata.image().topic(name).is_some())
     }
 
+    /// The topics that have this name if case is ignored.
+    pub fn topics_named(&self, name: &str) -> Vec<Arc<str>> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        let (image, name) = (node.metadata.image(), name.to_lowercase());
+        let alike = image.topics().filter(|topic| topic.name.eq_ignore_ascii_case(&name));
+        alike.map(|topic| topic.name.clone()).collect()
+    }
+
     /// Whether the cluster's feature level allows plans that release 0.3 cannot run.
     pub fn standard_sql_enabled(&self) -> Result<bool> {
         Ok(self.node()?.metadata.image().standard_sql_enabled())

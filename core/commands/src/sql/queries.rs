@@ -13,7 +13,7 @@ use std::time::Duration;
 use wellhead::streams::edit::reads_history;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::Plan;
-use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, State};
+use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, HeldResults, State};
 use wellhead::streams::sql::{Catalog, Statement};
 use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
@@ -45,14 +45,20 @@ struct Running {
 }
 impl Running {
     /// A backlog may take any time, so `timeout` limits only the time without progress.
-    fn catch_up(&self, timeout: Duration, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
+    fn catch_up(
+        &self,
+        held: HeldResults,
+        timeout: Duration,
+        keep_waiting: &dyn Fn() -> bool,
+    ) -> CommandResult {
         let mut last = (0, 0);
         let mut has_progressed = || {
             let Ok(m) = self.app.metrics(timeout) else { return false };
             let now = (m.counters.records_in, m.counters.records_out);
             std::mem::replace(&mut last, now) != now
         };
-        let outcome = self.app.catch_up_while(timeout, &mut || keep_waiting() && has_progressed());
+        let outcome =
+            self.app.catch_up_while(held, timeout, &mut || keep_waiting() && has_progressed());
         outcome.map_err(|e| {
             let is_interrupted = e.code == Code::TIMED_OUT && !keep_waiting();
             let reason =
@@ -300,14 +306,18 @@ impl ContinuousQueries {
             }
         }
         for q in feeding.into_iter().rev() {
-            q.catch_up(self.cluster.timeout, keep_waiting)?;
+            q.catch_up(HeldResults::Await, self.cluster.timeout, keep_waiting)?;
         }
         Ok(())
     }
-    /// The same for every query.
+    /// The same for every query before it stops, so it also emits their held results.
     pub fn catch_up(&self, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
         for q in &self.running {
-            q.catch_up(self.cluster.timeout, keep_waiting)?;
+            q.catch_up(
+                HeldResults::FlushAfter(Duration::ZERO),
+                self.cluster.timeout,
+                keep_waiting,
+            )?;
         }
         Ok(())
     }

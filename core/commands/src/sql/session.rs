@@ -93,8 +93,11 @@ impl Session {
     }
     /// Waits until the stored queries have processed their input, before an embedded broker closes.
     pub fn catch_up_stored(&self) {
-        if let Err(e) = self.sql.names.client.catch_up(self.cluster.timeout) {
-            note(format!("the stored queries continue at the next start: {}", e.message()));
+        match self.sql.names.client.catch_up_with_warnings(self.cluster.timeout) {
+            Ok(warnings) => warnings.iter().for_each(note),
+            Err(e) => {
+                note(format!("the stored queries continue at the next start: {}", e.message()));
+            }
         }
     }
     pub fn shutdown_requested(&self) -> bool {
@@ -234,7 +237,7 @@ impl Session {
         let outcome = match forwards.then(|| retry_while_loading(&mut forward, &keep_waiting)) {
             Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
             Some(Ok(())) => {
-                scope.warnings.iter().for_each(note);
+                scope.warnings.iter().filter(|w| !terminal.warnings.contains(w)).for_each(note);
                 Ok(())
             }
             _ => self.sql.read(statement, &scope, &mut terminal),

@@ -15,7 +15,7 @@ pub struct Terminal<'a> {
     rows: Option<Rows>,
     is_live: bool,
     pub is_empty_listing: bool,
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// It stops the query. It is kept apart from the query's error, because it has an exit code.
     failure: Option<Failure>,
 }

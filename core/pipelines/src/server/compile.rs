@@ -5,7 +5,7 @@ mod insert;
 
 use super::instance::load_plan;
 use super::session::Session;
-use super::{dead_letters, scale_out, upgrade};
+use super::{dead_letters, scale_out, shadowing, upgrade};
 use crate::catalog::{
     DesiredState, Instances, Job, Object, ObjectId, Recovery, Relation, Work, to_stored,
     uses_registry,
@@ -83,6 +83,11 @@ impl Compiler<'_> {
             return Err(not_explainable());
         };
         let Some(mut object) = self.object(name, replace, *if_not_exists)? else {
+            let old = self.session.find(name)?;
+            if !upgrade::is_same_definition(&old.statement, self.text) {
+                let topic = take(with, "topic").or_else(|| take(with, "kafka_topic"));
+                shadowing::check_substitute(self.session, old, topic.as_ref().unwrap_or(name))?;
+            }
             return Ok(Compiled::Exists(name.clone()));
         };
         name.clone_from(&object.name);
@@ -112,6 +117,7 @@ impl Compiler<'_> {
             is_stream: kind == Kind::Stream,
             definition,
         });
+        shadowing::check_new(self.session, &object)?;
         match self.repeated(&object) {
             // The plan is the stored one, so its result has the stored columns.
             Some((old, job))
@@ -165,7 +171,10 @@ impl Compiler<'_> {
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
     /// and with it the query's offsets and state.
     fn object(&self, name: &str, replace: bool, if_not_exists: bool) -> Result<Option<Object>> {
-        match self.session.catalog.named(name) {
+        let Session { node, caller, catalog, .. } = self.session;
+        let old = catalog.named(name);
+        old.map_or(Ok(()), |old| shadowing::check_use(node, caller, old))?;
+        match old {
             None => self.new_object(name).map(Some),
             Some(old) if replace || self.dependent.is_some() => {
                 self.session.check_may_manage(old)?;

@@ -74,6 +74,7 @@ impl Instance {
                 shared.has_earlier_nodes.store(is_mixed, Relaxed);
                 shared.counts_shared_letters.store(instance == 0, Relaxed);
                 shared.has_settled.store(false, Relaxed);
+                shared.is_behind.store(true, Relaxed);
                 *shared.confirmation.lock() = confirmation;
                 let supervision = Some(resources.supervision.clone());
                 let writers = Some(stored_writers(node.clone(), owner.clone()));
@@ -102,6 +103,11 @@ impl Instance {
 
     pub fn sink_status(&self) -> Option<sinks::Status> {
         if let Process::Sink(sink) = &self.process { Some(sink.status()) } else { None }
+    }
+
+    pub fn is_behind(&self) -> bool {
+        matches!(self.process, Process::Query(_))
+            && self.resources.supervision.is_behind.load(Relaxed)
     }
 
     pub fn rebalances(&self) -> usize {

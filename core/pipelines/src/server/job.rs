@@ -1,13 +1,12 @@
-//! The thread that drives one query's [`Supervisor`], and its count of crashes during a start.
+//! The thread that drives one query's [`Supervisor`].
 
+use super::crash_marker::{CRASHES_MAX, CrashMarker};
 use super::dead_letters;
 use super::instance::{self, Instance};
 use super::node::{Node, Wakeup, catch_panic, lower_priority, spawn};
 use super::{refill, scale_out};
-use crate::catalog::Object;
 use crate::protocol::{QueryState, Status};
 use crate::supervisor::{Action, Assignment, Supervisor};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
@@ -22,10 +21,6 @@ const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// activity or a metadata change, and otherwise checks rarely for what only time changes.
 const DORMANT_AFTER_MS: i64 = 6_000;
 const DORMANT_POLL_INTERVAL: Duration = Duration::from_secs(30);
-/// A query is parked if it was starting in this many consecutive crashes of one node.
-const CRASHES_MAX: u32 = 3;
-/// A start ends when the query has processed records, or waited for them, for this long.
-const PROBATION_MS: i64 = 1_000;
 const CONFIRMATION_TIMEOUT_MS: i64 = 5_000;
 
 /// Whether each query is dormant, by name.
@@ -163,7 +158,9 @@ impl Driver {
             }
             let status = &self.supervisor.status;
             let before = std::mem::replace(&mut *self.shared.status.lock(), status.clone());
-            if (before.revision, before.state) != (status.revision, status.state) {
+            if (before.revision, before.state, before.is_behind)
+                != (status.revision, status.state, status.is_behind)
+            {
                 self.node.heartbeat.set();
             }
             // A query that hangs has no activity either, but it does not answer the probe.
@@ -180,6 +177,7 @@ impl Driver {
                 _ if is_dormant => DORMANT_POLL_INTERVAL,
                 _ if action == Action::Stop => Duration::ZERO,
                 QueryState::Starting | QueryState::Restoring => STARTING_POLL_INTERVAL,
+                _ if status.is_behind && self.marker.is_some() => STARTING_POLL_INTERVAL,
                 _ => POLL_INTERVAL,
             });
         }
@@ -259,7 +257,7 @@ impl Driver {
         if self.supervisor.status.restarts == 0 {
             self.dropped_before = 0;
         }
-        self.marker = CrashMarker::create(&self.node, object)?;
+        self.marker = CrashMarker::create(&self.node.directory_of(object.id), object.revision)?;
         if self.marker.is_none() {
             tracing::error!(
                 "parking the query {}: this node crashed {CRASHES_MAX} times while starting it",
@@ -282,6 +280,7 @@ impl Driver {
         instance::check_may_run(&self.node, object)?;
         let instance = self.instance.as_mut().expect("the supervisor observes what it started");
         let observed = instance.observe(self.node.now_ms())?;
+        self.supervisor.status.is_behind = instance.is_behind();
         self.supervisor.status.dropped += observed.newly_dropped;
         if let Some(app) = instance.app() {
             dead_letters::report(&app, self.dropped_before, &mut self.supervisor.status);
@@ -292,7 +291,7 @@ impl Driver {
         }
         if observed.has_started {
             let now_ms = self.node.now_ms();
-            self.marker.take_if(|m| now_ms - *m.running_ms.get_or_insert(now_ms) >= PROBATION_MS);
+            self.marker.take_if(|marker| marker.has_passed_probation(now_ms));
         }
         let changes = self.node.metadata_changes.load(Ordering::Relaxed);
         if observed.has_started
@@ -316,37 +315,5 @@ impl Driver {
             self.dropped_before += app.dead_letter_counts().dropped;
         }
         self.marker = None;
-    }
-}
-
-/// A file with the revision and the number of its unfinished starts. Only a crash leaves it behind.
-/// It needs no fsync: a query can crash a process, but cannot cut the power.
-struct CrashMarker {
-    path: PathBuf,
-    running_ms: Option<i64>,
-}
-
-impl CrashMarker {
-    /// None if the query must be parked.
-    fn create(node: &Node, object: &Object) -> Result<Option<CrashMarker>> {
-        let (directory, revision) = (node.directory_of(object.id), object.revision);
-        let path = directory.join("starting");
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let crashes = text.strip_prefix(&format!("{revision} ")).and_then(|n| n.parse().ok());
-        let crashes: u32 = crashes.unwrap_or(0);
-        if crashes >= CRASHES_MAX {
-            return Ok(None);
-        }
-        std::fs::create_dir_all(&directory)
-            .and_then(|()| std::fs::write(&path, format!("{revision} {}", crashes + 1)))
-            .map_err(|e| Error::new(Code::FS, format!("cannot write {}: {e}", path.display())))?;
-        Ok(Some(CrashMarker { path, running_ms: None }))
-    }
-}
-
-impl Drop for CrashMarker {
-    fn drop(&mut self) {
-        // A file that stays counts one crash too many.
-        let _ = std::fs::remove_file(&self.path);
     }
 }

@@ -9,6 +9,7 @@
 //! | `replace`, `cascade`, `refill`, `readers`, `renames` | edits |
 //! | `reload` | rebuilding the readers of a topic whose records were replaced |
 //! | `runner`, `job`, `instance` | heartbeats, and running this node's queries |
+//! | `crash_marker` | parking a query that crashes its process |
 //! | `scale_out` | queries with several instances |
 //! | `sink` | compiling and starting sinks |
 //! | `resources`, `memory`, `disk_account`, `volume` | the memory and disk space of queries |
@@ -16,13 +17,17 @@
 //! | `upgrade` | plans in a cluster with older nodes |
 //! | `replication` | replicas for the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
+//! | `freshness` | warnings for the readers of stopped or lagging queries |
+//! | `shadowing` | stored names that are also the names of topics |
 
 mod cascade;
 mod checks;
 mod compaction;
 mod compile;
+mod crash_marker;
 mod dead_letters;
 mod disk_account;
+mod freshness;
 mod instance;
 mod job;
 mod leader;
@@ -40,6 +45,7 @@ mod row_store;
 mod runner;
 mod scale_out;
 mod session;
+mod shadowing;
 mod show;
 mod sink;
 mod statements;
@@ -55,6 +61,7 @@ use crate::protocol::{
     ClientRequest, Definitions, InsertedRecord, NodeRequest, decode, encode, try_again,
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
+use freshness::LookupFreshness;
 use leader::Leader;
 use node::{Node, REQUEST_TIMEOUT};
 use runner::Runner;
@@ -75,13 +82,15 @@ pub struct QueryServer {
     leader: Leader,
     runner: Arc<Runner>,
     views: Arc<Views>,
+    freshness: LookupFreshness,
 }
 
 impl Extension for QueryServer {
     fn start(host: Host) -> Result<QueryServer> {
         let (node, views) = (Arc::new(Node::new(host)?), Arc::new(Views::default()));
         let runner = Arc::new(Runner::new(node.clone(), views.clone()));
-        Ok(QueryServer { node, leader: Leader::default(), runner, views })
+        let freshness = LookupFreshness::new(&node);
+        Ok(QueryServer { node, leader: Leader::default(), runner, views, freshness })
     }
 
     fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>> {
@@ -131,7 +140,7 @@ impl QueryServer {
             }
             ClientRequest::DescribeQueries => encode(&show::query_details(&session()?)),
             ClientRequest::Lookup(lookup) => {
-                encode(&pull::execute(&self.node, &self.views, caller, &lookup)?)
+                encode(&pull::execute(&self.node, &self.views, &self.freshness, caller, &lookup)?)
             }
             ClientRequest::Rebuild(request) => encode(&reload::rebuild(&session()?, &request)?),
             ClientRequest::PrepareRestore(request) => {
@@ -139,6 +148,9 @@ impl QueryServer {
             }
             ClientRequest::Upstream(topics) => encode(&upstream(&session()?, topics)),
             ClientRequest::CatchUp(id) => encode(&catch_up(&session()?, id)?),
+            ClientRequest::ReadWarnings(topics) => {
+                encode(&freshness::warnings(&session()?, topics))
+            }
         })
     }
 
@@ -155,6 +167,9 @@ impl QueryServer {
                     .run(&self.node, |machine, cx| Ok(encode(&machine.commit(cx, base, &all)?)))
             }
             NodeRequest::CatchUp(id) => Ok(encode(&self.runner.catch_up(id)?)),
+            NodeRequest::AwaitInput { id, timeout_ms } => {
+                Ok(encode(&self.runner.await_input(id, Duration::from_millis(timeout_ms))?))
+            }
             NodeRequest::Volumes => {
                 let directories = self.node.host.log_directories();
                 let volumes = directories.iter().filter_map(|path| volume::Volume::of(path));

@@ -45,11 +45,11 @@ pub struct Node {
 }
 
 /// The catalog as its leader has it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Synced {
     pub version: Version,
     pub catalog: Arc<Catalog>,
-    pub statuses: BTreeMap<ObjectId, Status>,
+    pub statuses: Arc<BTreeMap<ObjectId, Status>>,
 }
 
 impl Node {
@@ -113,6 +113,10 @@ impl Node {
         self.cached.lock().1.clone()
     }
 
+    pub fn cached_version(&self) -> Version {
+        self.cached.lock().0
+    }
+
     /// Asks the leader for the catalog. With a report, this is a heartbeat.
     pub fn sync(&self, report: Option<Report>) -> Result<Synced> {
         if report.is_none() && !self.host.catalog_exists() {
@@ -127,7 +131,7 @@ impl Node {
         if cached.0.session != version.session || cached.0.changes < version.changes {
             *cached = (version, catalog.clone());
         }
-        Ok(Synced { version, catalog, statuses })
+        Ok(Synced { version, catalog, statuses: Arc::new(statuses) })
     }
 
     pub fn leader(&self) -> Result<i32> {

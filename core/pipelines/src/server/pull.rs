@@ -1,11 +1,13 @@
 //! Pull queries: turns conditions on a table's key into a range of encoded keys, and reads it from
 //! this node's view of the table.
 
+use super::freshness::LookupFreshness;
 use super::node::Node;
 use super::session::Session;
+use super::shadowing;
 use super::view::{ViewColumns, Views};
 use crate::catalog::{Object, plain_source};
-use crate::protocol::{Condition, FoundRows, Lookup, needs_local_engine};
+use crate::protocol::{Condition, FoundRows, Lookup, ReadWarnings, needs_local_engine};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use std::ops::Range;
@@ -26,6 +28,7 @@ const AFTER_PREFIX: u8 = 0xff;
 pub fn execute(
     node: &Node,
     views: &Views,
+    freshness: &LookupFreshness,
     caller: &Identity,
     lookup: &Lookup,
 ) -> Result<FoundRows> {
@@ -33,6 +36,7 @@ pub fn execute(
         Some(table) if !lookup.fresh => table.clone(),
         _ => Session::open(node, caller)?.find(&lookup.table)?.clone(),
     };
+    shadowing::check_use(node, caller, &table)?;
     let Some(topic) = table.topic().filter(|_| table.kind() == "table") else {
         let (name, kind) = (&table.name, table.kind());
         return Err(needs_local_engine(format!("a pull query reads a table; {name} is a {kind}")));
@@ -51,7 +55,11 @@ pub fn execute(
     let projection = projection(&view.columns, lookup)?;
     check_key_is_visible(&view.columns, view.source.key.len(), lookup)?;
     let range = key_range(&view.source.key, lookup)?;
-    let warning = view.await_current(node.now_ms(), lookup.fresh)?;
+
+    let ReadWarnings { mut lines, is_transient } = freshness.check(node, caller, topic, lookup);
+    let unreadable = view.await_current(node.now_ms(), lookup.fresh)?;
+    lines.extend((!unreadable.is_empty()).then_some(unreadable));
+
     let (mut rows, mut bytes) = (Vec::new(), 0);
     view.scan(range, lookup.limit.unwrap_or(usize::MAX), |row| {
         bytes += row.len();
@@ -64,7 +72,7 @@ pub fn execute(
         rows.push(BASE64_STANDARD.encode(row));
         Ok(())
     })?;
-    Ok(FoundRows { fields, types, projection, rows, warning })
+    Ok(FoundRows { fields, types, projection, rows, warning: lines.join("\n"), is_transient })
 }
 
 fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, ViewColumns)> {

@@ -12,7 +12,7 @@ use wellhead_base::{Code, Result};
 use wellhead_broker::extension::{Identity, Operation};
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{TopicMetadata, TopicPartition, TopicPartitionOffset};
-use wellhead_streams::run::{App, default_topic_config};
+use wellhead_streams::run::{App, HeldResults, default_topic_config};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// `ConfigEntry::source` of a topic's own configs.
@@ -177,5 +177,5 @@ pub fn is_behind(node: &Node, object: &Object, app: &App) -> bool {
     };
     object.edit.refill.is_some()
         && node.cached_catalog().live().any(|other| awaits(other))
-        && app.catch_up(CATCH_UP_TIMEOUT).is_err()
+        && app.catch_up_while(HeldResults::Ignore, CATCH_UP_TIMEOUT, &mut || false).is_err()
 }

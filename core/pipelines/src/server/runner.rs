@@ -17,12 +17,15 @@ use std::time::Duration;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Metric;
+use wellhead_streams::run::HeldResults;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const HEARTBEAT_RETRY: Duration = Duration::from_millis(50);
 /// The interval while the catalog has no queries, or a single node only dormant ones.
 const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// All instances must succeed in the same attempt, so it outlasts their wait for final windows.
+const INSTANCES_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(9);
 
 pub struct Runner {
     node: Arc<Node>,
@@ -61,10 +64,22 @@ impl Runner {
     }
 
     pub fn catch_up(&self, id: ObjectId) -> Result<()> {
+        let is_single = self.node.cached_catalog().siblings(id).is_none();
+        let timeout = if is_single { CATCH_UP_TIMEOUT } else { INSTANCES_CATCH_UP_TIMEOUT };
+        self.await_query(id, HeldResults::Await, timeout)
+    }
+
+    pub fn await_input(&self, id: ObjectId, timeout: Duration) -> Result<()> {
+        self.await_query(id, HeldResults::Ignore, timeout.min(CATCH_UP_TIMEOUT))
+    }
+
+    fn await_query(&self, id: ObjectId, held: HeldResults, timeout: Duration) -> Result<()> {
         let job = self.jobs.lock().get(&id).map(|job| (job.status(), job.app()));
         let (status, app) = job.unwrap_or_default();
         match (app, status.error) {
-            (Some(app), _) => app.catch_up(CATCH_UP_TIMEOUT).map_err(|e| try_again(e.message())),
+            (Some(app), _) => {
+                app.catch_up_while(held, timeout, &mut || false).map_err(|e| try_again(e.message()))
+            }
             // One failure is normal during a failover.
             (None, Some(why)) if status.restarts > 1 => Err(Error::new(Code::STATE, why)),
             (None, _) => Err(try_again("it is not running yet")),

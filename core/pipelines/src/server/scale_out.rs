@@ -124,7 +124,7 @@ pub fn catch_up(session: &Session<'_>, query: &Object, first: i32) -> Result<()>
         // The call has the error of a query that has failed.
         return call(first).and_then(|()| Err(rebalancing()));
     };
-    // The first round releases each instance's windows, and the second awaits the results of that.
+    // The first round awaits each instance's windows, and the second what they send to the others.
     for _ in 0..nodes.len().min(2) {
         std::thread::scope(|scope| {
             let spawn = |&to| std::thread::Builder::new().spawn_scoped(scope, move || call(to));

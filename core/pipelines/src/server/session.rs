@@ -1,6 +1,7 @@
 //! One request's view of the catalog, and what its caller may see and change.
 
 use super::node::{Node, REQUEST_TIMEOUT, Synced};
+use super::shadowing;
 use crate::catalog::{Catalog, Object, ObjectId, sql_catalog};
 use crate::protocol::{Status, Version};
 use std::collections::BTreeMap;
@@ -18,13 +19,17 @@ pub struct Session<'a> {
     pub version: Version,
     /// Its catalog may have the objects of statements that were not executed.
     pub is_dry_run: bool,
-    statuses: BTreeMap<ObjectId, Status>,
+    statuses: Arc<BTreeMap<ObjectId, Status>>,
 }
 
 impl<'a> Session<'a> {
     pub fn open(node: &'a Node, caller: &'a Identity) -> Result<Session<'a>> {
-        let Synced { version, catalog, statuses } = node.sync(None)?;
-        Ok(Session { node, caller, catalog, version, is_dry_run: false, statuses })
+        Ok(Session::new(node, caller, node.sync(None)?))
+    }
+
+    pub fn new(node: &'a Node, caller: &'a Identity, synced: Synced) -> Session<'a> {
+        let Synced { version, catalog, statuses } = synced;
+        Session { node, caller, catalog, version, is_dry_run: false, statuses }
     }
 
     /// Changes only this session's copy of the catalog.
@@ -78,7 +83,8 @@ impl<'a> Session<'a> {
     /// The definitions of the visible relations.
     pub fn definitions(&self) -> impl Iterator<Item = &str> {
         let visible = self.catalog.live().filter(|object| self.is_visible(object));
-        visible.filter_map(|object| Some(object.relation.as_ref()?.definition.as_str()))
+        let usable = visible.filter(|object| !shadowing::is_overridden(self, object));
+        usable.filter_map(|object| Some(object.relation.as_ref()?.definition.as_str()))
     }
 
     pub fn sql_catalog(&self) -> sql::Catalog {

@@ -13,6 +13,7 @@ mod programs;
 mod pull;
 mod recovery;
 mod refills;
+mod shadowing;
 mod statements;
 
 pub use bounds::simulated_volume;

@@ -61,8 +61,7 @@ impl Client {
         if !query.relations().iter().all(|relation| is_stored(&relation.name)) {
             return Err(needs_local_engine("a pull query reads a table of the cluster's catalog"));
         }
-        let lag = self.catch_up_topics(&query.topics(&catalog), timeout / 2).err();
-        let lag = lag.map(|e| format!("the result may be out of date: {}", e.message()));
+        let lag = self.prepare_read(&query.topics(&catalog), timeout / 2);
         let (admin, properties) = (self.admin.clone(), Vec::new());
         let engine = StreamsEngine { admin, properties, timeout, has_memory_limit: false };
         let (mut result, mut is_late) = (engine.execute(query, &catalog)?, false);

@@ -2,8 +2,8 @@
 
 use super::definitions::sql_catalog;
 use super::protocol::{
-    self, ClientRequest, Definitions, Execute, Executed, InsertedRecord, Lookup, ObjectId,
-    QueryState, Rebuild, Status, needs_local_engine,
+    self, ClientRequest, Definitions, Execute, Executed, FoundRows, InsertedRecord, Lookup,
+    ObjectId, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, read_files};
 use super::{StatementResult, pull};
@@ -22,6 +22,10 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// A longer timeout could overflow the clock.
 const TIMEOUT_MAX: Duration = Duration::from_secs(1_000_000);
+/// How long a fresh lookup waits for queries that are starting or behind.
+const LOOKUP_WAIT: Duration = Duration::from_secs(5);
+/// How long a read waits for the status of its queries, which travels in heartbeats.
+const STATUS_WAIT: Duration = Duration::from_secs(2);
 const REGISTRY_URL: &str = "schema.registry.url";
 
 /// Executes SQL in the cluster, which stores the streams, tables and sinks and runs their queries.
@@ -210,14 +214,62 @@ impl Client {
     }
 
     /// Waits until the caller's queries have committed the results of their current input. It skips
-    /// sinks and paused queries, and returns the error of a query that has failed.
+    /// sinks, logs a warning for a paused or parked query, and returns the error of one that has
+    /// failed. Final windows wait for their partitions to become idle, which takes 5 seconds.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        self.catch_up_queries(None, Deadline::after(timeout))
+        log_warnings(&self.catch_up_with_warnings(timeout)?);
+        Ok(())
+    }
+
+    /// Like [`Client::catch_up`], but returns the warnings.
+    #[doc(hidden)]
+    pub fn catch_up_with_warnings(&self, timeout: Duration) -> Result<Vec<String>> {
+        let deadline = Deadline::after(timeout);
+        self.catch_up_queries(None, deadline)?;
+        Ok(self.fetch_warnings(None, deadline)?.lines)
     }
 
     /// Like [`Client::catch_up`], but only for the queries that feed these topics.
     pub fn catch_up_topics(&self, topics: &BTreeSet<String>, timeout: Duration) -> Result<()> {
-        self.catch_up_queries(Some(topics.clone()), Deadline::after(timeout))
+        log_warnings(&self.await_writers(topics, Deadline::after(timeout))?);
+        Ok(())
+    }
+
+    /// Waits for the queries that feed these topics. Returns the warnings for their reader.
+    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
+        let warnings = self.await_writers(topics, Deadline::after(timeout));
+        warnings.unwrap_or_else(|e| vec![out_of_date(e.message())])
+    }
+
+    /// The warnings for a reader that does not wait for queries. It needs no catalog, so it gets
+    /// none from a cluster that cannot tell.
+    #[doc(hidden)]
+    pub fn read_warnings(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
+        let deadline = Deadline::after(timeout.min(STATUS_WAIT));
+        self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines
+    }
+
+    fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<String>> {
+        self.catch_up_queries(Some(topics.clone()), deadline)?;
+        let patience = Deadline::after(STATUS_WAIT.min(deadline.remaining() / 2));
+        loop {
+            let warnings = self.fetch_warnings(Some(topics), deadline)?;
+            if !warnings.is_transient || patience.remaining() <= RETRY_BACKOFF {
+                return Ok(warnings.lines);
+            }
+            std::thread::sleep(RETRY_BACKOFF);
+        }
+    }
+
+    fn fetch_warnings(
+        &self,
+        topics: Option<&BTreeSet<String>>,
+        deadline: Deadline,
+    ) -> Result<ReadWarnings> {
+        match self.call(ClientRequest::ReadWarnings(topics.cloned()), deadline) {
+            Err(e) if e.code == Code::INVALID_REQUEST => Ok(ReadWarnings::default()),
+            warnings => warnings,
+        }
     }
 
     fn catch_up_queries(&self, topics: Option<BTreeSet<String>>, deadline: Deadline) -> Result<()> {
@@ -239,16 +291,26 @@ impl Client {
     }
 
     fn lookup(&self, mut lookup: Lookup, deadline: Deadline) -> Result<StatementResult> {
-        // A fresh lookup holds the lock. Otherwise it could mark the table as synced after another
-        // thread's write, which it has not seen.
-        let unsynced = Some(self.synced_tables.lock()).filter(|t| !t.contains(&lookup.table));
-        lookup.fresh = unsynced.is_some();
-        let table = lookup.table.clone();
-        let found = self.call(ClientRequest::Lookup(lookup), deadline)?;
-        if let Some(mut tables) = unsynced {
-            tables.insert(table);
+        let patience = Deadline::after(LOOKUP_WAIT.min(deadline.remaining() / 2));
+        let mut backoff = RETRY_BACKOFF;
+        loop {
+            // A fresh lookup holds the lock. Otherwise it could mark the table as synced after
+            // another thread's write, which it has not seen.
+            let unsynced = Some(self.synced_tables.lock()).filter(|t| !t.contains(&lookup.table));
+            lookup.fresh = unsynced.is_some();
+            lookup.wait_ms = patience.remaining().as_millis() as u64;
+            let found: FoundRows = self.call(ClientRequest::Lookup(lookup.clone()), deadline)?;
+            if !lookup.fresh || !found.is_transient || patience.remaining() <= backoff {
+                if let Some(mut tables) = unsynced {
+                    tables.insert(lookup.table);
+                }
+                return StatementResult::from_lookup(found);
+            }
+
+            drop(unsynced);
+            std::thread::sleep(backoff);
+            (backoff, lookup.has_waited) = ((backoff * 2).min(RETRY_BACKOFF_MAX), true);
         }
-        StatementResult::from_lookup(found)
     }
 
     fn insert(
@@ -356,6 +418,12 @@ impl Client {
             std::thread::sleep(backoff);
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
+    }
+}
+
+fn log_warnings(warnings: &[String]) {
+    for warning in warnings {
+        tracing::warn!("{warning}");
     }
 }
 

@@ -95,6 +95,9 @@ pub enum ClientRequest {
     /// Returns the ids of the running queries that feed these topics (null: any), upstream first.
     Upstream(Option<BTreeSet<String>>),
     CatchUp(ObjectId),
+    /// Returns the [`ReadWarnings`] of these topics (null: of the caller's stopped queries).
+    /// Release 0.4 refuses it.
+    ReadWarnings(Option<BTreeSet<String>>),
     /// Returns the lines of a report. Release 0.3 refuses it.
     Rebuild(Rebuild),
     /// The same for a topic that is about to be restored. Only a dry run has a report.
@@ -179,6 +182,12 @@ pub struct Lookup {
     pub limit: Option<usize>,
     /// Whether the result must reflect everything that was committed before the request.
     pub fresh: bool,
+    /// How much longer the client waits for queries that have just started.
+    #[serde(default)]
+    pub wait_ms: u64,
+    /// Whether an earlier attempt has found such a query.
+    #[serde(default)]
+    pub has_waited: bool,
 }
 
 /// `column operator value`, where the operator is one of `=`, `<`, `<=`, `>` and `>=`.
@@ -200,6 +209,21 @@ pub struct FoundRows {
     /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.
     pub rows: Vec<String>,
     pub warning: String,
+    /// See [`ReadWarnings::is_transient`].
+    #[serde(default)]
+    pub is_transient: bool,
+}
+
+/// What the reader of a topic must know, such as that its query is paused.
+#[derive(Default, Serialize, Deserialize)]
+pub struct ReadWarnings {
+    pub lines: Vec<String>,
+    /// Whether waiting may help: a query is starting or behind, and none is stopped.
+    pub is_transient: bool,
+}
+
+pub fn out_of_date(why: &str) -> String {
+    format!("the result may be out of date: {why}")
 }
 
 /// What a node observes of a query.
@@ -210,6 +234,8 @@ pub struct Status {
     /// Which of the query's instances the node runs.
     pub instance: u16,
     pub state: QueryState,
+    /// It has yet to process its initial backlog, or its input waits for seconds.
+    pub is_behind: bool,
     pub restarts: u32,
     pub dropped: u64,
     /// Those that are stored for a replay. None while that is not known.

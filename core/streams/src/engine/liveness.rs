@@ -145,6 +145,16 @@ impl Engine {
         }
     }
 
+    /// When a source last had a live record.
+    pub(crate) fn last_input_ms(&self) -> Option<i64> {
+        self.sources.values().filter_map(|source| source.live_ms).max()
+    }
+
+    /// Whether an operator emits when time passes.
+    pub(crate) fn may_delay_results(&self) -> bool {
+        self.shared.holds.groups.values().any(|group| group.waits)
+    }
+
     /// Whether an operator that emits when time passes is held.
     pub fn delays_results(&self) -> bool {
         let mut holds = self.tasks.values().flat_map(|task| &task.holds);

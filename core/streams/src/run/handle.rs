@@ -86,10 +86,10 @@ mod tests {
         let handle = WorkerHandle { requests, status, terminated };
 
         let mut timeouts = 0;
-        let response = handle.request_while(WorkerRequest::CatchUp, Duration::ZERO, &mut || {
+        let response = handle.request_while(WorkerRequest::Commit, Duration::ZERO, &mut || {
             timeouts += 1;
             if timeouts == 3 {
-                let Ok(WorkerRequest::CatchUp(reply)) = queue.try_recv() else { panic!() };
+                let Ok(WorkerRequest::Commit(reply)) = queue.try_recv() else { panic!() };
                 reply.send(Ok(())).unwrap();
             }
             true
@@ -97,7 +97,7 @@ mod tests {
         assert!(matches!(response, Ok(Ok(()))));
         assert_eq!((timeouts, queue.len()), (3, 0));
 
-        let error = handle.request(WorkerRequest::CatchUp, Duration::ZERO).unwrap_err();
+        let error = handle.request(WorkerRequest::Commit, Duration::ZERO).unwrap_err();
         assert_eq!(error.code, Code::TIMED_OUT);
     }
 }

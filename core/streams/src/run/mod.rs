@@ -323,8 +323,22 @@ pub(crate) enum WorkerRequest {
     Metrics(Sender<ExtendedMetrics>),
     DroppedRecords(Sender<DroppedRecords>),
     Commit(Sender<Result<()>>),
-    CatchUp(Sender<Result<()>>),
+    CatchUp(HeldResults, Sender<Result<()>>),
 }
+
+/// What a wait for an application does about final results that live partitions hold back.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum HeldResults {
+    Ignore,
+    /// Waits until the partitions are idle, or more input arrives.
+    Await,
+    /// Emits them once all input has been silent for this long. That can make later rows late.
+    FlushAfter(Duration),
+}
+
+/// After this silence, a program's `catch_up` takes its input for complete.
+const FLUSH_SILENCE: Duration = Duration::from_secs(1);
 
 pub(crate) struct SharedStatus {
     state: Mutex<State>,
@@ -639,19 +653,26 @@ impl App {
     }
     /// Waits until all records that the sources hold now are processed and committed. Later queries
     /// reflect them. It also waits for the transactions that are open in the sources.
-    /// Windows then close without waiting for live partitions to become idle.
+    /// If all input is then silent for a second, it emits the final results that wait for
+    /// partitions to become idle.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        self.catch_up_while(timeout, &mut || false)
+        let held = HeldResults::FlushAfter(FLUSH_SILENCE.min(timeout / 2));
+        self.catch_up_while(held, timeout, &mut || false)
     }
     /// Like `catch_up`, but each time that `timeout` passes, `keep_waiting` may grant another one.
     #[doc(hidden)]
     pub fn catch_up_while(
         &self,
+        held: HeldResults,
         timeout: Duration,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<()> {
         self.check_not_in_callback()?;
-        self.handle.request_while(WorkerRequest::CatchUp, timeout, keep_waiting)??;
+        self.handle.request_while(
+            |to| WorkerRequest::CatchUp(held, to),
+            timeout,
+            keep_waiting,
+        )??;
         self.router.catch_ups.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }

@@ -44,6 +44,8 @@ pub struct Supervision {
     /// The run has done what needs all partitions in one process, if it had them: it has drained
     /// the repartition topics and replayed the dead letters.
     pub has_settled: AtomicBool,
+    /// The run has yet to process its initial backlog, or its input waits for seconds.
+    pub is_behind: AtomicBool,
     pub(super) oversized: Arc<OversizedRecords>,
 }
 
@@ -62,6 +64,7 @@ impl Supervision {
             rebalances: 0.into(),
             counts_shared_letters: false.into(),
             has_settled: false.into(),
+            is_behind: true.into(),
             oversized: Arc::default(),
         }
     }

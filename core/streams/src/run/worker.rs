@@ -1,6 +1,7 @@
 //! The worker thread's loop: poll, process, produce, commit (Kafka Streams' `StreamThread`).
 
 mod audit;
+mod backlog;
 mod catch_up;
 mod commit;
 mod dead_letters;
@@ -199,10 +200,8 @@ impl Worker {
                     continue;
                 }
             };
-            r.catch_up_waiters = waiters
-                .into_iter()
-                .map(|b| CatchUpWaiter { stamp: None, ends: None, has_released: false, ..b })
-                .collect();
+            waiters.iter_mut().for_each(CatchUpWaiter::restart);
+            r.catch_up_waiters = waiters;
             r.drops.logged = self.status.dropped_records.lock().clone();
             r.engine.dropped_records_mut().merge(&r.drops.logged);
             r.drops.committed = r.engine.dropped_records();
@@ -325,6 +324,7 @@ impl Worker {
         self.finish_draining(r)?;
         self.audit_if_due(r)?;
         self.renew_open_windows(r)?;
+        self.report_backlog(r);
         self.complete_catch_ups(r)?;
         self.commit_if_due(r)?;
         self.observe_transaction(r)?;
@@ -349,13 +349,8 @@ impl Worker {
                         reply.send(done.clone().and_then(|refused| refused.map_or(Ok(()), Err)));
                     done?;
                 }
-                WorkerRequest::CatchUp(reply) => {
-                    r.catch_up_waiters.push(CatchUpWaiter {
-                        stamp: None,
-                        ends: None,
-                        has_released: false,
-                        reply,
-                    });
+                WorkerRequest::CatchUp(held, reply) => {
+                    r.catch_up_waiters.push(CatchUpWaiter::new(held, reply));
                 }
             }
         }

@@ -3,8 +3,8 @@
 use super::Scope;
 use super::channel::{Channel, Identity, SILENCE_MAX};
 use super::protocol::{REQUEST_BYTES_MAX, Request, Response};
-use crate::run::WorkerRequest;
 use crate::run::handle::WorkerHandle;
+use crate::run::{FLUSH_SILENCE, HeldResults, WorkerRequest};
 use crossbeam_channel::{Sender, bounded};
 use std::io;
 use std::net::TcpListener;
@@ -80,7 +80,8 @@ impl Handler {
             return None;
         }
         if catch_up {
-            self.call(responses, WorkerRequest::CatchUp)?.ok()?;
+            let held = HeldResults::FlushAfter(FLUSH_SILENCE);
+            self.call(responses, |to| WorkerRequest::CatchUp(held, to))?.ok()?;
         }
         let scope = Scope::Active(partitions.clone());
         Some(match self.call(responses, |to| WorkerRequest::Find(node, keys, scope, to))? {

@@ -404,7 +404,8 @@ impl SimApplication {
         for p in self.processes.borrow_mut().values_mut().flatten() {
             let Some(running) = p.running.as_mut().filter(|r| r.is_idle_member()) else { continue };
             let (to, answer) = bounded(1);
-            p.requests.send(WorkerRequest::CatchUp(to)).expect("there is room");
+            let request = WorkerRequest::CatchUp(super::HeldResults::Await, to);
+            p.requests.send(request).expect("there is room");
             let caught_up = (0..1000).any(|_| {
                 assert!(!p.worker.run_once(running).expect("a turn"), "nobody asked it to end");
                 self.world.clock.advance(5);

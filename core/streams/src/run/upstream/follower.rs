@@ -177,6 +177,16 @@ impl Upstream {
         Ok(())
     }
 
+    /// Reads the latest commits of the known writers.
+    pub fn refresh(&mut self, connection: Connection<'_>, engine: &mut Engine) -> Result<()> {
+        if self.graph.writers.is_empty() { Ok(()) } else { self.scan(connection, engine) }
+    }
+
+    /// Whether the writers' watermark may rise without further input.
+    pub fn may_advance(&self, now_ms: i64) -> bool {
+        !self.awaited.is_empty() || self.graph.writers.values().any(|w| w.is_live(now_ms))
+    }
+
     /// Tells the engine how far the writers' event time has got, at the end of a bounded read.
     pub fn announce(&mut self, connection: Connection<'_>, engine: &mut Engine) {
         self.is_bounded = false;

@@ -142,6 +142,13 @@ impl Writer {
         all.filter(|w| w.buffered || w.live && may_be_live).fold(NO_HOLD, |t, w| t.min(w.time))
     }
 
+    /// Whether it will commit again when its inputs become idle.
+    pub fn is_live(&self, now_ms: i64) -> bool {
+        let mut sinks = self.progress.iter().flat_map(|progress| progress.sinks.keys());
+        now_ms - self.heard_ms < LIVE_SILENCE_MS
+            && sinks.any(|topic| self.watermarks(topic).flatten().any(|w| w.live))
+    }
+
     /// The greatest event time that it has reported, if readers may advance to it.
     pub fn exact_time(&self, topic: &str) -> Option<i64> {
         self.watermarks(topic).flatten().filter(|w| w.exact).map(|w| w.time).max()

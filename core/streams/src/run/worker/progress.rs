@@ -1,6 +1,8 @@
 //! The worker's part in watermarks across topics: it follows the writers of its sources, and
 //! publishes its own progress in its commit records.
 
+use super::backlog::BacklogCheck;
+use super::catch_up::AwaitedHold;
 use super::inputs::IDLE_INTERVAL_MS;
 use super::{Worker, WorkerState};
 use crate::engine::SinkWatermark;
@@ -23,6 +25,8 @@ const PUBLISH_INTERVAL_MS: i64 = 500;
 #[derive(Default)]
 pub struct ProgressState {
     pub upstream: Upstream,
+    pub(super) awaited_hold: Option<AwaitedHold>,
+    pub(super) backlog_check: Option<BacklogCheck>,
     /// Reads the writers' commit topics.
     logs: Option<Box<dyn Consumer>>,
     /// See `Progress::inherited`.
@@ -147,9 +151,12 @@ impl Worker {
     pub(super) fn release_holds(&mut self, r: &mut WorkerState) -> Result<()> {
         r.progress.upstream.catch_up(self.connection(), &mut r.engine)?;
         r.engine.release_live_holds();
-        self.process(r)?;
+        self.process(r)
+    }
+
+    /// Makes the next commit publish watermarks that have changed without any input.
+    pub(super) fn publish_at_next_commit(&self, r: &mut WorkerState) {
         r.dirty |= self.has_readers() && r.engine.sink_watermarks() != r.progress.published;
-        Ok(())
     }
 
     /// A program that stops may never run again, so it emits what waits only for live inputs.

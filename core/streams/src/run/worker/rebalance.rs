@@ -57,7 +57,7 @@ impl Worker {
         r.windows_due_ms = 0;
         r.audit = AuditState::default();
         r.progress = ProgressState::default();
-        r.catch_up_waiters.iter_mut().for_each(|w| (w.stamp, w.has_released) = (None, false));
+        r.catch_up_waiters.iter_mut().for_each(super::CatchUpWaiter::restart);
         r.repair.clear();
         r.dirty = false;
         r.writer.untrack_changelogs();

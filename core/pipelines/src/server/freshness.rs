@@ -1,0 +1,156 @@
+//! Tells a reader whether the queries that feed a topic are stopped or behind.
+
+use super::node::{Node, Synced};
+use super::session::Session;
+use super::shadowing;
+use crate::catalog::{DesiredState, Object};
+use crate::protocol::{Lookup, NodeRequest, QueryState, ReadWarnings, out_of_date};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use wellhead_base::Code;
+use wellhead_base::lock::Mutex;
+use wellhead_broker::extension::{Identity, Kind, Operation};
+
+/// Lookups that are not fresh share the statuses for this long.
+const STATUS_TTL_MS: i64 = 1_000;
+/// They must stay fast while the catalog has no leader, so they then ask less often.
+const OUTAGE_TTL_MS: i64 = 5_000;
+/// For this long after a node's start, a backlog may still be passing through a chain of queries.
+const STARTUP_MS: i64 = 10_000;
+/// How long one lookup request waits for queries.
+const WAIT_MAX_MS: u64 = 1_000;
+const BEHIND: &str = "is behind its input";
+
+/// The warnings for a read of these topics or, without any, for the caller's stopped queries.
+pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> ReadWarnings {
+    let Some(mut topics) = topics else {
+        let own = session.catalog.jobs().filter(|(o, _)| !o.is_sink() && session.may_manage(o));
+        let stopped = own.filter_map(|(query, _)| delay(session, query)).filter(|d| d.is_stopped);
+        return ReadWarnings { lines: stopped.map(|d| d.warning).collect(), is_transient: false };
+    };
+    let host = &session.node.host;
+    topics.retain(|topic| host.permits(session.caller, Operation::Describe, Kind::Topic, topic));
+
+    let mut warnings = writer_warnings(session, &topics);
+    warnings.lines.extend(topics.iter().filter_map(|topic| shadowing::warning(session, topic)));
+    warnings
+}
+
+/// The same for pull queries, which cannot afford to ask the catalog's leader each time.
+pub struct LookupFreshness {
+    started_ms: i64,
+    /// When the leader's last response expires. There is none after a failure.
+    cached: Mutex<(i64, Option<Synced>)>,
+}
+
+impl LookupFreshness {
+    pub fn new(node: &Node) -> LookupFreshness {
+        LookupFreshness { started_ms: node.now_ms(), cached: Mutex::new((i64::MIN, None)) }
+    }
+
+    /// Call it before the topic is read. A fresh lookup waits for queries that have just started.
+    pub fn check(
+        &self,
+        node: &Node,
+        caller: &Identity,
+        topic: &str,
+        lookup: &Lookup,
+    ) -> ReadWarnings {
+        if !node.cached_catalog().jobs().any(|(_, job)| job.writes.contains(topic)) {
+            return ReadWarnings::default();
+        }
+        let Some(synced) = self.statuses(node, lookup.fresh) else {
+            let why = "the state of its query is unknown, because the catalog is unavailable";
+            return ReadWarnings { lines: vec![out_of_date(why)], is_transient: true };
+        };
+
+        let (session, topics) = (Session::new(node, caller, synced), [topic.to_owned()].into());
+        let warnings = writer_warnings(&session, &topics);
+        let is_starting = lookup.has_waited || node.now_ms() - self.started_ms < STARTUP_MS;
+        if warnings.lines.is_empty()
+            && lookup.fresh
+            && lookup.wait_ms > 0
+            && is_starting
+            && let Some(query) = await_input(&session, &topics, lookup.wait_ms.min(WAIT_MAX_MS))
+        {
+            let lines = vec![warning(&session, query, BEHIND)];
+            return ReadWarnings { lines, is_transient: true };
+        }
+        warnings
+    }
+
+    fn statuses(&self, node: &Node, fresh: bool) -> Option<Synced> {
+        let (expires_ms, synced) = self.cached.lock().clone();
+        let is_current = synced.as_ref().is_none_or(|s| s.version == node.cached_version());
+        if !fresh && is_current && node.now_ms() < expires_ms {
+            return synced;
+        }
+
+        let synced = node.sync(None).ok();
+        let ttl_ms = if synced.is_some() { STATUS_TTL_MS } else { OUTAGE_TTL_MS };
+        *self.cached.lock() = (node.now_ms() + ttl_ms, synced.clone());
+        synced
+    }
+}
+
+/// Waits for the writers of these topics, upstream first. Returns one that has not finished.
+fn await_input<'a>(
+    session: &'a Session<'_>,
+    topics: &BTreeSet<String>,
+    wait_ms: u64,
+) -> Option<&'a Arc<Object>> {
+    let (node, started_ms) = (session.node, session.node.now_ms());
+    for (query, _) in session.catalog.upstream(topics) {
+        for (_, to) in session.catalog.nodes_of(query) {
+            let timeout_ms = wait_ms.saturating_sub(node.now_ms().abs_diff(started_ms));
+            let request = NodeRequest::AwaitInput { id: query.id, timeout_ms };
+            let outcome = node.call::<()>(to, &request, Duration::from_millis(2 * wait_ms));
+            if outcome.is_err_and(|e| e.code != Code::INVALID_REQUEST) {
+                return Some(query);
+            }
+        }
+    }
+    None
+}
+
+fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarnings {
+    let writers = session.catalog.upstream(topics).into_iter();
+    let (stopped, slow): (Vec<_>, Vec<_>) =
+        writers.filter_map(|(query, _)| delay(session, query)).partition(|d| d.is_stopped);
+    let is_transient = stopped.is_empty() && !slow.is_empty();
+    // The others may only be waiting for the stopped ones.
+    let causes = if is_transient { slow } else { stopped };
+    ReadWarnings { lines: causes.into_iter().map(|d| d.warning).collect(), is_transient }
+}
+
+struct Delay {
+    warning: String,
+    /// Whether it lasts until somebody acts.
+    is_stopped: bool,
+}
+
+fn delay(session: &Session<'_>, query: &Object) -> Option<Delay> {
+    let status = session.status(query);
+    let (state, is_stopped) = match status.state {
+        _ if query.desired == DesiredState::Paused => ("is paused", true),
+        QueryState::Running if !status.is_behind => return None,
+        QueryState::Running | QueryState::Waiting => (BEHIND, false),
+        QueryState::Parked => ("is parked", true),
+        // One failure is normal during a failover.
+        QueryState::Failed => ("has failed", status.restarts > 1),
+        QueryState::Pending if status.error.is_some() => ("cannot start", true),
+        _ => ("is starting", false),
+    };
+    Some(Delay { warning: warning(session, query, state), is_stopped })
+}
+
+fn warning(session: &Session<'_>, query: &Object, state: &str) -> String {
+    let name = if session.is_visible(query) { &query.name } else { "of another user" };
+    let advice = match query.desired {
+        _ if !session.may_manage(query) => String::new(),
+        DesiredState::Paused => format!("; RESUME {name} continues it"),
+        _ => "; see SHOW QUERIES".to_owned(),
+    };
+    out_of_date(&format!("the query {name} {state}{advice}"))
+}

@@ -1,0 +1,69 @@
+//! Stored names that are also the names of other users' topics.
+
+use super::isolation::{SECURED, allow, log_in};
+use super::*;
+use serde_json::json;
+use wellhead_broker::extension::{CLUSTER, Operation};
+
+const ALIAS: &str = "CREATE OR REPLACE STREAM salaries (who string) WITH (topic = 'own')";
+
+/// A user who may create stored queries, and use the topic `own`.
+fn author(broker: &Broker, root: &User) -> User {
+    root.write("own", &json!({ "who": "made up" }));
+    allow(root, "ann", Operation::Create, CLUSTER);
+    allow(root, "ann", Operation::Read, "own");
+    allow(root, "ann", Operation::Write, "own");
+    log_in(broker, root, "ann")
+}
+
+#[test]
+fn a_name_needs_read_and_write_on_the_topic_that_it_hides() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    let ann = author(&broker, &root);
+    root.write("salaries", &json!({ "who": "real" }));
+
+    for operation in [Operation::Read, Operation::Write] {
+        for statement in [
+            ALIAS,
+            "CREATE TABLE Salaries (who string KEY, n int) WITH (topic = 'own')",
+            "CREATE VIEW salaries AS SELECT * FROM own",
+            "CREATE STREAM salaries WITH (topic = 'copy') AS SELECT * FROM own",
+        ] {
+            let code = ann.refused(statement, "would hide the topic salaries");
+            assert_eq!(code, Code::TOPIC_AUTHORIZATION_FAILED);
+        }
+        allow(&root, "ann", operation, "salaries");
+    }
+    ann.run(ALIAS);
+    assert_eq!(root.select("SELECT * FROM salaries"), json!([{ "who": "made up" }]));
+}
+
+#[test]
+fn a_later_topic_takes_its_name_back() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, root) = open(directory.path(), &SECURED);
+    let ann = author(&broker, &root);
+    ann.run(ALIAS);
+    let declare = "CREATE STREAM IF NOT EXISTS salaries (who string) WITH (partitions = 1)";
+    root.refused(declare, "belongs to another user");
+
+    root.write("salaries", &json!({ "who": "real" }));
+    let (found, warnings) = root.read("SELECT * FROM salaries", &Value::Null).unwrap();
+    assert_eq!(found, json!([{ "who": "real" }]));
+    assert!(warnings.contains("reads the topic salaries"), "{warnings}");
+    for (statement, error) in [
+        (declare, "belongs to another user"),
+        ("CREATE OR REPLACE STREAM salaries (who string)", "belongs to another user"),
+        ("SELECT * FROM salaries", "belongs to another user"),
+        ("INSERT INTO salaries VALUES ('private')", "no stream or table salaries"),
+        ("CREATE STREAM copy AS SELECT * FROM salaries", "the name salaries is taken"),
+    ] {
+        root.refused(statement, error);
+    }
+
+    ann.run(ALIAS);
+    assert_eq!(ann.select("SELECT * FROM salaries"), json!([{ "who": "made up" }]));
+    root.run("DROP STREAM salaries");
+    assert_eq!(root.run(declare).message, "Created stream salaries");
+}
