@@ -71,6 +71,9 @@ class Session:
 
     def _resolve(self, script: _Script) -> tuple[_Catalog | None, dict[str, Any]]:
         tables = dict(self.tables)
+        for name in script.inputs():
+            if isinstance(passed := _lookup(tables, name), TopicTable):
+                passed._warn_if_stale()
         names = [name for name in script.inputs() if name not in tables]
         if not names and len(script) == 1:
             return None, tables
