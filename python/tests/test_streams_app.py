@@ -79,6 +79,7 @@ def test_a_restart_resumes(broker, send, topic, group, tmp_path):
             until(lambda: (counts.get("a", T0) or {"n": 0})["n"] == round + 1)
             if round:
                 assert app.metrics()["restored_snapshot" if round == 1 else "restored_changelog"] >= 1
+    assert {file.stat().st_mode & 0o777 for file in tmp_path.rglob("*.snapshot")} == {0o600}
 
 
 def test_embedded(tmp_path):

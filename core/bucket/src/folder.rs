@@ -6,13 +6,13 @@
 use crate::store::Purpose;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use std::fs::{self, DirEntry, File};
+use std::fs::{self, DirBuilder, DirEntry, File, Permissions};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_sys::ext::MetadataExt;
+use wellhead_sys::ext::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 
 /// How often a write makes its folders again after concurrent deletions have removed them.
 const ATTEMPTS_MAX: usize = 100;
@@ -74,7 +74,11 @@ impl Folder {
     /// Writes the staged file `NAME#RANDOM`, and links the name to it.
     pub fn create(&self, name: &str, content: &[u8]) -> io::Result<bool> {
         let staged = self.root.join(format!("{name}#{:020}", getrandom::u64()?));
-        let mut file = self.with_parents(name, || File::create_new(&staged))?;
+        let mut options = File::options();
+        options.write(true).create_new(true).mode(self.folder_mode() & 0o666);
+        let mut file = self.with_parents(name, || options.open(&staged))?;
+        self.protect_top_folder(name);
+
         let mut link = || {
             file.write_all(content)?;
             file.sync_all()?;
@@ -152,6 +156,32 @@ impl Folder {
         Ok(())
     }
 
+    /// A backup is as private as the data directory. A sink's files are meant for other programs.
+    /// Nodes of different users share a root that has the setgid bit, and that its group may write.
+    fn folder_mode(&self) -> u32 {
+        match self.purpose {
+            Purpose::Sink => 0o777,
+            Purpose::Tier
+                if fs::metadata(&self.root).is_ok_and(|m| m.mode() & 0o2020 == 0o2020) =>
+            {
+                0o2770
+            }
+            Purpose::Tier => 0o700,
+        }
+    }
+
+    /// Release 0.4 left the modes to the umask. Closing a cluster's folder covers all of its files.
+    /// That fails on a file system without modes.
+    fn protect_top_folder(&self, name: &str) {
+        if self.purpose == Purpose::Tier
+            && let Some(top) = name.split_once('/').map(|(top, _)| self.root.join(top))
+            && fs::metadata(&top)
+                .is_ok_and(|metadata| metadata.mode() & 0o077 & !self.folder_mode() != 0)
+        {
+            let _ = fs::set_permissions(top, Permissions::from_mode(self.folder_mode()));
+        }
+    }
+
     /// Retries `write` after making the missing folders above `name`, but never the root.
     fn with_parents<T>(&self, name: &str, write: impl Fn() -> io::Result<T>) -> io::Result<T> {
         let is_removed = |e: &io::Error| {
@@ -165,7 +195,7 @@ impl Folder {
             let mut folder = self.root.clone();
             for part in parent(name) {
                 folder.push(part);
-                match fs::create_dir(&folder) {
+                match DirBuilder::new().mode(self.folder_mode()).create(&folder) {
                     Err(e) if e.kind() != ErrorKind::AlreadyExists && !is_removed(&e) => {
                         return Err(e);
                     }

@@ -10,6 +10,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};
+use wellhead_sys::ext::OpenOptionsExt;
 
 const MAGIC: &[u8; 8] = b"WHSNAP01";
 const END: u32 = u32::MAX;
@@ -74,7 +75,9 @@ pub fn write(
     let dir = path.parent().expect("a snapshot path has a parent directory");
     fs::create_dir_all(dir).map_err(|e| io(dir, e))?;
     let temporary = path.with_extension("writing");
-    let file = File::create(&temporary).map_err(|e| io(&temporary, e))?;
+    // The state has the topics' contents, so it is as private as a data directory.
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary);
+    let file = file.map_err(|e| io(&temporary, e))?;
     let mut out = ChecksumWriter {
         out: BufWriter::with_capacity(BUFFER_BYTES, file),
         digest: wellhead_record::Crc32c::new(),
