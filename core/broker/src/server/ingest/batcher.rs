@@ -1,6 +1,7 @@
 //! Partitions a request's records, and encodes them as record batches.
 
 use super::error::{IngestError, IngestResult};
+use super::memory::Reservation;
 use super::params::Params;
 use std::collections::BTreeMap;
 use wellhead_base::Code;
@@ -10,6 +11,9 @@ use wellhead_record::partitioner::Partitioner;
 use wellhead_record::{
     BatchBuilder, BatchError, BuilderOptions, HEADER_LEN, NO_HEADERS, record_size_max,
 };
+
+/// Memory is reserved in steps, since all requests share one counter.
+const RESERVATION_STEP_BYTES: usize = 16 << 10;
 
 /// What the encoding needs to know of the topic.
 #[derive(Clone, Copy)]
@@ -38,6 +42,11 @@ pub(super) struct Batcher<'a> {
     sticky_partition: i32,
     open: BTreeMap<i32, BatchBuilder>,
     full: Batches,
+    memory: &'a mut Reservation,
+    /// The part of `memory` that no record uses yet.
+    spare_bytes: usize,
+    /// The last error concerns the whole request, not its record.
+    pub is_out_of_memory: bool,
 }
 
 impl<'a> Batcher<'a> {
@@ -46,6 +55,7 @@ impl<'a> Batcher<'a> {
         topic: TopicLayout,
         now_ms: i64,
         mut rng: Rng,
+        memory: &'a mut Reservation,
     ) -> IngestResult<Self> {
         if let Some(index) = params.partition.filter(|p| !(0..topic.partitions as i32).contains(p))
         {
@@ -58,7 +68,18 @@ impl<'a> Batcher<'a> {
         }
         let sticky_partition = rng.below(topic.partitions.into()) as i32;
         let (open, full) = Default::default();
-        Ok(Batcher { params, topic, now_ms, rng, sticky_partition, open, full })
+        Ok(Batcher {
+            params,
+            topic,
+            now_ms,
+            rng,
+            sticky_partition,
+            open,
+            full,
+            memory,
+            spare_bytes: 0,
+            is_out_of_memory: false,
+        })
     }
 
     /// The size of a key and a value that still fit in a batch.
@@ -78,6 +99,12 @@ impl<'a> Batcher<'a> {
             return too_large("the record");
         }
         let partition = self.partition_of(key)?;
+        if self.spare_bytes < HEADER_LEN + size {
+            let step = RESERVATION_STEP_BYTES.max(HEADER_LEN + size);
+            self.memory.grow(step).inspect_err(|_| self.is_out_of_memory = true)?;
+            self.spare_bytes += step;
+        }
+
         let new_builder = || BatchBuilder::new(BuilderOptions::default());
         let builder = self.open.entry(partition).or_insert_with(new_builder);
         if builder.size_estimate() + size > batch_bytes_max {
@@ -86,7 +113,9 @@ impl<'a> Batcher<'a> {
             }
             self.full.entry(partition).or_default().push(seal(builder)?);
         }
+        let before = if builder.is_empty() { 0 } else { builder.size_estimate() };
         builder.append(self.now_ms, key, Some(value), NO_HEADERS)?;
+        self.spare_bytes -= builder.size_estimate() - before;
         Ok(())
     }
 
@@ -110,15 +139,18 @@ impl<'a> Batcher<'a> {
     }
 
     pub fn finish(mut self) -> IngestResult<Batches> {
-        for (partition, builder) in &mut self.open {
-            self.full.entry(*partition).or_default().push(seal(builder)?);
+        for (partition, mut builder) in self.open {
+            self.full.entry(partition).or_default().push(seal(&mut builder)?);
         }
         Ok(self.full)
     }
 }
 
 fn seal(builder: &mut BatchBuilder) -> IngestResult<Batch> {
-    Ok(Batch { records: builder.count() as i32, bytes: builder.finish()? })
+    // The builder's buffer may have twice the size that was reserved.
+    let (records, mut bytes) = (builder.count() as i32, Vec::new());
+    builder.finish_into(&mut bytes)?;
+    Ok(Batch { bytes, records })
 }
 
 impl From<BatchError> for IngestError {

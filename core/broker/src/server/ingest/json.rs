@@ -92,6 +92,9 @@ impl Splitter<'_, '_> {
 
     fn record(&mut self, bytes: &[u8]) -> IngestResult<()> {
         let Err(mut error) = self.append(bytes) else { return Ok(()) };
+        if self.batcher.is_out_of_memory {
+            return Err(error);
+        }
         if self.warnings.rejected > 0 {
             // Only the first reason is reported, and finding a position scans the body.
             self.warnings.rejected += 1;

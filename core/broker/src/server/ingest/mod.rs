@@ -5,8 +5,10 @@ mod batcher;
 mod compression;
 mod error;
 mod json;
+mod memory;
 mod otlp;
 mod params;
+mod parsers;
 mod topics;
 mod writer;
 
@@ -23,15 +25,16 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER};
 use hyper::{Request, StatusCode};
+use memory::{Buffer, Reservation};
 use otlp::Signal;
 pub use otlp::otlp_rows;
 use params::Params;
+use parsers::Parsers;
 use serde_json::{Value, json};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 use wellhead_auth::acl::Operation;
 use wellhead_base::env::Rng;
@@ -45,14 +48,9 @@ use writer::Writer;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the body of a rejected request is read and discarded.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// The bodies and batches in memory, as a multiple of `wellhead.ingest.max.bytes`.
-const BUFFERED_BODIES_MAX: usize = 16;
-const BUFFER_BYTES_MIN: usize = 16 << 20;
 /// A JSON array may have this multiple of `wellhead.ingest.max.bytes`: Vector sends up to 10 MB.
 const ARRAY_SIZE_FACTOR: usize = 2;
 const WARNING_INTERVAL_MS: i64 = 10_000;
-/// Requests that are decompressed and parsed at once.
-const PARSERS_MAX: usize = 4;
 const THROTTLE_MAX: Duration = Duration::from_secs(5);
 /// The client id that quotas match.
 const CLIENT_ID: &str = "http-ingest";
@@ -60,14 +58,13 @@ const CLIENT_ID: &str = "http-ingest";
 /// Serves the listener until the task is aborted.
 pub fn listen(node: &Arc<Node>, listener: &Listener) -> Result<(SocketAddr, Task<()>)> {
     let body_bytes_max = node.config.int("wellhead.ingest.max.bytes") as usize;
-    let buffer_bytes = BUFFER_BYTES_MIN.max(BUFFERED_BODIES_MAX * body_bytes_max);
+    let buffer = Buffer::new(body_bytes_max);
     let ingest = Arc::new(Ingest {
         node: node.clone(),
         requires_auth: listener.protocol.sasl,
         body_bytes_max,
-        flattened_bytes_max: buffer_bytes / 2,
-        buffer_bytes: Semaphore::new(buffer_bytes),
-        parsers: Arc::new(Semaphore::new(PARSERS_MAX)),
+        parsers: Parsers::start(buffer.parsers)?,
+        buffer,
         writer: Writer::default(),
         next_warning_ms: AtomicI64::new(i64::MIN),
     });
@@ -84,10 +81,8 @@ struct Ingest {
     node: Arc<Node>,
     requires_auth: bool,
     body_bytes_max: usize,
-    /// The limit of an OTLP request as JSON records.
-    flattened_bytes_max: usize,
-    buffer_bytes: Semaphore,
-    parsers: Arc<Semaphore>,
+    buffer: Arc<Buffer>,
+    parsers: Parsers,
     writer: Writer,
     next_warning_ms: AtomicI64,
 }
@@ -183,7 +178,7 @@ impl Ingest {
         body: &mut Incoming,
     ) -> IngestResult<Vec<u8>> {
         let existing = topics::writable(&self.node, &client.authorizer, name)?;
-        let (body, body_memory) =
+        let (body, mut memory) =
             timeout(BODY_TIMEOUT, self.read_body(body, self.read_limit(params))).await.map_err(
                 |_| {
                     let reason =
@@ -196,13 +191,14 @@ impl Ingest {
             topic
         } else {
             // A bad request must not create the topic.
-            self.encode(client, None, params, body.clone()).await?;
+            (_, _, memory) = self.encode(client, None, params, body.clone(), memory).await?;
+            memory.shrink_to(body.len());
             topics::create(&self.node, name).await?
         };
-        let (batches, warnings) = self.encode(client, Some(&topic), params, body).await?;
+        let (batches, warnings, mut memory) =
+            self.encode(client, Some(&topic), params, body, memory).await?;
         let bytes = batches.values().flatten().map(|batch| batch.bytes.len()).sum();
-        drop(body_memory);
-        let _batch_memory = self.reserve(bytes)?;
+        memory.shrink_to(bytes);
         throttle(client.byte_quota.as_ref(), bytes).await?;
         if let Some(signal) = params.signal {
             topics::store_schema(&self.node, signal).await;
@@ -248,35 +244,30 @@ impl Ingest {
         &self,
         body: &mut Incoming,
         bytes_max: usize,
-    ) -> IngestResult<(Bytes, SemaphorePermit<'_>)> {
-        let (mut bytes, mut memory) = (Vec::new(), self.reserve(0)?);
+    ) -> IngestResult<(Bytes, Reservation)> {
+        let (mut bytes, mut memory) = (Vec::new(), self.buffer.reservation());
         while body.size_hint().lower().saturating_add(bytes.len() as u64) <= bytes_max as u64 {
-            let Some(frame) = body.frame().await else { return Ok((bytes.into(), memory)) };
+            let Some(frame) = body.frame().await else {
+                return Ok((bytes.into_boxed_slice().into(), memory));
+            };
             let frame = frame.map_err(|e| IngestError::invalid(format!("incomplete body: {e}")))?;
             if let Some(data) = frame.data_ref() {
-                memory.merge(self.reserve(data.len())?);
+                memory.grow(data.len())?;
                 bytes.extend_from_slice(data);
             }
         }
         Err(IngestError::body_too_large(bytes_max))
     }
 
-    /// Does not wait: requests that each hold a part of the buffer would deadlock.
-    fn reserve(&self, bytes: usize) -> IngestResult<SemaphorePermit<'_>> {
-        let reserved = self.buffer_bytes.try_acquire_many(u32::try_from(bytes).unwrap_or(u32::MAX));
-        reserved.map_err(|_| {
-            IngestError::unavailable("the ingest buffer is full, and nothing was written; retry")
-        })
-    }
-
-    /// Without a topic, it applies the defaults of a new one.
+    /// Without a topic, it applies the defaults of a new one. `memory` grows by the batches.
     async fn encode(
         &self,
         client: &Client,
         topic: Option<&Topic>,
         params: &Params,
         body: Bytes,
-    ) -> IngestResult<(Batches, Warnings)> {
+        mut memory: Reservation,
+    ) -> IngestResult<(Batches, Warnings, Reservation)> {
         let node = &self.node;
         let config = crate::config::log_config(&node.config, &node.metadata.image(), topic);
         let layout = TopicLayout {
@@ -291,35 +282,34 @@ impl Ingest {
         let (params, quota, bytes_max) =
             (params.clone(), client.time_quota.clone(), self.body_bytes_max);
         let (read_limit, flattened_bytes_max) =
-            (self.read_limit(&params), self.flattened_bytes_max);
+            (self.read_limit(&params), self.buffer.flattened_bytes_max);
         let (clock, rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
-        let permit = self.parsers.clone().acquire_owned().await;
-        let encoded = node.spawn_blocking(move || {
-            let (_permit, start_us) = (permit, clock.mono_us());
+        let encoded = self.parsers.run(move || {
+            let start_us = clock.mono_us();
             let batches = params.encoding.decode(body, read_limit).and_then(|body| {
                 if body.len() > bytes_max && !body.trim_ascii_start().starts_with(b"[") {
                     return Err(IngestError::body_too_large(bytes_max));
                 }
-                to_batches(&body, &params, layout, flattened_bytes_max, clock.wall_ms(), rng)
+                let now_ms = clock.wall_ms();
+                let batcher = Batcher::new(&params, layout, now_ms, rng, &mut memory)?;
+                to_batches(&body, &params, batcher, flattened_bytes_max, now_ms)
             });
             if let Some(quota) = quota {
                 quota.charge((clock.mono_us() - start_us) as f64);
             }
-            batches
+            batches.map(|(batches, warnings)| (batches, warnings, memory))
         });
-        encoded.await.map_err(|e| IngestError::unavailable(&e.to_string()))?
+        encoded.await
     }
 }
 
 fn to_batches(
     body: &[u8],
     params: &Params,
-    topic: TopicLayout,
+    mut batcher: Batcher<'_>,
     flattened_bytes_max: usize,
     now_ms: i64,
-    rng: Rng,
 ) -> IngestResult<(Batches, Warnings)> {
-    let mut batcher = Batcher::new(params, topic, now_ms, rng)?;
     let warnings = if let Some(signal) = params.signal {
         let limits = otlp::Limits {
             record_bytes: batcher.record_bytes_max(),
