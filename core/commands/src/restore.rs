@@ -45,7 +45,8 @@ pub fn claim(global: &Global, Claim { execute, target }: Claim) -> CommandResult
         out.line(
             "A claim makes this cluster the writer of its archives: it uploads to them, and \
              deletes from them by retention. The cluster that it was copied or recovered from must \
-             never use them again.",
+             never use them again. This cluster's topics, users and settings replace those in the \
+             bucket: if those are newer, run `wellhead cluster restore` on an empty node instead.",
         )?;
         out.line(if execute { "Claimed. Uploads resume." } else { DRY_RUN })?;
     } else {

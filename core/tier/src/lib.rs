@@ -8,6 +8,7 @@
 //! | `writer` | claims an archive, uploads, expires and sweeps |
 //! | `reader`, `lookup`, `key_search` | reads by offset, by time and by key |
 //! | `restore` | copies an archive, and downloads it into a log |
+//! | `fence` | the tokens that say which copy of a cluster may write |
 //! | `archive` | one partition's objects |
 //! | `cache` | downloads that readers share, bounded in bytes |
 //! | `store` | a node's bucket: deadlines, limits and counters |
@@ -17,6 +18,7 @@ mod archive;
 mod cache;
 mod chunk;
 mod codec;
+mod fence;
 mod key_search;
 mod key_table;
 mod lookup;
@@ -27,6 +29,7 @@ mod store;
 mod writer;
 
 pub use archive::Archive;
+pub use fence::{Fence, FencingToken};
 pub use manifest::{Manifest, Retention, TopicDescription};
 pub use reader::{ArchivedBatches, Reader};
 pub use store::{Limits, RunBlocking, Store, StoreMetrics};

@@ -50,6 +50,8 @@ pub type RunBlocking = Box<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 #[derive(Default)]
 pub struct StoreMetrics {
     pub requests: Counter,
+    /// The requests that have succeeded.
+    pub responses: Counter,
     pub errors: Counter,
     /// Chunks that failed their verification, and are uploaded again.
     pub damaged_objects: Counter,
@@ -130,8 +132,12 @@ impl Store {
 
     /// Returns false if the name exists.
     pub(crate) async fn create(&self, name: &str, content: Bytes) -> Result<bool> {
-        self.has_conditional_writes.get_or_try_init(|| self.probe()).await?;
+        self.check_conditional_writes().await?;
         self.put(name, content).await
+    }
+
+    pub(crate) async fn check_conditional_writes(&self) -> Result<()> {
+        self.has_conditional_writes.get_or_try_init(|| self.probe()).await.copied()
     }
 
     async fn put(&self, name: &str, content: Bytes) -> Result<bool> {
@@ -203,7 +209,10 @@ impl Store {
         let _permit = permits.acquire().await;
         self.metrics.requests.add(1);
         let reason = match tokio::time::timeout(limit, call()).await {
-            Ok(Ok(value)) => return Ok(value),
+            Ok(Ok(value)) => {
+                self.metrics.responses.add(1);
+                return Ok(value);
+            }
             Ok(Err(error)) => error.message().to_owned(),
             Err(_) => format!("cannot {verb} {path}: no response within {} s", limit.as_secs()),
         };

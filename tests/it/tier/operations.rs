@@ -160,6 +160,9 @@ fn a_disk_from_a_backup_does_not_overwrite_the_archive() {
     node.alter("t", &[("local.retention.ms", "0")]).unwrap();
     let node = Node::open(node.stop(), &[]);
     let (chunks, expected) = (node.chunks(), node.read("t", 0));
+    let deleted = node.admin.delete_records(&[tp("t").at(10)], WAIT).unwrap().remove(0);
+    assert_eq!(deleted.error.unwrap().code, Code::POLICY_VIOLATION);
+    node.alter_resource(cluster(), &[("wellhead.tier.read.only", "false")]).unwrap();
     wait_until("the failure", || node.metric(FAILING) == 1);
     assert_eq!(node.offset("t", EarliestLocal), 0);
 

@@ -184,7 +184,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                 .topic_by_id(*id)
                 .and_then(|t| Some((t.name.clone(), role(local, &image, t, *partition)?)))
         };
-        let Some((name, role)) = found else { continue };
+        let Some((name, mut role)) = found else { continue };
         if !role.replicas.contains(&me) {
             if current && let Some(left) = local.partitions.remove(*id, *partition) {
                 tracing::info!(
@@ -203,6 +203,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
         }
         match local.partition_by_id(*id, *partition) {
             Ok(p) => {
+                local.hold_leader(&p, &mut role);
                 let (leads, epoch) = (role.leader == me, role.leader_epoch);
                 let as_before = p.check_leader().is_ok() == leads && p.leader_epoch() == epoch;
                 // The log and its role must agree on durability, also after a snapshot.

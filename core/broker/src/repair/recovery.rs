@@ -93,7 +93,7 @@ pub fn recover(
     secret_file::read_or_create(member.root())?;
     let mut records = shrink(&found.image, &survivors);
     if found.image.has_archives() {
-        records.push(crate::tier::read_only());
+        records.extend(crate::tier::read_only());
     }
     let snapshot = encode_snapshot(&records, clock.wall_ms())?;
     // The quorum is written and not run, so it needs neither an image nor peers.

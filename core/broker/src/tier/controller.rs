@@ -1,6 +1,7 @@
 //! The controller's part: it gives topics their archives, and removes those of deleted topics.
 
 use super::Tier;
+use super::fence::{FenceAction, demotion};
 use super::settings::{CONNECTION, HOME, READ_ONLY, describe, has_moved, is_read_only};
 use crate::cluster::commands;
 use crate::config::{dynamic_int, topic_value};
@@ -13,8 +14,8 @@ use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_state::image::{
-    Decision, DeletedArchive, MetadataImage, Record, Resource, TRANSACTIONS_TOPIC, Topic,
-    TopicArchive, is_internal,
+    Decision, DeletedArchive, MetadataImage, Record, TRANSACTIONS_TOPIC, Topic, TopicArchive,
+    is_internal,
 };
 use wellhead_tier::{Archive, Manifest};
 
@@ -45,7 +46,11 @@ impl Tier {
     /// One round. Returns whether it succeeded.
     pub(super) async fn control(&self) -> bool {
         let _round = self.controller.round.lock().await;
-        let result = if self.is_controller() { self.reconcile().await } else { Ok(()) };
+        let result = if self.is_controller() {
+            self.reconcile().await
+        } else {
+            self.update_fence(FenceAction::None).await.map(drop)
+        };
         let error = result.err().filter(|error| error.code != Code::NOT_CONTROLLER);
         let mut last = self.controller.error.lock();
         if let Some(error) =
@@ -64,12 +69,12 @@ impl Tier {
         if !changes(&self.local.metadata.image(), &mut Rng::seeded(0)).is_empty() {
             if has_moved(&self.local, &self.local.metadata.image()) {
                 tracing::warn!(
-                    "the data directory was copied or moved, so {READ_ONLY} is now true. If the \
-                     original no longer runs, resume uploads with `wellhead cluster claim`"
+                    "the data directory was copied or moved, so {READ_ONLY} is now true"
                 );
             }
             self.decide(changes).await?;
         }
+        let may_write = self.update_fence(FenceAction::None).await?;
         let mut uninitialized = Vec::new();
         {
             let image = self.local.metadata.image();
@@ -92,9 +97,11 @@ impl Tier {
                 }
             }
         }
-        self.initialize(uninitialized).await?;
+        if may_write || !has_connection {
+            self.initialize(uninitialized).await?;
+        }
         self.abandon_copies().await?;
-        self.back_up_metadata().await
+        if may_write { self.back_up_metadata().await } else { Ok(()) }
     }
 
     /// Writes the first manifests of new partitions, and then records that they exist.
@@ -164,10 +171,13 @@ impl Tier {
         let expired = image.deleted_archives().find(|a| {
             a.is_abandoned() || keep_ms >= 0 && now_ms.saturating_sub(a.deleted_ms) >= keep_ms
         });
-        expired.filter(|_| !is_read_only(&self.local, &image))
+        expired.filter(|_| self.fence.is_confirmed() && !is_read_only(&self.local, &image))
     }
 
     async fn purge(&self, archive: DeletedArchive) -> Result<()> {
+        if !self.update_fence(FenceAction::Check).await? {
+            return Err(Error::new(Code::POLICY_VIOLATION, "this node may not write to it"));
+        }
         Archive::delete_all(&self.store, archive.id).await?;
         self.decide(move |_, _| vec![archive.removal()]).await
     }
@@ -186,7 +196,9 @@ fn changes(
     }
     if image.is_standalone() && image.controller_state(HOME) != Some(local.embedded_name()) {
         records.push(Record::controller_state(HOME, Some(local.embedded_name().to_owned())));
-        records.extend(has_moved(local, image).then(read_only));
+        if has_moved(local, image) {
+            records.extend(demotion(local, image));
+        }
     }
     for topic in image.topics().filter(|_| !is_read_only(local, image)) {
         let keeps_local = || {
@@ -211,12 +223,6 @@ fn changes(
         }
     }
     records
-}
-
-/// The record that stops a copy of a cluster from writing to the original's archives.
-pub(crate) fn read_only() -> Record {
-    let (resource, name) = (Resource::Broker(String::new()), READ_ONLY.to_owned());
-    Record::Config { resource, name, value: Some("true".to_owned()) }
 }
 
 /// Offsets, schemas and stored queries are always backed up. Transactions are not restored.

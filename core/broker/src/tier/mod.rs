@@ -4,8 +4,11 @@
 //! A log's start is that of its disk. Only [`Tier::history`] knows the earlier start of clients.
 
 mod backlog;
+mod catch_up;
 mod controller;
 mod failure_log;
+mod fence;
+mod origin;
 pub(crate) mod restore;
 mod settings;
 mod status;
@@ -17,13 +20,14 @@ use crate::local::LocalNode;
 use crate::partition::Partition;
 use crate::task::waiters::Wait;
 use bytes::Bytes;
-pub(crate) use controller::read_only;
+pub(crate) use fence::read_only;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use settings::{CONNECTION, TopicSettings, is_read_only};
 pub(crate) use status::TopicStatus;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -34,7 +38,7 @@ use tokio::time::{Instant, timeout};
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_bucket::{BoxFuture, Bucket};
-use wellhead_net::task::Task;
+use wellhead_net::task::{Task, block_on};
 use wellhead_state::image::{Topic, TopicArchive};
 use wellhead_tier::{Limits, Reader, Store};
 
@@ -81,6 +85,8 @@ pub(crate) struct Tier {
     failure_log: Arc<failure_log::FailureLog>,
     controller: controller::State,
     restore: restore::State,
+    fence: fence::State,
+    catch_ups: catch_up::State,
 }
 
 impl Tier {
@@ -103,7 +109,9 @@ impl Tier {
             Arc::new(store.with_folder(move || image.read_recursive().archive_folder().to_owned()));
         let (terms, has_work, controller, restore) = Default::default();
         let membership = membership.clone();
-        Arc::new(Tier {
+        let tier = Arc::new(Tier {
+            fence: fence::State::default(),
+            catch_ups: catch_up::State::default(),
             has_finish_failed: AtomicBool::new(false),
             failure_log: Arc::default(),
             local,
@@ -114,7 +122,26 @@ impl Tier {
             has_work,
             controller,
             restore,
-        })
+        });
+        if has_connection {
+            tier.hold_at_start();
+        }
+        tier
+    }
+
+    /// Precedes [`Self::start`] on a real disk. A single node blocks until it has compared its logs
+    /// with their archives, so that its first clients need no retry.
+    pub fn open(self: &Arc<Self>, dir: &Path) {
+        if !self.has_connection {
+            return;
+        }
+        *self.fence.origin.lock() = origin::OriginFile::read(dir);
+        if !self.membership.is_member() {
+            let (runtime, tier) = (&self.local.runtime, self.clone());
+            let task = || Task::spawn_on(runtime, self.clone().run_catch_ups());
+            self.catch_ups.early_task.lock().get_or_insert_with(task);
+            let _ = block_on(runtime, async move { tier.wait_for_catch_ups().await });
+        }
     }
 
     /// The tasks end when they are aborted.
@@ -127,6 +154,10 @@ impl Tier {
         ];
         if self.has_connection {
             tasks.push(Task::spawn_on(runtime, self.clone().run_purges()));
+            let early = self.catch_ups.early_task.lock().take();
+            tasks.push(
+                early.unwrap_or_else(|| Task::spawn_on(runtime, self.clone().run_catch_ups())),
+            );
         }
         tasks
     }
@@ -138,7 +169,11 @@ impl Tier {
     async fn run_terms(self: Arc<Self>) {
         loop {
             for (term, topic, archive) in self.refresh_terms() {
-                term.schedule(&self.local, &topic, archive);
+                if term.take_catch_up_request() {
+                    self.hold(&term.partition);
+                } else {
+                    term.schedule(&self.local, &topic, archive);
+                }
             }
             let _ = timeout(self.tick(), self.has_work.notified()).await;
         }
@@ -308,8 +343,12 @@ impl Tier {
         let Some(settings) = settings.filter(|_| !bugs::on(Bug::TierStartNotRaised)) else {
             return Ok(false);
         };
-        if settings.is_read_only {
-            return Err(Error::new(Code::POLICY_VIOLATION, "wellhead.tier.read.only is set"));
+        if settings.is_read_only || !self.confirm_fence().await? {
+            return Err(if is_read_only(&self.local, &self.local.metadata.image()) {
+                Error::new(Code::POLICY_VIOLATION, "wellhead.tier.read.only is set")
+            } else {
+                Error::new(Code::KAFKA_STORAGE_ERROR, "this node may not write to the bucket yet")
+            });
         }
         let term = self.term(partition, settings.archive).ok_or(Code::NOT_LEADER_OR_FOLLOWER)?;
         term.raise_start(&settings, offset).await.map(|()| true)
@@ -324,10 +363,17 @@ impl Tier {
             let finished = timeout(FINISH_TIMEOUT, async {
                 self.control().await;
                 let terms = self.refresh_terms();
-                join_all(terms.iter().map(|(term, ..)| term.finish(&self.local)))
-                    .await
-                    .iter()
-                    .all(|ok| *ok)
+                if !self.fence.is_confirmed() {
+                    return terms.iter().all(|(term, ..)| term.is_uploaded())
+                        || is_read_only(&self.local, &self.local.metadata.image());
+                }
+                let uploads = join_all(terms.iter().map(|(term, ..)| term.finish(&self.local)));
+                let is_uploaded = uploads.await.iter().all(|ok| *ok);
+                if is_uploaded && !self.membership.is_member() {
+                    // This fences the snapshots that were taken while the node ran.
+                    let _ = self.update_fence(fence::FenceAction::Advance).await;
+                }
+                is_uploaded
             });
             if finished.await != Ok(true) {
                 self.has_finish_failed.store(true, Ordering::Relaxed);
@@ -340,6 +386,13 @@ impl Tier {
 
     /// Ends all terms, after the tasks have been aborted.
     pub fn stop(&self) {
+        self.end_terms();
+        if let Some(file) = self.fence.origin.lock().as_mut() {
+            self.local.blocking.in_place(|| file.close());
+        }
+    }
+
+    fn end_terms(&self) {
         std::mem::take(&mut *self.terms.lock()).values().for_each(|term| term.end());
     }
 }

@@ -59,6 +59,10 @@ impl TopicSettings {
         })
     }
 
+    pub fn has_local_retention(&self) -> bool {
+        self.local_retention_ms >= 0 || self.local_retention_bytes >= 0
+    }
+
     /// The offset below which the log would delete its segments, if they were uploaded. Blocks on
     /// the disk.
     pub fn local_retention_end(

@@ -47,6 +47,10 @@ impl Tier {
             let error = term.error().or_else(|| term.archive.read_error());
             status.failing_partitions += usize::from(error.is_some());
         }
+        let held = self.catch_ups.failing.lock().clone();
+        for settings in held.iter().filter_map(|key| TopicSettings::of(&self.local, key.0, key.1)) {
+            topics.entry(settings.writer.topic.name).or_default().failing_partitions += 1;
+        }
         topics
     }
 

@@ -11,6 +11,7 @@ use crate::local::LocalNode;
 use crate::partition::Partition;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -40,7 +41,7 @@ pub(crate) struct RetentionRequest {
 }
 
 pub(super) struct Term {
-    partition: Arc<Partition>,
+    pub partition: Arc<Partition>,
     leader_epoch: i32,
     pub archive_id: TopicId,
     pub archive: Arc<Archive>,
@@ -48,6 +49,7 @@ pub(super) struct Term {
     store: Arc<Store>,
     failure_log: Arc<FailureLog>,
     has_work: Arc<Notify>,
+    is_fence_confirmed: Arc<AtomicBool>,
     state: Mutex<State>,
 }
 
@@ -57,6 +59,8 @@ struct State {
     has_ended: bool,
     /// The last step has found the archive to be ours.
     is_claimed: bool,
+    /// The log is a prefix of the archive.
+    wants_catch_up: bool,
     is_rewriting: bool,
     /// While uploads were paused, compaction may have expired tombstones that the archive lacks.
     may_lack_tombstones: bool,
@@ -91,7 +95,7 @@ impl Term {
         let on_change = Arc::new(move || waiters.wake());
         let archive =
             Archive::new(tier.store.clone(), archive_id, partition.log.partition(), on_change);
-        let writer = Writer::new(
+        let mut writer = Writer::new(
             archive.clone(),
             partition.log.clone(),
             leader_epoch,
@@ -99,6 +103,11 @@ impl Term {
             tier.local.clock.clone(),
             Rng::seeded(tier.local.rng.lock().next_u64()),
         );
+        let key = (partition.log.topic_id(), partition.log.partition());
+        let loaded = tier.catch_ups.loaded.lock().remove(&key);
+        if let Some((_, manifest)) = loaded.filter(|(of, _)| *of == (archive_id, leader_epoch)) {
+            writer.preload(Arc::unwrap_or_clone(manifest));
+        }
         Arc::new(Term {
             partition: partition.clone(),
             leader_epoch,
@@ -108,6 +117,7 @@ impl Term {
             store: tier.store.clone(),
             failure_log: tier.failure_log.clone(),
             has_work: tier.has_work.clone(),
+            is_fence_confirmed: tier.fence.is_confirmed.clone(),
             state: Mutex::default(),
         })
     }
@@ -137,6 +147,14 @@ impl Term {
         self.state.lock().failure.as_ref().map(|failure| failure.error.clone())
     }
 
+    pub fn take_catch_up_request(&self) -> bool {
+        std::mem::take(&mut self.state.lock().wants_catch_up)
+    }
+
+    pub fn is_uploaded(&self) -> bool {
+        self.next_upload() >= self.partition.log.last_stable_offset()
+    }
+
     /// Whether the archive is ours, and has no records.
     pub fn is_drained(&self) -> bool {
         self.state.lock().is_claimed && self.archive.manifest().is_some_and(|m| m.is_empty())
@@ -158,7 +176,13 @@ impl Term {
         self.state.lock().retention = Some(request);
     }
 
+    /// None unless this node may write to the archive.
     fn settings(&self, local: &LocalNode) -> Option<TopicSettings> {
+        self.read_settings(local)
+            .filter(|s| !s.is_read_only && self.is_fence_confirmed.load(Relaxed))
+    }
+
+    fn read_settings(&self, local: &LocalNode) -> Option<TopicSettings> {
         let log = &self.partition.log;
         TopicSettings::of(local, log.topic_id(), log.partition())
             .filter(|settings| settings.has_manifest && settings.archive.id == self.archive_id)
@@ -197,7 +221,7 @@ impl Term {
         }
     }
 
-    /// Starts a step if one is due.
+    /// Starts a step if one is due. A node that may not write only loads the manifest.
     pub fn schedule(
         self: &Arc<Self>,
         local: &Arc<LocalNode>,
@@ -209,6 +233,7 @@ impl Term {
         self.date_inherited(local, next, now_ms);
         // A new leader's high watermark may be behind its predecessor's.
         let log_end = log.log_end_offset();
+        let may_write = self.is_fence_confirmed.load(Relaxed);
         let (has_chores, has_backlog) = {
             let state = &mut *self.state.lock();
             state.inherited_end.get_or_insert(log_end);
@@ -221,15 +246,18 @@ impl Term {
             }
             let has_chores = self.archive.needs_load()
                 || state.failure.is_some()
-                || state.retention.is_some()
-                || state.wants_sweep
-                || state.described.as_ref().is_none_or(|described| !Arc::ptr_eq(described, topic));
-            (has_chores, next < end || !state.is_claimed)
+                || may_write
+                    && (state.retention.is_some()
+                        || state.wants_sweep
+                        || state.described.as_ref().is_none_or(|seen| !Arc::ptr_eq(seen, topic)));
+            state.is_claimed &= may_write;
+            (has_chores, may_write && (next < end || !state.is_claimed))
         };
         if !has_chores && !has_backlog {
             return;
         }
-        let Some(settings) = self.settings(local) else { return };
+        let Some(mut settings) = self.read_settings(local) else { return };
+        settings.is_read_only |= !may_write;
         let is_unclaimed = !self.state.lock().is_claimed;
         if has_chores
             || !settings.is_read_only && (is_unclaimed || self.is_upload_due(&settings, now_ms))
@@ -275,10 +303,6 @@ impl Term {
 
     async fn step(&self, local: &LocalNode, settings: &TopicSettings) -> Result<()> {
         let mut writer = self.writer.lock().await;
-        let (retention, wants_sweep) = {
-            let state = &mut *self.state.lock();
-            (state.retention.take(), std::mem::take(&mut state.wants_sweep))
-        };
         if settings.is_read_only {
             self.state.lock().is_claimed = false;
             return if self.archive.needs_load() {
@@ -287,6 +311,10 @@ impl Term {
                 Ok(())
             };
         }
+        let (retention, wants_sweep) = {
+            let state = &mut *self.state.lock();
+            (state.retention.take(), std::mem::take(&mut state.wants_sweep))
+        };
         self.claim(&mut writer, settings).await?;
         // The other partitions take the new description along with their next chunk.
         if self.partition.log.partition() == 0 {
@@ -318,6 +346,8 @@ impl Term {
             claimed = writer.check_compaction(&manifest, &settings.writer).await;
         }
         let mut state = self.state.lock();
+        state.wants_catch_up = !settings.is_copy_disabled
+            && claimed.as_ref().is_err_and(|error| error.code == Code::LEADER_NOT_AVAILABLE);
         state.may_lack_tombstones &= !checks || claimed.is_err();
         (state.is_claimed, state.is_rewriting) =
             (claimed.is_ok(), writer.rewrites(&settings.writer));
@@ -402,6 +432,7 @@ impl Term {
         let (log, now, mut state) = (&self.partition.log, Instant::now(), self.state.lock());
         let (topic, partition) = (log.topic(), log.partition());
         let error = match result {
+            Err(_) if state.wants_catch_up => return self.has_work.notify_one(),
             Err(error) if self.is_leader() && error.code != Code::NOT_LEADER_OR_FOLLOWER => error,
             Err(_) => return,
             Ok(()) => {

@@ -54,11 +54,20 @@ pub(super) fn select(
         }
     }
     if end != Some(offsets.end) {
-        let mut empty = builder(offsets.end - 1, last_epoch);
-        empty.set_last_offset_delta(0)?;
-        empty.finish_into(&mut out)?;
+        append_empty(offsets.end - 1..offsets.end, last_epoch, &mut out)?;
     }
     Ok(out)
+}
+
+/// Appends a batch that spans these offsets without a record.
+pub(super) fn append_empty(
+    offsets: Range<i64>,
+    epoch: i32,
+    out: &mut Vec<u8>,
+) -> Result<(), BatchError> {
+    let mut empty = builder(offsets.start, epoch);
+    empty.set_last_offset_delta(i32::try_from(offsets.end - 1 - offsets.start).unwrap_or(-1))?;
+    empty.finish_into(out)
 }
 
 /// The transactions that are open at `offset`, given those that are open before the batches.
@@ -71,7 +80,7 @@ pub(super) fn open_at(batches: &[u8], mut open: OpenTransactions, offset: i64) -
 }
 
 impl Cleaner<'_> {
-    fn append(
+    pub fn append(
         &self,
         batch: &BatchRef<'_>,
         scratch: &mut Vec<u8>,

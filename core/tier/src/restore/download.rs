@@ -9,7 +9,7 @@ use wellhead_log::PartitionLog;
 use wellhead_record::Batches;
 
 /// Smaller appends let the log roll at its segment size.
-const APPEND_BYTES: usize = 256 << 10;
+pub(super) const APPEND_BYTES: usize = 256 << 10;
 
 impl Archive {
     /// Continues the log durably up to `end`. Nothing else may use the log meanwhile.

@@ -1,12 +1,14 @@
 //! Restores: what an archive has up to a time, its copy, and its download into a log.
 
 mod batches;
+mod catch_up;
 mod copy;
 mod download;
 mod extent;
 mod snapshots;
 
 pub use batches::{RecordEdit, RecordEditor};
+pub use catch_up::CatchUp;
 pub use copy::CopyTarget;
 pub use extent::Extent;
 pub use snapshots::Snapshots;

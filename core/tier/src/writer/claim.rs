@@ -3,22 +3,27 @@
 use super::{Writer, WriterSettings, log_error};
 use crate::codec::unavailable;
 use crate::manifest::Manifest;
+use crate::restore::CatchUp;
 use std::sync::Arc;
-use wellhead_base::Result;
 use wellhead_base::bugs::{self, Bug};
+use wellhead_base::{Code, Error, Result};
 use wellhead_log::{PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
 
 const SCAN_BYTES: usize = 1 << 20;
 
 impl Writer {
-    /// Returns the current manifest, once it is ours. The log may then delete what it lists.
+    /// Returns the current manifest, once it is ours. The log may then delete what it lists. Fails
+    /// with `LEADER_NOT_AVAILABLE` if the log needs a [`CatchUp`].
     pub async fn claim(&mut self, settings: &WriterSettings) -> Result<Arc<Manifest>> {
         if let Some(current) = self.current.as_ref().filter(|_| !self.archive.needs_load()) {
             return Ok(current.clone());
         }
         self.current = None;
-        let found = self.archive.load().await?;
+        let found = match self.preloaded.take().filter(|_| !self.archive.needs_load()) {
+            Some(manifest) => manifest,
+            None => self.archive.load().await?,
+        };
         if found.writer == self.id {
             self.has_committed = true;
             if found.number < self.sent_number {
@@ -34,11 +39,20 @@ impl Writer {
             return Err(unavailable(format!(
                 "another writer has claimed {} in leader epoch {}, and this node leads in {}. \
                  Unless the leader has just changed, a copy of this cluster writes to the bucket: \
-                 set wellhead.tier.read.only=true there, and restart this node",
+                 set wellhead.tier.read.only=true there, and restart this node. If this cluster \
+                 was put back from an older backup, run `wellhead cluster recover` on it",
                 self.archive.path(),
                 found.leader_epoch,
                 self.leader_epoch
             )));
+        }
+        if let Some(plan) = CatchUp::plan(&self.archive, &found, &self.log).await? {
+            let (path, missing) = (self.archive.path(), plan.missing());
+            let reason = format!(
+                "the log has yet to download what {path} has between offsets {} and {}",
+                missing.start, missing.end
+            );
+            return Err(Error::new(Code::LEADER_NOT_AVAILABLE, reason));
         }
         let mut next = Manifest::clone(&found);
         if !bugs::on(Bug::ArchiveNotCompared) {
@@ -79,6 +93,12 @@ impl Writer {
             let (end, epoch, crc) =
                 (manifest.end, manifest.epoch_of(manifest.end - 1), last.last_crc);
             if self.with_log(move |log| has_batch(log, end, epoch, crc)).await? {
+                break;
+            }
+            // A catch-up changes the checksums.
+            if self.with_log(move |log| has_batch(log, end, epoch, None)).await?
+                && self.archive.agrees_at(manifest, &self.log, end).await?
+            {
                 break;
             }
             oldest = Some(last.object.manifest);

@@ -41,6 +41,8 @@ pub struct Writer {
     id: u64,
     /// Our manifest, while it is known to be the current one.
     current: Option<Arc<Manifest>>,
+    /// A manifest that spares the first claim its download.
+    preloaded: Option<Arc<Manifest>>,
     has_committed: bool,
     /// The number of the last manifest that was sent.
     sent_number: u64,
@@ -68,11 +70,17 @@ impl Writer {
             id: rng.next_u64(),
             rng,
             current: None,
+            preloaded: None,
             has_committed: false,
             sent_number: 0,
             needs_sweep: true,
             needs_rewrite: false,
         }
+    }
+
+    /// Begins with a manifest that was loaded in this leader epoch.
+    pub fn preload(&mut self, manifest: Manifest) {
+        self.preloaded = Some(self.archive.publish(manifest));
     }
 
     /// Commits a changed description of the topic.

@@ -148,8 +148,8 @@ impl World {
         self.run_for(FAILOVER_MS)
     }
 
-    /// A replica that lacks uploaded records is elected. It may write as many new ones before it
-    /// reaches the bucket.
+    /// A replica that lacks uploaded records is elected. It continues from the archive, unless it
+    /// writes new ones before it reaches the bucket.
     fn unclean_election(&mut self) -> Step {
         self.note("unclean elections of tiered partitions");
         let configs = &[("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
@@ -166,15 +166,40 @@ impl World {
         self.change(target, |partition| partition.is_closed = true);
         self.run_for(1_000)?;
         self.crash(leader, false);
-        self.tier().bucket.take_down(Some(survivor), i64::MAX);
+        let (has_outage, writes) =
+            [(false, 0), (true, 0), (true, 1), (true, 30)][self.rng.below(4) as usize];
+        if has_outage {
+            self.tier().bucket.take_down(Some(survivor), i64::MAX);
+        }
         self.machines[survivor].down_until = 0;
+        if writes == 0 {
+            self.expect_catch_up(target, survivor, has_outage)?;
+        }
         let target = self.continue_from(target, survivor)?;
-        for _ in 0..self.rng.below(2) * 30 {
+        for _ in 0..writes {
             self.produce_until(target, 10, Result::is_ok)?;
         }
         self.tier().bucket.heal();
         self.wait_for_upload(target)?;
         self.finish_reused(target)
+    }
+
+    /// The replica must get the archive's records before it leads, or else after the outage.
+    fn expect_catch_up(&mut self, target: Target, slot: usize, has_outage: bool) -> Step {
+        self.note("logs continued from their archive");
+        let Tier { archives, clients, .. } = self.tier();
+        let archive = archives.of(&clients.history.borrow().partitions[&target.name]);
+        let end = archive.ok_or("no archive")?.manifest.end;
+        let check = |w: &mut Self| {
+            let replica = w.machines[slot].node().and_then(|node| node.partition(REUSED, 0).ok());
+            match replica.filter(|r| r.check_leader().is_ok()).map(|r| r.log.high_watermark()) {
+                Some(committed) if committed >= end => Ok(()),
+                other => Err(format!("R-KEEP the leader has {other:?} of {end} archived offsets")),
+            }
+        };
+        self.leader_of(target)?;
+        self.tier().bucket.heal();
+        if has_outage { self.eventually(check) } else { check(self) }
     }
 
     /// Waits until `slot` leads a closed partition, and reopens it with that replica's history.

@@ -1,13 +1,14 @@
 //! The metadata snapshot in the bucket: what a restore needs of the image, in KRaft's format.
 
 use super::super::Tier;
+use super::super::fence::FenceAction;
 use super::super::settings::{READ_ONLY, is_read_only};
 use crate::metadata::{encode_snapshot, verify_snapshot};
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_base::props::{Kind, broker};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_record::Batches;
 use wellhead_state::image::{self, MetadataEntry, MetadataImage, Partition, Record, Resource};
 use wellhead_tier::restore::Snapshots;
@@ -72,6 +73,24 @@ impl Tier {
         Ok(())
     }
 
+    /// Whether the snapshot in the bucket has an archive that this cluster has never heard of.
+    pub(in crate::tier) async fn has_unknown_archive(&self) -> Result<bool> {
+        let snapshots = Snapshots::list(&self.store).await?;
+        let Some(Ok(snapshot)) = snapshots.read(|bytes| Ok(decode(bytes))).await? else {
+            return Ok(false);
+        };
+        let own = self.local.metadata.image();
+        let live = own.archives().map(|(_, archive)| archive.id);
+        let known: Vec<TopicId> = live.chain(own.deleted_archives().map(|a| a.id)).collect();
+        let uploaded = MetadataImage::restore(own.settings().clone(), &snapshot.records);
+        Ok(uploaded.is_ok_and(|image| image.archives().any(|(_, a)| !known.contains(&a.id))))
+    }
+
+    /// Makes the next round compare the image with the bucket's snapshot.
+    pub(in crate::tier) fn forget_snapshot(&self) {
+        *self.restore.backup.lock() = Uploaded::default();
+    }
+
     async fn upload_snapshot(&self, records: &[Record], may_exist: bool) -> Result<()> {
         let snapshots = Snapshots::list(&self.store).await?;
         // An unreadable one is replaced.
@@ -81,7 +100,10 @@ impl Tier {
         }
         // A controller that was deposed before the listing fails here. One that is deposed after it
         // finds its number taken, or writes below its successor's.
-        self.decide(|_, _| Vec::new()).await?;
+        // The new token fences every copy that lacks these records.
+        if !self.update_fence(FenceAction::Advance).await? {
+            return Err(Error::code(Code::NOT_CONTROLLER));
+        }
         snapshots.upload(encode_snapshot(records, self.local.clock.wall_ms())?.into()).await
     }
 }

@@ -21,6 +21,7 @@ mod source;
 mod state;
 
 use super::Tier;
+use super::fence::{CLAIM_WARNING, FenceAction, clear_read_only, takeover};
 use super::settings::{CONNECTION, HOME, READ_ONLY, is_read_only};
 use crate::cluster::commands;
 use crate::inter_broker::links::{Lane, RpcKind};
@@ -32,15 +33,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_bucket::connection;
 use wellhead_net::task::Task;
-use wellhead_state::image::{Decision, Record, Resource};
+use wellhead_state::image::{Decision, Record};
 
 /// A job ends if its command has been silent for this long.
 const JOB_LEASE: Duration = Duration::from_secs(60);
 const LEASE_CHECK: Duration = Duration::from_millis(250);
+/// How long a command waits to learn whether another copy has taken the bucket.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(2);
 const JOBS_MAX: usize = 16;
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -129,6 +132,10 @@ impl Tier {
         if call.needs_controller() && !self.is_controller() {
             return Err(Error::new(Code::NOT_CONTROLLER, "the cluster has no active controller"));
         }
+        if matches!(call.request, Request::Health | Request::Claim { .. } | Request::Start(_)) {
+            // The controller's round reports a failure.
+            let _ = timeout(FENCE_TIMEOUT, self.update_fence(FenceAction::Check)).await;
+        }
         Ok(match call.request {
             Request::Start(options) => to_json(&self.start_job(call.principal, *options)?),
             Request::Poll { job, needs_plan } => {
@@ -210,7 +217,10 @@ impl Tier {
         let reason = if !self.has_connection {
             format!("a restored topic is tiered, so this node needs {CONNECTION}")
         } else if is_read_only(&self.local, &image) {
-            format!("{READ_ONLY} is true, and a restore writes: run `wellhead cluster claim` first")
+            format!(
+                "{READ_ONLY} is true, and a restore writes. Only if the original will never run \
+                 again, run `wellhead cluster claim` first. {CLAIM_WARNING}"
+            )
         } else {
             return Ok(());
         };
@@ -264,21 +274,30 @@ impl Tier {
         let claim = commands::run(&self.membership, move |image, _| {
             let (was_read_only, mut records) = (is_read_only(&local, image), Vec::new());
             if execute && was_read_only {
-                let brokers = image.nodes().map(|node| node.id).chain([local.node_id()]);
-                for broker in brokers.map(Some).chain([None]) {
-                    if image.broker_configs(broker).is_some_and(|c| c.contains_key(READ_ONLY)) {
-                        let name = broker.map_or_else(String::new, |id| id.to_string());
-                        let (resource, name) = (Resource::Broker(name), READ_ONLY.to_owned());
-                        records.push(Record::Config { resource, name, value: None });
-                    }
-                }
+                records = clear_read_only(&local, image);
+                records.push(takeover());
                 // Otherwise a move that the controller has yet to record would undo the claim.
                 let home = Some(local.embedded_name().to_owned());
                 records.extend(image.is_standalone().then(|| Record::controller_state(HOME, home)));
             }
             Decision { records, response: was_read_only }
         });
-        claim.await
+        let terms = self.refresh_terms();
+        let was_read_only = claim.await?;
+
+        // Otherwise the first write after the command could precede the catch-up.
+        if execute && was_read_only && self.has_connection {
+            for (term, ..) in &terms {
+                let end = term.partition.log.log_end_offset();
+                if !self.membership.is_member()
+                    || term.archive.manifest().is_some_and(|m| m.end > end)
+                {
+                    self.hold(&term.partition);
+                }
+            }
+            self.wait_for_catch_ups().await;
+        }
+        Ok(was_read_only)
     }
 }
 
