@@ -3,6 +3,7 @@
 //! Replication, the cluster and the coordinators build on it. Their tasks hold weak references, so
 //! that dropping the node releases its directories.
 
+mod held;
 mod restored;
 mod twins;
 
@@ -47,6 +48,7 @@ pub struct LocalNode {
     /// The replicas that cannot be opened because their folder is a twin's. This lock is a leaf.
     pub(crate) blocked_by_twin: Mutex<BTreeSet<(TopicId, i32)>>,
     pub(crate) closed_replicas: restored::ClosedReplicas,
+    pub(crate) held_leaders: held::HeldLeaders,
     /// The process's runtime.
     pub runtime: Handle,
     pub(crate) blocking: Blocking,
@@ -115,6 +117,7 @@ impl LocalNode {
             directory_id: dirs.metadata().1,
             blocked_by_twin: Mutex::default(),
             closed_replicas: restored::ClosedReplicas::default(),
+            held_leaders: held::HeldLeaders::default(),
             roles_assigned: AtomicBool::new(dirs.is_member()),
             config,
             clock: clock.clone(),
@@ -280,7 +283,11 @@ impl LocalNode {
             self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
         } else {
             self.prepare_restored(image, (topic.id, partition), &open)?;
-            self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
+            if self.held_leaders.contains((topic.id, partition)) {
+                self.partitions.get_or_open_idle(topic.id, partition, state.leader_epoch, open)
+            } else {
+                self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
+            }
         };
         found.map_err(|e| {
             tracing::error!(topic = &*topic.name, partition, "a partition cannot be opened: {e}");
@@ -372,6 +379,7 @@ impl LocalNode {
             .flat_map(|(_, id, partitions)| (0..*partitions as i32).map(|p| (*id, p)));
         let open: Vec<Arc<Partition>> =
             all.filter_map(|(id, p)| self.partitions.remove(id, p)).collect();
+        removed.iter().for_each(|(_, id, _)| self.held_leaders.forget(*id));
         if let Err(e) = self.dirs.delete(removed) {
             tracing::warn!(
                 topics = removed.len(),
