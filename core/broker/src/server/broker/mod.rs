@@ -415,6 +415,7 @@ impl Instance {
         let ownership = Ownership::claim(&node, dir, process, kind);
         let greeting = Greeting::of(&node, dir, &listening);
         let owner = Owner { record: ownership.record.clone(), greeting };
+        node.tier.open(dir);
         tasks.extend(node.start());
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
