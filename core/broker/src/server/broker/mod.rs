@@ -435,6 +435,7 @@ impl Instance {
         }
         let greeting = Greeting::of(&node, dir, &listening);
         let owner = Owner { record: ownership.record.clone(), greeting };
+        node.tier.open(dir);
         tasks.extend(node.start());
         tasks.push(Task::spawn_on(&runtime, super::attached::watch_survivors(node.clone())));
         // A server may start before its machine's clock is set, and lives long enough to wait.
