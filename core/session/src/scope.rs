@@ -6,6 +6,7 @@ use std::fmt;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
+use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{self, Catalog, Position, Statement, names};
 use wellhead_streams::topic_schema::TopicSchema;
 
@@ -66,6 +67,8 @@ pub struct Resolver<'a> {
     load_cluster: &'a dyn Fn() -> Result<Catalog>,
     cluster: Option<Catalog>,
     usage: Usage,
+    /// The sources of the stored query that the statement repeats.
+    pub running: &'a [Source],
     /// Whether a name is one of the caller's frames or files.
     pub is_external: &'a dyn Fn(&str) -> bool,
 }
@@ -78,7 +81,15 @@ impl<'a> Resolver<'a> {
     ) -> Resolver<'a> {
         let scope = Scope { catalog: declared, ..Scope::default() };
         let usage = Usage::default();
-        Resolver { scope, topics, load_cluster, cluster: None, usage, is_external: &|_| false }
+        Resolver {
+            scope,
+            topics,
+            load_cluster,
+            cluster: None,
+            usage,
+            running: &[],
+            is_external: &|_| false,
+        }
     }
 
     pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
@@ -184,13 +195,14 @@ impl<'a> Resolver<'a> {
             return Ok(());
         }
         let mut found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
+        found.narrow(&name, self.running);
         found.apply_inferred_names(&self.usage);
         scope.catalog.add_topic(
             &name,
             found.source(&name, &self.usage),
             found.listed(&self.usage),
         )?;
-        scope.warnings.extend(found.warning);
+        scope.warnings.extend(found.warnings(&name, &self.usage));
         scope.relations.push(Relation { name, origin: found.origin, schema: Some(found.schema) });
         Ok(())
     }

@@ -81,7 +81,11 @@ impl Usage {
 pub(crate) struct Discovered {
     pub schema: TopicSchema,
     pub origin: Origin,
-    pub warning: Option<String>,
+    warning: Option<String>,
+    /// By column.
+    column_warnings: Vec<(String, &'static str)>,
+    has_outliers: bool,
+    is_sample_complete: bool,
 }
 
 impl Topics {
@@ -129,14 +133,14 @@ impl Topics {
         self.check_readable(name)?;
         let stored = topic_schema::fetch(&self.admin, name, self.timeout)?;
         if let Some(schema) = stored.filter(|s| registry.is_some() || !s.needs_registry()) {
-            let schema = self.widen(topic, schema, registry)?;
-            return Ok(Discovered { schema, origin: Origin::Stored, warning: None });
+            return self.widen(topic, schema, registry);
         }
         let mut inference = Inference::new();
         let is_complete = sample::observe(self, topic, INFERENCE_BYTES, &mut inference)?;
-        let (mut schema, (key_id, value_id)) = (inference.schema(), inference.schema_ids());
-        let mut origin = Origin::Inferred { records: inference.records(), is_complete };
-        let mut warning = None;
+        let origin = Origin::Inferred { records: inference.records(), is_complete };
+        let mut found = Discovered::new(&inference, origin, is_complete);
+
+        let (key_id, value_id) = inference.schema_ids();
         let undecoded = |why: &str| {
             value_id.map(|_| format!("{name}: the records appear to start with a schema ID{why}"))
         };
@@ -144,22 +148,23 @@ impl Topics {
         let Some(url) = registry.filter(|_| value_id.is_some() || inference.records() == 0) else {
             let remedy =
                 ". To decode them, set schema.registry.url (schema_registry_url= in Python)";
-            return Ok(Discovered { schema, origin, warning: undecoded(remedy) });
+            return Ok(Discovered { warning: undecoded(remedy), ..found });
         };
+        let Discovered { schema, origin, warning, .. } = &mut found;
         match registered(Registered::value(url, name), "value", value_id) {
-            Ok(value) => ((schema.format, schema.value), origin) = (value, Origin::Registry),
+            Ok(value) => ((schema.format, schema.value), *origin) = (value, Origin::Registry),
             Err(e) if e.code != Code::INVALID_ARG && value_id.is_some() => return Err(e),
             // Other binary values can start with a zero too.
-            Err(e) => warning = undecoded(&format!(", but {}", e.message())),
+            Err(e) => *warning = undecoded(&format!(", but {}", e.message())),
         }
-        if origin == Origin::Registry && key_id.is_some() {
+        if *origin == Origin::Registry && key_id.is_some() {
             match registered(Registered::key(url, name), KEY, key_id) {
                 Ok(key) => (schema.key_format, schema.key) = key,
                 Err(e) if e.code != Code::INVALID_ARG => return Err(e),
                 Err(_) => {}
             }
         }
-        Ok(Discovered { schema, origin, warning })
+        Ok(found)
     }
 
     fn widen(
@@ -167,19 +172,18 @@ impl Topics {
         topic: &TopicMetadata,
         stored: TopicSchema,
         registry: Option<&str>,
-    ) -> Result<TopicSchema> {
+    ) -> Result<Discovered> {
         let is_json = stored.format == Format::Json;
         let mut inference = Inference::widening(stored);
-        if is_json {
-            sample::observe(self, topic, WIDENING_BYTES, &mut inference)?;
-        }
-        let mut schema = inference.schema();
+        let is_complete = is_json && sample::observe(self, topic, WIDENING_BYTES, &mut inference)?;
+        let found = Discovered::new(&inference, Origin::Stored, is_complete);
+        let mut schema = found.schema;
         if let Some(url) = registry.filter(|_| schema.needs_registry()) {
             schema = schema.with_registry(url);
             schema.format = schema.format.for_source(true)?;
             schema.key_format = schema.key_format.for_source(true)?;
         }
-        Ok(schema)
+        Ok(Discovered { schema, ..found })
     }
 }
 
@@ -200,6 +204,47 @@ fn registered(subject: Registered, name: &str, id: Option<u32>) -> Result<(Forma
 }
 
 impl Discovered {
+    fn new(inference: &Inference, origin: Origin, is_sample_complete: bool) -> Discovered {
+        Discovered {
+            schema: inference.schema(),
+            has_outliers: false,
+            origin,
+            warning: None,
+            column_warnings: inference.warnings(),
+            is_sample_complete,
+        }
+    }
+
+    /// Gives the columns with outliers their usual types, except those that a running query of the
+    /// same statement reads by the wider type. Its results already have that type.
+    pub fn narrow(&mut self, topic: &str, running: &[Source]) {
+        for source in running.iter().filter(|source| source.topic == topic) {
+            let wide = self.schema.value.iter_mut().filter(|c| source.fields.contains(&c.field()));
+            wide.for_each(|column| column.usual_type = None);
+        }
+        self.has_outliers = self.schema.narrow();
+    }
+
+    /// The warnings about the topic, and about the columns that the statement reads.
+    pub fn warnings(&self, topic: &str, usage: &Usage) -> Vec<String> {
+        let is_read = |name: &str| usage.reads(name) && has_column(&self.schema.value, name);
+        let columns = self.column_warnings.iter().filter(|(name, _)| is_read(name));
+        let columns = columns.map(|(name, text)| format!("topic {topic}: column {name:?} {text}"));
+        self.warning.iter().cloned().chain(columns).collect()
+    }
+
+    fn value_format(&self, usage: &Usage) -> Format {
+        let format = self.schema.format.clone();
+        if self.origin == Origin::Registry {
+            return format;
+        }
+        // Running a one-off query again would not add the records in the middle to the sample.
+        if self.has_outliers || !(self.is_sample_complete || usage.is_continuous) {
+            return format.inferred().with_outliers();
+        }
+        format.inferred()
+    }
+
     /// A key or value of one column also has the name that inference gives it, so that storing a
     /// schema breaks no query.
     pub fn apply_inferred_names(&mut self, usage: &Usage) {
@@ -277,14 +322,13 @@ impl Discovered {
                 && usage.window_arguments.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
         });
         let time = windowed.map(|column| column.name.clone()).or(schema.time.clone());
-        let format = schema.format.clone();
         Source {
             topic: topic.to_owned(),
             kind: if schema.is_table { SourceKind::Table } else { SourceKind::Stream },
             key: fields(&key),
             key_format,
             fields: fields(&value),
-            format: if self.origin == Origin::Registry { format } else { format.inferred() },
+            format: self.value_format(usage),
             time: time.filter(|_| usage.is_continuous),
             idle_after_ms: None,
             from_latest: false,

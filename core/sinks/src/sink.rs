@@ -81,7 +81,11 @@ impl Sink {
         };
         options.finish()?;
         let starts_at_end = from == Some("latest");
-        Ok(Sink { connection, destination, source: source.clone(), policy, starts_at_end })
+        let mut source = source.clone();
+        if policy.strict {
+            source.schema.format = source.schema.format.without_outliers();
+        }
+        Ok(Sink { connection, destination, source, policy, starts_at_end })
     }
 
     /// Applies the statements SKIP and REPLAY.

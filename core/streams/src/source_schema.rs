@@ -7,6 +7,7 @@ impl From<&Source> for SourceSchema {
     fn from(source: &Source) -> SourceSchema {
         let Source { topic, kind, key, key_format, fields, format, time, .. } = source.clone();
         let is_stream = kind == SourceKind::Stream;
+        let format = if source.strict { format.without_outliers() } else { format };
         SourceSchema { topic, is_stream, key, key_format, fields, format, time }
     }
 }

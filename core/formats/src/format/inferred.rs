@@ -1,14 +1,15 @@
 //! Decoding by an inferred or stored schema. A well-formed record that does not fit proves the
-//! schema wrong, so it fails the query unless the caller can keep it as a dead letter.
+//! schema wrong, so it fails the query unless the caller can keep it as a dead letter. In a
+//! source that is marked as having outliers, those are reported and their rows are kept.
 
 use super::json::{self, JsonDecoder};
-use super::{Decoded, Format, InputCheck, SourceSchema, strip_bom};
+use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, strip_bom};
 use crate::topic_schema::EXACT_INT_MAX;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use std::collections::{BTreeMap, HashSet};
 use wellhead_base::{Code, Error};
-use wellhead_expr::Field;
+use wellhead_expr::{Field, Type};
 
 const UNKNOWN_FIELDS_REPORTED_MAX: usize = 10;
 const EXCERPT_CHARS: usize = 100;
@@ -30,10 +31,31 @@ impl Format {
         self.declared() != self
     }
 
-    /// The format without that mark.
+    /// Marks inferred JSON as having outliers, by a third layer. Release 0.4 takes such values for
+    /// misfits.
+    #[doc(hidden)]
+    pub fn with_outliers(self) -> Format {
+        if self != Format::Json.inferred() {
+            return self;
+        }
+        Format::TimeUnits { of: Box::new(self), units: BTreeMap::new() }
+    }
+
+    /// For a strict source, which must fail at an outlier.
+    #[doc(hidden)]
+    pub fn without_outliers(self) -> Format {
+        if self.has_outliers() { Format::Json.inferred() } else { self }
+    }
+
+    pub(super) fn has_outliers(&self) -> bool {
+        self.inside_empty_units().is_some_and(Format::is_inferred)
+    }
+
+    /// The format without those marks.
     #[doc(hidden)]
     pub fn declared(&self) -> &Format {
-        self.inside_empty_units().and_then(Format::inside_empty_units).unwrap_or(self)
+        let inner = self.inside_empty_units().and_then(Format::inside_empty_units);
+        inner.map_or(self, |inner| inner.inside_empty_units().unwrap_or(inner))
     }
 
     fn inside_empty_units(&self) -> Option<&Format> {
@@ -44,18 +66,36 @@ impl Format {
     }
 }
 
-/// A decoder that warns of fields that the source's schema lacks.
+/// A JSON decoder that accepts the outliers of these columns. The caller reports them.
+pub fn outlier_decoder(fields: &[Field], columns: Vec<String>) -> Box<dyn Decoder> {
+    let filter = move |field: &Field, _: &[u8]| columns.contains(&field.name);
+    Box::new(JsonDecoder::new(fields).accepting_outliers(Box::new(filter)))
+}
+
+/// A decoder that warns of outliers, and of fields that a stream's schema lacks.
 pub(super) fn json_decoder(
     source: &SourceSchema,
     fields: &[Field],
     check: &InputCheck,
 ) -> JsonDecoder {
+    let mut decoder = JsonDecoder::new(fields);
+    if source.format.has_outliers() {
+        let (topic, check) = (source.topic.clone(), check.clone());
+        decoder = decoder.accepting_outliers(Box::new(move |field, value| {
+            check.report_outlier(&topic, &field.name, &|| describe_outlier(field, value));
+            true
+        }));
+    }
+    if !source.is_stream {
+        return decoder;
+    }
+
     let names = source.key.iter().chain(&source.fields).map(|f| f.name.as_str());
     let names = names.flat_map(|name| name.split('.').take(1).chain([name]));
     let mut known: HashSet<String> = names.map(str::to_owned).collect();
     let known_max = known.len() + UNKNOWN_FIELDS_REPORTED_MAX;
     let (topic, check) = (source.topic.clone(), check.clone());
-    JsonDecoder::new(fields).on_new_shape(Box::new(move |object| {
+    decoder.on_new_shape(Box::new(move |object| {
         visit_members(object, &mut |name, _| {
             if known.len() < known_max && !known.contains(name) {
                 known.insert(name.to_owned());
@@ -63,6 +103,19 @@ pub(super) fn json_decoder(
             }
         });
     }))
+}
+
+fn describe_outlier(field: &Field, value: &[u8]) -> String {
+    format!(
+        "has values of another type, such as {}, which are read as {}; declare the column as json \
+         to read them unchanged",
+        excerpt(value),
+        if field.ty == Type::String { "text" } else { "null" }
+    )
+}
+
+pub(crate) fn excerpt(json: &[u8]) -> String {
+    String::from_utf8_lossy(json).chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect()
 }
 
 /// Finds the records that do not fit.
@@ -109,9 +162,7 @@ impl MisfitGuard {
     }
 
     fn describe(&self, record: &[u8], why: &str) -> String {
-        let record = String::from_utf8_lossy(record);
-        let excerpt: String =
-            record.chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect();
+        let excerpt = excerpt(record);
         format!(
             "the record {excerpt} does not fit the inferred schema of topic {}: {}. Declare the \
              schema",

@@ -56,6 +56,8 @@ enum CheckKind {
     Unknown,
     /// A table's key has digits beyond milliseconds. Nothing refutes it.
     Precision,
+    /// A value of another kind than its inferred column. Nothing refutes it.
+    Outlier,
 }
 
 enum Evidence {
@@ -121,6 +123,16 @@ impl InputCheck {
         let text =
             "is not in the inferred schema, so it is left out; declare the schema to read it";
         self.record(topic, &check, Evidence::Strong(text.to_owned()));
+    }
+
+    /// Reports the first outlier of a column.
+    pub(super) fn report_outlier(&self, topic: &str, column: &str, text: &dyn Fn() -> String) {
+        let name = column.escape_debug().take(100).collect();
+        let key = (topic.to_owned(), name, CheckKind::Outlier);
+        if !self.0.lock().warnings.contains_key(&key) {
+            let check = PendingCheck { kind: key.2, name: key.1, indices: Vec::new() };
+            self.record(topic, &check, Evidence::Strong(text()));
+        }
     }
 
     /// Returns whether the check is still pending.
@@ -260,7 +272,7 @@ impl Probe {
                 }
                 CheckKind::Unit => self.unit(watch, values),
                 CheckKind::Placeholder => placeholder(values),
-                CheckKind::Unknown => Evidence::None,
+                CheckKind::Unknown | CheckKind::Outlier => Evidence::None,
                 CheckKind::Precision => match &texts {
                     Some(texts) => texts.get(watch.indices[0]).map_or(Evidence::None, precision),
                     None => return false,
@@ -275,7 +287,8 @@ impl Probe {
         let warnings = &mut self.check.0.lock().warnings;
         for (name, kind, warning) in findings {
             let open = self.open.iter().filter(|w| w.name == *name).map(|w| w.kind);
-            if let Some(kind) = open.chain([CheckKind::Unknown]).find(|k| *k as u8 == *kind) {
+            let mut kinds = open.chain([CheckKind::Unknown, CheckKind::Outlier]);
+            if let Some(kind) = kinds.find(|k| *k as u8 == *kind) {
                 let key = (self.topic.clone(), name.clone(), kind);
                 let known = warnings.entry(key).or_insert_with(|| warning.clone());
                 if warning.is_none() {

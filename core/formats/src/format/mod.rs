@@ -36,6 +36,9 @@ mod nested_tests;
 mod tests;
 
 pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
+pub(crate) use inferred::excerpt;
+#[doc(hidden)]
+pub use inferred::outlier_decoder;
 pub use input_check::InputCheck;
 #[doc(hidden)]
 pub use null_key::{NULL_KEY, encode_null_key};

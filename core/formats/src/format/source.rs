@@ -42,7 +42,9 @@ impl SourceDecoder {
         let source = &source.into();
         let guard = MisfitGuard::new(source, &source.format, fields);
         let inner = match source.format.declared() {
-            Format::Json if guard.is_some() && source.is_stream => {
+            json @ Format::Json
+                if guard.is_some() && (source.is_stream || !names_envelope(source, json)) =>
+            {
                 Box::new(inferred::json_decoder(source, fields, check))
             }
             format => value_decoder(source, format, fields)?,

@@ -1,7 +1,9 @@
 //! Infers a topic's schema from its records, or widens a stored one by them.
 
+use super::outliers::is_foreign;
 use super::schema::find;
-use super::{Column, JsonFields, SqlType, TopicSchema};
+use super::widen::common_type;
+use super::{Column, JsonField, JsonFields, SqlType, TopicSchema};
 use crate::Format;
 use wellhead_client::RecordSet;
 
@@ -75,10 +77,7 @@ impl Inference {
             return self.widened(stored.clone());
         }
         let (format, value) = if self.is_json() {
-            (
-                Format::Json,
-                self.fields.fields.iter().map(|f| Column::new(&f.name, f.ty())).collect(),
-            )
+            (Format::Json, self.fields.fields.iter().map(new_column).collect())
         } else {
             self.values.as_column("value")
         };
@@ -93,6 +92,18 @@ impl Inference {
         schema
     }
 
+    /// The names of the columns with mixed values, each with the rest of a sentence about it.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<(String, &'static str)> {
+        let stored = self.stored.as_ref().map_or(&[][..], |stored| &stored.value);
+        let is_disputed = |c: &Column| c.ty == SqlType::Json && c.usual_type == Some(SqlType::Null);
+        let warnings = self.fields.fields.iter().enumerate().filter_map(|(at, field)| {
+            let warning = field.warning(stored.get(at).is_some_and(is_disputed))?;
+            Some((field.name.clone(), warning))
+        });
+        warnings.collect()
+    }
+
     fn is_json(&self) -> bool {
         !self.fields.fields.is_empty() && 2 * self.objects >= self.values.count
     }
@@ -100,9 +111,9 @@ impl Inference {
     fn widened(&self, mut schema: TopicSchema) -> TopicSchema {
         let (known, added) = self.fields.fields.split_at(schema.value.len());
         for (column, field) in schema.value.iter_mut().zip(known) {
-            let is_unknown = column.ty == SqlType::Null && field.has_only_nulls();
-            column.ty = if is_unknown { SqlType::String } else { field.ty() };
-            if !matches!(column.ty, SqlType::Timestamp | SqlType::Date | SqlType::Int) {
+            widen_column(column, field);
+            let ty = column.usual_type.as_ref().unwrap_or(&column.ty);
+            if !matches!(ty, SqlType::Timestamp | SqlType::Date | SqlType::Int) {
                 column.zone = None;
                 schema.time.take_if(|time| *time == column.name);
             }
@@ -115,9 +126,29 @@ impl Inference {
                 find(&schema.key, name).is_none() && !known.iter().any(|f| reads_inside(&f.name))
             };
             let added = added.iter().filter(|f| is_new(&f.name));
-            schema.value.extend(added.map(|f| Column::new(&f.name, f.ty())));
+            schema.value.extend(added.map(new_column));
         }
         schema
+    }
+}
+
+fn new_column(field: &JsonField) -> Column {
+    Column { usual_type: field.usual_type(), ..Column::new(&field.name, field.ty()) }
+}
+
+fn widen_column(column: &mut Column, field: &JsonField) {
+    let sampled = field.ty();
+    match std::mem::replace(&mut column.usual_type, field.usual_type()) {
+        None if column.ty == SqlType::Null && field.has_only_nulls() => column.ty = SqlType::String,
+        None => column.ty = sampled,
+        Some(SqlType::Null) if field.has_only_nulls() => {}
+        Some(usual) => {
+            column.ty = common_type(&column.ty, &sampled);
+            // The writer has seen outliers, although the sample may have none.
+            if usual != SqlType::Null && !is_foreign(&sampled, &usual) {
+                column.usual_type = Some(sampled);
+            }
+        }
     }
 }
 

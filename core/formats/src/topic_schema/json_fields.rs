@@ -1,6 +1,7 @@
 //! Infers the fields of JSON objects. It uses the decoder's scanner and number parsers, so the
 //! decoder reads every observed object. The types do not depend on the order of the objects.
 
+use super::outliers::{TypeCounts, is_foreign};
 use super::widen::common_type;
 use super::{Column, SqlType};
 use std::collections::HashMap;
@@ -12,6 +13,8 @@ use wellhead_expr::decode::{self, json};
 const FIELDS_MAX: usize = 4_096;
 /// A float holds every integer up to this magnitude.
 pub const EXACT_INT_MAX: u64 = 1 << 53;
+/// Larger integers are counted as this type, which combines with int but not with float.
+const WIDE_INT: SqlType = SqlType::Decimal { precision: 19, scale: 0 };
 
 /// The fields of the observed objects, in the order of their first appearance.
 #[derive(Clone, Debug, Default)]
@@ -48,13 +51,16 @@ pub struct JsonField {
     observed: SqlType,
     stored: SqlType,
     fits_stored: bool,
+    counts: TypeCounts,
 }
 
 impl JsonFields {
     /// Starts with stored columns, which keep their types while all values fit.
     pub(super) fn widening(stored: &[Column]) -> JsonFields {
         let mut fields = JsonFields::default();
-        stored.iter().for_each(|column| fields.push(&column.name, column.ty.clone()));
+        for column in stored {
+            fields.push(&column.name, column.usual_type.as_ref().unwrap_or(&column.ty).clone());
+        }
         fields
     }
 
@@ -103,7 +109,13 @@ impl JsonFields {
     fn push(&mut self, name: &str, stored: SqlType) {
         self.indexes.insert(name.as_bytes().into(), self.fields.len());
         self.revision += 1;
-        self.fields.push(JsonField {
+        self.fields.push(JsonField::new(name, stored));
+    }
+}
+
+impl JsonField {
+    fn new(name: &str, stored: SqlType) -> JsonField {
+        JsonField {
             name: name.to_owned(),
             first_mixed: None,
             first_text: None,
@@ -112,22 +124,74 @@ impl JsonFields {
             observed: SqlType::Null,
             fits_stored: stored != SqlType::Null,
             stored,
-        });
+            counts: TypeCounts::default(),
+        }
     }
-}
 
-impl JsonField {
     /// The type that reads all values. Where only nulls were seen it is json, which reads anything.
     pub fn ty(&self) -> SqlType {
         if self.fits_stored {
             return self.stored.clone();
         }
+        self.column_type(common_type(&self.stored, &self.observed))
+    }
+
+    /// The type of all values but the outliers, if there are any.
+    #[doc(hidden)]
+    pub fn usual_type(&self) -> Option<SqlType> {
+        if self.fits_stored {
+            return None;
+        }
+        let usual = match self.counts.usual_type(self.stored.clone()) {
+            // A fraction is never an outlier among integers.
+            ty if ty == WIDE_INT && !matches!(self.stored, SqlType::Decimal { .. }) => {
+                (!self.counts.contains(&SqlType::Float)).then_some(SqlType::Int)?
+            }
+            SqlType::Float => SqlType::Float,
+            ty => self.column_type(ty),
+        };
+        is_foreign(&self.ty(), &usual).then_some(usual)
+    }
+
+    /// The usual type and the first outlier, for a file whose positions are lines.
+    #[doc(hidden)]
+    pub fn describe_outliers(&self) -> Option<String> {
+        let usual = self.usual_type()?;
+        let first = self.counts.first_outlier(&usual)?;
+        let result = match usual {
+            SqlType::String => "text",
+            SqlType::Date | SqlType::Timestamp if self.counts.contains(&SqlType::Int) => {
+                "null, or as milliseconds since 1970 if they are integers"
+            }
+            _ => "null",
+        };
+        Some(format!(
+            "{usual}, but line {} has {}, and such values are read as {result}",
+            first.first_position, first.first_excerpt
+        ))
+    }
+
+    /// A warning about mixed values that the decoder does not report as outliers.
+    pub(super) fn warning(&self, writers_disagree: bool) -> Option<&'static str> {
+        match self.usual_type() {
+            Some(SqlType::Date | SqlType::Timestamp) if self.counts.contains(&SqlType::Int) => {
+                Some("has integers among its times, which are read as milliseconds since 1970")
+            }
+            None if writers_disagree || !self.fits_stored && self.first_mixed.is_some() => Some(
+                "has values of several types, so it is json, which is text in a data frame; \
+                 convert it with TRY_CAST",
+            ),
+            _ => None,
+        }
+    }
+
+    fn column_type(&self, common: SqlType) -> SqlType {
         let exact = |ty| match ty {
             SqlType::Null => SqlType::Json,
             SqlType::Float if self.has_wide_int => SqlType::Json,
             ty => ty,
         };
-        match common_type(&self.stored, &self.observed) {
+        match common {
             SqlType::List(of) if matches!(*of, SqlType::List(_)) => SqlType::Json,
             SqlType::List(of) => SqlType::List(Box::new(exact(*of))),
             ty => exact(ty),
@@ -141,8 +205,19 @@ impl JsonField {
     /// Returns whether the type may have changed.
     fn observe(&mut self, value: &[u8], position: u64) -> bool {
         let before = (self.has_wide_int, self.fits_stored);
-        let ty = if value[0] == b'[' { self.list_type(value) } else { self.element_type(value) };
-        self.fits_stored = self.fits_stored && (ty == self.stored || self.fits(value, &ty));
+        let ty = self.value_type(value);
+        let fits = self.stored != SqlType::Null && (ty == self.stored || self.fits(value, &ty));
+        self.fits_stored &= fits;
+
+        let is_wide = || json::int(value).is_some_and(|n| n.unsigned_abs() > EXACT_INT_MAX);
+        let counted = match &ty {
+            SqlType::Null => &ty,
+            _ if fits && self.stored != SqlType::Int => &self.stored,
+            SqlType::Int if self.has_wide_int && is_wide() => &WIDE_INT,
+            _ => &ty,
+        };
+        self.counts.add(counted, value, position);
+
         if ty != self.observed {
             let common = common_type(&self.observed, &ty);
             if common != self.observed {
@@ -176,6 +251,10 @@ impl JsonField {
                 json::append(value, &mut decode::Column::new(&stored.physical(), 1)).is_ok()
             }
         }
+    }
+
+    fn value_type(&mut self, value: &[u8]) -> SqlType {
+        if value[0] == b'[' { self.list_type(value) } else { self.element_type(value) }
     }
 
     fn list_type(&mut self, array: &[u8]) -> SqlType {
@@ -223,6 +302,16 @@ impl JsonField {
         self.first_text
             .get_or_insert_with(|| String::from_utf8_lossy(text).chars().take(60).collect());
         SqlType::String
+    }
+}
+
+/// Whether a well-formed value is of another kind than its column. A fraction among integers is
+/// not: it only needs a wider type.
+pub(crate) fn is_outlier(value: &[u8], column: &SqlType) -> bool {
+    let mut field = JsonField::new("", SqlType::Null);
+    match field.value_type(value) {
+        SqlType::Int if field.has_wide_int => is_foreign(&WIDE_INT, column),
+        ty => is_foreign(&ty, column),
     }
 }
 

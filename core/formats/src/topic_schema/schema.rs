@@ -17,11 +17,16 @@ pub struct Column {
     /// The time zone of a data frame's timestamps, or empty if they are naive. The values are UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
+    /// The type of all values but the outliers, if `ty` was widened for those. It is `Null` if
+    /// writers disagree, so that only the records can show which values are rare.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usual_type: Option<SqlType>,
 }
 
 impl Column {
     pub fn new(name: &str, ty: SqlType) -> Column {
-        Column { name: name.to_owned(), ty, zone: None }
+        Column { name: name.to_owned(), ty, zone: None, usual_type: None }
     }
 
     /// The column with its physical type.

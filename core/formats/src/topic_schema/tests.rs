@@ -73,6 +73,28 @@ fn a_stored_type_holds_until_a_record_does_not_fit() {
     }
 }
 
+/// Inference and the decoder must agree on what an outlier is, or a sampled record fails a query.
+#[test]
+fn a_narrowed_schema_reads_every_sampled_record() {
+    let values = r#"null 1 2.5 9007199254740993 18446744073709551615 1e999 true "a" "2024-01-31"
+        "2024-01-31T10:00:00Z" {} [] [1] [2.5] [9007199254740993] ["a"] [1,"a"] [[1]]"#;
+    let records: Vec<_> = values.split_whitespace().map(|v| format!(r#"{{"x":{v}}}"#)).collect();
+    let pairs = || records.iter().flat_map(|a| records.iter().map(move |b| [a, b]));
+    for usual in &records {
+        let mut start = Inference::new();
+        (0..200).for_each(|_| start.observe_record(None, Some(usual.as_bytes())));
+        for [a, b] in pairs() {
+            let (mut inference, payloads) =
+                (start.clone(), [usual, a, b].map(|r| Some(r.as_bytes())));
+            payloads.iter().for_each(|payload| inference.observe_record(None, *payload));
+            let mut schema = inference.schema();
+            let narrowed = if schema.narrow() { vec!["x".to_owned()] } else { Vec::new() };
+            let mut decoder = crate::format::outlier_decoder(&[schema.value[0].field()], narrowed);
+            assert_eq!(decoder.decode(&payloads).bad, [], "{a} and {b} among {usual}");
+        }
+    }
+}
+
 #[test]
 fn formats_keys_and_late_fields() {
     let infer = |key: &[u8], values: &[&[u8]]| {

@@ -1,5 +1,6 @@
 //! The least upper bound of two types or schemas: one that reads the records of both.
 
+use super::outliers::common_usual_type;
 use super::{Column, SqlType, TopicSchema};
 use crate::Format;
 
@@ -69,6 +70,10 @@ impl TopicSchema {
         } else {
             (self.key, self.key_format) = (Vec::new(), Format::Text);
         }
+        if new.writer.is_some() {
+            // An application declares its types, so none of its values is an outlier.
+            self.value.iter_mut().for_each(|column| column.usual_type = None);
+        }
         self.time.take_if(|time| new.time.as_ref() != Some(time));
         self.writer.take_if(|writer| new.writer.as_ref() != Some(writer));
         if self.index != new.index {
@@ -112,6 +117,7 @@ fn widen_columns(
         if ty != column.ty {
             changes.push(format!("column {:?} is widened from {} to {ty}", new.name, column.ty));
         }
+        column.usual_type = common_usual_type(column, new).filter(|_| *format == Format::Json);
         column.ty = ty;
         column.zone.take_if(|zone| new.zone.as_ref() != Some(zone));
     }

@@ -90,6 +90,7 @@ pub(super) fn is_malformed(reason: &str) -> bool {
 }
 
 type ShapeObserver = Box<dyn FnMut(&[u8]) + Send>;
+type OutlierFilter = Box<dyn Fn(&Field, &[u8]) -> bool + Send>;
 
 pub(crate) struct JsonDecoder {
     fields: Vec<Field>,
@@ -99,6 +100,7 @@ pub(crate) struct JsonDecoder {
     scanned: Vec<Span>,
     work: ScanState,
     on_new_shape: Option<ShapeObserver>,
+    outliers: Option<OutlierFilter>,
 }
 
 /// Scratch state for scanning a record, reused between records.
@@ -128,11 +130,17 @@ impl JsonDecoder {
             scanned: vec![Span::NONE; fields.len()],
             work,
             on_new_shape: None,
+            outliers: None,
         }
     }
     /// Passes each well-formed record that matches no cached shape to `observer`.
     pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
         JsonDecoder { on_new_shape: Some(observer), ..self }
+    }
+    /// Keeps the row of each outlier that `filter` accepts. The value is null, or its JSON text in
+    /// a string column.
+    pub fn accepting_outliers(self, filter: OutlierFilter) -> JsonDecoder {
+        JsonDecoder { outliers: Some(filter), ..self }
     }
     /// A decoder without shape prediction, for differential tests.
     #[cfg(test)]
@@ -183,8 +191,9 @@ impl Decoder for JsonDecoder {
             let payloads = &payloads[first..first + block.fill(&payloads[first..])];
             self.locate(&block, payloads, &mut spans, &mut errors);
             for (i, field) in self.fields.iter().enumerate() {
-                let known = errors.len();
-                let cells = read::Cells { field, block: &block, payloads, spans: &spans[i] };
+                let (known, outliers) = (errors.len(), self.outliers.as_ref());
+                let cells =
+                    read::Cells { field, block: &block, payloads, spans: &spans[i], outliers };
                 cells.append_to(&mut columns[i], &mut errors);
                 for (row, _) in &errors[known..] {
                     columns[..i].iter_mut().for_each(|column| column.void(first + row));

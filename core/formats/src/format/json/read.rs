@@ -2,11 +2,15 @@
 
 use super::block::{BLOCK_ROWS, Block};
 use super::simd::{WINDOW_BYTES, parse_suffix};
-use super::{BlockSpans, Field, Type};
+use super::{BlockSpans, Field, OutlierFilter, Type};
+use crate::topic_schema::is_outlier;
 use std::ops::Range;
 use wellhead_expr::decode::Column;
 use wellhead_expr::decode::json::{POWERS, value};
 use wellhead_expr::decode::scan::{load, non_digit_mask};
+
+/// A float holds every integer with this many digits.
+const FLOAT_DIGITS: usize = 15;
 
 /// One field's values in a block.
 pub(super) struct Cells<'a> {
@@ -14,10 +18,12 @@ pub(super) struct Cells<'a> {
     pub block: &'a Block,
     pub payloads: &'a [Option<&'a [u8]>],
     pub spans: &'a BlockSpans,
+    pub outliers: Option<&'a OutlierFilter>,
 }
 
 impl Cells<'_> {
-    /// A value of the wrong type becomes null, and its row is added to `bad`.
+    /// A value of the wrong type becomes null, and its row is added to `bad` unless it is an
+    /// accepted outlier.
     pub fn append_to(&self, column: &mut Column, bad: &mut Vec<(usize, String)>) {
         let (mut row, end, mut ints) = (0, self.payloads.len(), [0; BLOCK_ROWS]);
         while row < end {
@@ -32,14 +38,31 @@ impl Cells<'_> {
             let Some(payload) = self.payloads.get(row) else { break };
             let span = self.spans[row];
             let text = &payload.unwrap_or_default()[span.start()..span.end as usize];
-            if span.is_none() {
+            if span.is_none() || self.may_round(text) && self.accepts_outlier(text) {
                 column.null();
             } else if let Err(why) = value(text, span.escaped(), column) {
-                column.null();
-                bad.push((row, format!("field \"{}\": {why}", self.field.name)));
+                if !self.accepts_outlier(text) {
+                    column.null();
+                    bad.push((row, format!("field \"{}\": {why}", self.field.name)));
+                } else if self.field.ty != Type::String || column.bytes(text).is_err() {
+                    column.null();
+                }
             }
             row += 1;
         }
+    }
+
+    fn may_round(&self, text: &[u8]) -> bool {
+        matches!(self.field.ty, Type::Float)
+            && text.len() > FLOAT_DIGITS
+            && text[1..].iter().all(u8::is_ascii_digit)
+    }
+
+    #[cold]
+    fn accepts_outlier(&self, text: &[u8]) -> bool {
+        self.outliers.is_some_and(|accepts| {
+            is_outlier(text, &(&self.field.ty).into()) && accepts(self.field, text)
+        })
     }
 
     /// Where a value lies in the block. It is empty if the value is absent.
