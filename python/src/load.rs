@@ -239,11 +239,6 @@ fn load<'py>(
         producer: Vec::new(),
         timeout: TIMEOUT,
     };
-    let remedy = if all.iter().all(|input| matches!(input, Input::File(_))) {
-        "repeat the call to resume"
-    } else {
-        "only files resume, so repeating the call without replace=True would append them again"
-    };
     let outcome = py.detach(|| run_job(&job, all, &mut listener)).map_err(|e| raise(&e))?;
     let files = PyList::empty(py);
     for f in &outcome.files {
@@ -262,6 +257,14 @@ fn load<'py>(
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {
         None => Ok(out),
         Some(e) => {
+            let remedy = if outcome.has_untracked_rows {
+                "only files resume, so repeating the call without replace=True would append them \
+                 again"
+            } else if again {
+                "load that file without again=True to resume"
+            } else {
+                "repeat the call to resume"
+            };
             let there: u64 = outcome.files.iter().map(|f| f.rows + f.already_present).sum();
             Err(raise(&Error::new(
                 e.code,

@@ -14,6 +14,7 @@ use arrow_schema::{Field as ArrowField, Schema, SchemaRef};
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
@@ -56,6 +57,7 @@ impl FileSet {
         for path in paths {
             let mut options = given.clone();
             options.sampling.memo = Some(Arc::default());
+            options.sampling.narrows = true;
             let reader = Reader::open_in(&working_dir, &path, &options)?;
             found.extend(reader.findings().iter().map(|f| (path.clone(), f.clone())));
             let logical = reader.topic_schema(wellhead_formats::Format::Json).value.into_iter();
@@ -89,8 +91,9 @@ impl FileSet {
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
         not_dates.extend(folders.columns.iter().map(|(name, _)| name.clone()));
         not_dates.retain(|name| !given.date_columns.contains(name));
+        let has_dates = !Case::InferredTypes.is_restored();
         let logical = |f: &Field| match &f.ty {
-            Type::Timestamp if !not_dates.contains(&f.name) => SqlType::Date,
+            Type::Timestamp if has_dates && !not_dates.contains(&f.name) => SqlType::Date,
             ty => ty.into(),
         };
         let logical_types = fields.iter().map(logical).collect();
@@ -133,6 +136,14 @@ impl FileSet {
     /// The rows of one of the files, with these columns of the table.
     pub fn read(&self, file: usize, columns: &[usize]) -> Result<Part> {
         let (path, options) = &self.files[file];
+        if std::fs::metadata(self.working_dir.resolve(path)).is_ok_and(|about| !about.is_file()) {
+            return Err(Error::invalid_arg(format!(
+                "{} is not a regular file, but a query reads its input twice: save it to a file, \
+                 or load it into a topic",
+                path.display()
+            )));
+        }
+
         let mut reader = Reader::open_in(&self.working_dir, path, options)?;
         let mut wanted = Vec::new();
         let mut origin = |i: &usize| {

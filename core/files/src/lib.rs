@@ -56,6 +56,8 @@ pub use paths::paths;
 pub use progress::Progress;
 pub use reader::{Reader, open, read, table};
 pub use rows::{Column, Texts, column};
+#[doc(hidden)]
+pub use sample::Misfit;
 pub use source::Compression;
 pub use time::{Order, epoch};
 pub use writer::{ENDINGS as PACKED, Writer};

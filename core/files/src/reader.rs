@@ -8,7 +8,7 @@ use crate::findings::{Finding, UnreadableRows};
 use crate::options::{DeclaredType, Format, Options, ReadOptions};
 use crate::progress::Progress;
 use crate::rows::{Column, OpenedSource, RowSource, Text, Texts};
-use crate::sample::StoppableText;
+use crate::sample::{Misfit, MisfitPolicy, StoppableText};
 use crate::source::{Source, describe_io_error, spool};
 use crate::{arrow, avro, csv, json, lines, parquet, unsupported};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
@@ -44,6 +44,8 @@ pub struct Reader {
     progress: Progress,
     batch: usize,
     read: u64,
+    /// The types come from the head of a pipe.
+    is_partly_sampled: bool,
     late_encoding: Arc<OnceLock<&'static Encoding>>,
     /// The file as it was when it was opened.
     stat_at_open: Option<(std::path::PathBuf, u64, SystemTime)>,
@@ -139,6 +141,7 @@ impl Reader {
                 "file_format",
             ));
         }
+        let is_long_pipe = source.path.is_none() && !source.whole;
         let (format, mut opened) =
             open_format(source, options, &mut found, &late).map_err(about)?;
         if options.sampling.stop.is_requested() {
@@ -146,7 +149,13 @@ impl Reader {
         }
         found.append(&mut opened.found);
         opened.found = found;
-        Reader::new(name, Some(format), opened, progress, late, options)
+
+        let is_partly_sampled = is_long_pipe && matches!(format, Format::Csv | Format::Json);
+        if is_partly_sampled {
+            opened.rows.set_misfit_policy(MisfitPolicy::Skip);
+        }
+        let reader = Reader::new(name, Some(format), opened, progress, late, options)?;
+        Ok(Reader { is_partly_sampled, ..reader })
     }
     fn new(
         name: String,
@@ -177,6 +186,7 @@ impl Reader {
             progress,
             batch: if options.base.rows == 0 { ROWS } else { options.base.rows },
             read: 0,
+            is_partly_sampled: false,
             late_encoding,
             stat_at_open: None,
         };
@@ -267,6 +277,24 @@ impl Reader {
         self.schema =
             Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
         Ok(())
+    }
+    /// Whether later rows may need wider types, because only the head of a pipe was sampled.
+    #[doc(hidden)]
+    pub fn is_partly_sampled(&self) -> bool {
+        self.is_partly_sampled
+    }
+    /// Keeps such rows, unless a column in `typed` does not fit. The caller must take their values
+    /// from [`Reader::texts`] or [`Reader::misfits`].
+    #[doc(hidden)]
+    pub fn keep_misfits(&mut self, typed: Vec<String>) {
+        if self.is_partly_sampled && !self.unreadable.strict {
+            self.rows.set_misfit_policy(MisfitPolicy::KeepExcept(typed));
+        }
+    }
+    /// Those of the last batch, ordered by row.
+    #[doc(hidden)]
+    pub fn misfits(&self) -> &[Misfit] {
+        self.rows.misfits()
     }
     /// Reads and discards all rows. In strict mode it fails at the first unreadable row.
     pub fn check(mut self) -> Result<()> {
@@ -441,7 +469,7 @@ fn open_format(
         decode.carriage_returns = carriage_returns;
         Box::new(BufReader::with_capacity(64 * 1024, decode))
     };
-    let path = source.path.clone().filter(|path| !whole && path.is_file());
+    let path = source.path.clone().filter(|_| !whole);
     let reopen = || -> Option<Text> {
         let text = decode(Source::file(String::new(), path.as_ref()?).ok()?, Arc::default());
         let text = StoppableText(text, all.sampling.stop.clone());

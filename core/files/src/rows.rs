@@ -1,6 +1,7 @@
 //! The interface that every file format implements: columns, and rows in batches.
 
 use crate::findings::{Finding, UnreadableRows};
+use crate::sample::{Misfit, MisfitPolicy};
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
@@ -61,6 +62,12 @@ pub trait RowSource: Send {
     }
     /// Adds what the source knows beyond the physical types of all its columns.
     fn refine(&self, _schema: &mut TopicSchema) {}
+    /// Applies to the formats that infer their types from a sample.
+    fn set_misfit_policy(&mut self, _policy: MisfitPolicy) {}
+    /// The values that the policy has kept in the last batch, by row, unless `texts` has them.
+    fn misfits(&self) -> &[Misfit] {
+        &[]
+    }
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {
         None

@@ -1,7 +1,7 @@
 //! The part of a text from which column types are inferred.
 //!
 //! A file that is longer than its buffered head is read twice. A pipe cannot be, so its head is the
-//! sample. A later value that does not fit an inferred type is an error: its row is not at fault.
+//! sample. [`MisfitPolicy`] handles a later value that does not fit an inferred type.
 
 use crate::csv::ColumnStats;
 use crate::rows::Text;
@@ -22,6 +22,8 @@ pub type Reopen<'a> = &'a dyn Fn() -> Option<Text>;
 #[derive(Clone, Debug, Default)]
 pub struct Sampling {
     pub is_unbounded: bool,
+    /// A column with outliers has its usual type, as a query needs. A load widens it to keep them.
+    pub narrows: bool,
     /// Set in options that belong to one file, so that opening it again gives the same columns.
     pub memo: Option<Arc<SampleMemo>>,
     pub stop: Stop,
@@ -66,12 +68,38 @@ impl Sampling {
     }
 }
 
+/// What happens to a row with a value beyond the sample that does not fit its inferred type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MisfitPolicy {
+    /// For a file, which can be read again with another type.
+    Fail,
+    /// The row is reported as unreadable. Failing would lose the rest of a pipe.
+    Skip,
+    /// The row is kept, unless the value is in one of these columns.
+    KeepExcept(Vec<String>),
+}
+
+impl MisfitPolicy {
+    pub fn keeps(&self, column: &str) -> bool {
+        matches!(self, MisfitPolicy::KeepExcept(typed) if typed.iter().all(|name| name != column))
+    }
+}
+
+/// A CSV value that is null in its batch, because it does not fit the type of its column.
+#[derive(Clone, Debug)]
+pub struct Misfit {
+    pub row: usize,
+    pub column: usize,
+    pub json: String,
+}
+
+pub fn misfit_reason(why: &str) -> String {
+    let why = why.replace("was declared", "was expected");
+    format!("{why}. The type was inferred from earlier rows: set it with the option type")
+}
+
 pub fn misfit(line: u64, why: &str) -> Error {
-    let text = format!(
-        "line {line}: {}. The type was inferred from earlier rows: set it with the option type",
-        why.replace("was declared", "was expected")
-    );
-    Error::new(Code::FS, text)
+    Error::new(Code::FS, format!("line {line}: {}", misfit_reason(why)))
 }
 
 #[cfg(test)]
@@ -87,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_value_widens_a_file_and_fails_a_pipe() {
+    fn a_late_value_widens_a_file_and_is_reported_in_a_pipe() {
         let directory = tempfile::tempdir().unwrap();
         for (name, header, early, late, want) in [
             ("a.csv", "a,b\n", "10,2024-01-31\n", "9.5,2024-01-31T10:00:00Z\n", "float timestamp"),
@@ -109,8 +137,11 @@ mod tests {
             assert_eq!(types_and_rows(file).unwrap(), (want.to_owned(), rows + 1), "{late}");
 
             let line = format!("line {}: ", text.lines().count());
-            let pipe = crate::read(name, std::io::Cursor::new(text), &Options::default()).unwrap();
-            let error = types_and_rows(pipe).unwrap_err().to_string();
+            let mut pipe =
+                crate::read(name, std::io::Cursor::new(text), &Options::default()).unwrap();
+            while pipe.next_batch().unwrap().is_some() {}
+            assert_eq!((pipe.rows() as usize, pipe.unreadable().count), (rows, 1));
+            let error = pipe.unreadable().first[0].to_string();
             assert!(error.contains(&line) && error.contains("option type"), "{error}");
         }
     }

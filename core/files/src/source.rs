@@ -63,7 +63,7 @@ impl Compression {
 /// An opened file, decompressed.
 pub struct Source {
     pub name: String,
-    /// None for a reader.
+    /// None for a reader or a pipe, which cannot be opened again.
     pub path: Option<PathBuf>,
     /// The first bytes of its content, all of them if `whole`.
     pub head: Vec<u8>,
@@ -93,7 +93,7 @@ impl Source {
         let progress = Progress::of(about.is_file().then_some(about.len()));
         Source::new(
             name,
-            Some(path.to_owned()),
+            about.is_file().then(|| path.to_owned()),
             Box::new(CountingReader { from: file, progress: progress.clone() }),
             progress,
         )

@@ -13,8 +13,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wellhead::admin::{NewTopic, OffsetSpec};
 use wellhead::streams::sql::Statement;
+use wellhead::streams::topic_schema::{Inference, SqlType, TopicSchema};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
+use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_files::{BadRow, Column, Finding, Reader, TimeUnit, UnreadableRows};
 
@@ -51,7 +53,7 @@ impl Job {
         while left > 0
             && let Some(batch) = reader.next_batch()?
         {
-            let records = encoder.records(&batch, reader.texts())?;
+            let records = encoder.records(&batch, &reader)?;
             (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
             left = left.saturating_sub(records.len());
             if !observer.should_continue(None) {
@@ -116,6 +118,8 @@ pub struct Outcome {
     pub files: Vec<FileOutcome>,
     /// How the topic's schema changed, or why it is not stored.
     pub notices: Vec<String>,
+    /// Rows were sent without a checkpoint, as those of a pipe are. Another run sends them again.
+    pub has_untracked_rows: bool,
     had_records: bool,
     columns: Vec<Column>,
     /// Of a numeric time column, over all files.
@@ -169,15 +173,24 @@ impl Outcome {
         }
         // CSV fields are positional, so the key's column is among them.
         let among = matches!(self.format, Some(Format::Csv { .. }));
+        let has_dates = !Case::InferredTypes.is_restored();
         let mut columns = Vec::new();
         for c in &self.columns {
-            let ty = if scaled == Some(c) { Type::Timestamp.into() } else { c.sql_type() };
+            let is_timestamp = scaled == Some(c) || !has_dates && c.field.ty == Type::Timestamp;
+            let ty = if is_timestamp { SqlType::Timestamp } else { c.sql_type() };
             columns.push((c.field.name.clone(), ty, key(c) && !among));
         }
         if among {
             with.retain(|(n, _)| n != "key_format");
         }
         Some(Statement::create_stream(job.topic.clone(), columns, with))
+    }
+
+    /// Merges in the columns that the rest of a pipe has widened or added.
+    fn widen_columns(&mut self, head: &TopicSchema, all: &TopicSchema) {
+        for wide in all.value.iter().filter(|column| !head.value.contains(column)) {
+            self.columns(&[Column { field: wide.field(), date: wide.ty == SqlType::Date }]);
+        }
     }
 
     /// Merges in another file's columns, widening types that differ.
@@ -258,7 +271,24 @@ impl<'a> Target<'a> {
 }
 
 /// Reads a whole file, so that a strict load fails before it writes.
-fn validate(mut reader: Reader, observer: &mut dyn LoadObserver) -> Result<()> {
+fn validate(
+    job: &Job,
+    input: &mut Input,
+    working_dir: &WorkingDir,
+    observer: &mut dyn LoadObserver,
+) -> Result<()> {
+    let Input::File(path) = &*input else { return Ok(()) };
+    let resolved = working_dir.resolve(path);
+    if std::fs::metadata(&resolved).is_ok_and(|about| !about.is_file() && !about.is_dir()) {
+        // A named pipe can be read only once. A strict reader validates a copy of it.
+        let name = path.display().to_string();
+        let pipe = std::fs::File::open(resolved)
+            .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
+        *input = Input::Reader(Box::new(Reader::from_reader(&name, pipe, &job.options)?));
+        return Ok(());
+    }
+
+    let mut reader = Reader::open_in(working_dir, path, &job.options)?;
     while observer.should_continue(None) {
         if reader.next_batch()?.is_none() {
             return Ok(());
@@ -267,13 +297,11 @@ fn validate(mut reader: Reader, observer: &mut dyn LoadObserver) -> Result<()> {
     Err(stopped())
 }
 
-pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
+pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
     let working_dir = WorkingDir::current();
     if job.options.base.strict {
-        for input in &inputs {
-            if let Input::File(path) = input {
-                validate(Reader::open_in(&working_dir, path, &job.options)?, observer)?;
-            }
+        for input in &mut inputs {
+            validate(job, input, &working_dir, observer)?;
         }
     }
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
@@ -309,12 +337,16 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
             Some(target) => target,
             none => none.insert(Target::open(&admin, job, &mut outcome)?),
         };
-        if !schema.value.is_empty() && !schemas.contains(&schema) {
-            if replacement.is_none() {
-                outcome.notices.extend(schema::store(&admin, job, &schema));
+        let is_appending = replacement.is_none();
+        let mut announce = |schema: &TopicSchema, notices: &mut Vec<String>| {
+            if !schema.value.is_empty() && !schemas.contains(schema) {
+                if is_appending {
+                    notices.extend(schema::store(&admin, job, schema));
+                }
+                schemas.push(schema.clone());
             }
-            schemas.push(schema);
-        }
+        };
+        announce(&schema, &mut outcome.notices);
         let shape = job.fingerprint();
         // Without checkpoints the load still works but cannot be resumed.
         let (checkpoints, history) = path
@@ -333,6 +365,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
             observer: &mut *observer,
             checkpoints,
             sent,
+            inference: reader.is_partly_sampled().then(|| Inference::widening(schema.clone())),
             rows: 0,
             checksum: checksum(),
             done,
@@ -342,11 +375,18 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
             Some((path, history)) => sending.resume(&path, history),
             None => Ok(0),
         };
+        let is_tracked = sending.checkpoints.is_some();
         let failed = skip.and_then(|skip| sending.file(&mut reader, &mut encoder, skip)).err();
         if failed.is_some() {
             // Records sent earlier are still in flight.
             let _ = sending.await_acknowledgements();
         }
+        if let Some(inference) = &sending.inference {
+            let widened = schema::of_pipe(&schema, inference);
+            announce(&widened, &mut outcome.notices);
+            outcome.widen_columns(&schema, &widened);
+        }
+        outcome.has_untracked_rows |= !is_tracked && sending.rows > 0;
         if let (Some(_), Some(store)) = (sending.replacement, sending.checkpoints) {
             deferred.push((store, sending.rows, sending.checksum.finalize()));
         }
@@ -378,6 +418,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
             let _ = store.commit(rows, true, checksum);
         }
     }
+    outcome.notices.extend(schemas.iter().flat_map(|s| schema::outlier_notices(job, s)));
     outcome.notices.dedup();
     Ok(outcome)
 }
@@ -396,6 +437,8 @@ struct FileSender<'a, 'job> {
     checkpoints: Option<CheckpointStore<'job>>,
     /// The records that an earlier load sent after its last commit.
     sent: DeliveredRecords,
+    /// Widens the schema of a pipe, which was inferred from its head.
+    inference: Option<Inference>,
     /// Rows of the file so far.
     rows: u64,
     /// The checksum of those rows' records.
@@ -492,10 +535,13 @@ impl FileSender<'_, '_> {
         }
         while let Some(batch) = reader.next_batch()? {
             self.replacement.as_mut().map_or(Ok(()), |replacement| replacement.renew())?;
-            let records = encoder.records(&batch, reader.texts())?;
+            let records = encoder.records(&batch, reader)?;
             for i in 0..records.len() {
                 self.rows += 1;
                 records.hash(i, &mut self.checksum);
+                if let Some(inference) = &mut self.inference {
+                    inference.observe_record(None, Some(records.value(i)));
+                }
                 if self.rows <= skip || self.sent.has(records.key(i), records.value(i)) {
                     self.done.already_present += 1;
                 } else {

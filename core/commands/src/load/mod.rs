@@ -158,7 +158,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     options.sample_all_rows();
     let inputs = inputs(args, &options)?;
     if args.dry_run {
-        return dry_run(global, &options, inputs);
+        return dry_run(global, args, &options, inputs);
     }
     let topic = target_topic(args)?;
     let cluster = Cluster::new(global);
@@ -238,6 +238,20 @@ fn rows(n: u64) -> String {
     format!("{} row{}", grouped(n), if n == 1 { "" } else { "s" })
 }
 
+/// How to complete a partial load without writing a row twice.
+fn retry_advice(job: &Job, outcome: &Outcome) -> &'static str {
+    if job.replace {
+        "Run the same command to start over."
+    } else if outcome.has_untracked_rows {
+        "This load cannot resume, and repeating it would append those rows again. Load only the \
+         missing rows, or everything with --replace, which deletes the topic's earlier records."
+    } else if job.again {
+        "Load that file without --again to resume."
+    } else {
+        "Run the same command to resume."
+    }
+}
+
 fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> CommandResult {
     let topic = &job.topic;
     let mut failures = Vec::new();
@@ -278,7 +292,7 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
                 f.name,
                 rows(f.rows + f.already_present)
             );
-            failures.push(Failure::new(text).hint("Run the same command to resume."));
+            failures.push(Failure::new(text).hint(retry_advice(job, outcome)));
         } else if !global.json {
             let known =
                 if f.already_loaded { " already; --again loads them once more" } else { "" };
@@ -332,7 +346,12 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
 }
 
 /// Shows what would be loaded: how each file is understood, and its first rows.
-fn dry_run(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> CommandResult {
+fn dry_run(
+    global: &Global,
+    args: &Load,
+    options: &ReadOptions,
+    inputs: Vec<Input>,
+) -> CommandResult {
     let mut out = Out::stdout(global.json);
     for input in inputs {
         let mut options = options.clone();
@@ -341,6 +360,10 @@ fn dry_run(global: &Global, options: &ReadOptions, inputs: Vec<Input>) -> Comman
             Input::File(path) => Reader::open(path, &options).map_err(failure)?,
             Input::Reader(r) => *r,
         };
+        if args.format.as_deref().is_none_or(|format| format == "json") {
+            let shape = Shape { key: args.key.clone(), time: args.time.clone(), format: None };
+            shape.keep_misfits(&mut reader);
+        }
         let first = reader.next_batch().map_err(failure)?;
         while reader.rows() < ROWS_CHECKED && reader.next_batch().map_err(failure)?.is_some() {}
         if global.json {

@@ -11,7 +11,7 @@ use wellhead::streams::arrow::arrow_array::{
 use wellhead::streams::format::Encoder;
 use wellhead::streams::{Field, Format, Type, calendar};
 use wellhead::{Error, Result};
-use wellhead_files::{Column, Reader, Texts, TimeUnit};
+use wellhead_files::{Column, Misfit, Reader, TimeUnit};
 
 /// How rows map to records.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,13 @@ impl Shape {
     pub(super) fn format_of(&self, reader: &Reader) -> Format {
         let is_log = reader.format() == Some(wellhead_files::Format::Text);
         self.format.clone().unwrap_or(if is_log { Format::Text } else { Format::Json })
+    }
+
+    /// A JSON record can hold any value, so only the key and the time must fit their types.
+    pub(super) fn keep_misfits(&self, reader: &mut Reader) {
+        if self.format_of(reader) == Format::Json {
+            reader.keep_misfits(self.key.iter().chain(&self.time).cloned().collect());
+        }
     }
 }
 
@@ -70,9 +77,9 @@ impl Records {
 enum Value {
     /// The rows' own texts.
     Texts,
-    /// These columns of the batch; of each whether it is a time that becomes text, and whether it
-    /// is a day.
-    Columns(Vec<usize>, Vec<Option<bool>>, Box<dyn Encoder>),
+    /// The encoder's fields; of each whether it is a time that becomes text, and whether it is a
+    /// day.
+    Columns(Vec<Field>, Vec<Option<bool>>, Box<dyn Encoder>),
 }
 
 /// Makes records of one file's batches.
@@ -110,6 +117,7 @@ impl RecordEncoder {
                 c.field.name, c.field.ty, c.field.name
             )));
         }
+        shape.keep_misfits(reader);
         let format = shape.format_of(reader);
         let value =
             if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
@@ -132,7 +140,7 @@ impl RecordEncoder {
                 });
                 let fields: Vec<Field> = fields.collect();
                 Value::Columns(
-                    (0..columns.len()).collect(),
+                    fields.clone(),
                     columns.iter().map(iso).collect(),
                     format.encoder(&fields)?,
                 )
@@ -144,20 +152,21 @@ impl RecordEncoder {
         Ok(RecordEncoder { key, time, time_unit, value, format, infinite_numbers: 0 })
     }
 
-    pub fn records(&mut self, batch: &RecordBatch, texts: Option<&Texts>) -> Result<Records> {
+    /// Encodes the reader's last batch.
+    pub fn records(&mut self, batch: &RecordBatch, reader: &Reader) -> Result<Records> {
         let mut out = Records::default();
         match &mut self.value {
             Value::Texts => {
-                let texts = texts.expect("a file of JSON has its rows' texts");
+                let texts = reader.texts().expect("a file of JSON has its rows' texts");
                 for row in 0..texts.len() {
                     compact(texts.get(row), &mut out.values);
                     out.value_ends.push(out.values.len());
                 }
             }
-            Value::Columns(columns, iso, encoder) => {
-                let made = columns.iter().zip(iso).map(|(i, iso)| match iso {
-                    Some(day) => text_of(batch.column(*i), *day),
-                    None => batch.column(*i).clone(),
+            Value::Columns(fields, iso, encoder) => {
+                let made = batch.columns().iter().zip(iso).map(|(column, iso)| match iso {
+                    Some(day) => text_of(column, *day),
+                    None => column.clone(),
                 });
                 let made: Vec<ArrayRef> = made.collect();
                 if self.format == Format::Json {
@@ -166,7 +175,19 @@ impl RecordEncoder {
                         .map(|c| c.iter().flatten().filter(|x| x.is_infinite()).count() as u64)
                         .sum::<u64>();
                 }
-                encoder.encode(&made, &mut out.values, &mut out.value_ends)?;
+
+                let slice = |from: usize, to: usize| -> Vec<ArrayRef> {
+                    made.iter().map(|column| column.slice(from, to - from)).collect()
+                };
+                let mut next = 0;
+                for misfits in reader.misfits().chunk_by(|a, b| a.row == b.row) {
+                    let row = misfits[0].row;
+                    encoder.encode(&slice(next, row), &mut out.values, &mut out.value_ends)?;
+                    next = row + 1;
+                    encode_with_misfits(fields.clone(), slice(row, next), misfits, &mut out)?;
+                }
+                let rest = slice(next, batch.num_rows());
+                encoder.encode(&rest, &mut out.values, &mut out.value_ends)?;
             }
         }
         if let Some((i, encoder)) = &mut self.key {
@@ -186,6 +207,20 @@ impl RecordEncoder {
         }
         Ok(out)
     }
+}
+
+/// Encodes one row as JSON, with the values that its columns could not hold.
+fn encode_with_misfits(
+    mut fields: Vec<Field>,
+    mut row: Vec<ArrayRef>,
+    misfits: &[Misfit],
+    out: &mut Records,
+) -> Result<()> {
+    for misfit in misfits {
+        fields[misfit.column].ty = Type::Json;
+        row[misfit.column] = Arc::new(StringArray::from(vec![misfit.json.as_str()]));
+    }
+    Format::Json.encoder(&fields)?.encode(&row, &mut out.values, &mut out.value_ends)
 }
 
 fn text_of(column: &ArrayRef, day: bool) -> ArrayRef {
@@ -239,7 +274,7 @@ mod tests {
         .expect("a table");
         let mut maker = RecordEncoder::new(&mut reader, shape, None).expect("a shape that fits");
         let batch = reader.next_batch().expect("rows").expect("a batch");
-        let r = maker.records(&batch, reader.texts()).expect("records");
+        let r = maker.records(&batch, &reader).expect("records");
         let text = |b: &[u8]| String::from_utf8(b.to_vec()).expect("text");
         (0..r.len()).map(|i| (r.key(i).map(text), text(r.value(i)), r.time(i))).collect()
     }

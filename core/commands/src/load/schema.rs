@@ -2,7 +2,7 @@
 
 use super::settings::Job;
 use wellhead::Admin;
-use wellhead::streams::topic_schema::{self, SqlType, TopicSchema, Types};
+use wellhead::streams::topic_schema::{self, Inference, SqlType, TopicSchema, Types};
 use wellhead_files::Reader;
 
 /// The schema of a file's records. The reader must still have all its columns.
@@ -16,6 +16,31 @@ pub fn of_file(reader: &Reader, job: &Job) -> TopicSchema {
         named(&job.shape.time).filter(|c| matches!(c.ty, SqlType::Timestamp | SqlType::Date));
     schema.time = time.map(|c| c.name.clone());
     schema
+}
+
+/// The schema of all records of a pipe. `inference` started from `head`, and has observed them.
+pub fn of_pipe(head: &TopicSchema, inference: &Inference) -> TopicSchema {
+    let mut schema = inference.schema();
+    for (column, first) in schema.value.iter_mut().zip(&head.value) {
+        // Inference takes a column without values for text, but a later load may know better.
+        if first.ty == SqlType::Null && column.ty == SqlType::String {
+            column.ty = SqlType::Null;
+        }
+    }
+    schema
+}
+
+/// Says how queries read the columns that were widened for outliers.
+pub fn outlier_notices(job: &Job, schema: &TopicSchema) -> Vec<String> {
+    let usual = schema.value.iter().filter_map(|c| Some((&c.name, c.usual_type.as_ref()?)));
+    let notices = usual.map(|(name, ty)| {
+        format!(
+            "topic {}: queries without a declaration read column {name:?} as {ty}, and report its \
+             other values",
+            job.topic
+        )
+    });
+    notices.collect()
 }
 
 /// Widens the topic's schema, and returns the notices. A failure is one of them.

@@ -67,6 +67,17 @@ impl CellParser {
         }
     }
 
+    /// The JSON of a value that does not fit the column.
+    pub fn misfit_json(self, text: &str) -> String {
+        let value = match self {
+            CellParser::Int(decimal, _) | CellParser::Float(decimal, _) => {
+                json_value(trimmed(text), decimal)
+            }
+            _ => trimmed(text).into(),
+        };
+        value.to_string()
+    }
+
     /// Appends a value, or returns why it does not fit the column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
         let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };

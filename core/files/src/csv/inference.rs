@@ -2,8 +2,8 @@
 //!
 //! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
 //! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
-//! among thousands of values widen the type as they would in a topic, so the other values keep
-//! their meaning. More of them make the column text.
+//! among thousands of values are null in a query, and widen the type for a load, so the other
+//! values keep their meaning. More of them make the column text.
 
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
@@ -121,6 +121,10 @@ pub struct InferredType {
 impl InferredType {
     pub fn has_outliers(&self) -> bool {
         matches!(self.ambiguity, Some(Ambiguity::Outlier(..)))
+    }
+
+    pub fn sql_type(&self) -> SqlType {
+        if self.date && self.ty == Type::Timestamp { SqlType::Date } else { (&self.ty).into() }
     }
 
     /// Widens the type to hold the outliers.

@@ -108,7 +108,10 @@ pub fn open(
     // An event time cannot widen. If one is invalid, the file has bad rows, and all are reported.
     let is_bad_time =
         |(name, m): (&String, &InferredType)| all.time.as_ref() == Some(name) && m.has_outliers();
-    let widens = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
+    let keeps_rows = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
+    let widens = keeps_rows && !all.sampling.narrows;
+    let usual_type = |m: &InferredType| (keeps_rows && m.has_outliers()).then(|| m.sql_type());
+    let usual_types: Vec<_> = inferred.iter().map(usual_type).collect();
     for (name, m) in dialect.names.iter().zip(&mut inferred) {
         let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
         cells.push(if declared == Some(&DeclaredType::Serial) {
@@ -128,9 +131,10 @@ pub fn open(
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
     let mut found = layout_guesses(&head, &dialect, all);
-    found.extend(table_findings(&dialect, guesses, &inferred, options));
+    found.extend(table_findings(&dialect, guesses, &inferred, options, keeps_rows));
     let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
     rows.sampled.clone_from(guesses);
+    rows.usual_types = usual_types;
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
@@ -316,6 +320,7 @@ fn table_findings(
     guesses: &[ColumnStats],
     inferred: &[InferredType],
     options: &Options,
+    keeps_rows: bool,
 ) -> Vec<Finding> {
     let mut out = dialect_findings(dialect, options);
     if inferred.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
@@ -344,8 +349,12 @@ fn table_findings(
                 out.push(text(format!("line {line} has \"{}\"", short(value)), "type"));
             }
             Some(Ambiguity::Outlier(line, value)) => {
-                let link = if matches!(m.ty, Type::Json | Type::String) { "since" } else { "but" };
-                let what = format!("{}, {link} line {line} has \"{}\"", m.ty, short(value));
+                let (link, effect) = match m.ty {
+                    Type::Json | Type::String => ("since", ""),
+                    _ if keeps_rows => ("but", ", and such values are read as null"),
+                    _ => ("but", ""),
+                };
+                let what = format!("{}, {link} line {line} has \"{}\"{effect}", m.ty, short(value));
                 out.push(Finding::open(name.clone(), what, "type"));
             }
             Some(Ambiguity::Currencies(a, b)) => {

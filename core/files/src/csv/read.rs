@@ -7,10 +7,10 @@ use super::cell::CellParser;
 use super::dialect::{self, Dialect};
 use super::{ColumnStats, is_total, repeats_header};
 use crate::batch::BATCH_BYTES;
-use crate::findings::{UnreadableRows, short};
+use crate::findings::{Finding, UnreadableRows, short};
 use crate::options::Options;
 use crate::rows::{RowSource, Text};
-use crate::sample;
+use crate::sample::{self, Misfit, MisfitPolicy};
 use crate::source::describe_io_error;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Field;
+use wellhead_formats::Format;
 use wellhead_formats::format::Column;
 use wellhead_formats::topic_schema::{SqlType, TopicSchema};
 
@@ -87,6 +88,12 @@ pub struct CsvSource {
     pub record: ByteRecord,
     /// What inference saw of each column.
     pub sampled: Vec<ColumnStats>,
+    /// Set for each column whose outliers keep their rows.
+    pub usual_types: Vec<Option<SqlType>>,
+    policy: MisfitPolicy,
+    misfits: Vec<Misfit>,
+    /// The report of the first misfit that was kept.
+    first_misfit: Option<Finding>,
     ended: bool,
     failed: Option<Error>,
 }
@@ -117,6 +124,10 @@ impl CsvSource {
             options,
             record,
             sampled: Vec::new(),
+            usual_types: Vec::new(),
+            policy: MisfitPolicy::Fail,
+            misfits: Vec::new(),
+            first_misfit: None,
             ended: false,
             failed: None,
         };
@@ -178,8 +189,13 @@ impl CsvSource {
         Ok(None)
     }
 
-    /// Appends the row's values, or returns why it is unreadable.
-    fn values(&self, line: u64, columns: &mut [Column]) -> Result<(), RowError> {
+    /// Appends the row's values and returns its kept misfits, or else why it is unreadable.
+    fn values(
+        &self,
+        line: u64,
+        row: usize,
+        columns: &mut [Column],
+    ) -> Result<Vec<Misfit>, RowError> {
         let (have, want) = (self.record.len(), self.cells.len());
         if have < self.dialect.min_fields {
             return Err(format!(
@@ -203,7 +219,9 @@ impl CsvSource {
             )
             .into());
         }
-        for (i, column) in self.wanted.iter().zip(columns) {
+
+        let mut misfits = Vec::new();
+        for (at, (i, column)) in self.wanted.iter().zip(columns).enumerate() {
             let name = || short(&self.fields[*i].name);
             let bytes = self.record.get(*i).unwrap_or_default();
             let text = std::str::from_utf8(bytes).map_err(|e| {
@@ -216,20 +234,46 @@ impl CsvSource {
                     byte[0]
                 )
             })?;
-            self.cells[*i].read(text, column, &self.options).map_err(|why| {
-                self.cell_error(line, *i, format!("column \"{}\": {why}", name()))
-            })?;
+            let Err(why) = self.cells[*i].read(text, column, &self.options) else { continue };
+            match self.cell_error(line, *i, format!("column \"{}\": {why}", name())) {
+                None => {}
+                Some(RowError::Misfit(_)) if self.policy.keeps(&self.fields[*i].name) => {
+                    misfits.push(Misfit {
+                        row,
+                        column: at,
+                        json: self.cells[*i].misfit_json(text),
+                    });
+                }
+                Some(RowError::Misfit(why)) if self.policy != MisfitPolicy::Fail => {
+                    return Err(sample::misfit_reason(&why).into());
+                }
+                Some(error) => return Err(error),
+            }
+            column.null();
         }
-        Ok(())
+        Ok(misfits)
     }
 
-    fn cell_error(&self, line: u64, column: usize, why: String) -> RowError {
+    fn keep(&mut self, line: u64, misfit: Misfit) {
+        let Field { name, ty } = &self.fields[self.wanted[misfit.column]];
+        self.first_misfit.get_or_insert_with(|| {
+            let value = short(&misfit.json);
+            let text = format!("{ty}, but line {line} has {value}, and such values are loaded too");
+            Finding::open(short(name), text, "type")
+        });
+        self.misfits.push(misfit);
+    }
+
+    /// None for an outlier that is read as null.
+    fn cell_error(&self, line: u64, column: usize, why: String) -> Option<RowError> {
         let is_data = !is_total(&self.record) && !repeats_header(&self.record, &self.dialect);
         let is_outlier = line <= self.sampled[column].last_unparsed_line;
-        if is_data && !is_outlier && self.is_inferred(&self.fields[column].name) {
-            RowError::Misfit(why)
+        if is_data && is_outlier && self.usual_types[column].is_some() {
+            None
+        } else if is_data && !is_outlier && self.is_inferred(&self.fields[column].name) {
+            Some(RowError::Misfit(why))
         } else {
-            RowError::Invalid(why)
+            Some(RowError::Invalid(why))
         }
     }
 
@@ -247,6 +291,20 @@ impl RowSource for CsvSource {
                 column.ty = SqlType::Null;
             }
         }
+        if schema.format == Format::Json {
+            for (column, usual) in schema.value.iter_mut().zip(&self.usual_types) {
+                column.usual_type.clone_from(usual);
+            }
+        }
+    }
+    fn set_misfit_policy(&mut self, policy: MisfitPolicy) {
+        self.policy = policy;
+    }
+    fn misfits(&self) -> &[Misfit] {
+        &self.misfits
+    }
+    fn finding(&self) -> Option<Finding> {
+        self.first_misfit.clone()
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -260,6 +318,7 @@ impl RowSource for CsvSource {
         let mut columns: Vec<Column> =
             self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
         let (mut n, mut bytes) = (0, 0);
+        self.misfits.clear();
         while n < rows && bytes < BATCH_BYTES && !self.ended {
             let line = match self.row() {
                 Ok(Some(line)) => line,
@@ -271,8 +330,13 @@ impl RowSource for CsvSource {
                 }
             };
             bytes += self.record.as_slice().len();
-            match self.values(line, &mut columns) {
-                Ok(()) => n += 1,
+            match self.values(line, n, &mut columns) {
+                Ok(misfits) => {
+                    for misfit in misfits {
+                        self.keep(line, misfit);
+                    }
+                    n += 1;
+                }
                 Err(RowError::Misfit(why)) => {
                     columns.iter_mut().for_each(|c| c.truncate(n));
                     (self.failed, self.ended) = (Some(sample::misfit(line, &why)), true);

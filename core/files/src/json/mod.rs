@@ -8,9 +8,9 @@ mod values;
 
 use crate::batch::BATCH_BYTES;
 use crate::findings::{Finding, UnreadableRows, short};
-use crate::options::{DeclaredType, Options, ReadOptions};
+use crate::options::{DeclaredType, ReadOptions};
 use crate::rows::{Column, OpenedSource, RowSource, Text, Texts, column};
-use crate::sample::{self, Reopen};
+use crate::sample::{self, MisfitPolicy, Reopen};
 use crate::source::describe_io_error;
 use crate::time::{self, Order};
 use arrow_array::{ArrayRef, StringArray};
@@ -23,8 +23,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::decode::json;
 use wellhead_expr::{Field, Type};
 use wellhead_formats::Format;
-use wellhead_formats::format::{Decoded, Decoder};
-use wellhead_formats::topic_schema::{JsonFields, SqlType, TopicSchema};
+use wellhead_formats::format::{Decoded, Decoder, outlier_decoder};
+use wellhead_formats::topic_schema::{JsonField, JsonFields, SqlType, TopicSchema};
 
 const MIXED_REPORTED_MAX: usize = 10;
 
@@ -123,18 +123,24 @@ pub fn open(
     // Values other than objects are rows all the same.
     let is_table = others <= objects;
     let out = if is_table {
-        typed(columns, options, &mut found)?
+        typed(columns, all, &mut found)?
     } else {
         vec![Column::new("value", Type::Json)]
     };
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
     let is_inferred = |name: &str| is_table && options.types.iter().all(|(n, _)| n != name);
     let inferred = columns.fields.iter().filter(|f| is_inferred(&f.name));
+    let accepts_outliers =
+        |f: &&JsonField| all.sampling.narrows && !options.strict && f.usual_type().is_some();
+    let narrowed: Vec<_> =
+        inferred.clone().filter(accepts_outliers).map(|f| f.name.clone()).collect();
     let rows = JsonSource {
         values: values(text),
-        decoder: is_table.then(|| Format::Json.decoder(&fields)).transpose()?,
+        decoder: is_table.then(|| outlier_decoder(&fields, narrowed.clone())),
         fields,
-        inferred: inferred.map(|f| (f.name.clone(), f.has_only_nulls())).collect(),
+        inferred: inferred.map(|f| (f.name.clone(), f.clone())).collect(),
+        narrowed,
+        policy: MisfitPolicy::Fail,
         envelope,
         texts: Texts::default(),
         failed: None,
@@ -172,13 +178,18 @@ fn sample(values: &mut ValueSplitter, mut bytes_left: u64) -> (JsonFields, u64, 
 }
 
 /// The columns with their inferred or configured types. Adds notes about them to `found`.
-fn typed(columns: &JsonFields, options: &Options, found: &mut Vec<Finding>) -> Result<Vec<Column>> {
+fn typed(
+    columns: &JsonFields,
+    options: &ReadOptions,
+    found: &mut Vec<Finding>,
+) -> Result<Vec<Column>> {
     let mut out: Vec<Column> = Vec::new();
     let is_date = |text: &str| {
         [Order::DayFirst, Order::MonthFirst].iter().any(|order| time::parse(text, *order).is_some())
     };
     for field in &columns.fields {
-        let (name, ty) = (&field.name, field.ty());
+        let usual = field.usual_type().filter(|_| options.sampling.narrows);
+        let (name, ty) = (&field.name, usual.unwrap_or_else(|| field.ty()));
         out.push(Column { field: Field::new(name, ty.physical()), date: ty == SqlType::Date });
         match ty {
             SqlType::String if field.first_text.as_deref().is_some_and(is_date) => {
@@ -195,7 +206,11 @@ fn typed(columns: &JsonFields, options: &Options, found: &mut Vec<Finding>) -> R
             )),
             _ => {}
         }
-        if let Some((line, what)) = field.first_mixed.filter(|_| found.len() < MIXED_REPORTED_MAX) {
+        if let Some(text) = field.describe_outliers().filter(|_| options.sampling.narrows) {
+            found.push(Finding::open(short(name), text, "type"));
+        } else if let Some((line, what)) =
+            field.first_mixed.filter(|_| found.len() < MIXED_REPORTED_MAX)
+        {
             found.push(Finding::open(
                 short(name),
                 format!("json, since line {line} has {what}"),
@@ -203,7 +218,7 @@ fn typed(columns: &JsonFields, options: &Options, found: &mut Vec<Finding>) -> R
             ));
         }
     }
-    for (name, reported) in &options.types {
+    for (name, reported) in &options.base.types {
         let i = column(out.iter().map(|c| c.field.name.as_str()), name)?;
         let DeclaredType::Type(ty) = reported else {
             return Err(Error::invalid_arg(format!(
@@ -220,8 +235,11 @@ fn typed(columns: &JsonFields, options: &Options, found: &mut Vec<Finding>) -> R
 struct JsonSource {
     values: ValueSplitter,
     fields: Vec<Field>,
-    /// The columns whose type no option sets, and whether the sample had only nulls.
-    inferred: HashMap<String, bool>,
+    /// The columns whose type no option sets.
+    inferred: HashMap<String, JsonField>,
+    /// Those whose outliers the decoder accepts.
+    narrowed: Vec<String>,
+    policy: MisfitPolicy,
     /// None where values are no objects: the text is the only column.
     decoder: Option<Box<dyn Decoder>>,
     /// Set if the array of rows was guessed.
@@ -237,8 +255,10 @@ impl RowSource for JsonSource {
         }
         for column in &mut schema.value {
             match self.inferred.get(&column.name) {
-                Some(true) => column.ty = SqlType::Null,
-                Some(false) => {}
+                Some(field) if field.has_only_nulls() => column.ty = SqlType::Null,
+                Some(field) => {
+                    column.usual_type = field.usual_type().filter(|_| schema.format == Format::Json)
+                }
                 None => column.ty = column.ty.physical().into(),
             }
         }
@@ -246,9 +266,12 @@ impl RowSource for JsonSource {
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
         if self.decoder.is_some() {
-            self.decoder = Some(Format::Json.decoder(&self.fields)?);
+            self.decoder = Some(outlier_decoder(&self.fields, self.narrowed.clone()));
         }
         Ok(())
+    }
+    fn set_misfit_policy(&mut self, policy: MisfitPolicy) {
+        self.policy = policy;
     }
     fn finding(&self) -> Option<Finding> {
         self.envelope.as_ref()?.finding()
@@ -301,14 +324,19 @@ impl RowSource for JsonSource {
                 bad_rows(&mut decoded);
             }
         }
+        let misfit_column = |why: &str| self.inferred.keys().find(|name| blames_field(why, name));
+        decoded.bad.retain(|(_, why)| !misfit_column(why).is_some_and(|c| self.policy.keeps(c)));
         if !decoded.bad.is_empty() {
             for (row, why) in &decoded.bad {
-                if self.inferred.keys().any(|name| blames_field(why, name)) {
+                let is_misfit = misfit_column(why).is_some();
+                if is_misfit && self.policy == MisfitPolicy::Fail {
                     return Err(sample::misfit(lines[*row], why));
                 }
                 let text = self.texts.get(*row);
                 let why = if text.is_empty() {
                     "the array does not end here: the file was cut off".to_owned()
+                } else if is_misfit {
+                    sample::misfit_reason(why)
                 } else {
                     why.clone()
                 };
