@@ -94,7 +94,7 @@ impl Compiler<'_> {
         let max_ahead_ms = parse_max_ahead(job_option("max_ahead"))?;
         let instances = self.instances(&object, job_option("instances"))?;
 
-        self.catalog = self.session.resolve(&statement)?.catalog;
+        self.catalog = self.resolve(&statement, self.repeated(&object).map(|(_, job)| job))?;
         let old_source = self.source_of(&object.name);
         self.catalog.forget(&object.name);
         let mut plan = self.plan(&statement, &mut object)?;
@@ -135,7 +135,9 @@ impl Compiler<'_> {
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
             return Ok(Compiled::Exists(name));
         };
-        self.catalog = self.session.resolve(&Statement::Describe(from.clone()))?.catalog;
+        // A sink's destination has its columns' types, also after an edit of its options.
+        let running = self.session.catalog.get(object.id).and_then(|old| old.job.as_ref());
+        self.catalog = self.resolve(&Statement::Describe(from.clone()), running)?;
         let from = self.catalog.find(&from)?.0;
         let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
         let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
@@ -232,6 +234,23 @@ impl Compiler<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The catalog with a statement's topics. No column becomes narrower than `running` reads it.
+    fn resolve(&self, statement: &Statement, running: Option<&Job>) -> Result<sql::Catalog> {
+        let (node, caller) = (self.session.node, self.session.caller);
+        // Stored work that cannot be loaded is replaced.
+        let sources: Vec<Source> = match running.map(|job| &job.work) {
+            Some(Work::Query { plan }) => {
+                let plan = load_plan(node, caller, plan).unwrap_or_default();
+                upgrade::sources(&plan).into_iter().cloned().collect()
+            }
+            Some(Work::Sink { source, .. }) => {
+                node.resolve::<Source>(caller, source).into_iter().collect()
+            }
+            None => Vec::new(),
+        };
+        Ok(self.session.resolve_repeated(statement, &sources)?.catalog)
     }
 
     /// Executes the statement in the SQL catalog, and records what it uses.

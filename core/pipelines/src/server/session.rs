@@ -8,6 +8,7 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
 use wellhead_session::{Resolver, Scope, Topics};
+use wellhead_streams::plan::Source;
 use wellhead_streams::sql;
 
 #[derive(Clone)]
@@ -87,11 +88,22 @@ impl<'a> Session<'a> {
 
     /// The catalog, with the undeclared topics that a statement reads. The caller's ACLs apply.
     pub fn resolve(&self, statement: &sql::Statement) -> Result<Scope> {
+        self.resolve_repeated(statement, &[])
+    }
+
+    /// Like `resolve`, for a statement whose query already runs with these sources.
+    pub fn resolve_repeated(
+        &self,
+        statement: &sql::Statement,
+        running: &[Source],
+    ) -> Result<Scope> {
         let client = self.node.admin(self.caller)?;
         let properties = client.access.properties();
         let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
         let none = || Ok(sql::Catalog::new());
-        let scope = Resolver::new(self.sql_catalog(), &none, &topics).resolve(statement)?;
+        let mut resolver = Resolver::new(self.sql_catalog(), &none, &topics);
+        resolver.running = running;
+        let scope = resolver.resolve(statement)?;
         // Other users would take the topic for the object.
         match scope.relations.iter().find(|r| r.schema.is_some() && self.is_relation(&r.name)) {
             Some(hidden) => Err(Error::invalid_arg(format!(

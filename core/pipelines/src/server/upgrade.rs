@@ -71,7 +71,7 @@ pub fn is_same_definition(a: &str, b: &str) -> bool {
     normalize(a).is_some_and(|a| Some(a) == normalize(b))
 }
 
-fn sources(plan: &Plan) -> Vec<&Source> {
+pub fn sources(plan: &Plan) -> Vec<&Source> {
     let operators = plan.nodes.iter().map(|node| &node.op);
     operators.filter_map(|op| if let NodeOp::Source(s) = op { Some(s) } else { None }).collect()
 }

@@ -20,7 +20,10 @@ impl Compiler<'_> {
         let (stored, owner) = (&self.session.catalog, self.session.caller.principal());
         let insert = Insert::of(statement).expect("it is an INSERT");
         let into = self.catalog.find(into)?.0.name.clone();
-        self.catalog = self.session.resolve(statement)?.catalog;
+        let running = stored.jobs().find(|(old, _)| {
+            old.uses.contains(&into) && is_same_definition(&old.statement, self.text)
+        });
+        self.catalog = self.resolve(statement, running.map(|(_, job)| job))?;
         let (name, replace, if_not_exists) = match (&named, self.dependent) {
             (_, Some(dependent)) => (dependent.old.name.clone(), true, false),
             (Some(query), _) => match self.same_query(statement)?.filter(|same| is_unnamed(same)) {
