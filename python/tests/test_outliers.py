@@ -128,7 +128,7 @@ def test_a_stored_query_keeps_the_type_and_the_row(tmp_path):
 def test_a_repeated_statement_keeps_a_column_that_was_json(tmp_path):
     script = """
         CREATE OR REPLACE STREAM copied AS SELECT * FROM sales;
-        CREATE STREAM IF NOT EXISTS reasons (why json);
+        CREATE STREAM IF NOT EXISTS reasons (why json) WITH (partitions = 1);
         INSERT INTO reasons SELECT amount.why AS why FROM sales"""
     with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
         for amounts in ([1, {"why": "unknown"}], [1] * 200):
