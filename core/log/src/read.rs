@@ -11,6 +11,7 @@ use crate::segment::{Segment, SegmentTimestamps};
 use crate::view::{LogPos, LogView, visible_end};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::env::DiskFile;
@@ -419,9 +420,19 @@ impl LogReader {
         let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else {
             return Ok(None);
         };
+        let kept = Cell::<TimestampMatch>::new(None);
         match find_record(segment, &*file, pos, h.len, |offset, ts| {
+            if offset >= view.log_start && ts > kept.get().map_or(-1, |(_, newest, _)| newest) {
+                kept.set(Some((offset, ts, h.leader_epoch)));
+            }
             offset >= view.log_start && ts == timestamp
         }) {
+            // The log starts within the batch, after its newest record.
+            Ok(None) if (h.base_offset + 1..=h.last_offset()).contains(&view.log_start) => {
+                let later =
+                    self.newest(&LogView { log_start: h.last_offset() + 1, ..view.clone() })?;
+                Ok(later.into_iter().chain(kept.get()).max_by_key(|(_, ts, _)| *ts))
+            }
             Ok(found) => Ok(found.map(|(offset, ts)| (offset, ts, h.leader_epoch))),
             // Fall back to the header's timestamp and last offset.
             Err(e @ LogError::Corrupt { .. }) => {
