@@ -138,7 +138,7 @@ impl Config {
         }
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
         cleared.retain(|name| !properties.is_set(name));
-        let config = Config { connections, cleared, ..Self::of(properties, &overrides)? };
+        let config = Config { cleared, connections, ..Self::of(properties, &overrides)? };
         let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
         for (name, error) in invalid {
             // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.

@@ -169,6 +169,8 @@ impl Tier {
     /// Waits for the requested retention and the due purges, unless the bucket fails.
     pub async fn finish_retention(&self) {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
+        // No term works before that. The background task reports a failure.
+        let _ = self.confirm_fence().await;
         while self.has_connection && self.controller.error.lock().is_none() {
             let is_busy = self.refresh_terms().iter().any(|(term, ..)| term.is_busy(&self.local));
             if !is_busy && self.expired_archive().is_none() {

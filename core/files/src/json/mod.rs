@@ -257,7 +257,8 @@ impl RowSource for JsonSource {
             match self.inferred.get(&column.name) {
                 Some(field) if field.has_only_nulls() => column.ty = SqlType::Null,
                 Some(field) => {
-                    column.usual_type = field.usual_type().filter(|_| schema.format == Format::Json)
+                    column.usual_type =
+                        field.usual_type().filter(|_| schema.format == Format::Json);
                 }
                 None => column.ty = column.ty.physical().into(),
             }
