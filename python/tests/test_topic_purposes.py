@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import time
 from contextlib import ExitStack, contextmanager
@@ -25,6 +26,7 @@ COPY = """CREATE STREAM a (n int, at timestamp) WITH (timestamp = 'at', partitio
           CREATE STREAM t (n int, at timestamp) WITH (timestamp = 'at');
           INSERT INTO a VALUES (1, TIMESTAMP '2024-03-01 00:00:00');
           INSERT INTO t SELECT n, at FROM a"""
+VALUES = COPY.rsplit(";", 1)[0].replace("INTO a", "INTO t")
 
 
 class Node:
@@ -151,6 +153,31 @@ def test_a_store_is_compacted_only_on_request(tmp_path):
         assert node.setting("t", "cleanup.policy") == "compact"
 
 
+def test_a_load_replaces_a_store_only_on_request(node):
+    with EventStore("t", node.address) as store:
+        store.append("ann", [{"n": 1}], expected=NEW)
+        with pytest.raises(ValueError, match="event store.*wellhead.purpose=history"):
+            wellhead.load([{"n": 2}], "t", node.address, replace=True)
+        assert store.read("ann").events == [{"n": 1}]
+
+    configure(node.admin, "topic", "t", {"wellhead.purpose": "history"})
+    wellhead.load([{"n": 2}], "t", node.address, replace=True)
+    assert log_start(node.admin, "t") == 1
+
+
+def test_a_queue_reports_an_explicit_retention(node, caplog):
+    create_topic(node.admin, "t", {"retention.ms": "60000"})
+    JobQueue("t", node.address).close()
+    heard(lambda: caplog.text, lambda text: "60000, which deletes unfinished jobs" in text)
+
+
+def test_a_directory_without_a_known_retention_warns(tmp_path, caplog):
+    wellhead.Broker(tmp_path).close()
+    (tmp_path / "schedule.json").unlink()
+    with start(tmp_path):
+        heard(lambda: caplog.text, lambda text: "does not know its retention" in text)
+
+
 def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
     node.run("sql", "-e", "CREATE STREAM t (k string KEY, n int) WITH (partitions = 1)")
     with EventStore("t", node.address, topic_config=STORE) as store:
@@ -164,11 +191,11 @@ def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
             store.append("ann", [{"n": 2}], expected=NEW)
 
 
-@pytest.mark.parametrize("script", [COPY, COPY.rsplit(";", 1)[0].replace("INTO a", "INTO t")])
+@pytest.mark.parametrize("script", [[COPY], [VALUES], [VALUES, "--server"]])
 def test_the_retention_of_output_counts_from_its_arrival(tmp_path, script):
     with start(tmp_path) as node:
         create_topic(node.admin, "t")
-        node.run("sql", "-e", script)
+        node.run("sql", "-e", *script)
         node.assert_keeps("t")
     with start(tmp_path) as node:
         node.assert_keeps("t")
@@ -192,6 +219,11 @@ def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purpose):
     with start(tmp_path / "data", config) as node:
         create_topic(node.admin, "t", {"remote.storage.enable": "true"})
         USES["load"][1](node) if purpose == "history" else node.run("sql", "-e", COPY)
+
+    backup = shutil.copytree(tmp_path / "bucket", tmp_path / "backup")
+    with start(tmp_path / "new", config | {"wellhead.connection.b.url": backup.as_uri()}) as node:
+        node.run("cluster", "restore", "--data", tmp_path / "new", "--execute")
+        node.assert_keeps("t")
 
     with start(tmp_path / "data", config) as node:
         node.assert_keeps("t")

@@ -83,7 +83,8 @@ fn run_arguments(args: Vec<OsString>) -> i32 {
 /// module, which scans topics and files for the package's command.
 const USAGE_WARNINGS: &str = "wellhead_client::admin=warn,wellhead_client::config=warn,\
                               wellhead_client::storage=warn,wellhead_streams::plan::warnings=warn,\
-                              wellhead_formats=warn,_wellhead=warn";
+                              wellhead_formats=warn,_wellhead=warn,\
+                              wellhead_broker::tier::fence=warn";
 
 /// `sql` adds the warnings of its continuous queries, but reports dropped records itself.
 const STREAMS_WARNINGS: &str = "wellhead_streams::run=warn,wellhead_streams::run::query=off,\

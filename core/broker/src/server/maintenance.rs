@@ -5,6 +5,7 @@
 //! records and commits its offsets before they expire.
 
 use super::background;
+use crate::config::log_config;
 use crate::config::remembered::RememberedSettings;
 use crate::node::Node;
 use crate::storage::schedule::Schedule;
@@ -57,13 +58,17 @@ struct Context {
 }
 
 impl Maintenance {
-    /// None if the directory has no schedule. Blocks on the disk.
-    pub fn start(node: &Arc<Node>, settings: RememberedSettings) -> Option<Self> {
+    /// Without a schedule, it only warns. Blocks on the disk.
+    pub fn start(node: &Arc<Node>, settings: RememberedSettings) -> Self {
         let (open, receiver) = watch::channel(());
+        let Some(schedule) = Schedule::read(node) else {
+            let warning = warn_of_guessed_retention(node.clone(), receiver);
+            return Self { open, rounds: vec![Task::spawn_on(&node.runtime, warning)] };
+        };
         let context = Arc::new(Context {
             node: node.clone(),
             settings,
-            schedule: Mutex::new(Schedule::read(node)?),
+            schedule: Mutex::new(schedule),
             open: receiver,
             started: Instant::now(),
         });
@@ -80,13 +85,28 @@ impl Maintenance {
             rounds.push(Task::spawn_on(&node.runtime, round));
         }
         schedule.write(node);
-        Some(Self { open, rounds })
+        Self { open, rounds }
     }
 
     /// Does the work that is due. Call it before the node begins to stop.
     pub async fn finish(self) {
         drop(self.open);
         join_all(self.rounds).await;
+    }
+}
+
+/// A restored or upgraded directory may have been written with a longer retention. The default
+/// still applies, because the programs of earlier releases rely on it to free their disks.
+async fn warn_of_guessed_retention(node: Arc<Node>, mut open: watch::Receiver<()>) {
+    let delay = INITIAL_DELAY.min(background::retention_period(&node) / 2);
+    let is_closed = timeout(delay, open.changed()).await.is_ok();
+    let retention_ms = log_config(&node.config, &node.metadata.image(), None).retention_ms;
+    if !is_closed && retention_ms >= 0 {
+        tracing::warn!(
+            "this directory does not know its retention, so this broker will soon delete records \
+             that are older than {} hours. Open it once with log.retention.hours: -1 keeps them",
+            retention_ms / 3_600_000
+        );
     }
 }
 

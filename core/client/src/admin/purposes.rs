@@ -32,6 +32,18 @@ impl Admin {
         let work = |call| async move { Ok(declare(call, &name, purpose).await) };
         self.run(OPERATION, timeout, work).unwrap_or_else(|e| unchecked(topic, &e))
     }
+
+    /// False on a cluster without purposes.
+    #[doc(hidden)]
+    pub fn has_purpose(&self, topic: &str, purpose: Purpose, timeout: Duration) -> Result<bool> {
+        let topic = topic.to_owned();
+        self.run("reading a topic's purposes", timeout, |mut call| async move {
+            match describe(&mut call, &topic, Some(RETENTION_CONFIGS.to_vec())).await {
+                Err(e) if is_denial(&e) => Ok(false),
+                configs => Ok(purpose.is_in(configs?.value(PROPERTY))),
+            }
+        })
+    }
 }
 
 /// See [`Admin::declare_purpose`].
@@ -44,6 +56,8 @@ pub(crate) async fn declare(outer: AdminCall, topic: &str, purpose: Purpose) -> 
     };
 
     let declared = match configs.entry(PROPERTY) {
+        // The queue's group configs have declared it.
+        _ if purpose == Purpose::Queue => Ok(()),
         None => Err(unsupported()),
         Some(_) if purpose.is_in(configs.value(PROPERTY)) => Ok(()),
         Some(entry) if entry.source == SOURCE_TOPIC => {
@@ -115,8 +129,9 @@ fn retention_warning(
         Purpose::Table => ("the table's rows that have not changed recently", BOTH),
         Purpose::Events => ("the store's older events", BOTH),
         Purpose::History => ("loaded rows, at once if they are already past that limit", BOTH),
+        Purpose::Queue => ("unfinished jobs too", BOTH),
         Purpose::Output if failure.is_some() => ("results with older event times", &BOTH[..1]),
-        Purpose::Output | Purpose::Queue | Purpose::Managed => return None,
+        Purpose::Output | Purpose::Managed => return None,
     };
 
     let is_own = |name: &str| configs.entry(name).is_some_and(|c| c.source == SOURCE_TOPIC);

@@ -10,6 +10,7 @@ use super::{Admin, AlterOp, ConfigChange, ConfigEntry, GroupType, ResourceType};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::compat::Case;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::DescribeConfigsRequest;
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
@@ -127,6 +128,11 @@ impl QueueSetup<'_> {
         let is_new = admin.ensure_topic(&queue.topic, queue.partitions, &[], timeout)?;
         if !is_new && queue.partitions > 0 && !Case::QueuePartitions.is_restored() {
             admin.grow_topic(&queue.topic, queue.partitions, timeout)?;
+        }
+        if !is_new
+            && let Some(warning) = admin.declare_purpose(&queue.topic, Purpose::Queue, timeout)
+        {
+            tracing::warn!("{warning}");
         }
         self.prepare_dead_letters(&changes)?;
         if changes.is_empty() {

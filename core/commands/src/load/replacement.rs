@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use wellhead::admin::OffsetSpec;
 use wellhead::streams::topic_schema::TopicSchema;
 use wellhead::{Admin, Code, Error, Producer, Result, TopicPartition};
+use wellhead_base::props::purpose::Purpose;
 use wellhead_session::LOAD_PREFIX;
 use wellhead_session::stored::Client;
 
@@ -33,7 +34,8 @@ pub struct Replacement<'a> {
 impl<'a> Replacement<'a> {
     /// Fails if the records could not be deleted later, or the stored queries not be rebuilt.
     pub fn begin(admin: &'a Admin, job: &'a Job, partitions: usize) -> Result<Replacement<'a>> {
-        delete_before(admin, job, &vec![0; partitions])
+        check_keeps_events(admin, job)
+            .and_then(|()| delete_before(admin, job, &vec![0; partitions]))
             .and_then(|()| rebuild_readers(admin, job, true))
             .map_err(|e| context(&format!("cannot replace the records of {}", job.topic), &e))?;
         let transactional = begin_transaction(job)?;
@@ -172,4 +174,15 @@ fn rebuild_readers(admin: &Admin, job: &Job, is_dry_run: bool) -> Result<Vec<Str
 
 fn context(what: &str, cause: &Error) -> Error {
     Error::new(cause.code, format!("{what}: {}", cause.message()))
+}
+
+fn check_keeps_events(admin: &Admin, job: &Job) -> Result<()> {
+    if admin.has_purpose(&job.topic, Purpose::Events, job.timeout)? {
+        return Err(Error::invalid_arg(format!(
+            "it is an event store. To give up its history, first run `wellhead topic alter {} -c \
+             wellhead.purpose=history`",
+            job.topic
+        )));
+    }
+    Ok(())
 }

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
 use wellhead_streams::sql::stored::{ScriptStatement, parse_script};
@@ -329,7 +330,15 @@ impl Client {
                 timestamp_ms: record.timestamp,
             });
         let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic).to_owned();
-        let body = protocol::encode(&ClientRequest::Produce { topic, records: records.collect() });
+        let records: Vec<_> = records.collect();
+        if records.iter().any(|record| record.timestamp_ms.is_some())
+            && let Some(warning) =
+                self.admin.declare_purpose(&topic, Purpose::Output, deadline.remaining())
+        {
+            tracing::warn!("{warning}");
+        }
+
+        let body = protocol::encode(&ClientRequest::Produce { topic, records });
         self.admin.extension_request(&body, deadline.remaining())?;
         let plural = if rows.len() == 1 { "" } else { "s" };
         let message = format!("{} row{plural} into {}", rows.len(), entry.name);

@@ -440,7 +440,7 @@ impl Instance {
         tasks.push(Task::spawn_on(&runtime, super::attached::watch_survivors(node.clone())));
         // A server may start before its machine's clock is set, and lives long enough to wait.
         let resumes_work = kind == BrokerKind::Embedded && !node.member();
-        let maintenance = resumes_work.then(|| Maintenance::start(&node, settings)).flatten();
+        let maintenance = resumes_work.then(|| Maintenance::start(&node, settings));
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
         let running =

@@ -121,7 +121,8 @@ fn restorable(image: &MetadataImage) -> Vec<Record> {
         Record::Config { resource: Resource::Broker(id), name, .. } => match id.as_str() {
             "" => is_restorable_config(name),
             MetadataImage::CONTROLLER_STATE => {
-                name.starts_with("tier/topic/") || name.split('/').nth(2) == Some("schema")
+                name.starts_with("tier/topic/")
+                    || matches!(name.split('/').nth(2), Some("schema" | "purpose"))
             }
             _ => false,
         },
