@@ -307,5 +307,8 @@ def test_a_declaration_sets_the_lag(node: Node, topic: str, flags: list[str]) ->
         node.command("sql", *flags, "-e", f"{create} history = '{days} days')")
         assert node.setting(topic, "min.compaction.lag.ms") == str(days * DAY_MS)
     node.alter(topic, "cleanup.policy", "delete")
+    node.command("sql", *flags, "-e", f"{create} history = '4 days')")
+    assert node.setting(topic, "retention.ms") == "-1"
+    node.alter(topic, "retention.ms", 7 * DAY_MS)
     with pytest.raises(ValueError, match="retention deletes its rows"):
         node.command("sql", *flags, "-e", f"{create} history = '9 days')")
