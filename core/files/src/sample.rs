@@ -87,6 +87,7 @@ impl MisfitPolicy {
 
 /// A CSV value that is null in its batch, because it does not fit the type of its column.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Misfit {
     pub row: usize,
     pub column: usize,

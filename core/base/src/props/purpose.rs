@@ -11,6 +11,7 @@ pub const RETENTION_CONFIGS: [&str; 4] =
 
 /// One use of a topic. A topic can have several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Purpose {
     /// Each key's latest record is a row, however old it is.
     Table,

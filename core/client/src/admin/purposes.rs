@@ -131,7 +131,7 @@ fn retention_warning(
         Purpose::History => ("loaded rows, at once if they are already past that limit", BOTH),
         Purpose::Queue => ("unfinished jobs too", BOTH),
         Purpose::Output if failure.is_some() => ("results with older event times", &BOTH[..1]),
-        Purpose::Output | Purpose::Managed => return None,
+        _ => return None,
     };
 
     let is_own = |name: &str| configs.entry(name).is_some_and(|c| c.source == SOURCE_TOPIC);

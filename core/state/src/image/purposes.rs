@@ -107,7 +107,7 @@ impl MetadataImage {
                     || self.queues().any(|group| self.is_queue_topic(group, topic.id))
             }
             Purpose::Managed => topic.name.starts_with(STORED_QUERY_PREFIX),
-            Purpose::Table | Purpose::History | Purpose::Output => false,
+            _ => false,
         };
         is_implied || self.declared_purposes(topic.id).is_some_and(|list| purpose.is_in(list))
     }

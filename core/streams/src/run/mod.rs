@@ -330,6 +330,7 @@ pub(crate) enum WorkerRequest {
 /// What a wait for an application does about final results that live partitions hold back.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub enum HeldResults {
     Ignore,
     /// Waits until the partitions are idle, or more input arrives.
