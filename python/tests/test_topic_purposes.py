@@ -1,4 +1,4 @@
-"""The broker's default retention spares a topic that has a purpose, whoever created it."""
+"""The broker's default retention spares a topic that has a purpose, whatever created it."""
 
 import json
 import os

@@ -126,7 +126,7 @@ fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarn
 
 struct Delay {
     warning: String,
-    /// Whether it lasts until somebody acts.
+    /// Whether it lasts until a user acts.
     is_stopped: bool,
 }
 
