@@ -1,5 +1,7 @@
 //! Rows from a clock that runs ahead. They are processed, but a hold keeps event time at that of
 //! the other rows until those have caught up. `future_timestamps` rejects the extreme ones.
+//!
+//! Commits record such a row's time, and the claims to downstream readers leave it out.
 
 use super::holds::NO_HOLD;
 use super::inbox::NEVER;

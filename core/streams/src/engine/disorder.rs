@@ -3,6 +3,11 @@
 //! A temporal join emits a row beyond its grace period with another version. And the reader of a
 //! derived topic cannot tell a row that was late at its origin from one that the writer has
 //! reordered, so it accepts that row if its window is still open.
+//!
+//! A writer's claim therefore has the most by which a row has trailed the partition in which it
+//! entered the chain, and the reader compares that with its grace periods. Claims cannot mark the
+//! late rows themselves: compaction removes most claims, and a writer does not know its readers'
+//! windows.
 
 use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;

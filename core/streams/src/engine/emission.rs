@@ -3,6 +3,13 @@
 //! The operator's call is suspended between two batches. Meanwhile no input is processed, and the
 //! operator's hold stays below the deadline, which also holds everything downstream. The commit of
 //! its store has the number of emitted results, so the next owner continues before any input.
+//!
+//! A slice of input that would close such a window is held first. Sessions, sliding windows and
+//! buffered rows fall due all the time, so they are held only if the slice makes more than four of
+//! them due per row.
+//!
+//! Release 0.3 ignores the number of emitted results, so no call is suspended while that release
+//! may take the task over.
 
 use super::task::{CHANGE_BYTES, Task, TaskContext};
 use super::timing::{op, waits};

@@ -2,7 +2,17 @@
 //!
 //! The merge in `inbox` orders the rows that are in the log. A hold covers those that are not there
 //! yet, or that an upstream application has written out of order. Rows are processed at once, but
-//! no window closes and no state expires beyond the hold. docs/internals/watermarks.md has more.
+//! no window closes and no state expires beyond the hold.
+//!
+//! Sorting the rows instead would delay every result, and a committed offset would no longer say
+//! which rows are processed.
+//!
+//! A hold is `min(upstream, max(live, released))`. `released` rises when a program flushes its
+//! final results. A row that is late within its own partition raises it too, so that the row is
+//! late just as it would be in a backlog.
+//!
+//! Repartition markers carry holds between processes. If a hold has fallen and risen again within
+//! one commit, an additional marker has its lowest value, so that the delayed rows are not late.
 
 use super::boundary::SourceState;
 use super::emission::Emission;

@@ -4,6 +4,9 @@
 //! row is the watermark of its queue at that row. Rows leave in the order of (key, port), so the
 //! order does not depend on when they arrive. An empty queue holds the others back at its frontier,
 //! unless it is known to have been caught up after their rows were read.
+//!
+//! Rows are never reordered within a queue. So the table of a temporal join must be written in time
+//! order across keys, or a second key's January follows the first key's December.
 
 use super::holds::SenderHold;
 use super::queued_rows::QueuedRows;

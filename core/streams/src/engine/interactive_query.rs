@@ -3,6 +3,9 @@
 //! Materialized tables and aggregates are read directly. Filters, projections and joins are
 //! evaluated on demand from their inputs' state. Queries run on the engine's thread between two
 //! chunks, so each result is a consistent snapshot.
+//!
+//! An outer join emits an unmatched right row and then the pair, so a query of its table keeps only
+//! the rows that are still valid.
 
 use super::ExecutionPlan;
 use super::task::Task;

@@ -7,6 +7,10 @@
 //! Under a memory budget the threads divide its batches and steps, and only one at a time exceeds
 //! its share (`MemoryPermit`). The size of a batch and the moment of the first spill may then
 //! differ from one thread's. Like any division of the input, that affects no final result.
+//!
+//! The limits on a row stay those of one thread, because they decide what becomes a dead letter. A
+//! stored query leases extra threads from its node for one fork, and continues on its own thread if
+//! it gets none.
 
 use super::fork_join::{self, ThreadAllowance, ThreadLease};
 use super::io::{DecodedBatch, SourceReader};

@@ -3,6 +3,9 @@
 //! A row's fan-out is unknown before it is processed, so input is taken in slices that grow as in
 //! TCP's slow start. During a slice, the rest of each queue looks as if it were not fetched yet.
 //! The order of rows is therefore unchanged, and a commit may follow any slice.
+//!
+//! A commit cannot divide the effects of one record: the state would match no offset, and a replay
+//! need not emit the same rows in the same order. Such output waits in the spill file.
 
 use super::blame::RecordCost;
 use super::inbox::{InputQueue, NEVER, QueueId, QueueItem};

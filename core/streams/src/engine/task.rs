@@ -1,4 +1,8 @@
 //! A task: the operators of one subtopology for one partition (Kafka Streams' `StreamTask`).
+//!
+//! A task offers an operator a part of a chunk. `Operator::process_some` may take fewer rows, and
+//! `resume` continues within a row. The output of each call reaches a sink or a queue before the
+//! next call, which bounds the rows in flight.
 
 use super::ExecutionPlan;
 use super::blame::StepDeadline;

@@ -2,6 +2,9 @@
 //! topic has grown. The result follows [`RowVersion`], in whatever order the partitions are read.
 //!
 //! A row brings the position of its record in a last header, which passes every repartition.
+//!
+//! The table removes that header, and keeps the position of each key's last record in each source
+//! partition. These positions count towards the memory budget and have no changelog.
 
 use super::TableCodec;
 use crate::RowVersion;

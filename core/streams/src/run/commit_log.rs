@@ -7,6 +7,10 @@
 //!
 //! Each record has its own key and is deleted once later ones cover its partitions. With one key
 //! per task, compaction would keep a paused process's late record and drop its successor's.
+//!
+//! For readers that start later, one commit per 65,536 output records is kept under a reused key,
+//! and the spacing doubles every 32 copies. Such a reader holds open the windows between two
+//! copies, which span 65,536 records or at most a thirty-second of the topic.
 
 use super::fragments::{self, FragmentAssembler, VALUE_BYTES_MAX};
 use super::manifest::{self, CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};

@@ -1,4 +1,7 @@
 //! Sends requests to the worker from other threads.
+//!
+//! A bounded crossbeam channel keeps its messages after the receiver is dropped. A queued request
+//! would then never complete, so the worker drains the queue when it exits.
 
 use super::shutdown::ShutdownSignal;
 use super::{SharedStatus, State, WorkerRequest};

@@ -1,4 +1,8 @@
 //! Sizes commits to the rate at which the cluster accepts records, like a congestion window.
+//!
+//! A commit comes early when its output and estimated changelog bytes fill the window.
+//! At-least-once processing has no window until a commit is slow, and without a window or a memory
+//! budget it does not slice its input.
 
 use crate::advice;
 use crate::engine::RecordCost;

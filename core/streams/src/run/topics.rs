@@ -1,5 +1,8 @@
 //! Looks up source topics, and creates internal topics and sinks (Kafka Streams'
 //! `InternalTopicManager`).
+//!
+//! Records carry their event time, which may be years old. Default retention would delete those at
+//! once, so the topics that are created here set their own.
 
 use super::port::Cluster;
 use super::settings::Settings;

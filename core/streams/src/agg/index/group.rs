@@ -1,4 +1,11 @@
 //! One group's multiset on disk, and the summary from which its result follows.
+//!
+//! | aggregate | its result comes from |
+//! |---|---|
+//! | `count`, `sum` and `avg` with DISTINCT | a running total, which changes when a value enters or leaves |
+//! | `min`, `max`, ordered `first` and `last`, `topk` | the first entries |
+//! | `mode` | the first entry of a second order, by count |
+//! | percentiles | a scan from the previous result; values are stored in both orders |
 
 use super::function::{CountedState, IndexedFunction, Query};
 use crate::agg::sketch::hash;

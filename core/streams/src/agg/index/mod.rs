@@ -3,6 +3,9 @@
 //! The index is scratch data. It is built from a group's journal at the group's first use, and the
 //! journal then only grows by rows. So the changelog has the same format with and without it.
 //!
+//! The journal gets only the rows that changed the multiset. When a quarter of it is retractions,
+//! or repeated values of `mode`, one commit rewrites it from the index.
+//!
 //! - `function`: which aggregates have an index, and how their values are encoded.
 //! - `group`: the updates and results of one group.
 //! - `merge`: the union of two sessions.

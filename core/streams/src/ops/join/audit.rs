@@ -2,6 +2,11 @@
 //!
 //! A replay orders a stream and a table by timestamps, but a running query meets their records as
 //! they are written. The counts are upper bounds on the cases in which the two orders disagree.
+//!
+//! A warning needs only the lowest lookup time and the time of the table's last change. A refusal
+//! needs more precision, so the greatest of both times is also kept per hash bucket of the key. A
+//! commit keeps only the maxima, which then stand for all keys. It also keeps the number of records
+//! read from the table, so an edit detects compaction by counting them again.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;

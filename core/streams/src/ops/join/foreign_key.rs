@@ -10,6 +10,9 @@
 //! foreign key and content, so equal versions mean equal rows, even across restarts. Every change
 //! of a left row gets one response, including deletions and null foreign keys, so results follow
 //! the order of responses.
+//!
+//! A response goes to the partition that the partitioner selects, so a row in another partition is
+//! not found.
 
 use super::sides::{self, NullableRows};
 use super::tables;

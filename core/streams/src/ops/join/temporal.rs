@@ -6,6 +6,9 @@
 //! at once, with the oldest retained version.
 //!
 //! Invariant: a key without versions has not changed within the grace period.
+//!
+//! A replay uses event time too, so table rows that are dated today match no older stream row. The
+//! table's `timestamp` option sets the time of its rows.
 
 use super::sides::{self, NullableRows};
 use super::tables;

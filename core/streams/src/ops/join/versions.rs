@@ -2,6 +2,9 @@
 //!
 //! Under a memory budget, a key with very many versions moves its older ones to *segments*, which
 //! are paged one at a time. A call that needs a segment that is on disk returns its id instead.
+//!
+//! Release 0.3 cannot read segments. So until the store spills, only a key beyond an eighth of the
+//! budget gets them.
 
 use crate::state::OnKey;
 use crate::state::rows::{self, put_bytes, put_optional, take_bytes, take_i64, take_u64};

@@ -1,4 +1,7 @@
 //! Loads key groups from the cold tier, and limits those that must be in memory whole.
+//!
+//! A group that exceeds a batch stays resident while the stores use at most half of the budget,
+//! because the next step would load it again.
 
 use super::layout::{Pageable, changelog_key, disk_key, is_journal, journal_group, split};
 use crate::agg::journal::{JournalHead, SegmentKey};

@@ -1,4 +1,8 @@
 //! Fills the topics of a new generation, by migration and by replaying the sources, and commits it.
+//!
+//! A replay stops at the committed hold: it emits no events, so the rows of windows that it closed
+//! beyond that would be lost. After its last row it advances to the committed watermark, so that
+//! the windows that had closed without a row stay closed.
 
 use super::compacted::CONVERTED;
 use super::joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};

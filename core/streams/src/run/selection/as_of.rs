@@ -1,4 +1,7 @@
 //! Selects a table's records up to a time, and refuses if the log may have lost some that matter.
+//!
+//! The read fetches whole batches, to tell removed offsets from markers and aborted records. It
+//! reads the compacted part twice, to detect a cleaner that ran during the query.
 
 use super::horizon::PartitionHistory;
 use super::keys::KeySet;

@@ -3,6 +3,12 @@
 //! The configs of a topic may have changed, so they never prove that a record is there. A log
 //! without gaps is complete. Otherwise, compaction and retention both remove a key's records from
 //! its oldest on, so its history is complete from the first record that is left.
+//!
+//! A key is thus in doubt only if its first record follows a gap and all its records are after the
+//! time. It is known to be new if the cleaner has not reached it. `min.compaction.lag.ms` may have
+//! been lower before, so the key must also follow the second record of any key, or the cleaner's
+//! checkpoint. Only Wellhead reports that checkpoint (ListOffsets with the timestamp -1000), so a
+//! table with few updates is refused more often on Apache Kafka.
 
 use crate::run::compaction::CleanupPolicy;
 use std::collections::HashMap;

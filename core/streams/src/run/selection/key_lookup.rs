@@ -1,4 +1,7 @@
 //! Reads some keys of a partition through its key index, merged into offset order.
+//!
+//! A lookup ends at the last stable offset, like a scan. If the index becomes unavailable, the rest
+//! of the partition is scanned.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! One-off reads of a part of a topic: the records of some keys, or a table as of a time. Both SQL
-//! engines use them. See docs/internals/one-off-queries.md. Not a stable interface.
+//! engines use them. Not a stable interface.
 //!
 //! | module | responsibility |
 //! |---|---|

@@ -2,6 +2,11 @@
 //!
 //! A version's timestamp is the greatest of its input rows. If each version adds one row, the last
 //! one up to a time is therefore exact, unless a later one adds a row that is not after that time.
+//!
+//! The header `wh.input.time` has the time of that row, and a read is refused from then until the
+//! record's timestamp. A query's record without this header may merge several changes, and causes a
+//! warning. A reconciliation writes backdated records with `rebuilt=TIME` in `wh.commit`, because
+//! the topic mixes two results before that time.
 
 use crate::plan::INPUT_TIME_HEADER;
 use crate::run::sink_audit::COMMIT_HEADER;

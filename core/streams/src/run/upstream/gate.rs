@@ -1,5 +1,7 @@
 //! Keeps the records of a lookup's stream from the engine until the table is current: its writers
 //! have passed a barrier, and it is read to its end.
+//!
+//! A hold cannot do this, because a lookup emits its result at once.
 
 use super::barrier::Barrier;
 use super::discovery::WriterGraph;

@@ -1,4 +1,9 @@
 //! Warns where results depend on timing: writers that cannot be followed, and lookups.
+//!
+//! A reader cannot always tell that it lacks a permission. A stored query does not know whose
+//! commit topic it may not read, and a program does not see one that it may not describe. So the
+//! warning suggests the permission only after late rows or another warning about timing, and in a
+//! program only if that connects with TLS or SASL.
 
 use super::discovery::WriterGraph;
 use crate::engine::{Engine, Warnings};

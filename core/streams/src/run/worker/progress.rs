@@ -1,5 +1,11 @@
 //! The worker's part in watermarks across topics: it follows the writers of its sources, and
 //! publishes its own progress in its commit records.
+//!
+//! - Each start writes a record before any output, so a reader that sees a row can find its writer.
+//! - Each assignment lists the sinks' end offsets. They cover the output of a predecessor that
+//!   crashed, of a reconciliation, and of release 0.3.
+//! - A writer commits once more when its inputs become idle. It sends no heartbeats, except under
+//!   `idle_after`, where its watermark rises every second.
 
 use super::backlog::BacklogCheck;
 use super::catch_up::AwaitedHold;

@@ -1,5 +1,13 @@
 //! Chooses the rule version of a statement: the oldest that can plan it, so that an application
 //! finds its stores again. A later one replaces a deficient plan if no state can be lost.
+//!
+//! | statement | gets version 2 although version 1 could plan it |
+//! |---|---|
+//! | a materialized view, or a query of a result that the releases with only version 1 refused | always |
+//! | a new stored query | to remove a cross product or the lookup of a subquery in CREATE TABLE, and for a FULL JOIN of two aggregates |
+//! | a query that reads only tables | to remove such a cross product or lookup, if the result keeps its key and columns |
+//!
+//! In the first two cases, a lookup below an aggregate also becomes a regular join.
 
 use super::queries::QueryPlanner;
 use super::relation::{checked, upstream};

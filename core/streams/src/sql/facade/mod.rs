@@ -1,5 +1,8 @@
 //! Converts between the syntax tree of `wellhead_sql` and the public one, which programs can
 //! construct, edit and execute.
+//!
+//! The public types cannot gain fields, so they are only a view of the parsed tree. An expression
+//! without a public form, such as a subquery, appears as a call of `_expression`.
 
 #[cfg(test)]
 mod edit_tests;

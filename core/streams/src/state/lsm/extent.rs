@@ -1,4 +1,7 @@
 //! An unlinked file that is never synced, divided into extents of one size.
+//!
+//! All tables and queues share the extents, each of which costs 4 bytes of memory. A block's
+//! CRC-32C covers its place as well as its contents.
 
 use super::block::BlockCache;
 use crate::state::spill::DiskBudget;

@@ -1,6 +1,10 @@
 //! A log-structured merge tree (O'Neil et al., 1996) for scratch data. It has no log, no threads
 //! and no recovery, and its memory is that of its block cache and filters.
 //!
+//! The libraries do not fit this job. A B-tree such as redb rewrites a 4 KiB page for each
+//! scattered update. The LSM tree fjall needs threads, and is fast only with its filters and
+//! indexes in memory, where no budget bounds them.
+//!
 //! - `extent`: the unlinked file, and checksummed byte streams in it.
 //! - `block`: sorted blocks, and their cache.
 //! - `run`: an immutable sorted run with a multi-level index.

@@ -1,5 +1,18 @@
-//! The memory budget of an application (`state.max.bytes`). docs/internals/spilling.md lists its
-//! shares; `run::client_config` applies those of the clients.
+//! The memory budget of an application (`state.max.bytes`).
+//!
+//! | share | use |
+//! |---|---|
+//! | 5/8; 1/4 after the first eviction | the stores, with room for the growing one to double its arrays or emit a window |
+//! | 1/11 | the block cache, mostly for the runs' indexes |
+//! | 1/32; 1/16 once the stores have shrunk | the write buffer |
+//! | 1/16 | the runs' Bloom filters |
+//! | 1/16; up to 1/4 beside small stores | rows that wait for a task, a repartition or the producer |
+//! | 1/32 each | a batch of loaded entries, a consumer's queue, the producer's queue, output during a commit |
+//! | 1/64 | the rows of one operator call |
+//!
+//! `run::client_config` applies the shares of the clients. The store that crosses the limit evicts.
+//! If it had far less than an equal share, larger stores evict too. Sizes are estimates, which
+//! `spill_tests` checks against the allocator.
 
 use super::disk::DiskBudget;
 use super::file::{SpillFile, SpillTable};

@@ -1,7 +1,13 @@
-//! State beyond the memory budget; docs/internals/spilling.md has the design.
+//! State beyond the memory budget.
 //!
 //! The spill file is scratch space, like swap. It has no name and ends with its process, so it may
 //! hold uncommitted state. Changelogs and snapshots remain the only durable state.
+//!
+//! A store can therefore evict in the middle of a batch, where no commit is possible. The price is
+//! that a restart loads the snapshot into a new file.
+//!
+//! Reads of a `TableStore` or `SortedStore` fall through to the file. Aggregates, windows, and
+//! windowed and temporal joins have their own data structures, and use `ops::paging` instead.
 //!
 //! - `budget`: the accounting that decides which store evicts its entries.
 //! - `disk`: the limits on the file's size.

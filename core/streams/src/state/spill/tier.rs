@@ -4,6 +4,10 @@
 //!
 //! - The table, overlaid with the undrained changes in memory, is the store's state.
 //! - Every change reaches the changelog, in order: an eviction queues the changes that it drains.
+//!
+//! An eviction empties the store, and writes its changes to both the table and that queue. A commit
+//! also writes the changes to the table, but leaves them cached. A restore writes directly to the
+//! table.
 
 use super::budget::{MemoryBudget, Reservation};
 use super::file::{SpillQueue, SpillTable, put_change, take_change};
