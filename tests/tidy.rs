@@ -72,7 +72,28 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/expr", &["base", "record"]),
     ("core/sql", &["base", "expr"]),
     ("core/formats", &["base", "expr", "client", "net", "registry"]),
-    ("core/streams", &["sys", "base", "record", "client", "net", "expr", "sql", "formats"]),
+    ("core/streams_plan", &["base", "expr", "sql", "formats"]),
+    (
+        "core/streams_engine",
+        &["sys", "base", "record", "client", "expr", "sql", "formats", "streams-plan"],
+    ),
+    ("core/streams_sql", &["sys", "base", "expr", "sql", "formats", "streams-plan"]),
+    (
+        "core/streams",
+        &[
+            "sys",
+            "base",
+            "record",
+            "client",
+            "net",
+            "expr",
+            "sql",
+            "formats",
+            "streams-plan",
+            "streams-engine",
+            "streams-sql",
+        ],
+    ),
     ("core/files", &["sys", "base", "expr", "formats"]),
     ("core/query", &["sys", "base", "client", "expr", "sql", "streams", "files"]),
     ("core/datafusion", &["base", "client", "streams", "files", "query", "session"]),
@@ -522,18 +543,6 @@ fn crate_dependencies_follow_the_layers() {
 #[test]
 fn the_broker_keeps_its_layers() {
     check(layer_offences, &["core/broker/src"]);
-}
-
-#[test]
-fn only_the_builder_of_streams_uses_its_sql_module() {
-    let rule = |path: &str, text: &str| {
-        let may_use = ["/sql/", "/build.rs", "/sim/", "test"].iter().any(|p| path.contains(p));
-        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-        let uses = paths_in(code).into_iter().filter(|p| !may_use && p.starts_with("crate::sql"));
-        uses.map(|used| format!("{path}: the engine must not use {used}")).collect::<Vec<_>>()
-    };
-    assert_eq!(rule("engine/task.rs", "use crate::{ops, sql::Catalog};").len(), 1);
-    check(rule, &["core/streams/src"]);
 }
 
 #[test]

@@ -39,8 +39,8 @@ TIME_LINES = [
 FAULT_TARGETS = ("operations", "faults", "processes", "wellhead-quorum-sim")
 #: The targets that neither tier runs.
 SLOW_TARGETS = (*FAULT_TARGETS, "hostile")
-#: Unit tests of the streams crate that belong to `faults` too: its seeded simulations.
-STREAMS_SIMULATIONS = ("run::sim::", "spill_tests::")
+#: The unit tests that belong to `faults` too, by target: the seeded simulations of streams.
+STREAMS_SIMULATIONS = {"wellhead_streams": "run::sim::", "wellhead_streams_engine": "spill_tests::"}
 #: The Python files of the first tier. They import only the packages of `test-packages-first`.
 FIRST_PYTHON = [
     f"tests/test_{name}.py"
@@ -105,14 +105,16 @@ def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
 def rust() -> list[Job]:
     docs = Job("doc tests", cargo("test", "--workspace", "--doc"))
     jobs = list(rust_binaries())
-    dict(jobs)["wellhead_streams"].command += [f"--skip={name}" for name in STREAMS_SIMULATIONS]
+    for target, tests in STREAMS_SIMULATIONS.items():
+        dict(jobs)[target].command.append(f"--skip={tests}")
     return [*(job for target, job in jobs if target not in SLOW_TARGETS), docs]
 
 
 def faults() -> list[Job]:
     jobs = dict(rust_binaries())
-    jobs["wellhead_streams"].command += STREAMS_SIMULATIONS
-    return [jobs[target] for target in (*FAULT_TARGETS, "wellhead_streams")]
+    for target, tests in STREAMS_SIMULATIONS.items():
+        jobs[target].command.append(tests)
+    return [jobs[target] for target in (*FAULT_TARGETS, *STREAMS_SIMULATIONS)]
 
 
 def pytest(name: str, workers: int, *selection: str, folder: Path = REPO) -> list[Job]:

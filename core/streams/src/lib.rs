@@ -3,40 +3,77 @@
 //! An application builds a topology with [`build`] or [`sql`], registers its callbacks in
 //! [`ops::Functions`], and starts it with [`run`]. [`TestDriver`] runs it without a broker.
 //!
-//! - `plan`: the topology as data, with validation and store naming.
-//! - `ops`, `agg`, `state`: operators, aggregate functions and state stores.
-//! - `engine`: tasks, watermarks and the commit barrier.
-//! - `evolve`: state migration after a topology change.
-//! - `dropped`: the report of late, unreadable and skipped records.
-//! - `types`, `chunk`, `headers`, `calendar`, `expr`: re-exported from `wellhead-expr`.
-//! - `format`, `registry`: re-exported from `wellhead-formats`.
+//! This crate is the runtime, [`run`], which alone uses a broker or a clock. Its other modules
+//! re-export the public names of the crates below it:
 //!
-//! Only `run` uses a broker or a clock; the modules below it take input and time as arguments.
+//! - `wellhead-streams-plan`: the topology as data, with validation and store naming.
+//! - `wellhead-streams-engine`: operators, aggregate functions, state stores, tasks and event time.
+//! - `wellhead-streams-sql`: the catalog, the planner of continuous SQL, and the Rust builder.
+//!
 //! Hidden modules are public for the bindings and benchmarks, and are not a stable API.
 
-#[doc(hidden)]
-mod advice;
-pub mod agg;
-pub mod build;
-mod dead_letters;
-pub mod driver;
-pub mod dropped;
-mod engine;
-mod evolve;
-#[doc(hidden)]
-pub mod keys;
-pub mod limits;
-pub mod ops;
-pub mod plan;
-mod row_version;
 pub mod run;
-mod search_steps;
-mod source_schema;
-pub mod sql;
-#[doc(hidden)]
-pub mod state;
 #[deprecated(since = "0.3.0", note = "use `dropped`")]
 pub mod told;
+
+/// Aggregate functions.
+pub mod agg {
+    pub use wellhead_streams_engine::agg::*;
+}
+
+/// Limits of windows.
+pub mod limits {
+    pub use wellhead_streams_plan::limits::*;
+}
+
+/// The API for user-defined functions.
+pub mod ops {
+    #[allow(deprecated)]
+    pub use wellhead_streams_engine::ops::{
+        AnyError, BatchedFn, CallReason, ChunkFn, Clock, Counters, ForeachFn, Functions, Gave,
+        MapFn, Passed, ProcessFn, Processor, ProcessorOutput, State, Why, batched,
+    };
+    #[doc(hidden)]
+    pub use wellhead_streams_engine::ops::{
+        Cx, Materialize, Operator, Readers, SkippedRows, TableCodec, aggregate, build,
+    };
+}
+
+/// The logical plan (topology), which all language bindings and SQL build.
+pub mod plan {
+    #[doc(hidden)]
+    pub use wellhead_streams_plan::JsonText;
+    #[allow(deprecated)]
+    pub use wellhead_streams_plan::{
+        Agg, Aggregate, Checked, CheckedNode, Diff, Edge, Emit, FRACTIONAL_MS, Frame, FrameBound,
+        FrameExclusion, How, Join, Kind, NOT_WHOLE, Node, NodeId, NodeKind, NodeOp, OrderBy, Over,
+        OverFunction, POSITION, Plan, ROW_ID, Rank, RankFunction, Sink, Source, SourceKind,
+        StoreSpec, Subtopology, TimeAttribute, UnboundedJoin, Unnest, WINDOW_END, WINDOW_START,
+        Window, WindowFrame,
+    };
+}
+
+/// Streaming SQL: a catalog or a session compiles statements into a plan.
+pub mod sql {
+    #[allow(deprecated)]
+    pub use wellhead_streams_sql::{
+        Answer, Catalog, Column, EncodedRecord, Entry, From, Item, Join, Kind, OneOffQuery,
+        Options, Place, Places, Position, Query, QueryPositions, QueryResult, Question, Session,
+        Show, Statement, WINDOWS, Windowed, Written, aggregates, encode_rows, ended, is_complete,
+        like_pattern, parse, parse_one, parse_placed, parse_script, parse_with_positions, rows_of,
+        run_json, type_of,
+    };
+    #[doc(hidden)]
+    pub use wellhead_streams_sql::{
+        BoundedPlan, Definition, Dialect, SYNONYMS, WindowFunction, WindowTable, clauses, memory,
+        names, offset, stored, table_position,
+    };
+}
+
+#[doc(hidden)]
+pub mod state {
+    pub use wellhead_streams_engine::state::*;
+}
 
 /// The Arrow crates in the version that the engine uses, for user-defined functions.
 pub mod arrow {
@@ -55,21 +92,14 @@ pub mod array {
 
 pub use chunk::{Chunk, Op};
 pub use driver::TestDriver;
-#[doc(hidden)]
-pub use engine::Engine;
-#[doc(hidden)]
-pub use evolve::edit;
 pub use expr::{Expr, Scalar};
 pub use format::Format;
 #[doc(inline)]
 pub use keys::Keys;
 pub use plan::Plan;
-#[doc(hidden)]
-pub use row_version::RowVersion;
 pub use types::{Field, Schema, Type};
 pub use wellhead_base::{Code, Error, Result};
 pub use wellhead_expr::Decimal;
-use wellhead_expr::decimal;
 #[doc(inline)]
 pub use wellhead_expr::{calendar, chunk, expr, headers, types};
 #[doc(hidden)]
@@ -78,10 +108,9 @@ pub use wellhead_expr::{limits::LimitScope, logical};
 pub use wellhead_formats::topic_schema;
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
-
-#[cfg(test)]
-mod spill_tests;
-#[cfg(test)]
-mod test_topologies;
-#[cfg(test)]
-mod tests;
+#[doc(hidden)]
+pub use wellhead_streams_engine::{RowVersion, engine::Engine, evolve::edit, keys};
+#[doc(inline)]
+pub use wellhead_streams_engine::{driver, dropped};
+#[doc(inline)]
+pub use wellhead_streams_sql::build;

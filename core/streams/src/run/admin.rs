@@ -15,9 +15,6 @@ use super::ranges::{Connection, partitions_of};
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::source_table;
 use super::topics;
-use crate::engine::joined_tables;
-use crate::evolve::edit::reads_history;
-use crate::plan::Checked;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,6 +23,9 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
+use wellhead_streams_engine::engine::joined_tables;
+use wellhead_streams_engine::evolve::edit::reads_history;
+use wellhead_streams_plan::Checked;
 
 /// An application as the cluster knows it.
 #[derive(Clone, Debug, Serialize)]

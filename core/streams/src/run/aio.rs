@@ -2,10 +2,10 @@
 
 use super::{App, DroppedRecords, ExtendedMetrics, Metrics, State};
 use crate::chunk::Chunk;
-use crate::keys::Keys;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::keys::Keys;
 
 /// Long waits are split into slices, so that a dropped future does not keep the application alive.
 const WAIT_SLICE: Duration = Duration::from_millis(200);

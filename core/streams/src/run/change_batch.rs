@@ -2,8 +2,8 @@
 //! much faster than one at a time.
 
 use super::writer::{RECORDS_PER_SEND, RecordWriter};
-use crate::state::Rows;
 use wellhead_base::Result;
+use wellhead_streams_engine::state::Rows;
 
 /// A larger entry is not copied, but written at once.
 const ENTRY_BYTES_MAX: usize = 1024;

@@ -7,10 +7,10 @@
 use super::dead_letters::RECORD_BYTES_MAX;
 use super::pacing::TransactionTimeout;
 use super::{dead_members, settings, transactional_id};
-use crate::dead_letters::TopicLimits;
 use wellhead_base::props::{client::TABLE, find, nearest};
 use wellhead_base::{Error, Result};
 use wellhead_record::Codec;
+use wellhead_streams_engine::dead_letters::TopicLimits;
 
 type Pairs = Vec<(String, String)>;
 

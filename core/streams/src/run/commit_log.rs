@@ -21,13 +21,13 @@ use super::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_met
 use super::topics::{self, TopicIds};
 use super::writer::RecordWriter;
 use super::{Config, deploy};
-use crate::advice;
-use crate::engine::{Checkpoint, EngineOptions, SinkWatermark};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_client::{ProducerRecord, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Checkpoint, EngineOptions, SinkWatermark};
 
 pub const TOPIC_SUFFIX: &str = "-streams-commits";
 /// Readers ignore unknown fields, so it rises only if a field changes its meaning.

@@ -2,12 +2,12 @@
 
 use super::port::Consumer;
 use super::sink_audit::COMMIT_HEADER;
-use crate::engine::{DecodedBatch, Engine, InputBatch};
 use crate::headers::Headers;
-use crate::plan::INPUT_TIME_HEADER;
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_client::{Event, RecordSet, TopicPartition};
+use wellhead_streams_engine::engine::{DecodedBatch, Engine, InputBatch};
+use wellhead_streams_plan::INPUT_TIME_HEADER;
 
 /// A partition is paused when this many of its rows wait for other partitions, and resumed at the
 /// lower number.

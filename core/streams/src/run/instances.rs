@@ -2,8 +2,8 @@
 
 use super::placement::without_self_joins;
 use super::table_sinks::{has_dead_letters, sink_nodes};
-use crate::engine;
-use crate::plan::{Checked, Kind, NodeKind, NodeOp};
+use wellhead_streams_engine::engine;
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp};
 
 /// Why several instances could give other results than one, with the remedy.
 pub fn timing_dependence(plan: &Checked) -> Option<&'static str> {

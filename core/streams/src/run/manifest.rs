@@ -5,15 +5,15 @@
 //! Later records amend it with what needs no agreement, each naming the record that it replaces.
 
 use super::ranges::Connection;
-use crate::advice;
-use crate::engine::{Checkpoint, EngineOptions};
-use crate::evolve::StoreLayout;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_record::partitioner::Partitioner;
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Checkpoint, EngineOptions};
+use wellhead_streams_engine::evolve::StoreLayout;
 
 pub const TOPIC_SUFFIX: &str = "-streams-plan";
 const VERSION: u32 = 1;

@@ -46,11 +46,9 @@ mod sim;
 mod sink_audit;
 mod sink_ownership;
 mod sink_schemas;
-pub(crate) mod snapshot;
 mod source_table;
 mod standby;
 mod supervision;
-pub(crate) mod table_sinks;
 mod topics;
 mod transactional_id;
 mod transactions;
@@ -58,7 +56,6 @@ mod upstream;
 mod worker;
 mod writer;
 
-pub use crate::dropped::{self, DroppedRecords};
 #[allow(deprecated)]
 pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
@@ -66,20 +63,17 @@ pub use query::{Query, Until};
 pub use topics::default_topic_config;
 #[doc(hidden)]
 pub use upstream::{StoredWriter, StoredWriters};
+pub use wellhead_streams_engine::dropped::{self, DroppedRecords};
 #[doc(hidden)]
-pub use {crate::dead_letters::EXCLUSION_PREFIX, dead_letters::DeadLetterCounts};
+pub use {dead_letters::DeadLetterCounts, wellhead_streams_engine::dead_letters::EXCLUSION_PREFIX};
 #[doc(hidden)]
 pub use {
-    crate::engine::ThreadAllowance,
-    crate::state::spill::{DiskGuard, DiskWrite},
     supervision::{Confirmation, Supervision},
+    wellhead_streams_engine::engine::ThreadAllowance,
+    wellhead_streams_engine::state::spill::{DiskGuard, DiskWrite},
 };
 
 use crate::chunk::Chunk;
-use crate::engine::STACK_BYTES;
-use crate::keys::Keys;
-use crate::ops::{self, Counters, Functions};
-use crate::plan::{Checked, NodeOp, Plan, SourceKind};
 use client_config::ClientConfig;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use handle::WorkerHandle;
@@ -95,6 +89,12 @@ use std::time::{Duration, Instant};
 use wellhead_base::env::SystemClock;
 use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::engine::STACK_BYTES;
+use wellhead_streams_engine::evolve::table_sinks;
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_engine::ops::{self, Counters, Functions};
+use wellhead_streams_engine::state::snapshot;
+use wellhead_streams_plan::{Checked, NodeOp, Plan, SourceKind};
 use worker::Worker;
 
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
@@ -491,7 +491,7 @@ impl App {
             .spawn(move || {
                 let _exit_guard = exit_guard;
                 if let Some(node) = &supervision {
-                    crate::advice::set_stored_query(&node.query);
+                    wellhead_streams_engine::advice::set_stored_query(&node.query);
                 }
                 let run = || {
                     let mut cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;

@@ -4,10 +4,10 @@
 //! At-least-once processing has no window until a commit is slow, and without a window or a memory
 //! budget it does not slice its input.
 
-use crate::advice;
-use crate::engine::RecordCost;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use wellhead_base::{Code, Error};
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::RecordCost;
 
 /// The first window of frequent transactions.
 const WINDOW_BYTES_INITIAL: usize = 1 << 20;

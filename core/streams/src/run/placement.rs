@@ -2,18 +2,18 @@
 //! copartitioned. No I/O: the caller reads the records.
 
 use super::manifest::Placement;
-use crate::engine::{
-    KeyEncoding, KeyGroup, key_groups, partition_of, short_name, upstream_subtopologies,
-};
 use crate::format::{Decoder, Encoder, Format, InputCheck, NULL_KEY, SourceDecoder};
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
-use crate::state::rows::{self, Rows};
 use crate::types::Type;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::RecordSet;
 use wellhead_record::partitioner::Partitioner;
+use wellhead_streams_engine::engine::{
+    KeyEncoding, KeyGroup, key_groups, partition_of, short_name, upstream_subtopologies,
+};
+use wellhead_streams_engine::state::rows::{self, Rows};
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 
 /// The defaults of librdkafka, of Java and of Sarama.
 const KNOWN_PARTITIONERS: [Partitioner; 3] =

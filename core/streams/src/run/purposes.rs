@@ -3,9 +3,9 @@
 
 use super::port::Cluster;
 use super::table_sinks::sink_nodes;
-use crate::plan::{Checked, Kind, SourceKind};
 use std::collections::BTreeSet;
 use wellhead_base::props::purpose::Purpose;
+use wellhead_streams_plan::{Checked, Kind, SourceKind};
 
 pub fn declare(cluster: &dyn Cluster, plan: &Checked) {
     let mut uses = BTreeSet::new();

@@ -14,12 +14,7 @@ use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::upstream::{Upstream, WarningLog};
 use super::{Config, DroppedRecords, input::with_input_batch, topics};
 use crate::chunk::{Chunk, Op};
-use crate::engine::{Engine, EngineOptions, RepartitionMode, StepLimit, key_groups};
 use crate::format::InputCheck;
-use crate::ops::Functions;
-use crate::plan::{Checked, Kind, NodeId, NodeOp, Plan};
-use crate::state::rows::{self, Layout, Rows};
-use crate::state::spill::{MemoryBudget, chunk_bytes};
 use crate::types::{Schema, Type};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -28,6 +23,13 @@ use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
 use wellhead_expr::limits::{LimitScope, check_result};
+use wellhead_streams_engine::engine::{
+    Engine, EngineOptions, RepartitionMode, StepLimit, key_groups,
+};
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_engine::state::rows::{self, Layout, Rows};
+use wellhead_streams_engine::state::spill::{MemoryBudget, chunk_bytes};
+use wellhead_streams_plan::{Checked, Kind, NodeId, NodeOp, Plan};
 
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::bounded_read::await_open_transactions;

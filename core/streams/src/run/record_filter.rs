@@ -2,10 +2,8 @@
 //! parsed. The conditions stay in the plan too.
 
 use crate::chunk::{Chunk, Origin};
-use crate::engine::InputBatch;
 use crate::expr::{Bound, Expr, call, col, lit};
 use crate::format::{Decoder, InputCheck, SourceDecoder};
-use crate::plan::{Checked, NodeKind, NodeOp, Plan, Source, SourceKind};
 use crate::types::Schema;
 use arrow_array::cast::AsArray;
 use std::collections::{BTreeMap, HashMap};
@@ -14,6 +12,8 @@ use wellhead_base::Result;
 use wellhead_client::TopicPartition;
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::plan::{conjunction, conjuncts, rewrite};
+use wellhead_streams_engine::engine::InputBatch;
+use wellhead_streams_plan::{Checked, NodeKind, NodeOp, Plan, Source, SourceKind};
 
 /// By topic.
 #[derive(Default)]

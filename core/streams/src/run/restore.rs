@@ -12,10 +12,6 @@ use super::ranges::Connection;
 use super::shutdown::stopped;
 use super::snapshot;
 use super::source_table::SourceTable;
-use crate::advice;
-use crate::engine::{Checkpoint, Engine, EngineOptions, TaskId};
-use crate::plan::StoreSpec;
-use crate::state::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -23,6 +19,10 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, TaskId};
+use wellhead_streams_engine::state::Store;
+use wellhead_streams_plan::StoreSpec;
 
 /// A restore fails after this time without any event from the consumer.
 pub const STALL_TIMEOUT_MS: i64 = 60_000;

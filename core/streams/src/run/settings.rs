@@ -3,15 +3,15 @@
 
 use super::Config;
 use super::manifest::StateVersion;
-use crate::dead_letters::SkipList;
-use crate::engine::RejectionPolicy;
-use crate::plan::Checked;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_streams_engine::dead_letters::SkipList;
+use wellhead_streams_engine::engine::RejectionPolicy;
+use wellhead_streams_plan::Checked;
 
 /// The simulations use budgets that hold a few keys.
 const STATE_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1 << 20 };

@@ -2,10 +2,10 @@
 
 use super::{App, Config, State};
 use crate::build::{Builder, Source};
-use crate::ops::Functions;
 use std::net::TcpListener;
 use std::time::Duration;
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::ops::Functions;
 
 fn start(silent: &TcpListener, more: &[(&str, &str)]) -> Result<App> {
     let b = Builder::new();

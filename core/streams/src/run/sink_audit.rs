@@ -12,14 +12,14 @@ use super::ranges::{Connection, OffsetRanges, partition_of};
 use super::table_sinks::{evicts_rows, keeps_key, updating_sinks};
 use super::topics::TopicIds;
 use super::writer::RecordWriter;
-use crate::engine::{Engine, short_name};
-use crate::plan::Checked;
-use crate::state::Store;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::{ProducerRecord, RecordRef, TopicPartition};
+use wellhead_streams_engine::engine::{Engine, short_name};
+use wellhead_streams_engine::state::Store;
+use wellhead_streams_plan::Checked;
 
 /// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit. A
 /// reconciliation writes `WRITER.rebuilt=MS`. An empty value only marks the topic as computed.

@@ -10,12 +10,12 @@ use super::commit_log::{CommitLog, TOPIC_SUFFIX};
 use super::port::TopicInfo;
 use super::ranges::Connection;
 use super::{Config, ExistingOutput};
-use crate::engine::Checkpoint;
-use crate::plan::{Checked, NodeOp};
 use std::collections::BTreeSet;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::Checkpoint;
+use wellhead_streams_plan::{Checked, NodeOp};
 
 const SINK_IDS_PREFIX: &str = "into=";
 

@@ -3,10 +3,10 @@
 use super::port::Cluster;
 use super::table_sinks::sink_nodes;
 use crate::Format;
-use crate::engine::short_name;
-use crate::plan::{self, Checked, CheckedNode, Kind, Sink};
 use crate::topic_schema::{Column, TopicSchema};
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::engine::short_name;
+use wellhead_streams_plan::{self as plan, Checked, CheckedNode, Kind, Sink};
 
 /// The application does not depend on the schemas, so a failure is only logged.
 pub fn store(cluster: &dyn Cluster, plan: &Checked, application: &str) {

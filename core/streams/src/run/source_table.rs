@@ -7,11 +7,11 @@
 
 use super::commit_log::{RECREATED, version_of};
 use super::manifest::{CommittedOffsets, Manifest, checkpoint};
-use crate::engine::{EngineOptions, short_name};
-use crate::plan::{Checked, Kind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::engine::{EngineOptions, short_name};
+use wellhead_streams_plan::{Checked, Kind};
 
 /// Follows the application id in the changelog's name.
 pub const NAME_PREFIX: &str = "source.";

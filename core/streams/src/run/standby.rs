@@ -12,12 +12,12 @@ use super::port::{Consumer, is_fatal};
 use super::ranges::partition_of;
 use super::restore::{StateRestorer, StoreToRestore, replay};
 use super::transactions::is_permanent;
-use crate::engine::{Engine, TaskId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, RecordSet, TopicPartition};
+use wellhead_streams_engine::engine::{Engine, TaskId};
 
 /// A changelog partition is paused once this much of it waits for a commit.
 const PREFETCH_BYTES_MAX: usize = 1 << 20;

@@ -1,9 +1,6 @@
 //! What a node shares with the successive runs of one stored query.
 
 use super::port::Producer;
-use crate::dead_letters::OversizedRecords;
-use crate::engine::ThreadAllowance;
-use crate::state::spill::{DiskGuard, DiskWrite};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -11,6 +8,9 @@ use std::time::Duration;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{DeliveryReport, ProducerRecord};
+use wellhead_streams_engine::dead_letters::OversizedRecords;
+use wellhead_streams_engine::engine::ThreadAllowance;
+use wellhead_streams_engine::state::spill::{DiskGuard, DiskWrite};
 
 /// What a record takes in a batch beside its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 12;

@@ -7,15 +7,15 @@
 use super::port::Cluster;
 use super::settings::Settings;
 use super::{Config, history};
-use crate::advice;
-use crate::engine::{Engine, EngineOptions};
-use crate::plan::{Checked, NodeKind, NodeOp, SourceKind};
 use crate::types::nearest;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::props::{find, nearest as nearest_of, topic};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Engine, EngineOptions};
+use wellhead_streams_plan::{Checked, NodeKind, NodeOp, SourceKind};
 
 /// Keeps compaction from replacing a committed value with an uncommitted one before a restart has
 /// repaired it.

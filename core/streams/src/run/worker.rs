@@ -40,9 +40,6 @@ use super::ranges::Connection;
 use super::settings::Settings;
 use super::transactions::{is_group_error, is_permanent};
 use super::{Config, SharedStatus, State, StoredWriters, WorkerRequest, topics};
-use crate::engine::{DecodedBatch, EngineOptions};
-use crate::ops::{self, Functions};
-use crate::plan::Checked;
 use audit::AuditState;
 use catch_up::CatchUpWaiter;
 use crossbeam_channel::Receiver;
@@ -62,6 +59,9 @@ use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::{DecodedBatch, EngineOptions};
+use wellhead_streams_engine::ops::{self, Functions};
+use wellhead_streams_plan::Checked;
 
 /// Bounds the delay of timers while no records arrive. Requests interrupt the poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(20);

@@ -12,8 +12,6 @@ use super::port::{Producer, TIMEOUT};
 use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
 use super::sink_audit::COMMIT_HEADER;
 use super::transactions::{Transactions, is_group_error, is_permanent};
-use crate::dead_letters::RecordPosition;
-use crate::engine::{Engine, OutputBatch, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,6 +21,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::{
     DeliveryReport, GroupMetadata, ProducerRecord, TopicPartition, TopicPartitionOffset,
 };
+use wellhead_streams_engine::dead_letters::RecordPosition;
+use wellhead_streams_engine::engine::{Engine, OutputBatch, TaskId};
 
 pub struct RecordWriter {
     producer: Box<dyn Producer>,

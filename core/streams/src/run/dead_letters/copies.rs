@@ -1,14 +1,14 @@
 //! The letters that `dead.letter.topic` already has. A refill reads all input again, and must not
 //! copy its predecessor's letters a second time.
 
-use crate::dead_letters::DeadLetter;
 use crate::run::ranges::{Connection, partitions_of};
 use crate::run::topics;
-use crate::state::Store;
-use crate::state::sorted::SortedStore;
-use crate::state::spill::MemoryBudget;
 use std::sync::Arc;
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::dead_letters::DeadLetter;
+use wellhead_streams_engine::state::Store;
+use wellhead_streams_engine::state::sorted::SortedStore;
+use wellhead_streams_engine::state::spill::MemoryBudget;
 
 /// The fingerprints of the committed copies. It is empty if the topic may not be read.
 pub fn load(

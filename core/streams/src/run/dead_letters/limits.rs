@@ -1,7 +1,6 @@
 //! The limits of the topics that an application writes. They are described, or else inferred from
 //! the broker's rejections, because an application need not have DESCRIBE_CONFIGS.
 
-use crate::dead_letters::TopicLimits;
 use crate::run::Config;
 use crate::run::client_config::ClientConfig;
 use crate::run::ranges::Connection;
@@ -10,6 +9,7 @@ use std::collections::BTreeMap;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Result};
 use wellhead_client::DeliveryReport;
+use wellhead_streams_engine::dead_letters::TopicLimits;
 
 /// The default of `message.max.bytes`, and the `max.message.bytes` of internal topics.
 pub const RECORD_BYTES_MAX: usize = 64 << 20;

@@ -6,16 +6,11 @@
 use super::limits::LimitCache;
 use super::store::{Entry, LetterStore};
 use super::{Produce, copies};
-use crate::dead_letters::{DeadLetter, RecordPosition, SinkRules, TopicLimits, digest};
-use crate::dropped::DroppedRecords;
-use crate::plan::Checked;
 use crate::run::port::Cluster;
 use crate::run::ranges::Connection;
 use crate::run::settings::{DeadLetterSettings, Settings};
 use crate::run::shutdown::ShutdownSignal;
 use crate::run::{Config, table_sinks, topics};
-use crate::state::sorted::SortedStore;
-use crate::state::spill::MemoryBudget;
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -23,6 +18,13 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::env::Clock;
 use wellhead_client::ProducerRecord;
+use wellhead_streams_engine::dead_letters::{
+    DeadLetter, RecordPosition, SinkRules, TopicLimits, digest,
+};
+use wellhead_streams_engine::dropped::DroppedRecords;
+use wellhead_streams_engine::state::sorted::SortedStore;
+use wellhead_streams_engine::state::spill::MemoryBudget;
+use wellhead_streams_plan::Checked;
 
 /// No record is rejected on older limits, which may have been raised.
 const LIMITS_AGE_MS: i64 = 1_000;

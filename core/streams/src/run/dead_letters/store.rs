@@ -4,20 +4,20 @@
 //! there, and the slices of its JSON precede it under the keys `ID#0`, `ID#1` and so on.
 
 use super::Produce;
-use crate::dead_letters::{DeadLetter, digest};
-use crate::plan::{Checked, SourceKind};
 use crate::run::manifest::Manifest;
 use crate::run::ranges::{Connection, OffsetRanges};
 use crate::run::{Config, topics};
-use crate::state::sorted::SortedStore;
-use crate::state::spill::MemoryBudget;
-use crate::state::{Store, rows};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{ProducerRecord, TopicPartition};
+use wellhead_streams_engine::dead_letters::{DeadLetter, digest};
+use wellhead_streams_engine::state::sorted::SortedStore;
+use wellhead_streams_engine::state::spill::MemoryBudget;
+use wellhead_streams_engine::state::{Store, rows};
+use wellhead_streams_plan::{Checked, SourceKind};
 
 const REMOVAL_BATCH_IDS: usize = if cfg!(test) { 2 } else { 1_000 };
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 512 << 10 };

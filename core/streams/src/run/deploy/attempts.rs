@@ -2,13 +2,13 @@
 
 use super::Deployer;
 use super::target::ObservedState;
-use crate::engine::StepLimit;
 use crate::run::manifest::committed_generation;
 use crate::run::ranges::partitions_of;
 use crate::run::topics;
 use crate::run::writer::RecordWriter;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::engine::StepLimit;
 
 impl Deployer<'_> {
     /// Keeps the output of a replay's steps from piling up.

@@ -2,7 +2,6 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources};
-use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::manifest::{checkpoint, stall_ms};
 use crate::run::ranges::{OffsetRanges, partitions_of};
@@ -12,6 +11,7 @@ use crate::run::{Rebuild, snapshot};
 use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
+use wellhead_streams_plan::SourceKind;
 
 /// In a source's metadata: a conversion has checked or replayed it up to this commit. It is 0 if
 /// the topic was recreated since.

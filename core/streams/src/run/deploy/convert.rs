@@ -10,9 +10,6 @@ use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources, store_node};
-use crate::advice;
-use crate::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
-use crate::plan::{Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::fragments::FragmentAssembler;
 use crate::run::input::{pause_waiting, with_input_batch};
 use crate::run::manifest::{
@@ -27,12 +24,15 @@ use crate::run::transactions::is_group_error;
 use crate::run::upstream::Upstream;
 use crate::run::writer::RecordWriter;
 use crate::run::{Rebuild, sink_ownership, topics};
-use crate::state::Store;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
+use wellhead_streams_engine::state::Store;
+use wellhead_streams_plan::{Kind, NodeKind, NodeOp, SourceKind};
 
 /// How much of a store is converted at a time.
 const MIGRATION_BATCH_BYTES: usize = 32 << 10;

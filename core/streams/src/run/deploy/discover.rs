@@ -2,9 +2,6 @@
 
 use super::Deployer;
 use super::target::{ObservedState, describe};
-use crate::engine::{Engine, KeyEncoding, KeyGroup, MARKER, RepartitionMode, TaskId};
-use crate::evolve::{self, StoreChange};
-use crate::plan::Checked;
 use crate::run::commit_log::recover_positions;
 use crate::run::manifest::{
     self, CommittedOffsets, InternalTopic, Manifest, ManifestHistory, MisplacedRecord,
@@ -17,6 +14,11 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::engine::{
+    Engine, KeyEncoding, KeyGroup, MARKER, RepartitionMode, TaskId,
+};
+use wellhead_streams_engine::evolve::{self, StoreChange};
+use wellhead_streams_plan::Checked;
 
 /// How many records of a partition are sampled at each position.
 const SAMPLE: i64 = 500;

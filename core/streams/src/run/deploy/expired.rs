@@ -5,13 +5,13 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, history_sources};
-use crate::advice;
-use crate::plan::properties::is_append_only;
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::table_sinks::sink_nodes;
 use crate::run::{Rebuild, commit_log};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::advice;
+use wellhead_streams_plan::properties::is_append_only;
 
 impl Deployer<'_> {
     /// Call it before the commit topic is created, whose absence shows an earlier release.

@@ -1,12 +1,12 @@
 //! Checks that a replay would join a stream with the same versions of a table as the first run.
 
 use super::consumed;
-use crate::engine::joined_tables;
-use crate::plan::Checked;
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::ranges::Connection;
 use wellhead_base::Result;
 use wellhead_client::TopicPartitionOffset;
+use wellhead_streams_engine::engine::joined_tables;
+use wellhead_streams_plan::Checked;
 
 pub fn is_joined_table(plan: &Checked, topic: &str) -> bool {
     let joined = joined_tables(plan);

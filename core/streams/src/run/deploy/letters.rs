@@ -2,9 +2,6 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed};
-use crate::dead_letters::RecordPosition;
-use crate::engine::RebuildRejections;
-use crate::plan::{Kind, Source};
 use crate::run::dead_letters::{Entry, ROW_ID_PREFIX, source_version};
 use crate::run::ranges::OffsetRanges;
 use crate::run::table_sinks::sink_nodes;
@@ -12,6 +9,9 @@ use crate::run::topics::TopicIds;
 use crate::run::writer::RecordWriter;
 use wellhead_base::Result;
 use wellhead_client::{ProducerRecord, TopicPartition};
+use wellhead_streams_engine::dead_letters::RecordPosition;
+use wellhead_streams_engine::engine::RebuildRejections;
+use wellhead_streams_plan::{Kind, Source};
 
 impl Deployer<'_> {
     /// Removes the letters of the records that were processed now, and adds the new ones.

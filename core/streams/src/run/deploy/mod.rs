@@ -35,11 +35,6 @@ use super::source_table::SourceTable;
 use super::table_sinks::{has_dead_letters, sink_nodes};
 use super::writer::RecordWriter;
 use super::{Config, Rebuild, Supervision, topics};
-use crate::advice;
-use crate::engine::{Engine, EngineOptions, RepartitionMode};
-use crate::ops::Functions;
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
-use crate::state::spill::{DiskBudget, MemoryBudget};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -49,6 +44,11 @@ use target::{ObservedState, TargetState};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::{Engine, EngineOptions, RepartitionMode};
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_engine::state::spill::{DiskBudget, MemoryBudget};
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, Source, SourceKind};
 
 /// The physical plan and the topics with which an application runs.
 pub struct Deployment {

@@ -3,13 +3,13 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources, store_node};
-use crate::plan::{NodeKind, Source, SourceKind};
 use crate::run::Rebuild;
 use crate::run::manifest::PartialState;
 use crate::run::ranges::partitions_of;
 use crate::run::source_table::SourceTable;
 use crate::run::table_sinks::table_sinks;
 use wellhead_base::Result;
+use wellhead_streams_plan::{NodeKind, Source, SourceKind};
 
 impl Deployer<'_> {
     /// Updates `Manifest::partial_state`. An entry stays until its sink is empty or deleted.

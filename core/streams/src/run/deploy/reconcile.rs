@@ -6,10 +6,6 @@
 use super::sink_diff::{Changes, SinkDiff, SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, store_node};
-use crate::dead_letters::SinkRules;
-use crate::engine::{Engine, RepartitionMode};
-use crate::plan::properties::is_final;
-use crate::plan::{NodeKind, NodeOp, Window};
 use crate::run::manifest::{CommittedOffsets, Manifest, PartialState, checkpoint};
 use crate::run::restore::{StateRestorer, StoreToRestore};
 use crate::run::sink_audit::writer_ids;
@@ -20,6 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Result};
+use wellhead_streams_engine::dead_letters::SinkRules;
+use wellhead_streams_engine::engine::{Engine, RepartitionMode};
+use wellhead_streams_plan::properties::is_final;
+use wellhead_streams_plan::{NodeKind, NodeOp, Window};
 
 pub struct Reconciler<'a> {
     deployer: &'a Deployer<'a>,

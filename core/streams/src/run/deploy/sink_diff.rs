@@ -1,15 +1,15 @@
 //! Compares a result with the contents of its sink topic, and writes the difference.
 
-use crate::engine::{Engine, OutputBatch};
 use crate::run::ranges::{Connection, partitions_of};
 use crate::run::sink_audit::{COMMIT_HEADER, commit_tag};
 use crate::run::topics;
 use crate::run::writer::RecordWriter;
-use crate::state::sorted::SortedStore;
-use crate::state::{Store, rows};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_client::ProducerRecord;
+use wellhead_streams_engine::engine::{Engine, OutputBatch};
+use wellhead_streams_engine::state::sorted::SortedStore;
+use wellhead_streams_engine::state::{Store, rows};
 
 /// What a comparison may change.
 #[derive(Clone, Copy, PartialEq)]

@@ -3,9 +3,6 @@
 
 use super::compacted::compacted_reason;
 use super::{consumed, history_sources, store_node};
-use crate::engine::{Checkpoint, KeyGroup, key_groups};
-use crate::evolve::{self, Migration, StoreChange, StoreLayout};
-use crate::plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 use crate::run::Config;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, version_of};
 use crate::run::manifest::{
@@ -21,6 +18,9 @@ use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_record::partitioner::Partitioner;
+use wellhead_streams_engine::engine::{Checkpoint, KeyGroup, key_groups};
+use wellhead_streams_engine::evolve::{self, Migration, StoreChange, StoreLayout};
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 
 pub struct ObservedState {
     /// The partitions of the sources, and of all topics.

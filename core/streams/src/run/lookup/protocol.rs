@@ -2,14 +2,16 @@
 //! followed by an error or by the covered partitions and rows in the layout of state stores.
 
 use crate::chunk::Chunk;
-use crate::keys::Keys;
-use crate::plan::Checked;
-use crate::state::rows::{self, Layout, Rows, put_bytes, put_len, take_bytes, take_len};
 use crate::types::{Schema, Type};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_engine::state::rows::{
+    self, Layout, Rows, put_bytes, put_len, take_bytes, take_len,
+};
+use wellhead_streams_plan::Checked;
 
 pub const REQUEST_BYTES_MAX: usize = 1 << 20;
 pub const RESPONSE_BYTES_MAX: usize = 256 << 20;

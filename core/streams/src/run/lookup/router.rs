@@ -8,8 +8,6 @@ use super::peers::Peers;
 use super::protocol::{REQUEST_BYTES_MAX, Request, Response, topology_id};
 use super::{Ownership, PartialRows, Scope};
 use crate::chunk::Chunk;
-use crate::keys::Keys;
-use crate::plan::{Checked, Kind};
 use crate::run::client_config::ClientConfig;
 use crate::run::handle::WorkerHandle;
 use crate::run::settings::{QueryListener, QueryScope, Settings};
@@ -21,6 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_plan::{Checked, Kind};
 
 /// How long a partition may lack a reachable owner before this process copies its state. It covers
 /// discovery and a rebalance.

@@ -8,7 +8,6 @@ use super::keys::KeySet;
 use super::versions::VersionCheck;
 use crate::expr::{Bound, Scalar};
 use crate::format::{Decoder, InputCheck, SourceDecoder};
-use crate::plan::Source;
 use crate::run::compaction::CleanupPolicy;
 use crate::run::port::topic_configs;
 use crate::run::ranges::OffsetRanges;
@@ -24,6 +23,7 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::LogPage;
 use wellhead_client::{Admin, RecordRef, RecordSet, TopicPartition};
+use wellhead_streams_plan::Source;
 
 pub struct AsOfFilter {
     topic: String,

@@ -1,10 +1,10 @@
 //! Derives record keys from `key = constant` and `key IN (constants)`.
 
 use crate::expr::{Bound, Expr, lit};
-use crate::plan::Source;
 use crate::{Format, Schema, Type};
 use arrow_array::cast::AsArray;
 use std::collections::BTreeSet;
+use wellhead_streams_plan::Source;
 
 /// Each key costs a request per partition, so more keys are scanned for.
 const KEYS_MAX: usize = 100;

@@ -21,5 +21,6 @@ mod versions;
 pub use as_of::matches_by_name;
 pub use key_lookup::{KeyLookup, has_key_index};
 pub use keys::KeySet;
-pub use query::{PastTable, SelectionQuery, SourceSelections};
+pub use query::{SelectionQuery, SourceSelections};
 pub use reader::{Selection, SelectionReader, partition_ranges};
+pub use wellhead_streams_plan::PastTable;

@@ -3,9 +3,7 @@
 use super::keys::KeySet;
 use super::reader::{Selection, SelectionReader, list_offsets, partition_ranges, partitions};
 use crate::chunk::Chunk;
-use crate::engine::Engine;
 use crate::expr::col;
-use crate::plan::{Kind, NodeId, Plan, Source};
 use crate::run::input::with_input_batch;
 use crate::run::query::{ResultBuilder, Results, engine, with_output};
 use crate::run::record_filter::{RecordFilters, source_condition};
@@ -22,22 +20,8 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::bounded_read::await_open_transactions;
 use wellhead_client::{Admin, TopicPartition};
 use wellhead_expr::limits::LimitScope;
-
-/// A source that is read as of a time.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct PastTable {
-    /// The topic's name in the plan, which can read each name only once.
-    pub alias: String,
-    pub source: Source,
-    pub time_ms: i64,
-}
-
-impl PastTable {
-    pub fn new(source: Source, time_ms: i64) -> PastTable {
-        PastTable { alias: source.topic.clone(), source, time_ms }
-    }
-}
+use wellhead_streams_engine::engine::Engine;
+use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source};
 
 /// What a plan reads, by the topics' names in it.
 pub struct SourceSelections(BTreeMap<String, (Source, Selection)>);

@@ -4,7 +4,6 @@ use super::as_of::AsOfFilter;
 use super::key_lookup::{KeyLookup, has_key_index};
 use super::keys::KeySet;
 use crate::expr::Scalar;
-use crate::plan::Source;
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,6 +11,7 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Admin, RecordSet, TopicPartition};
+use wellhead_streams_plan::Source;
 
 /// The records of a topic that a query needs.
 #[derive(Clone, Debug, Default)]

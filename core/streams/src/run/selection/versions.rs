@@ -8,9 +8,9 @@
 //! warning. A reconciliation writes backdated records with `rebuilt=TIME` in `wh.commit`, because
 //! the topic mixes two results before that time.
 
-use crate::plan::INPUT_TIME_HEADER;
 use crate::run::sink_audit::COMMIT_HEADER;
 use wellhead_client::RecordRef;
+use wellhead_streams_plan::INPUT_TIME_HEADER;
 
 #[derive(Default)]
 pub struct VersionCheck {

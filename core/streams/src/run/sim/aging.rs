@@ -9,8 +9,6 @@ use super::{
 };
 use crate::Type;
 use crate::build::{Builder, Source, count, tumbling};
-use crate::engine::partition_of;
-use crate::plan::How;
 use crate::run::Rebuild;
 use crate::run::manifest::committed_generation;
 use std::cell::RefCell;
@@ -21,6 +19,8 @@ use std::time::Duration;
 use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_plan::How;
 
 const SEEDS: u64 = 6;
 const HOUR_MS: i64 = 3_600_000;

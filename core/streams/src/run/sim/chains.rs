@@ -4,12 +4,12 @@ use super::cluster::{Faults, IDS_PER_APPLICATION, World};
 use super::log::SimRecord;
 use super::statements::{Input, backlog, checked, record};
 use super::{ALL, Guarantee, NONE, PARTITIONS, SCENARIO, Scenario, SimApplication, each_seed};
-use crate::engine::partition_of;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
+use wellhead_streams_engine::engine::partition_of;
 
 mod replays;
 mod rescaling;

@@ -75,6 +75,7 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64, faults: Faults) -> World {
+        wellhead_streams_engine::test_limits::enable();
         World {
             clock: Arc::new(ManualClock::at(1_700_000_000_000)),
             rng: RefCell::new(Rng::seeded(seed)),

@@ -3,10 +3,10 @@
 use super::sinks::{query, stream_query};
 use super::statements::{checked, program, record};
 use super::{ALL, Faults, INPUTS, NONE, each_seed};
-use crate::evolve::edit::StateChange;
 use std::cell::Cell;
 use std::rc::Rc;
 use wellhead_base::env::Clock;
+use wellhead_streams_engine::evolve::edit::StateChange;
 
 const OF_STREAMS: [&str; 7] = [
     "g, sum(v) AS n FROM a GROUP BY g",

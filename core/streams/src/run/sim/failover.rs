@@ -7,7 +7,6 @@ use super::{
     counts_of, each_seed, plan, run,
 };
 use crate::build::Builder;
-use crate::engine::partition_of;
 use crate::run::ExtendedMetrics;
 use std::panic::catch_unwind;
 use std::rc::Rc;
@@ -16,6 +15,7 @@ use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner;
+use wellhead_streams_engine::engine::partition_of;
 
 const STANDBYS: Scenario = Scenario { standbys: 1, ..SCENARIO };
 

@@ -3,9 +3,7 @@
 use super::cluster::Faults;
 use super::log::SimRecord;
 use super::{ALL, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
-use crate::advice::SKIP_ADVICE;
 use crate::build::Builder;
-use crate::plan::Checked;
 use crate::run::pacing::TransactionTimeout;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,6 +11,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::advice::SKIP_ADVICE;
+use wellhead_streams_plan::Checked;
 
 mod large_windows;
 
@@ -62,7 +62,8 @@ impl SimApplication {
             let record = super::statements::record(&format!("k{v}"), 0, v, time);
             let partitioner = wellhead_record::partitioner::Partitioner::Consistent;
             let key = record.key.as_deref().unwrap();
-            let partition = crate::engine::partition_of(partitioner, key, super::PARTITIONS);
+            let partition =
+                wellhead_streams_engine::engine::partition_of(partitioner, key, super::PARTITIONS);
             self.world.append(&TopicPartition::new(topic, partition), record);
         }
     }

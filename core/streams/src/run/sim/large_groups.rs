@@ -3,10 +3,10 @@
 
 use super::statements::{checked, record};
 use super::{ALL, Guarantee, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
-use crate::state::spill::{FAULT, Fault};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use wellhead_base::env::Rng;
+use wellhead_streams_engine::state::spill::{FAULT, Fault};
 
 const HOUR_MS: i64 = 3_600_000;
 /// Five such values start a journal.

@@ -34,9 +34,6 @@ use super::worker::{Worker, WorkerState};
 use super::{Config, SharedStatus, WorkerRequest};
 use crate::build::{Builder, Source, count};
 use crate::chunk::Chunk;
-use crate::keys::Keys;
-use crate::ops::Functions;
-use crate::plan::{Checked, NodeKind, Plan};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -50,6 +47,9 @@ use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_plan::{Checked, NodeKind, Plan};
 
 /// A process, by the order in which they started.
 type Id = usize;
@@ -633,5 +633,8 @@ fn the_number_of_threads_does_not_change_a_run() {
         let kind = Scenario { rows, guarantee, processes: 2, ..SCENARIO };
         assert_eq!(run(seed, kind), run(seed, Scenario { threads: 3, ..kind }));
     });
-    assert!(crate::engine::SPAWNED.get() > 0 || std::env::var("WELLHEAD_STATE_MAX_BYTES").is_ok());
+    assert!(
+        wellhead_streams_engine::engine::SPAWNED.get() > 0
+            || std::env::var("WELLHEAD_STATE_MAX_BYTES").is_ok()
+    );
 }

@@ -5,7 +5,6 @@ use super::cluster::{SimCluster, World};
 use super::log::SimRecord;
 use super::{NONE, PARTITIONS};
 use crate::build::{Builder, Source};
-use crate::ops::Functions;
 use crate::run::shutdown::shutdown_channel;
 use crate::run::worker::Worker;
 use crate::run::{Config, SharedStatus};
@@ -13,6 +12,7 @@ use crossbeam_channel::bounded;
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::ops::Functions;
 
 #[test]
 fn a_program_whose_function_panics_leaves_its_group() {

@@ -5,14 +5,14 @@ use super::statements::{checked, program, record};
 use super::{ALL, Guarantee, NONE, PARTITIONS, Scenario, SimApplication, UPSTREAM, each_seed};
 use crate::Type;
 use crate::build::{Builder, Source, count};
-use crate::engine::partition_of;
-use crate::ops::Functions;
-use crate::plan::How;
 use crate::run::Rebuild;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error};
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_plan::How;
 
 impl SimApplication {
     fn start_error(&self) -> Error {

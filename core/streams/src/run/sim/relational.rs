@@ -5,9 +5,6 @@ use super::log::SimRecord;
 use super::statements::{BY_KEY, Input, backlog, record};
 use super::{Guarantee, INPUTS, NONE, SCENARIO, Scenario, SimApplication, World, each_seed};
 use crate::build::{Builder, Source, Stream, asc, count, desc, hop, max, sum, tumbling};
-use crate::engine::partition_of;
-use crate::ops::Functions;
-use crate::plan::{Emit, How, Plan, RankFunction};
 use crate::{TestDriver, Type};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,6 +13,9 @@ use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_plan::{Emit, How, Plan, RankFunction};
 
 const SECOND: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_millis(300);
@@ -45,7 +45,7 @@ fn phases(seed: u64) -> Vec<Input> {
 
 fn appends(plan: &Plan) -> bool {
     let nodes = plan.check().unwrap().nodes;
-    crate::plan::properties::is_append_only(&nodes, nodes.len() - 1)
+    wellhead_streams_plan::properties::is_append_only(&nodes, nodes.len() - 1)
 }
 
 fn simulate(plan: &Plan, seed: u64, scenario: Scenario) -> Vec<SimRecord> {

@@ -3,11 +3,11 @@
 use super::log::SimRecord;
 use super::statements::{checked, program, record};
 use super::{ALL, NONE, SimApplication, each_seed};
-use crate::plan::{Checked, Plan};
 use crate::sql::{Session, parse_one};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
+use wellhead_streams_plan::{Checked, Plan};
 
 fn writer(select: &str) -> String {
     format!(

@@ -6,14 +6,14 @@ use super::statements::{checked, program, record};
 use super::{ALL, NONE, PARTITIONS, SimApplication, UPSTREAM, each_seed};
 use crate::Type;
 use crate::build::{Builder, Source, To, count, tumbling};
-use crate::engine::partition_of;
-use crate::plan::How;
 use crate::run::{ExistingOutput, Rebuild};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_plan::How;
 
 impl SimApplication {
     pub(super) fn write(&self, topic: &str, record: SimRecord) {

@@ -2,10 +2,10 @@
 
 use super::cluster::{Faults, World};
 use super::{ALL, Guarantee, NONE, Rows, SCENARIO, Scenario, SimApplication, each_seed, plan, run};
-use crate::state::spill::{FAULT, Fault};
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::Code;
+use wellhead_streams_engine::state::spill::{FAULT, Fault};
 
 const SPILLING: Scenario =
     Scenario { guarantee: Guarantee::ExactlyOnce, state_max_bytes: Some(2500), ..SCENARIO };

@@ -8,14 +8,14 @@ use super::{
     each_seed,
 };
 use crate::Type;
-use crate::engine::partition_of;
-use crate::ops::standard_tests::{agg, e};
-use crate::plan::*;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner;
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_engine::test_plans::{TestPlan, agg, e};
+use wellhead_streams_plan::*;
 
 /// Odd seeds are exactly-once.
 fn application(plan: &Plan, seed: u64) -> Rc<SimApplication> {
@@ -151,11 +151,8 @@ fn frames_over_the_windows_of_a_table() {
     let windows = plan
         .push_table_windows(rows, "t", Window::Hopping { size_ms: 4, advance_ms: 2 }, &[])
         .unwrap();
-    let frame = WindowFrame {
-        start: FrameBound::Groups(-1),
-        end: FrameBound::Groups(1),
-        exclude: FrameExclusion::Ties,
-    };
+    let mut frame = WindowFrame::between(FrameBound::Groups(-1), FrameBound::Groups(1));
+    frame.exclude = FrameExclusion::Ties;
     let rank = Rank {
         by: vec![WINDOW_START.to_owned()],
         order: vec![OrderBy { expr: e("g"), descending: true, nulls_first: true }],

@@ -8,8 +8,6 @@ use super::{
     each_seed,
 };
 use crate::build::Builder;
-use crate::engine::partition_of;
-use crate::plan::{Checked, NodeOp};
 use crate::run::Rebuild;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -17,6 +15,8 @@ use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::{self, Consistent, Murmur2};
+use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_plan::{Checked, NodeOp};
 
 const STREAMS: &str = "CREATE STREAM a (k string KEY, g string, v int) WITH (topic = 'in');
     CREATE STREAM b (k string KEY, g string, v int) WITH (topic = 'other');";

@@ -6,7 +6,6 @@ use super::discovery::WriterGraph;
 use super::gate::LookupGate;
 use super::log_reader::{RecordBuffer, application_of, log_of};
 use super::writer::{Writer, event_time};
-use crate::engine::{Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
 use crate::run::port::Consumer;
 use crate::run::ranges::Connection;
 use crate::run::settings::Settings;
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::{Engine, NO_HOLD, SourceDemand, Warnings, WriterProgress};
 
 /// The default of `writer.timeout.ms`. It exceeds the default session timeout.
 const WRITER_TIMEOUT_MS: i64 = 60_000;

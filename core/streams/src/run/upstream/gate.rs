@@ -5,13 +5,13 @@
 
 use super::barrier::Barrier;
 use super::discovery::WriterGraph;
-use crate::engine::{Engine, LookupTopics};
 use crate::run::port::Consumer;
 use crate::run::ranges::{Connection, partition_of};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, TopicPartition};
+use wellhead_streams_engine::engine::{Engine, LookupTopics};
 
 /// Beyond this size of the waiting records, each partition that adds to them is paused.
 const WAITING_BYTES_MAX: usize = 4 << 20;

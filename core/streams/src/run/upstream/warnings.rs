@@ -6,8 +6,8 @@
 //! program only if that connects with TLS or SASL.
 
 use super::discovery::WriterGraph;
-use crate::engine::{Engine, Warnings};
 use crate::run::commit_log::TOPIC_SUFFIX;
+use wellhead_streams_engine::engine::{Engine, Warnings};
 
 /// The current warnings. Each is logged when it appears.
 #[derive(Default)]

@@ -1,11 +1,11 @@
 //! One upstream application, as its commit records describe it.
 
 use super::StoredWriter;
-use crate::engine::{NO_HOLD, SinkWatermark, SourceDemand};
 use crate::run::commit_log::{CommitRecord, Offsets, Progress};
 use crate::run::topics::TopicIds;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use wellhead_streams_engine::engine::{NO_HOLD, SinkWatermark, SourceDemand};
 
 /// Every second claim is dropped beyond this number, which only delays the watermark.
 const CLAIMS_MAX: usize = 4096;

@@ -7,12 +7,12 @@
 use super::outage::is_outage;
 use super::phase::Phase;
 use super::{Worker, WorkerState};
-use crate::engine::RepartitionMode;
 use crate::run::HeldResults;
 use crossbeam_channel::Sender;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::engine::RepartitionMode;
 
 /// Partitions become idle after 5 s, and upstream writers then have to commit. A hold that lasts
 /// longer has another cause, such as `idle_after` or a paused writer.

@@ -1,7 +1,6 @@
 //! The commit protocol, which keeps outputs, changelogs and input offsets consistent.
 
 use super::{Worker, WorkerState};
-use crate::engine::{Checkpoint, TaskId};
 use crate::run::change_batch::ChangeBatch;
 use crate::run::commit_log::{CommitRecord, HISTORY_LOST};
 use crate::run::fragments::entry_key;
@@ -16,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::{Checkpoint, TaskId};
 
 /// How often one commit overwrites a zombie's changelog records before it yields to the group.
 const REPAIR_ROUNDS_MAX: usize = 3;

@@ -6,8 +6,6 @@
 use super::outage::is_outage;
 use super::siblings::SharedLetters;
 use super::{Worker, WorkerState};
-use crate::dead_letters::{DeadLetter, RecordPosition};
-use crate::dropped::DroppedRecords;
 use crate::run::dead_letters::{DeadLetterCounts, Entry, EntryAssembler, source_version};
 use crate::run::input::with_input_batch;
 use crate::run::ranges::OffsetRanges;
@@ -15,6 +13,8 @@ use crate::run::sink_audit::COMMIT_HEADER;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 use wellhead_client::{ProducerRecord, TopicPartition};
+use wellhead_streams_engine::dead_letters::{DeadLetter, RecordPosition};
+use wellhead_streams_engine::dropped::DroppedRecords;
 
 /// A replay commits after this many bytes of letters.
 const REPLAY_BATCH_BYTES: usize = if cfg!(test) { 2 << 10 } else { 256 << 10 };

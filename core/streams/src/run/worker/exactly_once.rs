@@ -6,13 +6,13 @@
 
 use super::outage::is_outage;
 use super::{Worker, WorkerState};
-use crate::advice;
-use crate::engine::OutputBatch;
 use crate::run::commit_log::CommitRecord;
 use crate::run::transactions::is_group_error;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartitionOffset};
+use wellhead_streams_engine::advice;
+use wellhead_streams_engine::engine::OutputBatch;
 
 /// Processing waits for a commit once it has buffered this much output.
 const BUFFERED_BYTES_MAX: usize = 32 << 20;

@@ -1,13 +1,13 @@
 //! Loads and follows global tables, which every process reads whole and outside the group.
 
 use super::{POLL_TIMEOUT, Worker, WorkerState};
-use crate::plan::Kind;
 use crate::run::input::with_input_batch;
 use crate::run::ranges::{partition_of, partitions_of};
 use crate::run::shutdown::stopped;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_client::{Event, OFFSET_BEGINNING, TopicPartition};
+use wellhead_streams_plan::Kind;
 
 /// A partition that does not advance towards its end for this long is reported.
 const STALL_MS: i64 = 10_000;

@@ -4,8 +4,6 @@
 use super::growth::GrowthCheck;
 use super::source_tables::TableProgress;
 use super::{Worker, WorkerState};
-use crate::dropped::{DropReason, Example};
-use crate::engine::{DecodedBatch, InputBatch};
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::{PlacementMonitor, STORED_EMPTY_KEY};
@@ -17,6 +15,8 @@ use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Event, RecordSet, TopicPartition};
+use wellhead_streams_engine::dropped::{DropReason, Example};
+use wellhead_streams_engine::engine::{DecodedBatch, InputBatch};
 
 /// How often idle partitions are advanced, in milliseconds.
 pub(super) const IDLE_INTERVAL_MS: i64 = 100;

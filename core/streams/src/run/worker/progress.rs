@@ -11,8 +11,6 @@ use super::backlog::BacklogCheck;
 use super::catch_up::AwaitedHold;
 use super::inputs::IDLE_INTERVAL_MS;
 use super::{Worker, WorkerState};
-use crate::engine::SinkWatermark;
-use crate::plan::{Kind, NodeKind, NodeOp};
 use crate::run::commit_log::{Offsets, Progress};
 use crate::run::manifest::CommittedOffsets;
 use crate::run::port::Consumer;
@@ -23,6 +21,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_client::Event;
+use wellhead_streams_engine::engine::SinkWatermark;
+use wellhead_streams_plan::{Kind, NodeKind, NodeOp};
 
 /// A watermark that advances without any input is committed at most this often.
 const PUBLISH_INTERVAL_MS: i64 = 500;

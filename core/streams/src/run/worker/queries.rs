@@ -4,14 +4,14 @@
 use super::phase::Phase;
 use super::replicas::REFRESH_INTERVAL_MS;
 use super::{Worker, WorkerState};
-use crate::engine::TaskId;
-use crate::keys::Keys;
-use crate::plan::Kind;
 use crate::run::WorkerRequest;
 use crate::run::lookup::{Ownership, PartialRows, Scope};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead_base::Result;
+use wellhead_streams_engine::engine::TaskId;
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_plan::Kind;
 
 /// A standby answers if it has everything that was committed this long before the query.
 const STALENESS_MAX_MS: i64 = 2 * REFRESH_INTERVAL_MS;

@@ -4,7 +4,6 @@ use super::inputs::InputState;
 use super::phase::Phase;
 use super::progress::ProgressState;
 use super::{AuditState, Worker, WorkerState};
-use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::run::State;
 use crate::run::client_config::{HOLD_PROTOCOL_TAG, MARKER_PROTOCOL_TAG};
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, recover_positions, version_of};
@@ -17,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::{Engine, RepartitionMode, TaskId};
 
 impl Worker {
     pub(super) fn revoke(&mut self, r: &mut WorkerState, lost: bool) -> Result<()> {

@@ -5,7 +5,6 @@
 
 use super::phase::Phase;
 use super::{POLL_TIMEOUT, Worker, WorkerState};
-use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::run::assignor::{AssignmentData, StandbyAssignor};
 use crate::run::commit_log::lost_positions;
 use crate::run::manifest::CommittedOffsets;
@@ -17,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::engine::{Engine, RepartitionMode, TaskId};
 
 /// The time between fetches of the group's offsets while they change or queries arrive.
 pub const REFRESH_INTERVAL_MS: i64 = 100;

@@ -1,8 +1,6 @@
 //! Keeps source tables consistent with their sources, whose tombstones expire.
 
 use super::{Worker, WorkerState};
-use crate::engine::Checkpoint;
-use crate::plan::SourceKind;
 use crate::run::commit_log::RECREATED;
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, checkpoint};
@@ -10,6 +8,8 @@ use crate::run::restore::StoreToRestore;
 use crate::run::source_table::{NEVER_SYNCED, SYNCED};
 use wellhead_base::Result;
 use wellhead_client::TopicPartition;
+use wellhead_streams_engine::engine::Checkpoint;
+use wellhead_streams_plan::SourceKind;
 
 /// One partition of a source table.
 pub struct TableProgress {

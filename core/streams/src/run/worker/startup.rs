@@ -7,8 +7,6 @@ use super::inputs::{InputState, InputTimes};
 use super::phase::Phase;
 use super::progress::ProgressState;
 use super::{AuditState, ReplicaState, TransactionState, Worker, WorkerState};
-use crate::engine::Engine;
-use crate::plan::{Kind, NodeKind};
 use crate::run::commit_log::CommitLog;
 use crate::run::deploy::{Deployment, StartOutcome};
 use crate::run::placement::PlacementMonitor;
@@ -20,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::engine::Engine;
+use wellhead_streams_plan::{Kind, NodeKind};
 
 /// How long startup waits for the members of an earlier generation to leave.
 const MEMBERS_WAIT_MS: i64 = 120_000;
@@ -90,7 +90,9 @@ impl Worker {
                     repartition_topics.insert(topic.clone());
                     (topic, engine.partitions()[n.subtopology])
                 }
-                NodeKind::Plan(crate::plan::NodeOp::Source(s)) if n.shape != Kind::Global => {
+                NodeKind::Plan(wellhead_streams_plan::NodeOp::Source(s))
+                    if n.shape != Kind::Global =>
+                {
                     (s.topic.clone(), counts[&s.topic])
                 }
                 _ => continue,

@@ -7,7 +7,6 @@ use super::inputs::{InputState, InputTimes};
 use super::phase::Phase;
 use super::progress::ProgressState;
 use super::{AuditState, CatchUpWaiter, ReplicaState, TransactionState};
-use crate::engine::{Engine, TaskId};
 use crate::run::deploy::Deployment;
 use crate::run::placement::PlacementMonitor;
 use crate::run::port::Consumer;
@@ -17,6 +16,7 @@ use crate::run::{ExtendedMetrics, Metrics, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::engine::{Engine, TaskId};
 
 pub struct WorkerState {
     pub(super) phase: Phase,

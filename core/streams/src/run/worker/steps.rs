@@ -1,13 +1,13 @@
 //! Runs the engine in bounded steps, and tells the pacer what they and their commits cost.
 
 use super::{Worker, WorkerState};
-use crate::dead_letters::with_exclusion_advice;
-use crate::engine::{Checkpoint, StepLimit};
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::pacing::Work;
 use crate::run::restore::StoreToRestore;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Error, Result};
+use wellhead_streams_engine::dead_letters::with_exclusion_advice;
+use wellhead_streams_engine::engine::{Checkpoint, StepLimit};
 
 /// A step of a stored query may compute for its transaction timeout, but at least this long.
 const STEP_TIMEOUT_MS_MIN: i64 = 900_000;

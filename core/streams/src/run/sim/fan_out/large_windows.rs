@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::build::Source;
-use crate::ops::{Clock, Processor, State};
 use crate::types::Type;
 use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use wellhead_base::Result;
 use wellhead_base::env::Clock as _;
+use wellhead_streams_engine::ops::{Clock, Processor, State};
 
 const GROUPS: i64 = 150;
 const DAILY: &str =

@@ -1,0 +1,175 @@
+//! Tracks whether the stream-table joins of SQL would give the same rows in a replay.
+
+use super::hold_plan::time_ancestors;
+use super::lookups::Lookup;
+use super::timing::stream_join;
+use super::{Engine, RepartitionMode, TaskId};
+use crate::chunk::Chunk;
+use crate::plan::{Checked, Kind, Rules};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Each text with a figure that may change.
+pub type Warnings = BTreeMap<String, Option<String>>;
+
+/// How many records a range of a table's partition had when it was first read. Offsets alone cannot
+/// tell compaction from transaction markers.
+#[derive(Clone, Copy, Default)]
+pub struct ReadRecords {
+    pub start: i64,
+    pub end: i64,
+    pub count: i64,
+}
+
+/// What is known of the history of a source in `joined_tables`.
+#[derive(Default)]
+pub(super) struct JoinedTable {
+    /// The nodes before its joins, except those that ask for processing time.
+    streams: BTreeSet<usize>,
+    /// Its backlog has offsets without records, which may have held versions up to this time.
+    pub compacted_until: Option<i64>,
+    /// Rows of a stream's backlog may have needed those.
+    pub lacks_versions: bool,
+    /// The audit has missed some lookups or changes.
+    pub is_unaudited: bool,
+}
+
+impl JoinedTable {
+    pub fn new(plan: &Checked, source: usize) -> Option<JoinedTable> {
+        joined_tables(plan).contains(&source).then(|| {
+            let input = |join: usize, nth: usize| plan.nodes[join].inputs[nth].node;
+            let joins = sql_joins(plan).filter(|join| {
+                !plan.is_proctime(*join) && plan.ancestors([input(*join, 1)]).contains(&source)
+            });
+            let streams = time_ancestors(plan, joins.map(|join| input(join, 0)).collect());
+            JoinedTable { streams, ..JoinedTable::default() }
+        })
+    }
+}
+
+fn sql_joins(plan: &Checked) -> impl Iterator<Item = usize> {
+    (0..plan.nodes.len()).filter(|at| {
+        stream_join(plan, *at) == Some(Kind::Table) && plan.rules(*at) == Rules::Standard
+    })
+}
+
+/// The table sources whose earlier versions a lookup or a temporal join of SQL needs.
+pub fn joined_tables(plan: &Checked) -> BTreeSet<usize> {
+    let above = plan.ancestors(sql_joins(plan).map(|join| plan.nodes[join].inputs[1].node));
+    let sources = plan.sources().map(|(at, _)| at);
+    sources.filter(|at| above.contains(at) && plan.nodes[*at].shape == Kind::Table).collect()
+}
+
+impl Engine {
+    pub(super) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
+        self.shared.lookups.iter().filter(move |l| l.is_sql && l.tables.contains(&table))
+    }
+
+    /// Counts the records of a joined table, except those that are read a second time.
+    pub(super) fn audit_table_records(
+        &mut self,
+        id: TaskId,
+        source: usize,
+        rows: &Chunk,
+        offsets: &[i64],
+    ) {
+        let task = self.tasks.get_mut(&id).filter(|_| self.sources[&source].joined.is_some());
+        let Some(partition) = task.and_then(|task| task.sources.get_mut(&source)) else { return };
+        let (end, read) = (partition.read.end, &mut partition.read);
+        let known = |offsets: &[i64]| offsets.partition_point(|offset| *offset < end);
+        read.count += (offsets.len() - known(offsets)) as i64;
+        read.end = offsets.last().map_or(end, |last| end.max(last + 1));
+        let first = rows.origin.as_ref().map_or(0, |origin| known(&origin.offsets));
+        let rows = rows.slice(first, rows.len() - first);
+        for lookup in self.audited_lookups(source) {
+            lookup.lookahead.lock().audit_versions(&rows, lookup.previews(source));
+        }
+    }
+
+    /// Notes the event times and the offsets of a batch. Call it before `audit_table_records`.
+    pub(super) fn audit_backlog(
+        &mut self,
+        id: TaskId,
+        node: usize,
+        times: &[i64],
+        offsets: &[i64],
+    ) {
+        let Some(partition) = self.tasks.get(&id).and_then(|t| t.sources.get(&node)) else {
+            return;
+        };
+        if offsets.first() >= partition.backlog_end.as_ref()
+            || self.sources.values().all(|source| source.joined.is_none())
+        {
+            return;
+        }
+        let source = self.sources.get_mut(&node).expect("the node is a source");
+        source.backlog_min_time = times.iter().copied().chain(source.backlog_min_time).min();
+        if let Some((table, next)) = source.joined.as_mut().zip(partition.unread_backlog()) {
+            let new = &offsets[offsets.partition_point(|offset| *offset < next)..];
+            if table.compacted_until.is_some() || new.last() >= Some(&(next + new.len() as i64)) {
+                table.compacted_until = times.iter().copied().chain(table.compacted_until).max();
+            }
+        }
+    }
+
+    /// A backlog that ends without a record may have had a tombstone of any time there.
+    pub(super) fn audit_skipped_offsets(&mut self, topic: &str, partition: i32, position: i64) {
+        let Some(&node) = self.node_by_topic.get(topic) else { return };
+        let task = self.tasks.get(&self.shared.task_of(node, partition));
+        let next = task.and_then(|task| task.sources.get(&node)?.unread_backlog());
+        let Some((source, next)) = self.sources.get_mut(&node).zip(next) else { return };
+        let markers = i64::from(source.is_derived());
+        if let Some(table) = source.joined.as_mut().filter(|_| position > next + markers) {
+            table.compacted_until = Some(i64::MAX);
+        }
+    }
+
+    /// See `JoinedTable::lacks_versions`.
+    pub(super) fn lacks_versions(&self, table: &JoinedTable) -> bool {
+        let mut times =
+            table.streams.iter().filter_map(|at| self.sources.get(at)?.backlog_min_time);
+        table.lacks_versions || times.any(|time| Some(time) < table.compacted_until)
+    }
+
+    /// See `JoinedTable::is_unaudited`.
+    pub(super) fn is_unaudited(&self, table: usize) -> bool {
+        let is_remote = self.repartition_mode != RepartitionMode::Local;
+        self.sources[&table].joined.as_ref().is_some_and(|table| table.is_unaudited)
+            || is_remote && self.audited_lookups(table).any(|lookup| lookup.repartitions_table)
+    }
+
+    /// About the joins that depend on timing, although their statements do not say so.
+    pub fn join_warnings(&self) -> Warnings {
+        let (plan, mut warnings) = (&self.shared.plan, Warnings::new());
+        for lookup in self.shared.lookups.iter().filter(|l| l.is_sql && !plan.is_proctime(l.join)) {
+            let summary = lookup.lookahead.lock().audit.summary;
+            let cause = if summary.reordered > 0 {
+                "records came out of timestamp order, or before the table's first"
+            } else if summary.is_interleaved() {
+                "rows are no newer than the table's last change"
+            } else if lookup.tables.iter().any(|table| self.is_unaudited(*table)) {
+                "several processes or an earlier release have run it"
+            } else {
+                continue;
+            };
+            let topic = lookup.tables.first().and_then(|at| self.topic_by_node.get(at));
+            let text = format!(
+                "the lookup in {} may give other rows in another run, because {cause}. Use a \
+                 temporal or regular join, or accept that with FOR SYSTEM_TIME AS OF PROCTIME()",
+                topic.map_or("a derived table", String::as_str)
+            );
+            let records = summary.reordered;
+            warnings.insert(text, (records > 0).then(|| format!("records: {records}")));
+        }
+        for (at, source) in &self.sources {
+            if source.joined.as_ref().is_some_and(|table| self.lacks_versions(table)) {
+                let text = format!(
+                    "compaction may have removed versions of {} that a backlog had to join. Keep \
+                     them with min.compaction.lag.ms, or use a regular join",
+                    self.topic_by_node[at]
+                );
+                warnings.insert(text, None);
+            }
+        }
+        warnings
+    }
+}

@@ -1,0 +1,23 @@
+//! State evolution: what happens to an application's stores when its topology is edited. No I/O.
+//!
+//! - `lineage` traces each column back to the source topics, so that names do not matter.
+//! - `layout` describes each store of a plan. An application records these descriptions.
+//! - `compare` decides for each store whether it is unchanged, migrated, or rebuilt from history.
+//! - `edit` decides whether an edited query can equal a fresh run without a replay.
+//! - `migrate` converts changelog entries from a recorded layout to the current one.
+//!
+//! Invariant: stored bytes are only ever decoded with the layout that wrote them.
+
+mod compare;
+pub mod edit;
+mod layout;
+mod lineage;
+mod migrate;
+pub mod table_sinks;
+#[cfg(test)]
+mod tests;
+
+pub use compare::{StoreChange, compare, compare_plans};
+pub use layout::{StoreLayout, describe, legacy_layouts};
+pub(crate) use lineage::trace;
+pub use migrate::Migration;

@@ -1,0 +1,156 @@
+//! The SQL types of the catalog's columns, and the catalog as the binder sees it.
+
+use super::{Catalog, CatalogObject, Entry, object};
+use crate::expr::{Expr, Signature};
+use crate::facade::LogicalTypes;
+use crate::plan::{NodeId, Plan, Source};
+use crate::types::Field;
+use crate::{EncodedRecord, Kind, Query, backend, values};
+use wellhead_base::Result;
+use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
+use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};
+
+impl Catalog {
+    /// Adds a topic that can only be read. `*` lists `columns`, in that order; the source's
+    /// other columns can be selected by name.
+    #[doc(hidden)]
+    pub fn add_topic(
+        &mut self,
+        name: &str,
+        source: Source,
+        columns: Vec<(String, SqlType)>,
+    ) -> Result<()> {
+        self.check_name(name, false)?;
+        let name = name.to_owned();
+        let entry = Entry { name, node: None, source: Some(source), sink: None, grace_ms: 0 };
+        let mut o = object(&Plan::default(), None, entry)?;
+        let names = columns.iter().map(|(name, _)| name);
+        let is_all = names.clone().eq(o.schema.fields().iter().map(|f| &f.name));
+        o.listed = (!is_all).then(|| names.cloned().collect());
+        o.types.extend(columns.into_iter().filter(|(_, ty)| !ty.is_physical()));
+        self.add(o);
+        Ok(())
+    }
+
+    /// The columns of `SELECT * FROM name`.
+    #[doc(hidden)]
+    pub fn columns(&self, name: &str) -> Result<Vec<(String, SqlType)>> {
+        self.object(name)?;
+        let all = Query::select_all(name).syntax()?;
+        let plan = with_large_stack(|| wellhead_sql::bind(&all, self, Mode::Continuous))?;
+        let columns = plan.query.output.iter().map(|id| plan.columns[*id].clone());
+        Ok(columns.map(|column| (column.name, column.ty)).collect())
+    }
+
+    /// Like [`crate::encode_rows`], and converts the values of times and intervals.
+    pub fn encode_rows(
+        &self,
+        into: &str,
+        columns: Option<&[String]>,
+        rows: &[Vec<Expr>],
+    ) -> Result<Vec<EncodedRecord>> {
+        let o = &self.objects[self.object(into)?];
+        values::encode(&o.entry, &o.schema, &o.types, columns.or(o.listed.as_deref()), rows)
+    }
+
+    /// The SQL type of a field of a stream or table, also of one that `*` omits.
+    #[doc(hidden)]
+    pub fn field_type(&self, name: &str, field: &Field) -> Result<SqlType> {
+        Ok(type_of(&self.objects[self.object(name)?].types, field))
+    }
+
+    /// The fields to show of a live table, whose changes also have the rest of its key.
+    #[doc(hidden)]
+    pub fn table_fields(&self, schema: &crate::Schema) -> Option<Vec<String>> {
+        self.last_select_list.clone().or_else(|| backend::without_ranking_key(schema))
+    }
+
+    /// The fields to show of the last SELECT. None: all of them.
+    #[doc(hidden)]
+    pub fn result_fields(&self) -> Option<&[String]> {
+        self.last_select_list.as_deref()
+    }
+
+    /// The SQL type of a field of the node that the last SELECT returned.
+    #[doc(hidden)]
+    pub fn result_type(&self, node: NodeId, field: &Field) -> SqlType {
+        let (selected, types) = &self.last_select;
+        if *selected == node { type_of(types, field) } else { (&field.ty).into() }
+    }
+}
+
+impl wellhead_sql::Catalog for Catalog {
+    fn relation(&self, name: &str, _: &TableOptions) -> Result<Relation> {
+        let o: &CatalogObject = &self.objects[self.object(name)?];
+        Ok(Relation {
+            name: o.entry.name.clone(),
+            kind: match o.kind {
+                _ if o.is_view() => RelationKind::View,
+                Kind::Stream => RelationKind::Stream,
+                Kind::Table | Kind::GlobalTable => RelationKind::Table,
+            },
+            columns: o
+                .schema
+                .fields()
+                .iter()
+                .map(|f| (f.name.clone(), type_of(&o.types, f)))
+                .collect(),
+            key_len: o.schema.key_len(),
+            listed: o.listed.clone().or_else(|| o.without_ranking_key()),
+            definition: o.definition.clone(),
+        })
+    }
+
+    fn user_function(&self, name: &str) -> Option<Signature> {
+        self.functions.iter().find(|f| f.name.eq_ignore_ascii_case(name)).cloned()
+    }
+}
+
+/// The catalog of continuous queries. Released plans depend on the key of a ranking in their `*`.
+pub(crate) struct WithRankingKeys<'a>(pub &'a Catalog);
+
+impl wellhead_sql::Catalog for WithRankingKeys<'_> {
+    fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        let listed = self.0.objects[self.0.object(name)?].listed.clone();
+        Ok(Relation { listed, ..wellhead_sql::Catalog::relation(self.0, name, options)? })
+    }
+
+    fn user_function(&self, name: &str) -> Option<Signature> {
+        self.0.user_function(name)
+    }
+}
+
+impl CatalogObject {
+    /// The other columns of a query's result, if its key has a rank that it does not select.
+    fn without_ranking_key(&self) -> Option<Vec<String>> {
+        // A declaration always has a key format.
+        self.entry.sink.as_ref().filter(|sink| sink.key_format.is_none())?;
+        backend::without_ranking_key(&self.schema)
+    }
+}
+
+/// The logical types of a query's fields. Its key has the groups that it does not select too.
+pub(super) fn result_types(bound: &BoundQuery, rows: &backend::Relation) -> LogicalTypes {
+    let mut types = LogicalTypes::new();
+    if let Body::Select(select) = &bound.query.body {
+        let keys = select.group_by.iter().flat_map(|group_by| &group_by.keys);
+        types.extend(keys.map(|key| bound.columns[key.id].clone()).map(|c| (c.name, c.ty)));
+    }
+    for (field, id) in rows.outputs.iter().zip(&bound.query.output) {
+        types.extend(field.clone().map(|field| (field, bound.columns[*id].ty.clone())));
+    }
+    types.retain(|name, ty| !ty.is_physical() && rows.schema.index(name).is_some());
+    types
+}
+
+/// The indexes of a source's DATE values. A key stays as it was written, like its partition.
+pub(super) fn date_columns(source: &Source, types: &LogicalTypes) -> Vec<usize> {
+    let values = source.fields.iter().zip(source.key.len()..);
+    values.filter(|(field, _)| type_of(types, field) == SqlType::Date).map(|(_, at)| at).collect()
+}
+
+/// A logical type does not apply once a program has changed the physical one.
+pub(crate) fn type_of(types: &LogicalTypes, field: &Field) -> SqlType {
+    let logical = types.get(&field.name).filter(|ty| ty.physical() == field.ty);
+    logical.cloned().unwrap_or_else(|| (&field.ty).into())
+}

@@ -1,0 +1,151 @@
+//! Adds queries to the plan: CREATE ... AS, and the nodes of the relations that they read.
+
+use super::{Catalog, CatalogObject, Entry, columns, reject_limit};
+use crate::backend::{self, Context, Relation};
+use crate::expr::Expr;
+use crate::facade::LogicalTypes;
+use crate::format::Format;
+use crate::options::OptionReader;
+use crate::plan::{NodeId, NodeOp, Plan, Sink};
+use crate::{Kind, Options, Query};
+use std::sync::Arc;
+use wellhead_base::{Error, Result};
+use wellhead_sql::syntax::option;
+use wellhead_sql::with_large_stack;
+
+impl Catalog {
+    pub(super) fn create_as(
+        &mut self,
+        plan: &mut Plan,
+        kind: Kind,
+        name: &str,
+        with: &Options,
+        q: &Query,
+    ) -> Result<CatalogObject> {
+        reject_limit(q)?;
+        let registry = self.registry.clone();
+        let mut o = OptionReader::new(with, registry.as_deref());
+        let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
+        let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_sink()?;
+        let key_format = o.key_format(&topic)?.map(Format::for_sink).transpose()?;
+        let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
+        let grace_ms = o.duration("grace")?;
+        let is_view = o.bool(option::MATERIALIZED)?.unwrap_or(false);
+        let history_ms = o.history_ms(kind)?;
+        o.suggest(self.query_options);
+        o.finish()?;
+        let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
+        let (mut r, types) = self.plan_query(plan, q, cx)?;
+        let kind = if is_view && !r.table { Kind::Stream } else { kind };
+        match (kind, r.table) {
+            (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
+            (Kind::Table, false) => {
+                return Err(Error::invalid_arg(format!(
+                    "{name} would be a stream: use CREATE STREAM, or GROUP BY the table's key"
+                )));
+            }
+            _ => {}
+        }
+        let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
+        plan.push_sink(sink.clone(), r.node, history_ms);
+        plan.check()?;
+        let entry = Entry {
+            name: name.to_owned(),
+            node: Some(r.node),
+            source: None,
+            sink: Some(sink),
+            grace_ms: grace_ms.unwrap_or(r.grace_ms),
+        };
+        let (time, inherits_grace) = (self.time_of(plan, r.node).or(r.time), grace_ms.is_none());
+        Ok(CatalogObject {
+            time,
+            inherits_grace,
+            types,
+            materialized: is_view,
+            listed: r.listed,
+            is_new: r.is_new,
+            ..CatalogObject::new(entry, kind, r.schema)
+        })
+    }
+
+    /// Adds a query to the plan. Returns its rows, and the logical types of their fields.
+    pub(super) fn plan_query(
+        &mut self,
+        plan: &mut Plan,
+        q: &Query,
+        cx: Context,
+    ) -> Result<(Relation, LogicalTypes)> {
+        let bound = self.bind(q)?;
+        let inputs = self.with_view_inputs(q.relations().iter().map(|r| &r.name));
+        let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
+        let cx = Context { is_new, ..cx };
+        let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
+            .map_err(|e| q.locate(bound.columns.name_in_error(&e)))?;
+        let types = columns::result_types(&bound, &rows);
+        Ok((rows, types))
+    }
+    /// A stream or table as a node of the plan.
+    pub(crate) fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
+        let at = self.object(name)?;
+        if self.objects[at].entry.node.is_none() {
+            let CatalogObject { entry, types, .. } = Arc::make_mut(&mut self.objects[at]);
+            let source = entry.source.clone().expect("what is made by a query has its node");
+            let same =
+                plan.nodes.iter().position(|n| matches!(&n.op, NodeOp::Source(s) if *s == source));
+            let dates = columns::date_columns(&source, types);
+            entry.node = Some(same.unwrap_or_else(|| plan.push_source(source, &dates)));
+            self.newly_read.push(at);
+        }
+        let o = &self.objects[at];
+        let rows = o.with_inserted_rows(plan)?;
+        let node = plan.push_scan(rows);
+        let schema =
+            if o.entry.repeats_key() { backend::output(plan, node)?.0 } else { o.schema.clone() };
+        Ok(Relation {
+            table: o.kind != Kind::Stream,
+            global: o.kind == Kind::GlobalTable,
+            time: self.time_of(plan, node),
+            grace_ms: o.entry.grace_ms,
+            ..Relation::stream(node, schema)
+        })
+    }
+
+    /// The event time column of a node's rows, if there is one.
+    pub(super) fn time_of(&self, plan: &Plan, node: NodeId) -> Option<String> {
+        let n = plan.nodes.get(node)?;
+        let input = || n.inputs.first().and_then(|i| self.time_of(plan, *i));
+        match &n.op {
+            NodeOp::Source(s) => s
+                .time
+                .clone()
+                .or_else(|| self.objects.iter().find(|o| o.entry.node == Some(node))?.time.clone()),
+            NodeOp::Join(_) if backend::output(plan, *n.inputs.get(1)?).ok()?.1 => input(),
+            NodeOp::Filter { .. }
+            | NodeOp::Foreach { .. }
+            | NodeOp::Repartition { .. }
+            | NodeOp::ToStream
+            | NodeOp::ToTable
+            | NodeOp::Explode { .. } => input(),
+            NodeOp::Select { columns, keep } => {
+                let time = input()?;
+                match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
+                    Some((name, _)) => Some(name.clone()),
+                    None => (*keep && !columns.iter().any(|(n, _)| *n == time)).then_some(time),
+                }
+            }
+            NodeOp::SelectKey { columns } => {
+                let time = input()?;
+                match columns.iter().find(|(_, e)| *e == Expr::Col(time.clone())) {
+                    Some((name, _)) => Some(name.clone()),
+                    None => Some(time),
+                }
+            }
+            NodeOp::Merge => {
+                let mut times = n.inputs.iter().map(|i| self.time_of(plan, *i));
+                let first = times.next()??;
+                times.all(|t| t.as_ref() == Some(&first)).then_some(first)
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The form in which a cluster stores a catalog object. New fields need serde defaults.
+
+use super::{Catalog, CatalogObject, Entry, defined};
+use crate::facade::{LogicalTypes, declared_types};
+use crate::plan::Plan;
+use crate::{Statement, parse_one};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use wellhead_base::{Error, Result};
+
+/// What an object has beside its [`Entry`], which cannot gain fields.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct EntryDetails {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) definition: Option<String>,
+    #[serde(default, skip_serializing_if = "LogicalTypes::is_empty")]
+    pub(super) types: LogicalTypes,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) listed: Option<Vec<String>>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_new: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) materialized: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SavedObject {
+    entry: Entry,
+    #[serde(default)]
+    time: Option<String>,
+    #[serde(flatten)]
+    details: EntryDetails,
+}
+
+impl Catalog {
+    pub(crate) fn entry_details(&self, entry: &Entry) -> EntryDetails {
+        let o = &self.objects[self.indexes[&entry.name]];
+        EntryDetails {
+            definition: o.definition.clone(),
+            types: o.types.clone(),
+            listed: o.listed.clone(),
+            is_new: o.is_new,
+            materialized: o.materialized,
+        }
+    }
+
+    /// Serializes an object of a detached catalog.
+    #[doc(hidden)]
+    pub fn export(&self, name: &str) -> Result<Value> {
+        let o = &self.objects[self.object(name)?];
+        serde_json::to_value(SavedObject {
+            entry: o.entry.clone(),
+            time: o.time.clone(),
+            details: self.entry_details(&o.entry),
+        })
+        .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
+    }
+
+    /// Release 0.3.0 exported a declaration without its logical types. Returns that JSON text with
+    /// those of its `statement`, or None if it lacks none.
+    #[doc(hidden)]
+    pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
+        let statement = match wellhead_sql::with_large_stack(|| parse_one(statement)).ok()? {
+            Statement::Replace(inner) => *inner,
+            other => other,
+        };
+        let Statement::Create { with, .. } = statement else { return None };
+        let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
+        let types = declared_types(&with);
+        if types.is_empty() || !saved.details.types.is_empty() {
+            return None;
+        }
+        saved.details.types = types;
+        Some(serde_json::to_value(saved).ok()?.to_string())
+    }
+
+    /// Adds an exported object. It does no I/O.
+    #[doc(hidden)]
+    pub fn import(&mut self, exported: Value) -> Result<()> {
+        let SavedObject { entry, time, details } = serde_json::from_value(exported)
+            .map_err(|e| Error::invalid_arg(format!("the definition cannot be read: {e}")))?;
+        self.check_name(&entry.name, false)?;
+        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, details)? });
+        Ok(())
+    }
+}

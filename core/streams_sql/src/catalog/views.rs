@@ -1,0 +1,135 @@
+//! Views and computed columns. Both are the text of a query, which each reader plans again.
+
+use super::{Catalog, CatalogObject, Entry};
+use crate::backend::{Context, Relation};
+use crate::expr::Scalar;
+use crate::plan::Plan;
+use crate::types::Schema;
+use crate::{Kind, Options, Query, Statement};
+use std::collections::BTreeSet;
+use wellhead_base::{Error, Result};
+use wellhead_sql::parse_query;
+use wellhead_sql::syntax::option;
+
+/// The query that a name stands for.
+pub struct Definition<'a> {
+    pub text: &'a str,
+    /// Otherwise the query adds computed columns to the stored rows of the same name.
+    pub is_view: bool,
+}
+
+impl Catalog {
+    /// None unless the name is a view or has computed columns.
+    #[doc(hidden)]
+    pub fn definition_of(&self, name: &str) -> Option<Definition<'_>> {
+        let o = &self.objects[self.index_of(name)?];
+        Some(Definition { text: o.definition.as_deref()?, is_view: o.is_view() })
+    }
+
+    /// The columns that queries see of a stream, table or view.
+    #[doc(hidden)]
+    pub fn column_names(&self, name: &str) -> Option<Vec<String>> {
+        // Without their plan, definitions can only be resolved in a detached catalog.
+        if self.definition_of(name).is_some() && self.entries().any(|e| e.node.is_some()) {
+            return None;
+        }
+        let columns = self.describe(&Plan::default(), name).ok()?;
+        Some(columns.into_iter().map(|(name, _)| name).collect())
+    }
+
+    #[doc(hidden)]
+    pub fn is_materialized_view(&self, name: &str) -> bool {
+        self.index_of(name).is_some_and(|at| self.objects[at].materialized)
+    }
+
+    /// The declared names that a statement reads, including views and what those read.
+    #[doc(hidden)]
+    pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {
+        self.with_view_inputs(statement.inputs().iter().map(|(name, _)| name))
+    }
+
+    pub(crate) fn with_view_inputs(
+        &self,
+        names: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> BTreeSet<String> {
+        let mut open: Vec<usize> =
+            names.into_iter().filter_map(|name| self.index_of(name.as_ref())).collect();
+        let mut found = BTreeSet::new();
+        while let Some(o) = open.pop().map(|at| &self.objects[at]) {
+            if found.insert(o.entry.name.clone()) {
+                open.extend(o.view_inputs().iter().filter_map(|name| self.index_of(name)));
+            }
+        }
+        found
+    }
+
+    /// Adds a declaration once its definition is known to be valid.
+    pub(super) fn add_checked(&mut self, plan: &Plan, o: CatalogObject) -> Result<()> {
+        if let Some(text) = &o.definition {
+            let (q, name) = (Query::of(parse_query(text)?), &o.entry.name);
+            super::reject_limit(&q)?;
+            if !o.is_view() && o.kind == Kind::GlobalTable {
+                return Err(Error::invalid_arg(
+                    "computed columns are not supported in a global table",
+                ));
+            }
+            let mut copy = self.clone();
+            copy.add(o.clone());
+            if copy.with_view_inputs(o.view_inputs()).contains(name) {
+                return Err(Error::invalid_arg(format!("the view {name} would read itself")));
+            }
+            copy.unread_columns(plan, name)?;
+        }
+        self.add(o);
+        Ok(())
+    }
+
+    /// What a query would see of a view, or of a declaration with computed columns.
+    pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
+        let cx = Context { nested: true, describes: true, ..Context::default() };
+        Ok(self
+            .with_placeholder_source()?
+            .plan_query(&mut plan.clone(), &Query::select_all(name), cx)?
+            .0)
+    }
+
+    pub(super) fn check_no_view_reads(&self, name: &str) -> Result<()> {
+        let reads = |input: &String| self.name_of(input) == Some(name);
+        match self.objects.iter().find(|o| o.view_inputs().iter().any(reads)).map(|o| &o.entry.name)
+        {
+            Some(view) => Err(Error::invalid_arg(format!(
+                "the view {view} reads {name}: DROP VIEW {view} first"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl CatalogObject {
+    pub(super) fn view(name: &str, text: &str) -> Result<CatalogObject> {
+        let entry =
+            Entry { name: name.to_owned(), node: None, source: None, sink: None, grace_ms: 0 };
+        let o = CatalogObject::new(entry, Kind::Stream, Schema::new(Vec::new(), 0)?);
+        Ok(CatalogObject { definition: Some(text.to_owned()), ..o })
+    }
+
+    pub(super) fn is_view(&self) -> bool {
+        self.definition.is_some() && self.entry.source.is_none()
+    }
+
+    fn view_inputs(&self) -> Vec<String> {
+        self.definition.as_deref().filter(|_| self.is_view()).map(names_in).unwrap_or_default()
+    }
+}
+
+/// The query of a CREATE VIEW.
+pub(crate) fn view_text(with: &Options) -> Option<&str> {
+    match &with[..] {
+        [(name, Scalar::String(text))] if name == option::QUERY => Some(text),
+        _ => None,
+    }
+}
+
+pub(crate) fn names_in(text: &str) -> Vec<String> {
+    parse_query(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
+}

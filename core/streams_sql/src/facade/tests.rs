@@ -1,0 +1,362 @@
+//! Table-driven tests of the canonical text of statements and of syntax errors.
+
+use super::super::*;
+
+/// The error of a script, over streams that have every column that these tests name.
+fn refusal(text: &str) -> String {
+    let mut session = Session::new();
+    for name in ["a", "b", "orders"] {
+        let columns = "x int, y int, at timestamp, who string, a string, b string";
+        session.run(&format!("CREATE STREAM {name} ({columns})")).unwrap();
+    }
+    session.run(text).map_or_else(|e| e.message().to_owned(), |_| "accepted".to_owned())
+}
+
+#[test]
+fn statements() {
+    // Each input and its canonical text; both parse to the same statement.
+    let rows = [
+        (
+            "create stream bids (auction int key, price double, \"when\" timestamp, tags \
+             list<string>) with (topic='bids', format='json', key_format='text', timestamp='when', \
+             partitions=4, strict=true)",
+            "CREATE STREAM bids (auction int KEY, price float, \"when\" timestamp, tags \
+             list<string>) WITH (topic = 'bids', format = 'json', key_format = 'text', timestamp = \
+             'when', partitions = 4, strict = true)",
+        ),
+        (
+            "CREATE TABLE users (id VARCHAR(20) PRIMARY KEY, name TEXT, data json)",
+            "CREATE TABLE users (id string KEY, name string, data json)",
+        ),
+        (
+            "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string key, name string)",
+            "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string KEY, name string)",
+        ),
+        ("select * from bids", "SELECT * FROM bids"),
+        (
+            "SELECT price * 1.1 AS gross, upper(item) FROM bids b WHERE b.price > 100",
+            "SELECT (price * 1.1) AS gross, upper(item) FROM bids AS b WHERE (\"b.price\" > 100)",
+        ),
+        (
+            "CREATE TABLE per_user AS SELECT bidder, count(*) AS n FROM bids GROUP BY bidder",
+            "CREATE TABLE per_user AS SELECT bidder, count() AS n FROM bids GROUP BY bidder",
+        ),
+        (
+            "CREATE TABLE hot WITH (topic='hot-items', partitions=2) AS SELECT auction, sum(price) \
+             total, avg(price), count(distinct bidder) u FROM bids GROUP BY auction, TUMBLE(ts, \
+             '10 seconds') GRACE '1s' HAVING count(*) > 3 EMIT FINAL",
+            "CREATE TABLE hot WITH (topic = 'hot-items', partitions = 2) AS SELECT auction, \
+             sum(price) AS total, mean(price), count_distinct(bidder) AS u FROM bids GROUP BY \
+             auction, TUMBLE(ts, '10000 ms') GRACE '1000 ms' HAVING (count() > 3) EMIT FINAL",
+        ),
+        (
+            "select k, count(*) from s group by hop('10s', interval '2' second), k emit changes",
+            "SELECT k, count() FROM s GROUP BY k, HOP('10000 ms', '2000 ms') EMIT CHANGES",
+        ),
+        (
+            "select count(*) from s window session (30 seconds) group by k",
+            "SELECT count() FROM s GROUP BY k, SESSION('30000 ms')",
+        ),
+        (
+            "select count(*) from s group by slide(ts, '1 hour') emit every",
+            "SELECT count() FROM s GROUP BY SLIDE(ts, '3600000 ms') EMIT EVERY",
+        ),
+        (
+            "select o.id, p.amount from orders o left join payments p within '10 seconds' grace \
+             period '5s' on o.id = p.order_id and p.kind = o.kind",
+            "SELECT \"o.id\", \"p.amount\" FROM orders AS o LEFT JOIN payments AS p WITHIN '10000 \
+             ms' GRACE '5000 ms' ON \"o.id\" = \"p.order_id\" AND \"o.kind\" = \"p.kind\"",
+        ),
+        (
+            "select a.*, b.v.x.y from a full outer join b within ('1s', '2s') on a.k = b.k",
+            "SELECT a.*, json_get(\"b.v\", '$.x.y') FROM a FULL OUTER JOIN b WITHIN ('1000 ms', \
+             '2000 ms') ON \"a.k\" = \"b.k\"",
+        ),
+        ("select payload.user.id from s", "SELECT json_get(payload, '$.user.id') FROM s"),
+        (
+            "select approx_quantile(delay, 0.99) p99, last_value(x), array_agg(y) from s group by \
+             k",
+            "SELECT approx_quantile(delay, 0.99) AS p99, last(x), collect(y) FROM s GROUP BY k",
+        ),
+        (
+            "insert into alerts select * from bids where price > 1000",
+            "INSERT INTO alerts SELECT * FROM bids WHERE (price > 1000)",
+        ),
+        ("show streams", "SHOW STREAMS"),
+        ("show tables;", "SHOW TABLES"),
+        ("list topics", "SHOW TOPICS"),
+        ("show queries", "SHOW QUERIES"),
+        ("explain select * from a", "EXPLAIN SELECT * FROM a"),
+        ("terminate query q_1", "TERMINATE q_1"),
+        ("drop stream s delete topic", "DROP STREAM s DELETE TOPIC"),
+        (
+            "insert into s values (1, 'x', null), (2, 'y', 1.5)",
+            "INSERT INTO s VALUES (1, 'x', NULL), (2, 'y', 1.5)",
+        ),
+        (
+            "insert into s (a, b) values (-1, timestamp '2024-01-01')",
+            "INSERT INTO s (a, b) VALUES (-1, TIMESTAMP '2024-01-01T00:00:00.000Z')",
+        ),
+        ("select x from a emit changes limit 3", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
+        ("describe \"my stream\"", "DESCRIBE \"my stream\""),
+        ("drop table if exists t", "DROP TABLE IF EXISTS t"),
+        (
+            "create or replace stream s as select * from a",
+            "CREATE OR REPLACE STREAM s AS SELECT * FROM a",
+        ),
+        (
+            "create or replace table t (id int, n int, primary key (id))",
+            "CREATE OR REPLACE TABLE t (id int KEY, n int)",
+        ),
+        ("describe stream s", "DESCRIBE s"),
+        ("describe stream", "DESCRIBE stream"),
+        ("select x from a limit 3 emit changes", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
+        ("SELECT \"from\" FROM \"select\" -- a comment", "SELECT \"from\" FROM \"select\""),
+    ];
+    for (text, want) in rows {
+        let s = parse_one(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
+        assert_eq!(s.to_string(), want, "{text}");
+        assert_eq!(parse_one(want).map_err(|e| e.message().to_owned()), Ok(s), "{want} reads back");
+    }
+}
+
+#[test]
+fn a_statement_as_data() {
+    let s =
+        parse_one("SELECT k, sum(v) FROM s x WHERE x.v > 1 GROUP BY k, TUMBLE('1m') EMIT FINAL")
+            .unwrap();
+    let want = Query {
+        items: vec![
+            Item::Expr { expr: Expr::Col("k".into()), name: None },
+            Item::Expr { expr: expr::call("sum", [expr::col("v")]), name: None },
+        ],
+        from: From { name: "s".into(), alias: Some("x".into()) },
+        joins: vec![],
+        filter: Some(expr::col("x.v").gt(1)),
+        group_by: vec![Expr::Col("k".into())],
+        window: Some(Windowed {
+            window: Window::Tumbling { size_ms: 60_000 },
+            time: None,
+            grace_ms: None,
+        }),
+        having: None,
+        emit: Some(Emit::Final),
+        limit: None,
+        places: QueryPositions::default(),
+    };
+    assert_eq!(s, Statement::Select(want));
+}
+
+#[test]
+fn several_statements() {
+    let all = parse("; CREATE STREAM a (x int);; SELECT * FROM a; -- the end\n").unwrap();
+    assert_eq!(
+        all.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        ["CREATE STREAM a (x int)", "SELECT * FROM a"]
+    );
+    assert_eq!(parse("  -- nothing").unwrap(), []);
+    assert!(parse_one("").unwrap_err().message().contains("no statement"));
+    assert!(parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("found 2"));
+}
+
+#[test]
+fn syntax_errors_have_causes_and_positions() {
+    let rows: &[(&str, &[&str])] = &[
+        ("SELCT * FROM a", &["did you mean SELECT?", "line 1, column 1"]),
+        ("SELECT * FORM a", &["expected FROM", "column 10", "\"FORM a\""]),
+        ("SELECT * FROM", &["expected the name of a stream or table", "at the end"]),
+        (
+            "CREATE STREAM s AS SELECT * FROM 'a.csv'",
+            &["a file is read by a SELECT without EMIT", "`wellhead load a.csv`", "column 34"],
+        ),
+        ("PRINT a", &["PRINT is not supported: SELECT * FROM name"]),
+        ("SELECT * FROM a b c", &["expected the end of the statement", "\"c\""]),
+        ("SELECT lowr(x) FROM a", &["did you mean lower?", "column 8"]),
+        ("SELECT * FROM (SELECT 1)", &["expected FROM", "column 16"]),
+        ("SELECT x FROM a ORDER BY x", &["ORDER BY is not supported in a continuous query"]),
+        (
+            "SELECT x FROM a WHERE x > 1 LIMIT y",
+            &["LIMIT takes a whole number", "line 1, column 35"],
+        ),
+        ("INSERT INTO s (a, b) VALUES (1)", &["2 columns are named", "1 values"]),
+        ("INSERT INTO s VALUES (a)", &["a value must be a constant"]),
+        ("INSERT INTO s (a) SELECT a FROM t", &["name them there with AS"]),
+        ("EXPLAIN DROP TABLE t", &["expected SELECT"]),
+        ("SELECT x FROM a WHERE count(*) > 1", &["count() is an aggregate", "HAVING"]),
+        ("SELECT sum(max(x)) FROM a", &["max(x) is an aggregate inside"]),
+        ("SELECT sum(x, y) FROM a", &["sum takes 1 argument(s), not 2"]),
+        ("SELECT median(DISTINCT x) FROM a", &["DISTINCT is only supported with count"]),
+        ("SELECT sum(*) FROM a", &["* is not a valid argument of sum"]),
+        ("SELECT quantile(x, y) FROM a", &["constant from 0 to 1"]),
+        ("SELECT x FROM a GROUP BY x, TUMBLE('10')", &["takes a duration", "column 36"]),
+        ("SELECT x FROM a GROUP BY x, TUMBLE('10 fortnights')", &["\"fortnights\" is not a unit"]),
+        ("SELECT x FROM a GROUP BY x, HOP('10s')", &["two lengths"]),
+        ("SELECT x FROM a GROUP BY x, TUMBLE('1s'), HOP('2s', '1s')", &["one window"]),
+        ("SELECT x FROM a GROUP BY x EMIT LATER", &["FINAL, CHANGES or EVERY"]),
+        ("SELECT x FROM a JOIN b WITHIN '10s'", &["expected ON"]),
+        ("SELECT x FROM a JOIN a ON a.x = a.y", &["called a", "alias"]),
+        ("CREATE STREAM s (a int, a int)", &["two columns named \"a\"", "column 25"]),
+        ("CREATE STREAM s (a money)", &["money", "is not a type"]),
+        ("CREATE STREAM s (a int", &["expected )", "at the end"]),
+        ("CREATE STREAM s", &["the columns of s in parentheses, or AS SELECT"]),
+        ("CREATE TABLE t (a int)", &["a table needs a key", "KEY"]),
+        ("CREATE STREAM s (a int) WITH (topic=b)", &["the option topic must be a constant"]),
+        ("CREATE STREAM s (a int) WITH (topic='b', TOPIC='c')", &["given twice"]),
+        ("CREATE STREAM s (a int) AS SELECT * FROM t", &["omit the column list"]),
+        ("CREATE INDEX i ON a (x)", &["expected STREAM or TABLE after CREATE"]),
+        ("SHOW THINGS", &["STREAMS, TABLES, TOPICS or QUERIES"]),
+        ("INSERT bids SELECT 1", &["expected INTO"]),
+        ("SELECT 'open FROM a", &["Unterminated"]),
+        ("SHOW STREAMS;\nSELECT 'open", &["Unterminated", "line 2"]),
+        (
+            "SELECT x FROM a;\nSELECT y FROM a ORDER BY y EMIT CHANGES",
+            &["ORDER BY is not supported", "line 2, column 17"],
+        ),
+        ("SELECT x FROM a\nJOIN a ON a.x = a.y", &["alias", "line 2, column 6"]),
+        ("SELECT x FROM a\nJOIN b ON unnest(x)", &["only allowed in", "line 2, column 11"]),
+        ("SELECT x FROM a\nWHERE count(*) > 1", &["HAVING", "line 2, column 7"]),
+        ("SELECT x FROM a GROUP BY x,\n  sum(y)", &["cannot be grouped by", "line 2, column 3"]),
+        ("INSERT INTO s VALUES (1,\n a)", &["a value must be a constant", "line 2, column 2"]),
+        ("CREATE TABLE t (id int NOT NULL)", &["the constraint NOT is not supported", "column 24"]),
+        ("CREATE TABLE t (id int, PRIMARY KEY (ident))", &["no column ident", "column 38"]),
+        ("CREATE MATERIALIZED VIEW v (x int)", &["expected AS", "column 28"]),
+        ("UPDATE t SET x = 1", &["UPDATE is not supported", "INSERT a row with the same key"]),
+        ("DELETE FROM t", &["DELETE is not supported"]),
+        ("BEGIN", &["no transactions"]),
+    ];
+    let mut wrong = Vec::new();
+    for (text, parts) in rows {
+        let message = refusal(text);
+        if parts.iter().any(|p| !message.contains(p)) {
+            wrong.push(format!("{text}: \"{message}\" does not say {parts:?}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// An unsupported expression is reported at its start: on the second line, after two spaces.
+#[test]
+fn every_expression_has_a_position() {
+    let mut wrong = Vec::new();
+    for e in [
+        "at AT TIME ZONE 'Europe/Berlin'",
+        "who SIMILAR TO 'a%'",
+        "(SELECT 1) & 1",
+        "(WITH t AS (SELECT 1) SELECT 1) & 1",
+        "(SELECT 1 UNION SELECT 2) & 1",
+        "[1, 2] & 1",
+        "[] & 1",
+        "ARRAY[1] & 1",
+        "(1, 2) & 1",
+        "EXISTS (SELECT 1) & 1",
+        "NOT EXISTS (SELECT 1) & 1",
+        "x IN (SELECT 1, 2)",
+        "x + 1 IN (SELECT 1, 2)",
+        "x COLLATE y",
+        "OVERLAY(a PLACING b FROM 1) & 1",
+        "random()",
+        "x IS NORMALIZED",
+        "x = ANY (y)",
+        "x = ALL (y)",
+        "$1",
+        "x LIKE y ESCAPE '!'",
+        "x LIKE 'a!' ESCAPE '!'",
+        "CAST(x AS money)",
+        "CAST(CAST(x AS int) AS money)",
+        "x::money",
+        "lowr(x)",
+        "x & 1",
+        "(x) & 1",
+        "- x & 1",
+        "INTERVAL '1 month' & 1",
+        "DATE 'noon'",
+        "TIMESTAMP 'noon'",
+        "a.lower(x)",
+        "ntile(2) OVER () & 1",
+        "median(DISTINCT x)",
+        "EXTRACT(fortnight FROM x) & 1",
+        "TRIM(BOTH 'x' FROM y) & 1",
+        "CEIL(x TO DAY)",
+        "99999999999999999999e999",
+        "X'abc'",
+    ] {
+        let text = format!("SELECT 1,\n  {e} AS x FROM orders EMIT CHANGES");
+        let message = refusal(&text);
+        if !message.replace(')', ",").contains("(line 2, column 3,") {
+            wrong.push(format!("{e}: {message}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
+    let rows = "(1, 'x'),".repeat(20_000);
+    let Statement::Values { rows, .. } =
+        parse_one(&format!("INSERT INTO t VALUES {}", rows.trim_end_matches(','))).unwrap()
+    else {
+        panic!("VALUES")
+    };
+    assert_eq!(rows.len(), 20_000);
+    parse_one(&format!("SELECT x FROM a WHERE x IN ({}1) EMIT CHANGES", "2, ".repeat(20_000)))
+        .unwrap();
+    // Excessive nesting of any kind is rejected with its position.
+    let chain = |n: usize| format!("a{}", " + a".repeat(n));
+    for e in [
+        chain(2000),
+        format!("f({}) + f({})", chain(1000), chain(2000)),
+        format!("({}{}", format!("{} + (", chain(600)).repeat(5), ")".repeat(6)),
+    ] {
+        let message =
+            parse(&format!("SHOW TABLES;\nSELECT {e} FROM t")).unwrap_err().message().to_owned();
+        assert!(
+            message.contains("at most 4000 tokens") && message.contains("(line 2, column"),
+            "{message}"
+        );
+    }
+}
+
+#[test]
+fn a_prompt_waits_for_the_end() {
+    for (text, want) in [
+        ("SELECT 1", false),
+        ("SELECT 1;", true),
+        ("SELECT ';'", false),
+        ("SELECT 'it''s;' ;  ", true),
+        ("SELECT $$;$$", false),
+        ("SELECT \"a;b\"\nFROM t", false),
+        ("SELECT \"a;", false),
+        ("SELECT 1; -- done", true),
+        ("SELECT 1 -- not; yet", false),
+        ("SELECT 1 /* ; */", false),
+        ("SELECT 1; /* so */", true),
+        ("SELECT 1; /* so", false),
+        ("SELECT 'open;", false),
+        ("SHOW TOPICS; SELECT 1", false),
+    ] {
+        assert_eq!(is_complete(text), want, "{text}");
+    }
+}
+
+proptest::proptest! {
+    #[test]
+    fn no_text_panics(
+        words in proptest::collection::vec(
+            "SELECT|FROM|CREATE|STREAM|TABLE|AS|WITH|GROUP|BY|JOIN|ON|WITHIN|EMIT|FINAL|TUMBLE|\
+             \\(|\\)|,|\\*|=|a|b|'1s'|1|\\.|;|é|\"",
+            0..12,
+        ),
+    ) {
+        let _ = parse(&words.join(" "));
+    }
+}
+
+/// `clauses` rejects aggregate clauses in any call whose name is in the scalar function table.
+#[test]
+fn scalar_and_aggregate_names_are_disjoint() {
+    for function in expr::functions::all() {
+        for name in function.aliases.iter().chain([&function.name]) {
+            assert_eq!(plan::agg::resolve_name(name), None);
+        }
+    }
+}
