@@ -3,6 +3,9 @@
 //! The unit is a partition number, which stands for its tasks in all subtopologies. The group's
 //! strategy remains `copartitioned`, and everything else travels as user data. A member without
 //! user data gets active tasks only; such a leader assigns no standby tasks.
+//!
+//! A new process first gets standbys. Tasks move to it in a second rebalance, once those are less
+//! than 5 s behind. There are no standbys while members read different topics.
 
 use bytes::Bytes;
 use parking_lot::Mutex;

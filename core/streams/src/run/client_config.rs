@@ -3,6 +3,10 @@
 //! Some properties are overridden, because other values would let offsets and state diverge.
 //! Services often share one configuration among all clients, so setting them is a warning
 //! (`ClientConfig::ignored`), not an error. All other properties are validated before startup.
+//!
+//! The budget sets the defaults of `queued.max.messages.kbytes`, `fetch.message.max.bytes`,
+//! `queue.buffering.max.kbytes`, `queue.buffering.max.messages` and `batch.size`, and caps
+//! `poll.records`.
 
 use super::dead_letters::RECORD_BYTES_MAX;
 use super::pacing::TransactionTimeout;

@@ -2,6 +2,12 @@
 //!
 //! A prefix loses a key's value once the cleaner has seen a later one. A suffix loses a deletion
 //! once its tombstone has expired. Only the whole log is always right.
+//!
+//! So a reader that is more than half of `delete.retention.ms` behind, which is assumed to be a day
+//! without DESCRIBE_CONFIGS, starts again:
+//! - A table whose unread offsets have gaps reads its whole source, and deletes the rows whose keys
+//!   are gone. If the source is repartitioned, the stores computed from tables alone are rebuilt.
+//! - A snapshot or standby gives way to the whole changelog.
 
 use super::ranges::{Connection, OffsetRanges};
 use super::source_table::NEVER_SYNCED;

@@ -3,6 +3,9 @@
 //! A killed member would delay a restart by the 45 s session timeout. So each `client.id`
 //! identifies its process, and a starting application removes local members that no longer exist.
 //! A process that cannot be inspected is considered neither dead nor alive.
+//!
+//! A process on the same Linux machine is detected within about a second, unless members are
+//! static.
 
 use std::process;
 use wellhead_sys::{machine_id, process_start_time};

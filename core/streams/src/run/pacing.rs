@@ -3,6 +3,17 @@
 //! A commit comes early when its output and estimated changelog bytes fill the window.
 //! At-least-once processing has no window until a commit is slow, and without a window or a memory
 //! budget it does not slice its input.
+//!
+//! The window is about a second of writing, or 30 seconds without transactions, so a query with a
+//! large fan-out makes progress under a quota. These are never divided between transactions:
+//! - the effects of one record: all its matches, and the rows that it updates;
+//! - the rows that tie in one partition of an OVER window whose frame includes ties;
+//! - a processor's due timers, if there is no `state.max.bytes` or a timed operator follows it;
+//! - the rows that a rebuild or migration changes in the sinks of tables.
+//!
+//! After a timeout, the application processes the next 50,000 rows one at a time. After another, or
+//! one in a rebuild, it quadruples `transaction.timeout.ms` for the life of the process, up to 5
+//! minutes. It keeps a timeout that you have set, and that of a fixed identity.
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use wellhead_base::{Code, Error};

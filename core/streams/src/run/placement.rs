@@ -1,5 +1,18 @@
 //! Detects which partitioner wrote a source, and which sources must be repartitioned to be
 //! copartitioned. No I/O: the caller reads the records.
+//!
+//! librdkafka hashes with CRC-32, Java with murmur2, and Sarama with FNV-1a. A repartition uses the
+//! partitioner of the topic that its rows are joined with. A source is itself repartitioned if it
+//! has a different partitioner, partition count or key encoding, as with Connect's JSON. A custom
+//! partitioner is left alone for a source that is not joined, as long as no key is seen in two
+//! partitions.
+//!
+//! A running application checks every key of a table and 64 keys of each batch of a stream. After a
+//! mismatch, all its processes rejoin with the corrected plan.
+//!
+//! Producers spread empty and missing keys over all partitions; a table's sink does not. A source
+//! is repartitioned when such a record of a table, a SQL group, a ranking or an OVER window is in
+//! the wrong partition.
 
 use super::manifest::Placement;
 use crate::format::{Decoder, Encoder, Format, InputCheck, NULL_KEY, SourceDecoder};

@@ -7,6 +7,12 @@
 //! Tasks and applications share sink partitions, so each record has a header with its task and the
 //! commit that will cover it. The task's owner reads what others have appended, and writes the
 //! current row again for each key that ends with an uncovered record of that task.
+//!
+//! The owner reads after its replay, every two seconds and in `catch_up`. An open transaction in
+//! the sink postpones the repair, and `catch_up` waits for it. Processes that share sink partitions
+//! read each other's output. Exactly-once avoids that. A row that is not in the state, such as an
+//! evicted window or one under another key than its table's, is looked up by reading its sink
+//! partition. A repaired row lacks its other headers.
 
 use super::ranges::{Connection, OffsetRanges, partition_of};
 use super::table_sinks::{evicts_rows, keeps_key, updating_sinks};

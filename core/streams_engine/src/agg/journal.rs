@@ -8,6 +8,15 @@
 //! Segments are ordinary entries of the store. Compaction and repair reorder entries, so a restore
 //! only collects them, and a journal is replayed when its group is first used. In a spilled store,
 //! it may be replayed into a [`JournalIndex`] instead, and then its segments stay on disk.
+//!
+//! A state is large from 4 KiB. It is also written whole at its first change after a restore, when
+//! sessions merge, and once per hour of event time in a session. The logged bytes also stay in
+//! memory, which adds up to twice the state's encoded size.
+//!
+//! After a restart, the first row of such an aggregate's group waits until the group is indexed
+//! again. Once the distinct values of `mode` exceed a thirty-second of the budget, the rarer ones
+//! take disk space for each row. The application fails if several large groups evict each other so
+//! often that one batch loads 32 times the budget.
 
 mod accumulator;
 

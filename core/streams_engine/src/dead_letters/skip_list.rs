@@ -1,4 +1,14 @@
 //! The records that `strict` lets pass, and those that are not processed (`dead.letter.skip`).
+//!
+//! | name | what is skipped |
+//! |---|---|
+//! | `TOPIC/KEY` | each unwritable row with that key in a table |
+//! | `TOPIC/KEY/TIMESTAMP`, `row/KEY/TIMESTAMP` | a stream's row that cannot be written, or computed |
+//! | `value/OPERATION` | a failed value in the result of an aggregate or OVER, in a join or a table; it becomes null, as do others of its kind in the batch |
+//!
+//! Special characters are percent-encoded, and a digest replaces what exceeds 60 bytes. For a value
+//! that fails in a join, the query restarts once, and then also names the record that completed the
+//! pair.
 
 use super::{OversizedRecords, digest};
 use crate::advice;

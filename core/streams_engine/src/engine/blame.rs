@@ -2,6 +2,9 @@
 //!
 //! Operators work on batches, and cannot undo a row. So the caller restarts from its last commit
 //! with one record per slice, and a further restart can then exclude the record at its source.
+//!
+//! This is needed in a table, an UNNEST and an aggregate's argument. After 100 records beyond the
+//! budget, the log and `SHOW QUERIES` warn that it is too small.
 
 use super::timing::{op, waits};
 use super::{Engine, ExecutionPlan};

@@ -2,6 +2,13 @@
 //! the other rows until those have caught up. `future_timestamps` rejects the extreme ones.
 //!
 //! Commits record such a row's time, and the claims to downstream readers leave it out.
+//!
+//! The threshold is an hour, or `max.timestamp.ahead.ms` if that is over a day. While a row that is
+//! over an hour ahead is the last of its partition, the watermark is at most about an hour behind
+//! the wall clock, so such a row still closes the windows of past data.
+//!
+//! A row that was ahead of the wall clock, but no longer is when it is read, is recognized only if
+//! its time column is up to a day ahead of its record timestamp.
 
 use super::holds::NO_HOLD;
 use super::inbox::NEVER;

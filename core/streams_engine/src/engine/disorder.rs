@@ -8,6 +8,11 @@
 //! entered the chain, and the reader compares that with its grace periods. Claims cannot mark the
 //! late rows themselves: compaction removes most claims, and a writer does not know its readers'
 //! windows.
+//!
+//! Writers measure disorder in their own event time. A reader with another time column adds how
+//! much that column varies against the record timestamps. Its warning can be a false alarm, as for
+//! past data in several partitions. Declare the column as the timestamp of the chain's first
+//! stream.
 
 use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;

@@ -4,6 +4,14 @@
 //! every partition, with its watermark. A receiver processes rows only once their marker arrives,
 //! so rows that a crashed or fenced sender repeats are counted once. A task's new owner repeats the
 //! marker of the last commit, then commits a higher epoch, whose marker aborts what is left.
+//!
+//! While rows flow, processes commit at least every 100 ms. Each repartition adds about that much
+//! latency, and twice as much if a sender is idle. Processes compare their wall clocks, to the
+//! millisecond, to decide that a sender is idle. Clock skew can let a row pass such a sender that
+//! much sooner.
+//!
+//! Backpressure bounds memory. A partition pauses when 100,000 of its rows wait. A sender that is
+//! 200,000 rows ahead of the others is throttled to one step every 5 seconds.
 
 use super::exchange_state::{OutboundRows, RepartitionSender};
 use super::holds::{Hold, NO_HOLD};

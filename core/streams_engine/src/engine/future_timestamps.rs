@@ -1,4 +1,9 @@
 //! Event times far ahead of the wall clock. One of them would make all later rows late.
+//!
+//! Only streams that feed a window or a timed join reject rows, and only those that would make a
+//! row of the present late: a year of grace admits rows up to a year ahead. A topic that begins
+//! with two or more different times, all in the future, is taken as it is. The test driver has no
+//! real clock and no such bounds.
 
 use super::inbox::NEVER;
 use crate::advice;

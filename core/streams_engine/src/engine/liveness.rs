@@ -3,6 +3,10 @@
 //! A partition is live from a record that was not in its initial backlog until a probe finds it
 //! caught up and silent. When a topic ends a silence, all partitions of its group become live,
 //! because their producers may be about to resume too.
+//!
+//! The end of a silence wakes the idle partitions of other processes only through a repartition. A
+//! row that is late within its own partition ends the wait for live partitions, up to the time that
+//! makes it late.
 
 use super::disorder::disorder_ms;
 use super::hold_plan::SourceGroup;

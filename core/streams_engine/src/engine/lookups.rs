@@ -3,6 +3,9 @@
 //! A table is *read ahead* of its stream: the caller fetches it first, and the join can see the
 //! rows that are still queued (`ops::Lookahead`). If applications write the stream, the table's
 //! rows are also *deferred* until those have caught up, so that no row meets a later version.
+//!
+//! The unprocessed backlog of a table that SQL looks up is held in memory, or on disk beyond
+//! `state.max.bytes`.
 
 use super::inbox::{NEVER, QueueId};
 use super::timing::{is_repartition, op, stream_join, waits};

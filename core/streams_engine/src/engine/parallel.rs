@@ -11,6 +11,10 @@
 //! The limits on a row stay those of one thread, because they decide what becomes a dead letter. A
 //! stored query leases extra threads from its node for one fork, and continues on its own thread if
 //! it gets none.
+//!
+//! Additional threads exist only during a batch, and each needs 2,048 rows. The first thread also
+//! polls, decompresses, produces, commits and restores. In a subtopology that calls a user's
+//! function or repartitions into itself, only decoding is parallel.
 
 use super::fork_join::{self, ThreadAllowance, ThreadLease};
 use super::io::{DecodedBatch, SourceReader};

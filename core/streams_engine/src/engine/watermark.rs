@@ -1,4 +1,16 @@
 //! Watermarks within one task: how they rise with the rows, and how they reach the operators.
+//!
+//! Rows that a filter, a join or UNNEST discards do not close a window that emits changes. But a
+//! final window closes even if all later rows are filtered out, because discarded rows do advance
+//! the watermark of an operator that waits for it, and of a source with `idle_after`.
+//!
+//! Discarded rows still decide the order in which partitions are merged, if a join discards them or
+//! precedes their filter, if the source has another reader, or if it feeds a table lookup. Rows
+//! that trail them by more than the grace period can then make each other late, and which ones can
+//! depend on the batches.
+//!
+//! A stream that reaches one join or window by two paths is processed one timestamp at a time,
+//! which is much slower. So are rows that are out of order beyond the grace period.
 
 use super::ExecutionPlan;
 use super::inbox::{DequeueMode, NEVER, Step};

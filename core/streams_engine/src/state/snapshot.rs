@@ -3,6 +3,9 @@
 //! Layout (big-endian): "WHSNAP01"; u32 length and JSON of the header; entries of u32 key length,
 //! u32 value length, key, value; u32 0xffffffff; u64 number of entries; u32 CRC-32C of all
 //! preceding bytes. Files are replaced by atomic rename, and corrupt files are ignored.
+//!
+//! A snapshot is written periodically and at shutdown. That pauses processing, so large ones are
+//! written less often, to take at most 5 % of the time.
 
 use crate::state::spill::{DiskGuard, DiskWrite};
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,7 @@
 //! The letters that `dead.letter.topic` already has. A refill reads all input again, and must not
 //! copy its predecessor's letters a second time.
+//!
+//! That holds for an input record's letter with the same cause, if the owner may read the topic.
 
 use crate::run::ranges::{Connection, partitions_of};
 use crate::run::topics;

@@ -1,5 +1,9 @@
 //! The limits of the topics that an application writes. They are described, or else inferred from
 //! the broker's rejections, because an application need not have DESCRIBE_CONFIGS.
+//!
+//! Each rejection costs a restart from the last commit, also after a limit was lowered. Internal
+//! topics are created for records of 64 MiB, and a lower limit is raised when a record needs it,
+//! which takes ALTER_CONFIGS.
 
 use crate::run::Config;
 use crate::run::client_config::ClientConfig;

@@ -1,4 +1,7 @@
 //! Keeps a conversion from failing in the same way for ever, and from leaving topics behind.
+//!
+//! A rebuild that fails deletes its new topics, unless the cause is an outage, a shutdown or the
+//! disk.
 
 use super::Deployer;
 use super::target::ObservedState;

@@ -1,4 +1,10 @@
 //! Rebuilds the stores whose committed state compaction or retention may have destroyed.
+//!
+//! That happens if an unfinished commit is compacted before the restart, or if retention deletes
+//! open windows that no snapshot has. A table without its own changelog, as after an edit of its
+//! columns, is restored from its source. If compaction has passed the commit there, or a recreated
+//! source needs a repartition, the stores computed from tables alone are rebuilt, and the others
+//! get a warning.
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources};

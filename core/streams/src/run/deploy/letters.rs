@@ -1,4 +1,8 @@
 //! Updates the dead letters of the input that a rebuild has read again.
+//!
+//! The rebuild of a table removes the letter of a record that now succeeds. A record that was
+//! skipped as `input/...`, or that still does not fit an inferred schema, can be replayed
+//! afterwards.
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed};

@@ -2,6 +2,11 @@
 //!
 //! The result comes from the replay if that covers all sources of a sink, and else from the new
 //! generation's state. Only what differs is written, before or with the generation's commit.
+//!
+//! Without a rebuild, the rows that no store has stay as they are: evicted or final windows, and
+//! rows of a table that is not queryable or uses record metadata such as `_offset`. A rebuild that
+//! only replaces a lost changelog leaves the closed windows in the sink as they are. After a
+//! rolling restart, sinks are reconciled as soon as one process runs alone.
 
 use super::sink_diff::{Changes, SinkDiff, SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};

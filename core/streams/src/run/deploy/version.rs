@@ -2,6 +2,13 @@
 //!
 //! It moves the observed offsets to where the replay will end, so the rest of the conversion
 //! treats all input before them as processed.
+//!
+//! If all stores are rebuilt, the replay stops at the event time of the slowest partition, and
+//! later outputs may repeat. If compaction has passed the committed offset of a table that feeds
+//! only rebuilt tables, it is replayed to its end.
+//!
+//! A word of the form `TOPIC=2` also says that this source was emptied and filled again, so its
+//! earlier records are not needed.
 
 use super::target::ObservedState;
 use super::{Deployer, emits_events, is_joined_table};

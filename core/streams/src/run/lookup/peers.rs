@@ -4,6 +4,9 @@
 //! topic's ACLs decide who may query. The first query for a remote key creates the topic. Until
 //! then no process opens a port. An entry is only a hint: a response names the partitions that it
 //! covers.
+//!
+//! An entry has a random token and the fingerprint of the owner's key, whose private half never
+//! leaves the process. The caller checks the fingerprint, and the owner the token.
 
 use super::channel::{Channel, Credentials, Identity, SILENCE_MAX};
 use super::protocol::{PENDING, RESPONSE_BYTES_MAX};

@@ -3,6 +3,11 @@
 //! Invariant: a result covers every partition exactly once, unless the rows of a single key were
 //! found. Otherwise the query is retried until it times out, so no row is silently absent. All
 //! owners are asked, because a source topic may have been written with any partitioner.
+//!
+//! An owner that is silent for 1.5 s counts as down, and a local standby answers for it. After 3 s
+//! the caller restores a standby, which it drops after 5 minutes without a query. A standby has
+//! what was committed at least 200 ms before the query. A process without partitions uses only
+//! standbys, unless `num.standby.replicas` is set.
 
 use super::peers::Peers;
 use super::protocol::{REQUEST_BYTES_MAX, Request, Response, topology_id};

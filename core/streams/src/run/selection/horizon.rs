@@ -9,6 +9,10 @@
 //! been lower before, so the key must also follow the second record of any key, or the cleaner's
 //! checkpoint. Only Wellhead reports that checkpoint (ListOffsets with the timestamp -1000), so a
 //! table with few updates is refused more often on Apache Kafka.
+//!
+//! An expired tombstone leaves no trace of its key or time. Its key can be missing without an error
+//! if the record after it was backdated, and one of those two configs was also raised after it
+//! expired.
 
 use crate::run::compaction::CleanupPolicy;
 use std::collections::HashMap;

@@ -4,6 +4,9 @@
 //! commit topic it may not read, and a program does not see one that it may not describe. So the
 //! warning suggests the permission only after late rows or another warning about timing, and in a
 //! program only if that connects with TLS or SASL.
+//!
+//! The warnings survive restarts and may be false alarms: transaction markers in a table's backlog
+//! look like compaction. A lookup also warns if several processes repartition its table.
 
 use super::discovery::WriterGraph;
 use crate::run::commit_log::TOPIC_SUFFIX;

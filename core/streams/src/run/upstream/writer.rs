@@ -1,4 +1,8 @@
 //! One upstream application, as its commit records describe it.
+//!
+//! Readers close windows one commit after their writer, and not in its first 5 seconds, when other
+//! writers may still start. They pass a writer without unread input, unless it buffers rows for a
+//! window or join. With `idle_after`, each query of a chain commits once a second.
 
 use super::StoredWriter;
 use crate::run::commit_log::{CommitRecord, Offsets, Progress};

@@ -3,6 +3,9 @@
 //! Final results may then still wait for live partitions. Releasing that hold would make the next
 //! rows of a trailing partition late, so a call waits for the partitions to become idle instead.
 //! If more input arrives first, the call returns with what the watermark allows.
+//!
+//! A SELECT and the `catch_up` of stored queries wait for up to 8 seconds. A program's `catch_up`
+//! emits them once all its input has been silent for a second, and its `stop` at once.
 
 use super::outage::is_outage;
 use super::phase::Phase;

@@ -3,6 +3,8 @@
 //! One transaction holds the outputs, repartitioned rows, changelog records and offsets. Processing
 //! continues while it commits, and the new outputs are buffered for the next one. After an abort, a
 //! fence or an unknown outcome, all tasks are dropped and restored at the group's stable offsets.
+//!
+//! Processing pauses when 32 MiB of output wait for the next transaction.
 
 use super::outage::is_outage;
 use super::{Worker, WorkerState};

@@ -1,4 +1,7 @@
 //! Loads and follows global tables, which every process reads whole and outside the group.
+//!
+//! A start waits for the open transactions in global tables. A later one delays their updates, with
+//! a warning after 10 to 20 seconds.
 
 use super::{POLL_TIMEOUT, Worker, WorkerState};
 use crate::run::input::with_input_batch;

@@ -3,6 +3,9 @@
 //! The group learns of them only after seconds. Meanwhile the other partitions would advance event
 //! time, and the rows of the new ones would be late. So fetched records wait for a check, unless
 //! they are hardly newer than the last one.
+//!
+//! The margin is 100 ms. The first rows of a new partition can still be late if they come sooner,
+//! if the broker's metadata is stale, or within 10 seconds of a failed check, which is logged.
 
 use super::{Worker, WorkerState};
 use wellhead_client::Event;

@@ -1,5 +1,11 @@
 //! Outlasts outages of the cluster: the worker drops its uncommitted work, reports why it waits,
 //! and starts again from the last commit.
+//!
+//! It reconnects through any broker that the cluster had at its start. If a broker does not know
+//! one of the application's new topics yet, it retries for 5 seconds.
+//!
+//! A running application notices a recreated table sink within 5 minutes, and a deleted changelog
+//! or commit topic at the latest when a write times out.
 
 use super::{Worker, WorkerState};
 use crate::run::commit_log::CommitLog;

@@ -13,6 +13,20 @@
 //! `run::client_config` applies the shares of the clients. The store that crosses the limit evicts.
 //! If it had far less than an equal share, larger stores evict too. Sizes are estimates, which
 //! `spill_tests` checks against the allocator.
+//!
+//! Expressions, UNNEST, joins and repartitions work in steps, so a batch may expand to many times
+//! the budget. What cannot be divided may take an eighth of the budget, but at least 2 MiB. That is
+//! a row with its intermediate values and its copies in windows, and also:
+//! - the result or the ranking of one group;
+//! - the computed sort keys, lookup keys or OVER arguments of one step;
+//! - in one partition of an OVER window, the rows that tie or leave a frame together, or the lists
+//!   of eight rows.
+//!
+//! For one row, the functions of an expression may read 128 times that size, which bounds the CPU
+//! time of nested lambdas. Waiting rows that cannot spill may take four times that size.
+//!
+//! Not counted are about 2 MiB for threads and connections and, after a crash under at-least-once
+//! processing, the keys of the unfinished commit.
 
 use super::disk::DiskBudget;
 use super::file::{SpillFile, SpillTable};

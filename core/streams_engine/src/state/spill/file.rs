@@ -2,6 +2,9 @@
 //!
 //! Writes are buffered and applied in key order, and return no error. The first failure is latched
 //! instead: every later read returns it, and so does `check`, which precedes every commit.
+//!
+//! A damaged file causes a warning and a restore. The fourth time, or with a fixed
+//! `transactional.id`, the application fails.
 
 use super::disk::DiskBudget;
 use super::{Change, MemoryBudget, OnEntry};
