@@ -1,7 +1,7 @@
 //! Sends requests to the worker from other threads.
 //!
 //! A bounded crossbeam channel keeps its messages after the receiver is dropped. A queued request
-//! would then never complete, so the worker drains the queue when it exits.
+//! would then never complete, so every wait also ends with the worker's termination.
 
 use super::shutdown::ShutdownSignal;
 use super::{SharedStatus, State, WorkerRequest};
