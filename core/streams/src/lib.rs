@@ -34,8 +34,9 @@ pub mod ops {
         MapFn, Passed, ProcessFn, Processor, ProcessorOutput, State, Why, batched,
     };
     #[doc(hidden)]
-    pub use wellhead_streams_engine::ops::{
-        Cx, Materialize, Operator, Readers, SkippedRows, TableCodec, aggregate, build,
+    pub use wellhead_streams_engine::{
+        ops::{Materialize, Readers, SkippedRows, TableCodec},
+        released_operators::{Cx, Operator, aggregate, build},
     };
 }
 
@@ -44,12 +45,14 @@ pub mod plan {
     #[doc(hidden)]
     pub use wellhead_streams_plan::JsonText;
     #[allow(deprecated)]
+    pub use wellhead_streams_plan::released::{
+        Checked, CheckedNode, NOT_WHOLE, Node, NodeKind, NodeOp, Plan,
+    };
     pub use wellhead_streams_plan::{
-        Agg, Aggregate, Checked, CheckedNode, Diff, Edge, Emit, FRACTIONAL_MS, Frame, FrameBound,
-        FrameExclusion, How, Join, Kind, NOT_WHOLE, Node, NodeId, NodeKind, NodeOp, OrderBy, Over,
-        OverFunction, POSITION, Plan, ROW_ID, Rank, RankFunction, Sink, Source, SourceKind,
-        StoreSpec, Subtopology, TimeAttribute, UnboundedJoin, Unnest, WINDOW_END, WINDOW_START,
-        Window, WindowFrame,
+        Agg, Aggregate, Diff, Edge, Emit, FRACTIONAL_MS, Frame, FrameBound, FrameExclusion, How,
+        Join, Kind, NodeId, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction,
+        Sink, Source, SourceKind, StoreSpec, Subtopology, TimeAttribute, UnboundedJoin, Unnest,
+        WINDOW_END, WINDOW_START, Window, WindowFrame,
     };
 }
 
@@ -90,6 +93,9 @@ pub mod array {
     pub use arrow_array::{Array, ArrayRef, RecordBatch};
 }
 
+// Only the name is released. The surface lists do not follow a path that begins with `::`.
+#[doc(hidden)]
+pub use ::wellhead_streams_engine::engine::Engine;
 pub use chunk::{Chunk, Op};
 pub use driver::TestDriver;
 pub use expr::{Expr, Scalar};
@@ -109,7 +115,7 @@ pub use wellhead_formats::topic_schema;
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
 #[doc(hidden)]
-pub use wellhead_streams_engine::{RowVersion, engine::Engine, evolve::edit, keys};
+pub use wellhead_streams_engine::{RowVersion, evolve::edit, keys};
 #[doc(inline)]
 pub use wellhead_streams_engine::{driver, dropped};
 #[doc(inline)]

@@ -18,6 +18,7 @@ pub mod engine;
 pub mod evolve;
 pub mod keys;
 pub mod ops;
+pub mod released_operators;
 mod row_version;
 mod search_steps;
 pub mod state;
@@ -37,7 +38,7 @@ use {
     expr::Expr,
     format::Format,
     keys::Keys,
-    plan::Plan,
+    plan::released::Plan,
     types::{Schema, Type},
     wellhead_base::{Code, Result},
     wellhead_expr::Decimal,

@@ -49,7 +49,7 @@ impl Plan {
             let at = c.node(id, node).map_err(|e| {
                 e.reworded(format!(
                     "{} (node {id}, {}): {}",
-                    node.label().unwrap_or("-"),
+                    node.name.as_deref().unwrap_or("-"),
                     node.op.word(),
                     e.message()
                 ))
@@ -84,12 +84,11 @@ impl Checker<'_> {
 
     fn node(&mut self, id: NodeId, node: &Node) -> Result<usize> {
         check_node(node)?;
-        let is_marker = node.as_extension()?.is_some();
         if let NodeOp::Source(s) = &node.op {
             return self.source(id, s);
         }
         let input = self.input(node, 0)?;
-        if is_marker {
+        if node.is_marker() {
             return Ok(input);
         }
         let from = self.nodes[input].clone();
@@ -107,7 +106,9 @@ impl Checker<'_> {
         };
         let schema = from.schema.clone();
         Ok(match &node.op {
-            NodeOp::Source(_) => unreachable!("sources are handled above"),
+            NodeOp::Source(_) | NodeOp::Marker | NodeOp::Unsupported { .. } => {
+                unreachable!("these are handled above")
+            }
             NodeOp::DeadLetters => self.dead_letters(input, same)?,
             NodeOp::Late => self.late(input, same)?,
             NodeOp::Filter { when } => {
@@ -515,6 +516,10 @@ impl Checker<'_> {
 /// The checks that do not depend on other nodes.
 fn check_node(node: &Node) -> Result<()> {
     let arity = match &node.op {
+        NodeOp::Unsupported { reason, .. } => {
+            let text = format!("the plan needs a later version of Wellhead: {reason}");
+            return Err(Error::invalid_arg(text));
+        }
         NodeOp::Source(_) => 0..=0,
         NodeOp::Join(_) | NodeOp::UnboundedJoin(_) => 2..=2,
         NodeOp::Merge => 1..=usize::MAX,

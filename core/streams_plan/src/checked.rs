@@ -1,6 +1,6 @@
 //! The physical plan: nodes with their schemas, stores and subtopologies. `check` creates it.
 
-use super::{How, NodeId, NodeOp, Plan, Window};
+use super::{How, NodeId, NodeOp, Plan, Rules, Window};
 use crate::expr::Expr;
 use crate::format::Format;
 use crate::types::Schema;
@@ -195,5 +195,31 @@ impl Checked {
         };
         own || node.store.is_none()
             && node.inputs.iter().any(|i| self.reads_record_metadata(i.node))
+    }
+
+    /// Whether a lookup asks for processing time.
+    pub fn is_proctime(&self, join: usize) -> bool {
+        self.plan.nodes[self.nodes[join].origin].is_proctime
+    }
+
+    /// The timestamp columns that a source truncates to their dates.
+    pub fn date_columns(&self, source: usize) -> Vec<usize> {
+        let node = &self.nodes[source];
+        let indexes = self.plan.nodes[node.origin].date_columns.iter().copied();
+        let type_of = |at: usize| node.schema.fields().get(at).map(|field| &field.ty);
+        indexes.filter(|at| type_of(*at) == Some(&crate::types::Type::Timestamp)).collect()
+    }
+
+    /// The rules of a physical node. A table source, and a materialization that the checker
+    /// inserted, have those of their readers.
+    pub fn rules(&self, at: usize) -> Rules {
+        let node = &self.nodes[at];
+        let serves_readers = node.shape == Kind::Table
+            && matches!(node.kind, NodeKind::Materialize | NodeKind::Plan(NodeOp::Source(_)))
+            && !matches!(self.plan.nodes[node.origin].op, NodeOp::ToTable);
+        if serves_readers && self.plan.feeds_sql(node.origin) {
+            return Rules::Standard;
+        }
+        self.plan.rules(node.origin)
     }
 }

@@ -48,7 +48,7 @@ impl Checked {
             let NodeKind::Plan(op) = &node.kind else { return true };
             node.shape == Kind::Table
                 && !matches!(op, NodeOp::Foreach { .. })
-                && self.plan.follows_marker(node.origin)
+                && self.plan.follows_sql(node.origin)
         })
     }
 

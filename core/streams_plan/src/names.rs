@@ -37,6 +37,8 @@ impl StoreNames {
                 | NodeOp::ToStream
                 | NodeOp::AssignWindows { .. }
                 | NodeOp::ProcessingTime { .. }
+                | NodeOp::Marker
+                | NodeOp::Unsupported { .. }
                 | NodeOp::Sink(_) => of(0),
                 NodeOp::SelectKey { columns } => {
                     let list: Vec<String> = columns
@@ -80,8 +82,7 @@ impl StoreNames {
             };
             content.push(text);
         }
-        let explicit: Vec<Option<String>> =
-            plan.nodes.iter().map(|n| n.label().map(str::to_owned)).collect();
+        let explicit: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
         let operators = plan.nodes.iter().map(|n| n.op.word()).collect();
         StoreNames {
             content,
@@ -138,7 +139,7 @@ fn hash(text: &str) -> u64 {
 impl Agg {
     /// The form from which names are derived. Releases 1 and 2 did not distinguish a function's
     /// variants, or IGNORE NULLS, and the state of their applications must be found again.
-    fn for_naming(&self) -> Agg {
+    pub(crate) fn for_naming(&self) -> Agg {
         let arg = self.arg.as_ref().map(Modifiers::split).map(|(value, modifiers)| {
             Modifiers { ignore_nulls: false, ..modifiers }.wrap(value.clone())
         });
@@ -154,19 +155,5 @@ impl Agg {
     #[doc(hidden)]
     pub fn state_param(&self) -> Option<f64> {
         self.param.filter(|scale| !(self.function.starts_with("mean") && *scale >= 1.0))
-    }
-}
-
-impl Plan {
-    /// The JSON from which an application's name is derived. It is stable across releases.
-    #[doc(hidden)]
-    pub fn json_for_naming(&self) -> String {
-        let mut plan = self.with_released_rules();
-        for node in &mut plan.nodes {
-            if let NodeOp::Aggregate(aggregate) = &mut node.op {
-                aggregate.columns.iter_mut().for_each(|(_, a)| *a = a.for_naming());
-            }
-        }
-        plan.to_json()
     }
 }

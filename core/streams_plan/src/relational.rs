@@ -157,7 +157,7 @@ pub struct Unnest {
 
 impl Default for UnboundedJoin {
     fn default() -> Self {
-        let prefix = super::right();
+        let prefix = right_prefix();
         UnboundedJoin { how: How::Inner, condition: None, ttl_ms: None, grace_ms: 0, prefix }
     }
 }
@@ -247,4 +247,8 @@ impl fmt::Display for OrderBy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.expr, if self.descending { " DESC" } else { "" })
     }
+}
+
+pub(crate) fn right_prefix() -> String {
+    "right_".to_owned()
 }

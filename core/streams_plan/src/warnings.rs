@@ -16,7 +16,7 @@ impl Checked {
             if expressions(&node.op).into_iter().any(calls_log_without_base) {
                 found.push(LOG_BASE.to_owned());
             }
-            let (name, op) = (node.label().unwrap_or("-"), node.op.word());
+            let (name, op) = (node.name.as_deref().unwrap_or("-"), node.op.word());
             all.extend(found.iter().map(|text| format!("{name} (node {id}, {op}): {text}")));
         }
         all
@@ -104,7 +104,7 @@ fn calls_log_without_base(expr: &Expr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::Plan;
+    use crate::released::Plan;
     use serde_json::{Value, json};
 
     /// The warnings of a stream (node 0), a second source (node 1) and `op` over `inputs`.

@@ -36,7 +36,7 @@ pub use relational::{OverWindow, Ranking, Sort, asc, desc};
 use crate::expr::Expr;
 use crate::format::{Format, Registered};
 use crate::plan::{
-    self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window,
+    self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window, released,
 };
 use crate::types::{Field, Type};
 use std::cell::RefCell;
@@ -145,14 +145,14 @@ impl Builder {
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
         let mut inner = self.0.borrow_mut();
         let BuilderState { plan, catalog, .. } = &mut *inner;
-        catalog.name(plan, name, rows.node_id())
+        catalog.name(&plan.to_released(), name, rows.node_id())
     }
     /// Looks up a stream or table by its SQL name.
     pub fn named(&self, name: &str) -> Result<Rows> {
         let id = {
             let mut inner = self.0.borrow_mut();
             let BuilderState { plan, catalog, .. } = &mut *inner;
-            catalog.node(plan, name)?.0
+            catalog.node_in(plan, name)?.0
         };
         self.rows(id)
     }
@@ -166,13 +166,13 @@ impl Builder {
         })
     }
     /// Validates and returns the plan, or the first error.
-    pub fn plan(&self) -> Result<Plan> {
+    pub fn plan(&self) -> Result<released::Plan> {
         let inner = self.0.borrow();
         if let Some(e) = &inner.error {
             return Err(e.clone());
         }
         inner.plan.check()?;
-        Ok(inner.plan.clone())
+        Ok(inner.plan.to_released())
     }
 }
 
@@ -469,7 +469,7 @@ impl Node {
         self.builder.push(op, vec![self.id])
     }
     fn named(&self, name: &str) {
-        self.builder.0.borrow_mut().plan.nodes[self.id].set_label(name);
+        self.builder.0.borrow_mut().plan.nodes[self.id].name = Some(name.to_owned());
     }
     /// Parses an expression. On failure, records the error and returns a placeholder.
     fn expr(&self, e: impl IntoExpr) -> Expr {

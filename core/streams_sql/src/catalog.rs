@@ -25,7 +25,7 @@ pub(super) use {
 use super::facade::LogicalTypes;
 use super::{Kind, Query, Statement, backend, names};
 use crate::format::Format;
-use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind};
+use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind, released};
 use crate::types::{Field, Schema, nearest};
 use object::{CatalogObject, defined, object};
 use serde::{Deserialize, Serialize};
@@ -108,7 +108,8 @@ impl Catalog {
         Catalog::default()
     }
     /// Restores a catalog from its entries. Fails if an entry has neither a valid node nor a topic.
-    pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
+    pub fn load(plan: &released::Plan, entries: Vec<Entry>) -> Result<Catalog> {
+        let plan = &Plan::from(plan);
         Catalog::restore(
             plan,
             entries.into_iter().map(|entry| (entry, EntryDetails::default())).collect(),
@@ -129,7 +130,8 @@ impl Catalog {
         self.objects.iter().map(|o| &o.entry)
     }
     /// Names a node of the plan.
-    pub fn name(&mut self, plan: &Plan, name: &str, node: NodeId) -> Result<()> {
+    pub fn name(&mut self, plan: &released::Plan, name: &str, node: NodeId) -> Result<()> {
+        let plan = &Plan::from(plan);
         self.check_name(name, false)?;
         let checked = plan.check()?;
         let entry = Entry {
@@ -171,11 +173,14 @@ impl Catalog {
         o
     }
     /// The plan node of a stream or table, which is created if necessary.
-    pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
+    pub fn node(&mut self, plan: &mut released::Plan, name: &str) -> Result<(NodeId, Kind)> {
+        Plan::edit(plan, |plan| self.node_in(plan, name))
+    }
+    pub(crate) fn node_in(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
         self.register_sources(plan)?;
         if self.definition_of(name).is_some()
             && let QueryResult::Query(node) =
-                self.execute(plan, &Statement::Select(Query::select_all(name)))?
+                self.execute_in(plan, &Statement::Select(Query::select_all(name)))?
         {
             return Ok((
                 node,
@@ -328,7 +333,7 @@ mod tests {
             let before = catalog.clone();
             let create = parse_one(&format!("CREATE STREAM s{i} (a int) WITH (topic = 't')"))
                 .expect("a statement");
-            catalog.execute(&mut Plan::default(), &create).expect("it holds");
+            catalog.execute_in(&mut Plan::default(), &create).expect("it holds");
             assert!(
                 catalog.objects.len() == i + 1
                     && before.objects.iter().zip(&catalog.objects).all(|(a, b)| Arc::ptr_eq(a, b))

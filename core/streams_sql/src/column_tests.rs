@@ -1,7 +1,7 @@
 //! SQL columns on the engine's keyed rows: join keys, re-keying, record metadata and INSERT INTO.
 
 use super::{Session, parse_one, run_json};
-use crate::plan::{NodeOp, Plan};
+use crate::plan::released::{NodeOp, Plan};
 use serde_json::Value;
 use std::collections::HashSet;
 use wellhead_streams_engine::driver::TestDriver;
@@ -230,6 +230,20 @@ fn a_derived_stream_inherits_grace_and_event_time() {
         d.pipe("a", None, Some(format!(r#"{{"at":{at}}}"#).as_bytes()), 0).unwrap();
     }
     assert_eq!(d.read_all("out").len(), 2);
+}
+
+/// These hashes include the tags and markers, by which instances recognize the same topology.
+#[test]
+fn statements_keep_the_plans_of_release_4() {
+    let cases = include_str!("../../streams/vectors/released_plans_4.txt").replace("\n  ", " ");
+    for line in cases.lines().filter(|line| !line.starts_with('#')) {
+        let (hash, text) = line.split_once(' ').unwrap();
+        let plan = session(text).plan().clone();
+        let got = wellhead_base::fnv::hash(&[plan.to_json().as_bytes()]);
+
+        assert_eq!(format!("{got:016x}"), hash, "{text}: {}", plan.to_json());
+        assert_eq!(crate::plan::Plan::from(&plan).to_released(), plan, "{text}");
+    }
 }
 
 /// A plan's JSON determines its stores, its repartition topics and its group at the prompt.

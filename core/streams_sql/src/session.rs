@@ -2,14 +2,14 @@
 
 use super::{Catalog, Entry, Kind, Position, QueryResult, Statement, parse_with_positions};
 use crate::expr::{Signature, udf};
-use crate::plan::{self, NodeId, Plan};
+use crate::plan::{self, NodeId, Plan, released};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
 
 /// A catalog together with the plan that its statements build.
 #[derive(Clone, Default)]
 pub struct Session {
-    plan: Plan,
+    plan: released::Plan,
     catalog: Catalog,
 }
 
@@ -19,7 +19,7 @@ impl Session {
     }
     /// Continues an existing plan, with names for some of its nodes.
     pub fn on(
-        plan: Plan,
+        plan: released::Plan,
         names: impl IntoIterator<Item = (impl Into<String>, NodeId)>,
     ) -> Result<Session> {
         let entry = |(name, node): (_, NodeId)| Entry {
@@ -33,7 +33,7 @@ impl Session {
         Ok(Session { plan, catalog })
     }
     /// The plan of all statements so far.
-    pub fn plan(&self) -> &Plan {
+    pub fn plan(&self) -> &released::Plan {
         &self.plan
     }
     pub fn catalog(&self) -> &Catalog {
@@ -45,7 +45,7 @@ impl Session {
     }
     /// Executes a script and stops at the first error. Earlier statements stay in effect.
     pub fn run(&mut self, text: &str) -> Result<Vec<QueryResult>> {
-        run(&mut self.catalog, &mut self.plan, text)
+        Plan::edit(&mut self.plan, |plan| run(&mut self.catalog, plan, text))
     }
     pub fn execute(&mut self, s: &Statement) -> Result<QueryResult> {
         self.catalog.execute(&mut self.plan, s)
@@ -61,7 +61,7 @@ pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<
     parse_with_positions(text)?
         .iter()
         .map(|(s, at): &(Statement, Position)| {
-            catalog.execute(plan, s).map_err(|e| at.annotate(&e))
+            catalog.execute_in(plan, s).map_err(|e| at.annotate(&e))
         })
         .collect()
 }
@@ -87,7 +87,7 @@ struct SavedCatalog {
 
 #[derive(Serialize)]
 struct RunOutput<'a> {
-    plan: &'a Plan,
+    plan: &'a released::Plan,
     catalog: Vec<SavedEntry>,
     answers: Vec<ResultWithKind<'a>>,
 }
@@ -106,7 +106,7 @@ struct ResultWithKind<'a> {
 /// as `entries`, a schema registry URL as `registry` and [`Signature`]s as `functions`. Returns
 /// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
-    let mut plan = Plan::from_json(plan)?;
+    let mut plan = Plan::from(&released::Plan::from_json(plan)?);
     let wrong =
         |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
     let (entries, registry, functions): (Vec<SavedEntry>, _, _) = match catalog.trim() {
@@ -147,7 +147,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         details: c.entry_details(e),
     };
     let output = RunOutput {
-        plan: &plan,
+        plan: &plan.to_released(),
         catalog: c.entries().map(saved).collect(),
         answers: answers.collect(),
     };

@@ -2,7 +2,7 @@
 
 use super::{QueryResult, Session, Statement, encode_rows, parse_one, run_json};
 use crate::build::{Builder, Rows, Source, To};
-use crate::plan::Plan;
+use crate::plan::released::Plan;
 use crate::types::Type;
 use wellhead_streams_engine::driver::{Record, TestDriver};
 use wellhead_streams_engine::ops::Functions;

@@ -2,7 +2,7 @@
 //! `core/datafusion/tests/queries/clauses.txt` checks their rows in both engines.
 
 use super::{Catalog, QueryResult, Session, parse_one, run_json};
-use crate::plan::{NodeOp, Plan};
+use crate::plan::released::{NodeOp, Plan};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
 
@@ -255,7 +255,7 @@ fn a_csv_result_is_read_and_inserted_into_in_its_own_layout() {
     let (mut catalog, mut plan) = (session.catalog().clone(), Plan::default());
     catalog.detach();
     let script = "CREATE STREAM out AS SELECT * FROM c; INSERT INTO c SELECT k, n FROM s";
-    super::run(&mut catalog, &mut plan, script).unwrap();
+    crate::plan::Plan::edit(&mut plan, |plan| super::run(&mut catalog, plan, script)).unwrap();
     let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
     driver.pipe("s", None, Some(br#"{"k":"a","n":7,"at":5}"#), 5).unwrap();
     assert_eq!(driver.read_all("c")[0].value.as_deref().unwrap(), b"a,7");

@@ -25,7 +25,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
 use wellhead_streams_engine::engine::joined_tables;
 use wellhead_streams_engine::evolve::edit::reads_history;
-use wellhead_streams_plan::Checked;
+use wellhead_streams_plan::{Checked, released};
 
 /// An application as the cluster knows it.
 #[derive(Clone, Debug, Serialize)]
@@ -224,7 +224,7 @@ impl Applications {
     pub fn lost_input(
         &self,
         application: &str,
-        plan: &Checked,
+        plan: &released::Checked,
         state_version: &str,
         repeats_output: bool,
     ) -> Result<Option<String>> {
@@ -233,7 +233,7 @@ impl Applications {
         for (_, source) in plan.sources() {
             let topic = &source.topic;
             let needs_history =
-                needs_history(plan, source) || repeats_output && reads_history(plan, topic);
+                needs_history(&plan.into(), source) || repeats_output && reads_history(plan, topic);
             let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
             for (tp, extent) in connection.log_extents(partitions)? {
                 let position = &committed[&tp];
@@ -257,9 +257,10 @@ impl Applications {
     pub fn reordered_table(
         &self,
         application: &str,
-        plan: &Checked,
+        plan: &released::Checked,
         state_version: &str,
     ) -> Result<Option<String>> {
+        let plan = &Checked::from(plan);
         if joined_tables(plan).is_empty() {
             return Ok(None);
         }
@@ -272,7 +273,12 @@ impl Applications {
 
     /// Another cause for which a rebuild may differ from the first run.
     #[doc(hidden)]
-    pub fn replay_caveat(&self, application: &str, plan: &Checked) -> Result<Option<String>> {
+    pub fn replay_caveat(
+        &self,
+        application: &str,
+        plan: &released::Checked,
+    ) -> Result<Option<String>> {
+        let plan = &Checked::from(plan);
         Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
     }
 

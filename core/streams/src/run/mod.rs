@@ -94,7 +94,7 @@ use wellhead_streams_engine::evolve::table_sinks;
 use wellhead_streams_engine::keys::Keys;
 use wellhead_streams_engine::ops::{self, Counters, Functions};
 use wellhead_streams_engine::state::snapshot;
-use wellhead_streams_plan::{Checked, NodeOp, Plan, SourceKind};
+use wellhead_streams_plan::{NodeOp, Plan, SourceKind, released};
 use worker::Worker;
 
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
@@ -433,7 +433,7 @@ impl SharedStatus {
 /// User functions must not call their own application, which would deadlock. Such calls fail at
 /// once with STATE, except for `state`.
 pub struct App {
-    plan: Arc<Checked>,
+    plan: released::Checked,
     handle: WorkerHandle,
     router: Router,
     shutdown: ShutdownTrigger,
@@ -445,13 +445,13 @@ pub struct App {
 impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
-    pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
+    pub fn start(plan: &released::Plan, functions: Functions, config: Config) -> Result<App> {
         App::start_among(plan, functions, config, None, None)
     }
     /// Like `start`, for a stored query that also waits for writers that have not started yet.
     #[doc(hidden)]
     pub fn start_among(
-        plan: &Plan,
+        plan: &released::Plan,
         functions: Functions,
         mut config: Config,
         stored_writers: Option<StoredWriters>,
@@ -465,7 +465,7 @@ impl App {
             clients.shorten_default_session();
         }
         clients.check(&config.application)?;
-        let mut plan = plan.clone();
+        let mut plan = Plan::from(plan);
         if clients.starts_from_latest() {
             start_streams_from_latest(&mut plan);
         }
@@ -526,7 +526,7 @@ impl App {
                 Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot spawn a thread: {e}"))
             })?;
         Ok(App {
-            plan,
+            plan: (&*plan).into(),
             handle,
             router,
             shutdown: trigger,
@@ -535,7 +535,7 @@ impl App {
             thread: Mutex::new(Some(thread)),
         })
     }
-    pub fn plan(&self) -> &Checked {
+    pub fn plan(&self) -> &released::Checked {
         &self.plan
     }
     pub fn state(&self) -> State {

@@ -3,7 +3,8 @@
 use crate::build::Builder;
 use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
-use crate::plan::Plan;
+use crate::plan::Checked;
+use crate::plan::released::Plan;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -46,7 +47,7 @@ fn commit(d: &mut TestDriver) -> Vec<Entry> {
 }
 
 fn store_name(plan: &Plan) -> String {
-    crate::evolve::describe(&plan.check().unwrap()).remove(0).name
+    crate::evolve::describe(&Checked::of(plan).unwrap()).remove(0).name
 }
 
 fn restored(plan: &Plan, log: impl IntoIterator<Item = Entry>) -> TestDriver {

@@ -24,7 +24,7 @@ pub(super) enum FailurePolicy {
 
 impl FailurePolicy {
     pub fn of(plan: &Checked, at: usize) -> FailurePolicy {
-        if !plan.plan.follows_marker(plan.nodes[at].origin) {
+        if !plan.plan.follows_sql(plan.nodes[at].origin) {
             FailurePolicy::Ignore
         } else if plan.has_strict_source(at) {
             FailurePolicy::Fail

@@ -142,6 +142,6 @@ fn groups_nulls(plan: &Checked, at: usize) -> bool {
     match plan.nodes[at].kind {
         NodeKind::Plan(NodeOp::Aggregate(_) | NodeOp::ToTable) => plan.rules(at) == Rules::Standard,
         NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_)) => true,
-        _ => !plan.plan.join_rules(plan.nodes[at].origin).null_safe.is_empty(),
+        _ => !plan.plan.nodes[plan.nodes[at].origin].join_rules.clone().null_safe.is_empty(),
     }
 }

@@ -7,7 +7,9 @@ use super::compare::{StoreChange, compare, match_stores};
 use super::layout::{StoreLayout, describe, logged_stores};
 use super::lineage::{Lineage, trace_with};
 use crate::evolve::table_sinks::{evicts_rows, has_dead_letters, sink_nodes};
-use crate::plan::{Checked, CheckedNode, Emit, Kind, NodeKind, NodeOp, Source, SourceKind};
+use crate::plan::{
+    Checked, CheckedNode, Emit, Kind, NodeKind, NodeOp, Source, SourceKind, released,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
@@ -29,7 +31,15 @@ pub struct OutputChange {
 pub type InputChanges = BTreeMap<String, OutputChange>;
 
 impl OutputChange {
-    pub fn between(old: &Checked, new: &Checked, inputs: &InputChanges) -> OutputChange {
+    pub fn between(
+        old: &released::Checked,
+        new: &released::Checked,
+        inputs: &InputChanges,
+    ) -> OutputChange {
+        OutputChange::new(&old.into(), &new.into(), inputs)
+    }
+
+    fn new(old: &Checked, new: &Checked, inputs: &InputChanges) -> OutputChange {
         let Some(((was, _), (is, shape))) = result(old).zip(result(new)) else {
             return OutputChange::default();
         };
@@ -71,7 +81,9 @@ pub struct StateChange {
 }
 
 impl StateChange {
-    pub fn between(old: &Checked, new: &Checked) -> StateChange {
+    pub fn between(old: &released::Checked, new: &released::Checked) -> StateChange {
+        let old = &Checked::from(old);
+        let new = &Checked::from(new);
         let changes = compare(&describe(old), new);
         let incompatibility = first_rebuild(&changes).map(|store| incompatibility(new, store));
         let added = new.sources().map(|(_, source)| source).filter(|source| {
@@ -93,7 +105,8 @@ impl StateChange {
 }
 
 /// Whether the result depends on a topic's earlier records, and not just on its current rows.
-pub fn reads_history(plan: &Checked, topic: &str) -> bool {
+pub fn reads_history(plan: &released::Checked, topic: &str) -> bool {
+    let plan = &Checked::from(plan);
     let mut outputs = plan.leaves();
     outputs.retain(|at| !has_dead_letters(plan, *at));
     let mut above = plan.history_of(outputs);
@@ -102,16 +115,18 @@ pub fn reads_history(plan: &Checked, topic: &str) -> bool {
 }
 
 /// Whether the result depends on a column of a topic.
-pub fn reads_column(plan: &Checked, topic: &str, column: &str) -> bool {
+pub fn reads_column(plan: &released::Checked, topic: &str, column: &str) -> bool {
     let change = OutputChange { columns: [column.to_owned()].into(), ..OutputChange::default() };
     !OutputChange::between(plan, plan, &[(topic.to_owned(), change)].into()).is_empty()
 }
 
 /// Whether the sources have only gained or lost columns that the result does not depend on.
-pub fn differs_in_unused_columns(old: &Checked, new: &Checked) -> bool {
+pub fn differs_in_unused_columns(old: &released::Checked, new: &released::Checked) -> bool {
     let mut differs = false;
     for (_, is) in new.sources() {
-        let Some(was) = source_of(old, &is.topic) else { return false };
+        let Some((_, was)) = old.sources().find(|(_, was)| was.topic == is.topic) else {
+            return false;
+        };
         let mut kept = is.fields.iter().filter(|f| was.fields.iter().any(|w| w.name == f.name));
         if *is != (Source { fields: is.fields.clone(), ..was.clone() })
             || !kept.all(|field| was.fields.contains(field))
@@ -128,7 +143,7 @@ fn replay_reason(old: &Checked, new: &Checked) -> Option<&'static str> {
     if first_rebuild(&match_stores(&recorded, &exact_stores(new), new)).is_some() {
         return Some("other rows reach its state");
     }
-    let is_changed = !OutputChange::between(old, new, &InputChanges::new()).is_empty();
+    let is_changed = !OutputChange::new(old, new, &InputChanges::new()).is_empty();
     (is_changed && !has_all_rows(old, new)).then_some("its state does not have all of the new rows")
 }
 

@@ -161,6 +161,7 @@ impl Lineage {
 
     fn apply(&mut self, plan: &Checked, node: &CheckedNode, op: &NodeOp, inputs: &[Lineage]) {
         match op {
+            NodeOp::Marker | NodeOp::Unsupported { .. } => unreachable!("it has no physical node"),
             NodeOp::Source(source) => self.source(source),
             NodeOp::Filter { when } if node.shape == Kind::Table => {
                 self.rows = format!("filter({}; {})", self.rows, inputs[0].expr(when));
@@ -215,7 +216,7 @@ impl Lineage {
             }
             NodeOp::UnboundedJoin(join) => {
                 self.unbounded_join(node, join, &inputs[0], &inputs[1]);
-                self.join_rules(plan.plan.join_rules(node.origin), inputs);
+                self.join_rules(plan.plan.nodes[node.origin].join_rules.clone(), inputs);
             }
             NodeOp::AssignWindows { window } => {
                 self.rows = format!("windows({}; {})", self.rows, json(window));

@@ -6,9 +6,8 @@ use super::Functions;
 use crate::driver::{Record, TestDriver};
 use crate::expr::Expr;
 use crate::format::Format;
-use crate::plan::{
-    Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, Source, SourceKind,
-};
+use crate::plan::released::{NodeOp, Plan};
+use crate::plan::{Agg, Aggregate, Emit, How, Join, NodeId, Sink, Source, SourceKind};
 use crate::types::{Field, Type};
 use serde_json::Value;
 

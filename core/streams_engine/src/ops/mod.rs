@@ -87,7 +87,7 @@ impl Cx<'_> {
         format!(
             "the {}{}",
             node.op.word(),
-            node.label().map_or_else(String::new, |n| format!(" {n}"))
+            node.name.as_deref().map_or_else(String::new, |n| format!(" {n}"))
         )
     }
     /// Counts skipped rows.
@@ -163,10 +163,6 @@ impl Cx<'_> {
         if !chunk.is_empty() {
             self.out.push((1, chunk));
         }
-    }
-    #[deprecated(since = "0.3.0", note = "renamed to `emit_late`")]
-    pub fn aside(&mut self, chunk: Chunk) {
-        self.emit_late(chunk);
     }
 }
 
@@ -375,7 +371,7 @@ pub(crate) fn build_operator(
             Ok(Box::new(relational::OverWindow::new(plan, at, over)?))
         }
         NodeKind::Plan(NodeOp::UnboundedJoin(join)) => {
-            match plan.plan.join_rules(node.origin).matches {
+            match plan.plan.nodes[node.origin].join_rules.clone().matches {
                 Matches::AsOf { left, right, earlier, strict } => {
                     let columns = [left.as_str(), &right];
                     Ok(Box::new(relational::AsOfJoin::new(

@@ -9,7 +9,8 @@ use crate::build::{
     reduce, sum, within,
 };
 use crate::driver::TestDriver;
-use crate::plan::{Emit, How, Plan};
+use crate::plan::released::Plan;
+use crate::plan::{Emit, How};
 use crate::types::Type;
 use proptest::prelude::*;
 use std::collections::BTreeMap;

@@ -134,7 +134,7 @@ impl Checker<'_> {
                 )));
             }
         }
-        let matches = self.plan.join_rules(id).matches;
+        let matches = self.plan.nodes[id].join_rules.clone().matches;
         check_matches(&matches, join, [&left.schema, &right.schema])?;
         // One side stays in its partitions if it can, and the other adopts its key format.
         let stays = usize::from(left.located != Some(by) && right.located == Some(by));

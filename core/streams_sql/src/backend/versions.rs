@@ -142,7 +142,7 @@ impl Candidate {
             op => matches!(op, NodeOp::Over(_) | NodeOp::ToTable | NodeOp::ProcessingTime { .. }),
         });
         let aggregates = plan.nodes.iter().any(|node| matches!(node.op, NodeOp::Aggregate(_)));
-        Ok(aggregates && !uses_time && !plan.to_json().contains("\"_timestamp\""))
+        Ok(aggregates && !uses_time && !plan.to_released().to_json().contains("\"_timestamp\""))
     }
 
     /// Whether release 0.3.0 ran the statement of this plan of version 1.

@@ -3,9 +3,9 @@
 use super::{Catalog, CatalogObject};
 use crate::backend::{self, Context, NO_INPUT};
 use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
-use crate::plan::PastTable;
 use crate::plan::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
+use crate::plan::{PastTable, released};
 use crate::{Format, Schema, Type};
 use crate::{Kind, OneOffQuery, parse_one};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const AS_OF: &str = "__as_of_";
 /// A plan whose final rows, once sorted, sliced and projected, are a one-off query's result.
 #[non_exhaustive]
 pub struct BoundedPlan {
-    pub plan: Plan,
+    pub plan: released::Plan,
     pub node: NodeId,
     /// False if its only source is a placeholder without records.
     pub reads_topics: bool,
@@ -84,7 +84,7 @@ impl Catalog {
     pub(super) fn with_placeholder_source(&self) -> Result<Catalog> {
         let mut catalog = self.clone();
         let placeholder = parse_one(&format!("CREATE STREAM \"{NO_INPUT}\" (unused int)"))?;
-        catalog.execute(&mut Plan::default(), &placeholder).map(|_| catalog)
+        catalog.execute_in(&mut Plan::default(), &placeholder).map(|_| catalog)
     }
 
     /// As in a DataFusion scan, a JSON field that the query does not read may have any type.
@@ -164,6 +164,7 @@ impl Catalog {
                 node = plan.push_standard(op, vec![node]);
             }
         }
+        let plan = plan.to_released();
         Ok(BoundedPlan { plan, node, reads_topics, past_tables, columns, order_by, offset, limit })
     }
 }

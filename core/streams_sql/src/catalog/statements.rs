@@ -3,14 +3,18 @@
 use super::declare::source;
 use super::{Catalog, CatalogObject, QueryResult, insert, view_text};
 use crate::backend::{Context, Relation};
-use crate::plan::Plan;
+use crate::plan::{Plan, released};
 use crate::{Kind, Position, Query, Show, Statement};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 impl Catalog {
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
-    pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
+    pub fn execute(&mut self, plan: &mut released::Plan, s: &Statement) -> Result<QueryResult> {
+        Plan::edit(plan, |plan| self.execute_in(plan, s))
+    }
+
+    pub(crate) fn execute_in(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.newly_read.clear();
         let result = self.register_sources(plan).and_then(|()| self.statement(plan, s));

@@ -1,7 +1,8 @@
 //! Statements that a program constructs or edits, and logical types in the catalog.
 
 use crate::expr::col;
-use crate::plan::{Emit, Plan};
+use crate::plan::Emit;
+use crate::plan::released::Plan;
 use crate::{
     Catalog, Item, Query, QueryPositions, QueryResult, Session, Statement, parse_one, run_json,
 };
@@ -94,9 +95,12 @@ fn the_rules_of_sql_take_no_node_and_survive_a_name() {
     use crate::plan::JsonText;
     let mut plan = session("SELECT k, count(*) FROM s GROUP BY k").plan().clone();
     assert_eq!(plan.nodes.len(), 2);
-    plan.nodes[1].set_label("counts");
+    crate::plan::Plan::edit(&mut plan, |plan| plan.nodes[1].name = Some("counts".to_owned()));
     let checked = plan.check().unwrap();
-    assert_eq!(checked.rules(checked.of_plan[1]), crate::plan::Rules::Standard);
+    assert_eq!(
+        crate::plan::Checked::from(&checked).rules(checked.of_plan[1]),
+        crate::plan::Rules::Standard
+    );
     assert_eq!(checked.nodes[checked.of_plan[1]].store.as_ref().unwrap().name, "counts");
     let stored = plan.to_json_text();
     assert!(stored.contains("requires_wellhead_0_4"));

@@ -21,13 +21,14 @@ use wellhead_client::bounded_read::await_open_transactions;
 use wellhead_client::{Admin, TopicPartition};
 use wellhead_expr::limits::LimitScope;
 use wellhead_streams_engine::engine::Engine;
-use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source};
+use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source, released};
 
 /// What a plan reads, by the topics' names in it.
 pub struct SourceSelections(BTreeMap<String, (Source, Selection)>);
 
 impl SourceSelections {
-    pub fn of(plan: &Plan, past: &[PastTable]) -> Result<SourceSelections> {
+    pub fn of(plan: &released::Plan, past: &[PastTable]) -> Result<SourceSelections> {
+        let plan = &Plan::from(plan);
         let (plan, mut all) = (plan.check()?, BTreeMap::new());
         for (at, source) in plan.sources() {
             let past = past.iter().find(|table| table.alias == source.topic);
@@ -69,12 +70,13 @@ impl SelectionQuery {
     /// Of the `properties`, only `state.max.bytes` applies.
     pub fn open(
         admin: &Admin,
-        plan: &Plan,
+        plan: &released::Plan,
         node: NodeId,
         sources: SourceSelections,
         properties: &[(String, String)],
         timeout: Duration,
     ) -> Result<SelectionQuery> {
+        let plan = &Plan::from(plan);
         let (mut readers, mut counts, mut logs) = (VecDeque::new(), BTreeMap::new(), Vec::new());
         for (name, (source, selection)) in sources.0 {
             let all = partitions(admin, &source.topic, timeout)?;

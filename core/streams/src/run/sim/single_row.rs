@@ -7,7 +7,8 @@ use crate::sql::{Session, parse_one};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
-use wellhead_streams_plan::{Checked, Plan};
+use wellhead_streams_plan::Checked;
+use wellhead_streams_plan::released::Plan;
 
 fn writer(select: &str) -> String {
     format!(
@@ -29,7 +30,7 @@ fn reader(kind: &str, select: &str) -> Arc<Checked> {
     let statement = parse_one(&format!("CREATE TABLE out AS SELECT {select}")).unwrap();
     catalog.execute(&mut plan, &statement).expect(select);
     assert!(plan.with_released_rules().has_extensions());
-    Arc::new(plan.check().unwrap())
+    Arc::new(Checked::of(&plan).unwrap())
 }
 
 /// The sorted column `n` of `out`, once the application has caught up.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 use wellhead_streams_engine::engine::partition_of;
+use wellhead_streams_plan::Checked;
 use wellhead_streams_plan::How;
 
 impl SimApplication {
@@ -22,7 +23,7 @@ impl SimApplication {
     }
 
     pub(super) fn edit(&self, b: &Builder) {
-        self.plan.replace(Arc::new(b.plan().unwrap().check().unwrap()));
+        self.plan.replace(Arc::new(Checked::of(&b.plan().unwrap()).unwrap()));
     }
 
     pub(super) fn sink_rows(&self) -> BTreeMap<String, String> {

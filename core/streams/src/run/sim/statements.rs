@@ -16,7 +16,8 @@ use wellhead_base::env::Rng;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::{self, Consistent, Murmur2};
 use wellhead_streams_engine::engine::partition_of;
-use wellhead_streams_plan::{Checked, NodeOp};
+use wellhead_streams_plan::Checked;
+use wellhead_streams_plan::NodeOp;
 
 const STREAMS: &str = "CREATE STREAM a (k string KEY, g string, v int) WITH (topic = 'in');
     CREATE STREAM b (k string KEY, g string, v int) WITH (topic = 'other');";
@@ -29,7 +30,7 @@ pub(super) type Input = Vec<(TopicPartition, SimRecord)>;
 pub(super) fn checked(sql: &str) -> Arc<Checked> {
     let builder = Builder::new();
     builder.sql(sql).expect("valid SQL");
-    Arc::new(builder.plan().and_then(|plan| plan.check()).expect("a valid plan"))
+    Arc::new(builder.plan().and_then(|plan| Checked::of(&plan)).expect("a valid plan"))
 }
 
 /// The guarantee changes every four seeds, beginning with at-least-once. Every eighth seed spills.

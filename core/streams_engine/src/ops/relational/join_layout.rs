@@ -45,7 +45,7 @@ impl JoinLayout {
             sides,
             schema: node.schema.clone(),
             key_len: plan.nodes[node.inputs[0].node].schema.key_len(),
-            rules: plan.plan.join_rules(node.origin),
+            rules: plan.plan.nodes[node.origin].join_rules.clone(),
             has_row_id: node.shape == Kind::Table,
             has_side_columns: node.schema.value_fields().len() > values,
         }

@@ -1,7 +1,9 @@
 //! JSON for the parts of a plan that other crates store. serde's generic functions would compile
 //! the serializers and deserializers of the whole plan again in each of those crates.
 
-use super::{Node, Plan, Source};
+use super::encoding::{with_guard, without_guard};
+use super::released::{Node, Plan};
+use crate::Source;
 
 /// Non-generic conversions to and from JSON text, without validation.
 pub trait JsonText: Sized {
@@ -26,9 +28,9 @@ json_text!(Source, Node, serde_json::Value);
 
 impl JsonText for Plan {
     fn from_json_text(text: &str) -> serde_json::Result<Plan> {
-        serde_json::from_str(text).map(Plan::without_guard)
+        serde_json::from_str(text).map(without_guard)
     }
     fn to_json_text(&self) -> String {
-        self.with_guard().to_json()
+        with_guard(self).to_json()
     }
 }
