@@ -1,5 +1,15 @@
 //! Checks topic ids (KIP-516) for offset requests that only name their topics. A group coordinator
 //! resolves a name with its own metadata, so that broker is the one to ask.
+//!
+//! An application passes offsets without ids, so each counts as one of the newest topic in which
+//! this consumer has reached it.
+//!
+//! | Commit | How the id is checked |
+//! |---|---|
+//! | With OffsetCommit v10 | by the broker, atomically |
+//! | On an older broker, or together with a partition that the consumer has not read | by an extra Metadata request just before; it misses a topic that is recreated in between |
+//! | In a transaction | by an extra Metadata request afterwards, if the consumer is in the producer's process |
+//! | By the admin client, or on a broker without topic ids | not at all |
 
 use crate::cluster::{BrokerConnection, Cluster};
 use crate::types::{OFFSET_INVALID, TopicPartition};

@@ -1,6 +1,12 @@
 //! Emit-on-change for a webhook on a table: a row that equals its key's previous one is not sent.
 //!
 //! The filter is a bounded cache of digests. The row of a key that it does not know is sent.
+//!
+//! For that, the sink reads the topic from its beginning at each start, and remembers at least
+//! 2,048 recent keys per MiB of `memory`. It may post an unchanged row of another key, of one whose
+//! previous row was compacted before the start, or of one that also changes within the same
+//! `batch`. After a column is renamed, unsent rows with the old name give way to the latest row of
+//! their key, with a warning.
 
 use crate::relation::Relation;
 use crate::rows::Rows;

@@ -3,6 +3,9 @@
 //! Leader epochs give the exact offset at which two logs diverge (KIP-320). But a single node keeps
 //! its epoch through a power failure, and a cluster that is restored from a backup reuses epochs.
 //! Checksums of a few records detect those cases, and bound the divergence from below.
+//!
+//! A truncation is missed if the offset of the sink's last record now has none, as after
+//! compaction.
 
 use crate::rows::Rows;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,9 @@
 //! The producer's blocking transaction calls, with librdkafka's semantics.
+//!
+//! Without a timeout or deadline, initialization waits up to twice `transaction.timeout.ms`, and
+//! the other calls wait until they have a result. A closure that fails waits up to 5 seconds for
+//! the abort, which then continues in the background. After an interrupted commit, the next closure
+//! waits for that commit, and aborts the transaction if it has failed.
 
 use super::Producer;
 use super::shared_transaction::SharedTransaction;

@@ -1,4 +1,9 @@
 //! The worker pool's public API. `state/pool.rs` makes its decisions.
+//!
+//! Outside a queue, a disconnect or a leader change loses the locks. If a running job is delivered
+//! to its pool again, the handler takes over the new lock. Otherwise it is cancelled when the old
+//! one would expire. There are no suspects. Instead, no other job starts while a fifth or later
+//! delivery runs.
 
 use super::driver::{PoolSignal, TICK};
 use super::state::{Context, Pool, ProcessJobs};

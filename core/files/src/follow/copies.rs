@@ -3,6 +3,8 @@
 //!
 //! Two logs may also have equal content. So a possible copy is only held back: it inherits the
 //! position if its original is then truncated or deleted, and is otherwise loaded as its own log.
+//!
+//! The wait is about 5 seconds.
 
 use super::content::{DISTINCTIVE_BYTES, Fingerprint, WINDOW_BYTES};
 use super::listing::{FileKey, Log, Role, Stage};

@@ -2,6 +2,18 @@
 //!
 //! Equal content does not make a file a copy, because a log may repeat itself. Its stage and its
 //! timestamps must allow that too.
+//!
+//! A file is recognized by its inode, its first kilobyte and the kilobyte before its position.
+//! Generations with identical content are each loaded, except in these cases:
+//! - A file is replaced, without an archive, by one that begins with all that was read. It is taken
+//!   for a restored copy, with a warning. If it is rewritten in place between two polls, there is
+//!   none.
+//! - A file disappears just as another one appears that begins with all that was read. It is taken
+//!   for the archive if it is compressed or its name contains the log's. With another name, that
+//!   needs 64 equal bytes, or 1 KiB if the log has no new file, and causes a warning.
+//! - Between two polls, `copytruncate` is followed by the same content and more. The archive looks
+//!   like a copy that awaits its truncation. A warning says so once the log is written 2 seconds
+//!   later.
 
 use super::content::Fingerprint;
 use super::copies::match_across_logs;

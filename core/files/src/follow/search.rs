@@ -2,6 +2,9 @@
 //!
 //! After a rotation, it searches the log's folder and subfolders for the file's inode or content.
 //! A hit reveals the naming scheme, and so the generations that the follower never saw.
+//!
+//! The search covers four levels and 10,000 entries. A copy is found if its name contains the log's
+//! and a line was loaded before. An uncompressed copy needs 64 loaded bytes.
 
 use super::content::{Content, DISTINCTIVE_BYTES};
 use super::listing::{Discovery, Entry, Listing, Log, Role, file_key, read_directory};

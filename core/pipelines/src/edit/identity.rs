@@ -2,6 +2,9 @@
 //!
 //! Its identity is its target and sources. Several INSERTs may share those, so one counts as edited
 //! only if a script that creates one of these relations no longer has its text.
+//!
+//! Only the same owner's queries match. Several edited INSERTs are paired in order, or refused if
+//! their numbers differ. Among over 128 KiB of INSERTs, none counts as edited.
 
 use crate::catalog::{Catalog, Object};
 use std::collections::BTreeSet;

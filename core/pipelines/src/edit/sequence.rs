@@ -2,6 +2,10 @@
 //!
 //! So no query reads rows of one definition with another. The order is in the catalog, and the
 //! coordinator advances it, so an edit continues after any crash.
+//!
+//! If the definitions that directly follow in the script replace a dependent, their text is used,
+//! up to 128 KiB. An edit and its dependents are committed together, and only if a dry run of those
+//! following definitions succeeds.
 
 use super::EditState;
 use super::impact::{Action, Impact};

@@ -1,4 +1,8 @@
 //! How much memory a node gives to its stored queries.
+//!
+//! Unless `wellhead.queries.node.memory.bytes` is set, a node overcommits. A placed query counts
+//! with twice its state plus a quarter of its budget, up to the whole budget. On a machine under 4
+//! GiB, that quarter shrinks as far as a sixteenth, so 100 small queries fit a machine of 1 GiB.
 
 use std::path::Path;
 use wellhead_sys::procfs;

@@ -1,4 +1,9 @@
 //! The I/O of a refill: its checks, emptying the predecessor's topic, and catching up.
+//!
+//! A compacted topic is created again with its partitions, replicas and configs. Without
+//! `backfill = true`, a topic is refilled only if a scan of at most 10 s finds the producer ids of
+//! its own queries on every record. An id changes after 32,766 commits, or when its query's
+//! transactional id expires.
 
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT, check_outcomes};
 use super::session::Session;

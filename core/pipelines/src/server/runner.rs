@@ -1,5 +1,13 @@
 //! Sends this node's heartbeats to the catalog's leader, and keeps a [`JobThread`] for each object
 //! that the responses assign to it. Running queries continue while there is no leader.
+//!
+//! All queries of a node share one extra thread for each core after the first. `PAUSE` and `DROP`
+//! interrupt a batch after one second. On Linux the queries' threads have a lower priority than the
+//! broker's.
+//!
+//! One step may compute for the node's `transaction.max.timeout.ms`, but at least 15 minutes. A
+//! query that exceeds this time or a budget restarts with one record at a time. If that fails too,
+//! it stays `failed` and does no work until it is replaced, resumed or moved, or its node restarts.
 
 use super::job::JobThread;
 use super::node::{Node, spawn};

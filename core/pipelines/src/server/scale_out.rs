@@ -1,4 +1,8 @@
 //! The option `instances`: its checks, and the requests that concern all instances of a query.
+//!
+//! After any statement on the query, its first instance starts alone and restores all state. It
+//! also does the rebuild or `REPLAY`, and then the others join. `SHOW QUERIES` lists all `nodes`,
+//! sums their counts, and shows the worst of their states.
 
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT, check_outcomes, spawn_error};
 use super::session::Session;

@@ -3,6 +3,11 @@
 //!
 //! A query's own stores hold uncommitted rows, exist on one node only, and are unavailable while it
 //! is paused or restores. The topic has none of these problems, and every table has one.
+//!
+//! The first lookup loads the topic. If it times out, the load continues, and the error has its
+//! progress. `wellhead sql` waits for as long as the load advances. A client's first lookup, and
+//! the first after a statement or `catch_up`, sees all earlier commits. It also waits up to 5 s for
+//! queries that are starting or behind.
 
 use super::node::{Node, PrincipalAdmin, catch_panic, lower_priority, spawn};
 use super::row_store::{Row, RowStore};

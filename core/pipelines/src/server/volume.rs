@@ -2,6 +2,10 @@
 //!
 //! Above the low watermark, queries write freely. Below it each has one share, so that the query
 //! that fills the volume stops long before the others. No query writes into the log's reserve.
+//!
+//! The low watermark is 1 GiB, a share is 64 MiB of records and 64 MiB of spills without snapshots,
+//! and the reserve is 256 MiB. They shrink in proportion on a volume under 5 GiB. For records, the
+//! log directories of every node with a replica count.
 
 use serde::{Deserialize, Serialize};
 use std::path::Path;

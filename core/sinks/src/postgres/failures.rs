@@ -3,6 +3,9 @@
 //! A row that failed on the database's state, such as a missing partition or parent, is deferred to
 //! `wellhead_sink_retries`. The sink does not wait at it, because the parent may follow in the same
 //! topic, or never come. Other rows are dead letters in `wellhead_sink_rejected`.
+//!
+//! A deferred row is retried after a quarter of its age, at most 5 minutes. A newer row of its key
+//! replaces it.
 
 use super::changes::{Change, Operation, keys_json};
 use super::schema;

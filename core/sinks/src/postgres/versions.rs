@@ -3,6 +3,9 @@
 //! As in queries, the later offset wins within a partition, and the later timestamp and then the
 //! higher partition between them. A deleted key keeps its version, so an older row cannot return.
 //! Whole records are stored, because a backdated one can make another partition's the latest again.
+//!
+//! The sink starts to use `wellhead_sink_versions`, after one refill, if the topic gains partitions
+//! or its keys follow no hash partitioner.
 
 use super::changes::{Change, keys_json};
 use super::schema;

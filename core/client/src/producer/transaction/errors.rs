@@ -1,4 +1,11 @@
 //! Classifies the errors of a transaction, and words them with the application's next step.
+//!
+//! | Event | Result |
+//! |---|---|
+//! | The transaction exceeds `transaction.timeout.ms` | It fails with an abortable `INVALID_PRODUCER_EPOCH`, and the producer continues. That also holds on Apache Kafka 4.4; an older one may fence the producer. Under protocol v1, a commit whose response was also lost is fatal, since its outcome is unknown. |
+//! | The producer is idle for `transactional.id.expiration.ms` | Its next transaction gets a new producer ID, without an error. If the response with that ID is lost, the producer is fenced. |
+//! | Another producer has initialized the ID | The fatal `_FENCED`, also after a timeout or an expiry. The broker forgets that successor when it expires too. |
+//! | An input topic is recreated | Offsets of the old topic fail the transaction with an abortable error. |
 
 use crate::config::TransactionConfig;
 use wellhead_base::{Code, Error};

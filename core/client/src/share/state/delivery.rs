@@ -1,4 +1,14 @@
 //! The application's side of the state machine: polls, acknowledgements and commits.
+//!
+//! A poll prefetches nothing, and its fetch waits at most 500 ms. A consumer that neither polls nor
+//! acknowledges for `max.poll.interval.ms` leaves the group until its next poll.
+//!
+//! If `close()` or `release_unacknowledged()` releases several jobs, they become suspects, and a
+//! poll returns each by itself. A job that ends the loop thus costs the others no attempt.
+//!
+//! Acknowledgements wait for the leader. After 30 seconds they are reported as failed, but an open
+//! consumer keeps trying for 15 minutes. A stopping pool waits for those 30 seconds, and a closing
+//! consumer for 3.
 
 use super::locks::{DeliveredBatch, Lock, LockLoss, Suspicion};
 use super::{Buffered, ShareState};

@@ -1,4 +1,8 @@
 //! The acquisition locks of delivered and buffered records: their state, renewal and return.
+//!
+//! Jobs that arrive after their poll has ended go back to the queue after 200 ms, and lose no
+//! attempt. Later polls then wait up to a second for their jobs, even `poll(0)`, until one finds
+//! none. Outside a queue, an idle consumer releases such jobs after half the lock timeout.
 
 use super::reclaim::DETACHED;
 use super::{Buffered, ShareState};

@@ -1,4 +1,9 @@
 //! What the worker pools of one process share: the running jobs, and the isolation of a suspect.
+//!
+//! A suspect runs alone: all pools of the process finish their running jobs first, and start no
+//! others until it ends. If the running jobs need more than two seconds, the pool leaves the
+//! suspect to an idle worker and continues. If it gets a suspect again just after those jobs have
+//! ended, it drains however long that takes.
 
 use crate::heartbeat::PartitionId;
 use std::collections::BTreeMap;
