@@ -6,6 +6,10 @@
 //! `output` or `export`.
 //!
 //! `scan`, `decode` and `latest` read topics as columns, and `cache` keeps those on disk.
+//!
+//! Neither executor has a planner hook or an optimizer rule. The linked one decodes a stream on all
+//! its threads. The package's decodes it on one, and for a query without a join, group or order it
+//! merges the partitions by event time.
 
 pub mod cache;
 mod catalog;

@@ -1,6 +1,9 @@
 //! The SQL front end of continuous and one-off queries: parser, binder and relational plan.
 //!
-//! This crate does no I/O, and is not a stable API. docs/internals/sql.md has its design.
+//! This crate does no I/O, and is not a stable API.
+//!
+//! Both engines start from its plan, so they agree on names, types and errors.
+//! docs/internals/streams.md follows a statement through them.
 
 pub mod aggregate;
 mod bind;

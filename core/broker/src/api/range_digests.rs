@@ -2,7 +2,17 @@
 //!
 //! A digest covers the offset, size and CRC of each batch that a `read_committed` consumer would
 //! deliver. Offsets and leader epochs cannot replace it: a restored disk reuses both for other
-//! records. docs/internals/scan-cache.md has the wire format.
+//! records.
+//!
+//! The leader reads only batch headers, so the cost grows with the number of batches.
+//!
+//! API key 0x5752, version 0, with request header 1 and response header 0. ApiVersions lists it
+//! only for Wellhead's client. It needs Read on the topic, and counts towards `request_percentage`.
+//!
+//! | Message | Fields |
+//! |---|---|
+//! | request | topic (string), then up to 32 times: partition (i32), start and exclusive end offset (i64) |
+//! | response | error code (i16), then its message, or for each range an error code (i16) and, if that is 0: leader epoch (i32), stored bytes (i64), digest (32 bytes) |
 
 use crate::node::Node;
 use crate::partition::Partition;

@@ -1,4 +1,4 @@
-//! Wellhead's RangeDigests API (docs/internals/scan-cache.md). Not a stable interface.
+//! Wellhead's RangeDigests API. Not a stable interface.
 
 use super::call::{AdminCall, outcome};
 use super::{Admin, extension, topics};

@@ -1,5 +1,9 @@
 //! A cache file: the length and CRC-32C of a JSON header, the header, and one Arrow IPC stream for
 //! each column of each page. A query reads and verifies only the columns that it needs.
+//!
+//! An entry serves any query of some of its columns. Whether a record is readable depends on the
+//! columns that are decoded, so an entry with unreadable records serves only the same projection.
+//! Any damage is a miss.
 
 use crate::warnings::Unreadable;
 use arrow_ipc::reader::StreamDecoder;

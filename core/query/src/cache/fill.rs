@@ -1,4 +1,6 @@
 //! Decodes a fetched chunk, for the query and for a new cache entry.
+//!
+//! The entry is not stored if it exceeds 64 MiB or a quarter of the thread's memory limit.
 
 use super::entry::Summary;
 use super::plan::CachedScan;

@@ -3,6 +3,9 @@
 //! DataFusion yields only when it reads input, and a join can take minutes for one input batch. So
 //! ON begins with a function that is true, and fails once the query is cancelled. It reads a marker
 //! column of each side, or the optimizer would push it below the join.
+//!
+//! In Python, DataFusion blocks the main thread, so another thread receives Ctrl-C through the
+//! signal wakeup descriptor.
 
 use super::Translator;
 use super::rows::Rows;

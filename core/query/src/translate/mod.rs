@@ -3,6 +3,11 @@
 //! Every column gets a unique name, and both operands of a comparison have one Arrow type, so
 //! DataFusion resolves and coerces nothing. It runs the scans, joins, sorts, comparisons and plain
 //! aggregates. Any other expression becomes a [`Function`] that `wellhead-expr` evaluates.
+//!
+//! A column of Parquet or of a data frame keeps its Arrow type until a UDF reads it. So
+//! microseconds survive a filter, a join and COPY, while functions see milliseconds. A constant
+//! takes the Arrow type of its column if that loses nothing, so that the comparison prunes row
+//! groups.
 
 mod aggregate;
 mod asof;

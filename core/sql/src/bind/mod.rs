@@ -2,6 +2,11 @@
 //!
 //! It has the meaning of both continuous and one-off queries. What an engine cannot run is refused
 //! later, by its back end.
+//!
+//! The binder does not simplify, because the names of stores, changelogs and groups derive from how
+//! a query was written. Views and WITH queries are bound again at each use. A function that only
+//! DataFusion has is typed through the `Catalog` trait, and stays a foreign call. `Mode` selects
+//! the size limits and the column names of released continuous or one-off queries.
 
 mod binder;
 mod calls;

@@ -3,6 +3,9 @@
 //! The query is evaluated once for all outer rows, and gains columns that say to which outer rows
 //! each result belongs. If it only equates outer columns with its own, those own columns serve.
 //! Otherwise it is joined with the *domain*, the distinct values of its outer references.
+//!
+//! The domain is joined back by IS NOT DISTINCT FROM. The select list of a scalar aggregate moves
+//! above a left join, so that an empty group counts 0.
 
 use super::blocks::{
     block, conditions, is_scalar_aggregate, padding_joins, prepend_input, set_conditions,

@@ -2,6 +2,22 @@
 //!
 //! The plan of a continuous query names its stores, and applications plan their text at every
 //! start. So the output of a released [`RuleVersion`] must never change: add a version instead.
+//!
+//! Version 1 has joins as written, UNION, ORDER BY with LIMIT, and IN, EXISTS and NOT EXISTS as
+//! conjuncts of WHERE. Version 2 has filter pushdown, column pruning and all of these rules:
+//!
+//! | clause | becomes |
+//! |---|---|
+//! | WHERE, ON | conjuncts, with NOT moved inward and the common parts of an OR factored out |
+//! | inner joins | the written order, but an input waits until an equality connects it; keys get one type |
+//! | IN and EXISTS as conjuncts | an inner join with the distinct rows or, beyond equalities, a mark join |
+//! | NOT EXISTS as a conjunct | an anti-join |
+//! | other EXISTS, scalar subqueries | a join with at most one row per outer row |
+//! | NOT IN, other IN, ANY, ALL | two such joins: whether a row matches, and whether a comparison is null |
+//! | INTERSECT, EXCEPT | UNION ALL with a count per side; ALL repeats each row by UNNEST |
+//! | grouping sets | one GROUP BY over a copy of each row per set, and an aggregate for each empty set |
+//! | LEFT JOIN UNNEST with a condition | an outer UNNEST of the filtered lists |
+//! | LIMIT, OFFSET, DISTINCT ON | `row_number()` and QUALIFY |
 
 mod blocks;
 mod bounded;
