@@ -3,6 +3,10 @@
 //! The topic holds objects, not statements, so loading it executes nothing and an unreadable record
 //! affects only its own object. `object/ID` is an [`Object`] as JSON, and `node/ID` the node
 //! of its first instance. `siblings/ID` has the [`Siblings`] of a query with several.
+//!
+//! A stored plan is never planned again. It keeps the schemas of undeclared topics, as they were
+//! resolved with the caller's ACLs. The schema registry's URL is stored as a placeholder, and a
+//! sink stores only its connection's name.
 
 pub use wellhead_session::stored::definitions::{
     from_stored, sql_catalog, to_stored, uses_registry,

@@ -2,6 +2,11 @@
 //!
 //! A change becomes visible only after `append` has committed it. If that fails, its outcome is
 //! unknown: the driver discards the machine and loads the log again.
+//!
+//! An object records the id of the request that last changed it, so a retry after a lost response
+//! changes nothing. `DROP` only marks the object. Its node fences the query and deletes its group
+//! and topics, and then the leader removes the object. After a crash, another node repeats these
+//! steps.
 
 use crate::catalog::{
     CATALOG_BYTES_MAX, Catalog, DesiredState, Object, ObjectId, Record, object_record,

@@ -1,5 +1,12 @@
-//! Continuous queries and sinks that the cluster stores and runs. docs/internals/queries.md has the
-//! design.
+//! Continuous queries and sinks that the cluster stores and runs.
+//!
+//! This is an extension of the broker, which gives it an API key, calls between nodes, the
+//! protected topic `__wellhead_catalog`, and clients that act as a principal. A cluster without
+//! that topic runs none of this.
+//!
+//! Fencing, not placement, makes a query exactly-once. An instance has one `transactional.id` and
+//! one `group.instance.id`, so each start aborts its predecessor's transaction. A sink is fenced by
+//! its offsets in the target.
 //!
 //! | module | responsibility | I/O |
 //! |---|---|---|

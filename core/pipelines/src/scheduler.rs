@@ -2,6 +2,9 @@
 //!
 //! Placement is only advice. Two nodes may run a query for a moment, and fencing keeps that safe.
 //! A node runs one instance of a query at most. First instances take precedence over siblings.
+//!
+//! A query moves when the controller fences its node, or after 10 s without a heartbeat. If nodes
+//! differ by two or more queries, one moves per minute.
 
 use crate::catalog::{
     Catalog, Object, ObjectId, Record, Siblings, placement_record, siblings_record,

@@ -1,5 +1,9 @@
 //! What CREATE OR REPLACE does to a query and its dependents. No I/O.
 //!
+//! A table that needs a replay gets a new `state.version`. A query that refills its topic gets a
+//! new id, and the clean-up of its predecessor truncates the topic. The topic's other writers do
+//! the same, and each successor waits for all predecessors. One batch stores all these objects.
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | `identity` | which stored query an INSERT continues |

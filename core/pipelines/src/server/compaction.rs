@@ -1,4 +1,7 @@
 //! Pauses the compaction of a refilled table until its readers have replayed all its versions.
+//!
+//! It raises `min.cleanable.dirty.ratio` and `max.compaction.lag.ms`, and the catalog keeps the
+//! values to restore.
 
 use super::node::{Node, REQUEST_TIMEOUT};
 use super::refill::topic_spec;

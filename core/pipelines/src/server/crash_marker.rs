@@ -4,6 +4,9 @@
 //! that embeds the broker may exit at any moment, so there a crash needs evidence: a fatal signal,
 //! or a kill for lack of memory. The signals are watched only after a first unfinished start, which
 //! therefore counts without evidence.
+//!
+//! The count is in `stored-queries/ID/starting`, and the third crash parks the query. A stack
+//! overflow, or a fault that the program's runtime handles, may leave no evidence.
 
 use std::path::{Path, PathBuf};
 use wellhead_base::{Code, Error, Result};

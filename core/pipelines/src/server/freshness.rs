@@ -1,4 +1,7 @@
 //! Tells a reader whether the queries that feed a topic are stopped or behind.
+//!
+//! Each query measures how long its input waits, and reports the verdict in its status. Lookups use
+//! a copy of the statuses that is up to a second old.
 
 use super::node::{Node, Synced};
 use super::session::Session;

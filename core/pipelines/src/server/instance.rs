@@ -1,5 +1,15 @@
 //! One run of a query or sink, as an ordinary client with its owner's ACLs and quotas; and fencing
 //! and cleaning up after the last run.
+//!
+//! No successor fences a retired sibling that was frozen while it started. So an instance waits for
+//! a new heartbeat before it deploys its plan, and again after it has initialized a producer. A
+//! later retirement fences that producer, and an earlier one shows in the response. A fenced
+//! sibling may still join the group again, and a new coordinator may load it from the stored group.
+//! So the first instance looks for such members after each rebalance or metadata change, and while
+//! it starts.
+//!
+//! A rebalance waits for each member's commit, so a rejected commit means that the instance was
+//! replaced.
 
 use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};

@@ -1,4 +1,8 @@
 //! The thread that drives one query's [`Supervisor`].
+//!
+//! A query that has had no work for 6 s is dormant. It stays ready for records, but its supervisor
+//! sleeps until it works again or the metadata changes, and otherwise checks it every 30 s. Sinks,
+//! and queries with a global table or with timers on the wall clock, keep polling.
 
 use super::crash_marker::{CRASHES_MAX, CrashMarker};
 use super::dead_letters;

@@ -3,6 +3,20 @@
 //! After any statement on the query, its first instance starts alone and restores all state. It
 //! also does the rebuild or `REPLAY`, and then the others join. `SHOW QUERIES` lists all `nodes`,
 //! sums their counts, and shows the worst of their states.
+//! The instances are static members of the query's group. The first has the group's name as its
+//! ids, and its *siblings* append their numbers. Only the first pauses, converts and drops the
+//! query, so edits need to know nothing of siblings. Each change of the object is a new revision:
+//!
+//! 1. The siblings of the old revision stop. The leader removes each from `siblings/ID` when its
+//!    node reports that, or has failed.
+//! 2. The first instance *retires* every sibling id that the query has ever had: it fences the
+//!    producer, and removes the member from the group.
+//! 3. It converts the state, drains the repartition topics and replays dead letters. All that needs
+//!    one process with all partitions.
+//! 4. Once it reports `running`, the leader places the siblings.
+//!
+//! If a sibling's node fails, a spare node takes over its ids, or else the first instance retires
+//! it. `catch_up` asks all members twice, because one's closed windows are input for the others.
 
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT, check_outcomes, spawn_error};
 use super::session::Session;

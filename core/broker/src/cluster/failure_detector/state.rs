@@ -1,4 +1,8 @@
 //! The decisions of the failure detector. All times are monotonic.
+//!
+//! A voter suspects a broker after 1 s without a ping, or twice its longest recent gap. The voter's
+//! own pauses do not count. A broker that a majority has not answered for 1 s gives up its lease on
+//! reads.
 
 use std::collections::BTreeMap;
 
