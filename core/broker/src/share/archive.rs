@@ -1,4 +1,9 @@
 //! Reads a share-partition's records below the log's start, from a tiered topic's archive.
+//!
+//! A download blocks neither the fetch's other partitions nor acknowledgements. Records are
+//! delivered in offset order, so while the bucket is unavailable, a tiered record that is due holds
+//! back the local ones. A group with a delay header downloads its unread records to count the
+//! waiting ones, even if no member fetches.
 
 use super::warnings::{Warning, Warnings};
 use crate::partition::Partition;

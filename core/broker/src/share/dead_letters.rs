@@ -1,5 +1,7 @@
 //! Writes dead letters (KIP-1191). A record stays `Archiving` until its letter is committed, so a
 //! failure may repeat a letter but cannot lose one.
+//!
+//! Pending letters count as locks, so an unavailable dead-letter topic eventually stops the queue.
 
 use super::leader::ShareLeader;
 use super::warnings::Warning;

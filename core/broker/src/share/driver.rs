@@ -1,5 +1,9 @@
 //! The task of one share-partition. It loads the state, fires timers, and has at most one state
 //! write and one batch of dead letters in flight.
+//!
+//! All changes during a write share the next one. An acknowledgement frees its locks at once, and
+//! is confirmed when it is durable. If writes fail for `share.coordinator.write.timeout.ms`,
+//! acknowledgements get `REQUEST_TIMED_OUT` and delivery pauses.
 
 use super::leader::ShareLeader;
 use super::warnings::Warning;

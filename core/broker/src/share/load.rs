@@ -1,4 +1,11 @@
 //! Loads a share-partition from its coordinator, and reconciles the state with the log.
+//!
+//! The first load creates the state and applies `share.auto.offset.reset`. Partition 0 stores the
+//! partition count of that moment, so that `latest` reads a later partition from its beginning.
+//!
+//! If the log's end or its leader epochs show that it has lost records that the group had reached,
+//! delivery restarts there with a warning. A power failure cannot cause this, because the leader
+//! syncs a `page-cache` log before it stores state about its records.
 
 use super::archive;
 use super::leader::{ShareLeader, now};

@@ -1,4 +1,7 @@
 //! The share sessions and loaded share-partitions of a node (Kafka's `SharePartitionManager`).
+//!
+//! A share-partition is loaded by a fetch or a description, and unloaded after five idle minutes.
+//! Its metrics exist, and its pending dead letters are written, only while it is loaded.
 
 use super::leader::{ShareLeader, ShareReport};
 use super::session::{ShareSession, ShareSessions};

@@ -1,4 +1,8 @@
 //! Feeds a share-partition from its log. Only batch headers are read, unless the group has delays.
+//!
+//! Markers, compacted gaps and, under `read_committed`, aborted batches are finished without a
+//! delivery. A fetch sends whole batches by `sendfile`. If it locks at most a quarter of a batch,
+//! it sends only those records, in the form of a compacted batch.
 
 use super::archive::ArchiveWindow;
 use super::leader::ShareLeader;

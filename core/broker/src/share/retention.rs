@@ -2,6 +2,8 @@
 //!
 //! The bounds come from the stored state, since a leader's memory may be ahead of it or may have
 //! missed a reset. Followers adopt their leader's log start, but each replica compacts by itself.
+//!
+//! A partition whose bound is unavailable keeps all its jobs.
 
 use super::queues::queue_partitions;
 use crate::config::log_config;

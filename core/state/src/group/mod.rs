@@ -17,6 +17,9 @@
 //! There is no I/O here. A call produces [`Effects`]. The broker writes each [`Append`] and reports
 //! the results, in order, to [`GroupMetadataManager::on_appended`]. Only then are the waiting
 //! requests completed and the committed offsets visible.
+//!
+//! If the log rejects a membership append, the coordinator discards the partition's state and loads
+//! it again.
 
 mod assignor;
 mod barrier;

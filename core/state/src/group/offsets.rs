@@ -3,6 +3,9 @@
 //! A commit is pending until its append completes, and only durable offsets can be fetched. A
 //! transactional commit (KIP-447) stays pending until its producer's marker. Of two commits for one
 //! partition, the later record wins whatever the order of the markers, as it does in compaction.
+//!
+//! An offset is stored with its topic id, and is never returned for another topic of that name.
+//! Offsets that Kafka stored without an id rely on the tombstones that a topic's deletion writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Routes membership requests by the group's type, and changes that type when a request needs it.
+//!
+//! An empty group takes the type of its next member and keeps its offsets. Share groups never
+//! convert.
 
 use super::classic::{ClassicGroup, JoinContext, join_error, sync_error};
 use super::consumer::ConsumerGroup;

@@ -1,4 +1,16 @@
 //! Counts a record's deliveries, and decides which of them count against the delivery limit.
+//!
+//! In a queue, these rules apply:
+//!
+//! | A delivery ends with | Counts against the limit | The next delivery |
+//! |---|---|---|
+//! | a release | yes | follows the back-off |
+//! | a release as `Unprocessed` | no | follows at once, with the same delivery count |
+//! | no acknowledgement | only if the job ran alone | follows the back-off, as a *suspect* |
+//!
+//! A suspect is alone in its response. If it also ends unacknowledged when it runs alone, its
+//! earlier interruptions count too. A poison job therefore runs as often as the limit, but at least
+//! twice, and its neighbours keep all their attempts. Their delivery count can exceed the limit.
 
 /// A record's delivery history. Plain share groups count every delivery as a failure.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

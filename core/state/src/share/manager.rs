@@ -3,6 +3,12 @@
 //! State changes when its record is queued, and every reply waits for the last queued record.
 //! Merging an update is idempotent, so a leader can retry a write. A copy that arrives after a
 //! later write is rejected.
+//!
+//! A new leader's read stores its leader epoch, which fences the previous leader. Altering or
+//! deleting offsets changes the state epoch.
+//!
+//! When the partition has grown by 256 KiB and by the size of its last checkpoint, the coordinator
+//! writes a snapshot of every state and deletes the earlier records.
 
 use super::codec::{self, StateRecord};
 use super::packed::PackedRanges;

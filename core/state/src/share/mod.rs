@@ -1,7 +1,30 @@
-//! Record delivery for share groups (KIP-932). `docs/internals/share-groups.md` has the design.
+//! Record delivery for share groups (KIP-932).
 //!
 //! [`SharePartition`] runs on a partition's leader, and [`ShareStateManager`] stores its state in
 //! `__share_group_state`. Membership is in [`crate::group`].
+//!
+//! One group's view of one partition is a *share-partition*. Its records have these states:
+//!
+//! ```text
+//!  Unread ──► Delayed ──► Available ──► Acquired ──accept──────────────────────► finished
+//!     └────────────────────▲  ▲          │   └──reject, or limit──► Archiving ──────┘
+//!                             └─ BackingOff ◄─ release, lock expiry, end of the session
+//! ```
+//!
+//! # The queue protocol
+//!
+//! Our clients add these tagged fields to ShareFetch and ShareAcknowledge.
+//!
+//! | Field | In | Meaning |
+//! |---|---|---|
+//! | `QueueProtocol` | request, response | the client offers the protocol, and a queue's leader confirms it |
+//! | `SuspectMode` | fetch request | 0: a suspect runs alone; 1: only after `Isolated`; 2: deliver none |
+//! | `Suspect` | acquired records | the job must run alone in its process |
+//! | `Unprocessed` | release | the application never received the job |
+//! | `Interrupted` | release | counts like an expired lock |
+//! | `Isolated` | renewal | the job runs alone once this is confirmed |
+//! | `Reclaim` | request partition | the member's locks that the request omits are unprocessed |
+//! | `LostRecords` | response partition | only these acknowledgements did not apply |
 
 mod acknowledgement;
 mod attempts;

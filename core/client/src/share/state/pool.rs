@@ -1,5 +1,4 @@
 //! The worker pool's state machine: which job starts, and what its end means for its record.
-//! `docs/internals/worker-pool.md` has the design.
 //!
 //! Invariants:
 //! - Jobs are fetched and started only by a poll, so a stalled runtime acquires none. Renewals and
@@ -7,6 +6,15 @@
 //! - A record whose handler never started is released as unprocessed.
 //! - Apart from handlers that have timed out, a job never runs twice at once in a process, and a
 //!   reported suspect runs alone.
+//!
+//! For a suspect, the pool reserves the process, and all pools stop fetching. When no job runs, it
+//! renews the lock as `Isolated`, and starts the handler after the response. It frees the process
+//! only when the acknowledgement is confirmed, because until then the broker would blame the
+//! suspect for another job's crash.
+//!
+//! A redelivery of a running job waits without occupying a worker. In the same pool, it receives
+//! the running handler's outcome. In another pool of the process, it starts after that handler
+//! ends.
 
 use super::ShareState;
 use super::delivery::Commit;

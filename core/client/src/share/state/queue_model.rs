@@ -1,4 +1,4 @@
-//! A model of two brokers, with the queue protocol of `docs/internals/share-groups.md` or without.
+//! A model of two brokers, with or without the queue protocol of `wellhead_state::share`.
 
 use crate::share::AcknowledgeType::{self, Accept, Release, Renew};
 use crate::share::acknowledgements::AckRange;

@@ -1,4 +1,5 @@
-//! The `range` assignor.
+//! The `range` assignor. Each member gets a consecutive range of each topic, which co-partitions
+//! topics of equal size.
 
 use super::{Assignment, Subscriber, subscribers_by_topic};
 

@@ -1,5 +1,9 @@
 //! Online migration: a classic group becomes a consumer group when the first KIP-848 member joins,
 //! and a classic group again after the last one has left.
+//!
+//! A group is not converted if `group.consumer.migration.policy` forbids it, or if a custom
+//! assignor has put user data in the assignments. It converts back only once all members are in the
+//! same epoch.
 
 use super::{Consumer, ConsumerGroup, Metadata};
 use crate::group::assignor::{

@@ -11,6 +11,15 @@
 //!
 //! A request must be validated before step 1, because nothing is rolled back. The core tracks what
 //! has changed, and the manager appends those records as one batch.
+//!
+//! After each run, the assignor pauses in proportion to the group's size, which batches a burst of
+//! joins. A member learns of a change only from a heartbeat response, so the interval shrinks from
+//! the configured one, though not below `group.*.min.heartbeat.interval.ms`:
+//!
+//! | situation | interval |
+//! |---|---|
+//! | the member waits for a partition or for the assignor | 50 ms, or 0.25 ms per member if that is more |
+//! | the group rebalanced in the last 30 s (not share groups) | 100 ms, or 5 ms per member if that is more |
 
 mod offset_rules;
 mod protocol;

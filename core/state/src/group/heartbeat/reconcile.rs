@@ -1,5 +1,8 @@
 //! Moves a member towards its target (Kafka's `CurrentAssignmentBuilder`). It first revokes what it
 //! loses, then enters the target's epoch, and gets each new resource once that has been released.
+//!
+//! A heartbeat cannot distinguish a partition that is not started yet from one that was revoked. If
+//! the response that withdraws it is lost, the member may read it until its next heartbeat.
 
 use super::{Context, CurrentAssignment, Heartbeat, HeartbeatGroup, Member, MemberState, Protocol};
 use crate::bugs::{self, Bug};

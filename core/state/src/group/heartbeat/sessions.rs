@@ -1,4 +1,7 @@
 //! Joining, leaving, fencing and timeouts.
+//!
+//! A member is fenced when its session or its revocation times out. One that has missed responses
+//! may retry with the last epoch that it sent.
 
 use super::{Context, CurrentAssignment, HeartbeatGroup, Member, MemberState, NEVER, Protocol};
 use crate::bugs::{self, Bug};

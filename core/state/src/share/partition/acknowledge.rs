@@ -1,4 +1,8 @@
 //! Applies a member's acknowledgements.
+//!
+//! In a queue, an expired delivery stays open until the next one, so a late acknowledgement or
+//! renewal still applies. An acceptance applies whenever the job is unfinished and no other member
+//! holds it.
 
 use super::{SharePartition, WriteTicket};
 use crate::bugs::{self, Bug};

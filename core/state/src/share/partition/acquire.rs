@@ -1,4 +1,7 @@
 //! Locks records for a fetch.
+//!
+//! In a plain share group, a record's last attempt is alone in its response, from the third attempt
+//! on. That protects the records around one that crashes a single-threaded consumer.
 
 use super::{SharePartition, WriteTicket};
 use crate::group::Now;

@@ -1,4 +1,15 @@
 //! Grants and stores locks, and ends those that no acknowledgement ends.
+//!
+//! Under the queue protocol, a member's locks belong to its id, not to its session. They are
+//! durable before the fetch responds, in the same write as its acknowledgements. A member has 3 s
+//! to reclaim its locks after a disconnect. After a load, it has the lock duration, or 10 s if that
+//! is longer. These deadlines are stored, so further loads do not extend them. After an unclean
+//! shutdown, the locks of members in the broker's own process expire at once.
+//!
+//! Other locks are not stored, so a delivery that ends with the leader's crash is not counted.
+//! After an unclean shutdown, however, a broker stores the count before it delivers to a consumer
+//! in its own process. That costs an fsync per fetch, and ends a crash loop one attempt after the
+//! limit.
 
 use super::{SharePartition, WriteTicket};
 use crate::group::Now;

@@ -1,4 +1,7 @@
 //! The records that no fetch needs yet. They are packed, so that millions can wait.
+//!
+//! The end of a back-off is stored, but a delay is not. A new leader reads each delay header once
+//! more, in steps between which it delivers new records.
 
 use super::SharePartition;
 use crate::group::Now;

@@ -1,5 +1,17 @@
 //! A seeded simulation of one group with consumer and classic members, or with share members.
-//! `docs/internals/groups.md` lists its faults and checks.
+//!
+//! Requests and responses are lost and retried, and commits arrive late. Members pause, crash,
+//! resubscribe and change protocol. Topics grow and are deleted, and the wall clock jumps. A
+//! failover loses uncommitted appends and loads a partly compacted log.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | G-OWNER | no two members that keep their sessions own one partition |
+//! | G-EPOCH | a member's epoch never decreases |
+//! | G-FENCE | a consumer or share member that keeps its session is never fenced |
+//! | G-COMMIT | a late commit succeeds if the member kept the partition, and fails if it has a new owner |
+//! | G-LOAD | a load of the whole log restores the same group |
+//! | G-LIVE | within 30 s of the last fault the group is stable, with every partition assigned |
 
 mod classic_client;
 mod client;
