@@ -1,5 +1,9 @@
 //! ListOffsets. It waits for pending appends to commit, so that an acks=1 producer never sees an
 //! end offset before its own record.
+//!
+//! A lookup by time never matches a transaction marker, because markers have the broker's time,
+//! which during a backfill is far ahead of the records'. The time index still includes them, so a
+//! lookup in such a backfill scans its batch headers.
 
 use super::codes::check_leader_epoch;
 use super::request::{RequestBody, RequestContext};

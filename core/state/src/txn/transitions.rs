@@ -1,6 +1,12 @@
 //! What each request does to a transactional id: fencing, epoch bumps and retries.
 //!
 //! All of it follows from the stored metadata, so a retry gets the same answer after a failover.
+//!
+//! For that, an epoch bump is stored as `CompleteAbort`, where Kafka stores `Empty`.
+//!
+//! A transaction that times out is aborted at once, and its commit gets `PRODUCER_FENCED`. The
+//! producer may continue after a v2 abort, or an InitProducerId with its epoch. After epoch 32766
+//! it gets a new id, because 32767 is reserved for markers.
 
 use super::RECORD_BYTES_MAX;
 use super::metadata::TransactionState::{

@@ -3,6 +3,12 @@
 //! A record that is appended after a read arrives commits only if the whole ISR still follows this
 //! leader. No successor can then have committed anything before the read. Reads that arrive during
 //! one round of replication share the next.
+//!
+//! An OffsetFetch with `require_stable` needs this: after an abort, a consumer rewinds to its
+//! committed offset, so an outdated one would repeat input. A lease would not suffice, because a
+//! refused connection fences a node at once. If the record is not committed within
+//! `offsets.commit.timeout.ms`, the error is `COORDINATOR_NOT_AVAILABLE`. Without the flag, a
+//! deposed coordinator can return an outdated offset, as in Kafka.
 
 use crate::coordinator::runtime::CoordinatorResult;
 use tokio::sync::oneshot;

@@ -3,6 +3,9 @@
 //!
 //! A marker is retried as long as its shard leads, also while its partition is offline
 //! (KAFKA-5610). The result goes only to the shard that made the decision (KAFKA-16352).
+//!
+//! Markers for this node are appended before EndTxn returns, and the others travel on their own
+//! connection. They carry the coordinator's leader epoch, which fences its predecessor.
 
 use super::machine::{Decisions, TransactionMachine, respond};
 use crate::cluster::Membership;

@@ -1,5 +1,13 @@
 //! The transaction coordinator (Kafka's `TransactionCoordinator`): allocates producer ids, and
 //! routes requests to the shard of the transactional id's `__transaction_state` partition.
+//!
+//! A partition with a corrupt record is not loaded, because a lost decision could abort half of a
+//! committed transaction.
+//!
+//! A producer that runs in a broker's process sends that process's id in tagged field 10000 of
+//! InitProducerId. The next standalone broker aborts its open transaction, and waits up to 2 s for
+//! the markers before it opens. In a cluster, a coordinator aborts it once no registered node's
+//! incarnation id ends with that id.
 
 mod enrolment;
 mod machine;
