@@ -1,5 +1,16 @@
 //! Finds a key's records in an archive, for ReadKey and AppendIf. Key tables lead from pages to
 //! chunks and blocks. Whatever has no table is scanned.
+//!
+//! | A search reads | Requests, unless cached |
+//! |---|---|
+//! | A page or a chunk without the key | 1 slice |
+//! | A chunk with the key | also its footer, and each block of 256 KiB that has the key |
+//! | A page without a table | its list, and then each of its 128 chunks as above |
+//! | A chunk without a table | its footer, and all of its blocks |
+//!
+//! A slow partition with a chunk every 10 minutes has 410 pages a year, and up to 256 chunks
+//! outside them. So its first search for a new key takes about 670 requests, and later ones take
+//! none while the slices fit into the cache. Large chunks of distinct keys need a request each.
 
 use crate::chunk::{Footer, has_data, is_aborted};
 use crate::codec::{damaged, unavailable};

@@ -2,7 +2,10 @@
 //!
 //! It has sorted, distinct pairs of a key's CRC-32C and a part's number modulo 256. A large table
 //! is divided by hash into slices of one size, so a lookup needs one ranged read and no directory.
-//! docs/internals/event-store.md has the format.
+//!
+//! A chunk has no table if it was uploaded before the index was enabled, or has over 4 million
+//! pairs. A page has none if one of its chunks has none, or if their tables exceed 16 MiB together.
+//! docs/internals/format.md has the format.
 
 use crate::chunk::{Block, has_data};
 use crate::codec::damaged;

@@ -1,6 +1,8 @@
 //! ReadKey and AppendIf, Wellhead's APIs for reading one key's records and for appending to them
-//! conditionally. Each has the single, non-flexible version 0. docs/internals/event-store.md
-//! describes the protocol.
+//! conditionally. Each has the single, non-flexible version 0.
+//!
+//! The condition is not a record header, because Kafka would ignore it and streams would copy it to
+//! other topics.
 
 use crate::generated::{Message, Request, Response, message};
 use crate::primitives::{DecodeError, Element, EncodeError, Reader, Writer};

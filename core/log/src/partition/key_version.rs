@@ -1,4 +1,9 @@
 //! Versions of a key: log positions that reveal whether the log still has the same history.
+//!
+//! A version's condition is that the key has no record at or after its offset, so the records of
+//! plain producers count too. The leader epoch of the preceding batch reveals an unclean election,
+//! and its CRC a restored log that has reused the epoch and offset. The CRC is not compared once
+//! compaction or retention has rewritten or removed its batch.
 
 use super::PartitionLog;
 use crate::batch::HeaderScan;

@@ -1,5 +1,11 @@
 //! The rules of `wellhead.key.index` and `wellhead.key.partitioner`. A condition on a key holds
 //! only if the key has one partition for the topic's whole life, and no committed record is lost.
+//!
+//! A single node's directory can still be opened by Apache Kafka or an earlier release, which
+//! enforce none of these rules. The topic therefore stores its original partition count in the
+//! hidden config `wellhead.key.partitions`. If the count has changed, the topic loses its
+//! partitioner: reads ask all partitions, and conditions are refused. Keys that a producer
+//! misplaced meanwhile are not detected.
 
 use super::features::{KEY_INDEX_LEVEL, WELLHEAD_VERSION};
 use super::{MetadataImage, Topic, api_error};

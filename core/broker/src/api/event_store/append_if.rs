@@ -1,6 +1,20 @@
 //! AppendIf: a compare-and-append on one key. Like Produce, it appends on arrival and then waits
 //! for the commit. Only a long lookup, the bucket, or an uncommitted record of the key moves it to
 //! a task.
+//!
+//! Requests can then overtake each other, so each one in flight has its own idempotent producer.
+//!
+//! | The log has | Response |
+//! |---|---|
+//! | This batch, by producer id and sequence | Its first version, once it is committed |
+//! | No later record of the key, or only aborted ones | The new version, once the batch is committed |
+//! | A committed record | `VERSION_CONFLICT` |
+//! | A record above the high watermark | Waits for its commit, and checks again |
+//! | A record in an open transaction | `CONCURRENT_TRANSACTIONS`; the client retries, which keeps the connection free |
+//! | Over 64 MiB to scan without an index | `KEY_INDEX_NOT_READY` or `KEY_INDEX_DAMAGED`; the client retries |
+//!
+//! An error without the flag `in_doubt` means that this request wrote nothing and used no sequence
+//! number. The leader confirms its leadership before it rejects a version or a sequence number.
 
 use super::target::{KeyTarget, check_indexed, needs_current_leader};
 use super::{archive, archive_deadline, error_status, run_concurrently, run_lookup, timeout};

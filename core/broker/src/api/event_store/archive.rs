@@ -2,6 +2,17 @@
 //!
 //! Callers read the log's start first, search the archive up to it, and then have the log confirm
 //! that it still starts there. A local deletion in between thus repeats a step, and opens no gap.
+//!
+//! A version at or above the log's start, and the latest events if the log has enough of them, need
+//! no bucket. Otherwise an unavailable bucket gives `KAFKA_STORAGE_ERROR`, which the client
+//! retries. ReadKey's log start is -1 while the manifest is not loaded.
+//!
+//! A search stops after three quarters of the request's timeout. ReadKey then returns a shorter
+//! page. AppendIf fails with `KEY_INDEX_NOT_READY`, and its retry continues the search.
+//!
+//! A version at or below the log's start is compared or issued with its CRC only if the loaded
+//! manifest lists a chunk that ends there. Without the bucket, the duplicate of a tiered batch gets
+//! a version with only its offset.
 
 use super::target::KeyTarget;
 use crate::node::Node;

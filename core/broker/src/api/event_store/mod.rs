@@ -1,5 +1,19 @@
-//! Wellhead's ReadKey and AppendIf APIs; see docs/internals/event-store.md. They pass the same
-//! admission checks as Fetch and Produce.
+//! Wellhead's ReadKey and AppendIf APIs. They pass the same admission checks as Fetch and Produce.
+//!
+//! ReadKey returns one key's records and a version, and AppendIf appends only if the key is
+//! unchanged since a version. Together they are linearizable per key, unless an unclean election
+//! loses committed events. The invariants are:
+//!
+//! 1. Of all appends with one key and version, at most one commits. The check ends under the lock
+//!    of the write, and reaches the log end.
+//! 2. Only a leader checks, and it scans whatever it has not indexed.
+//! 3. Unknown is never absent. A missing or damaged index, table or object causes a scan or a
+//!    retriable error, and a corrupt batch is an error.
+//! 4. A retry returns the first result, also after a failover. A client that gives up reports
+//!    `APPEND_OUTCOME_UNKNOWN` and retires the producer id.
+//! 5. A conflict is reported only for a committed record, so the next read shows it.
+//! 6. A foreign or stale version fails. Offset 0 is a condition like any other.
+//! 7. Truncation, compaction and repair replace a segment and its index together.
 
 mod append_if;
 mod archive;

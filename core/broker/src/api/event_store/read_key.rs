@@ -1,5 +1,14 @@
 //! ReadKey: one page of a key's committed records. A page that ends the key's history is
 //! linearizable.
+//!
+//! A page examines a bounded number of bytes, so it may be empty. It ends at the high watermark, or
+//! at this key's first record in an open transaction. Ending at the last stable offset would let an
+//! unrelated transaction hide the caller's own append.
+//!
+//! The last page claims that no later event exists. A new leader cannot know that until its high
+//! watermark reaches its own epoch (KIP-207), and `cluster::leadership` rules out a deposed one.
+//! Below `min.insync.replicas`, replicas outside the ISR are electable too, so the read fails. A
+//! read up to a given, committed offset needs no check.
 
 use super::target::{KeyTarget, check_indexed, needs_current_leader};
 use super::{archive, archive_deadline, error_status, run_concurrently, run_lookup, timeout};
