@@ -1,5 +1,8 @@
 //! Notices the end of an attached process, so that its transactions and group memberships need not
 //! time out. A closed connection only prompts the check, since a live process may reconnect.
+//!
+//! A process is alive while it holds the lock of its `attached-*.process` file. Unlike a pid, a
+//! lock is not reused, works across containers, and is not part of a copy of the directory.
 
 use crate::cluster::Membership;
 use crate::node::Node;

@@ -3,6 +3,9 @@
 //!
 //! That round waits until the broker closes or has run for a while. A monthly script then reads its
 //! records and commits its offsets before they expire.
+//!
+//! Uploads and the expiry of producers need no schedule, since they run whenever a partition is
+//! loaded.
 
 use super::background;
 use crate::config::log_config;

@@ -1,5 +1,16 @@
 //! What a broker offers to processes that share its directory: a record that names it, a Unix
 //! socket, and a greeting with what a successor needs.
+//!
+//! The socket is outside the data directory. A socket address holds about 100 bytes, some file
+//! systems have no sockets, and tools such as `shutil.copytree` fail on one. Each owner chooses a
+//! random name in a directory of mode 0700, and removes its predecessor's. Both sides check the
+//! peer's user id. Root is no exception, because after a takeover it would create files that the
+//! user cannot open. The owner checks every 2 seconds that the file exists, and binds it again
+//! after a cleanup of `/tmp`.
+//!
+//! The greeting's properties may include secrets, so they are never written to disk. An owner that
+//! lacks its bucket's secrets binds a datagram socket beside its own. Attached processes send their
+//! connection there, and the owner keeps it in memory.
 
 use super::credentials::{self, PendingBucket};
 use super::{BrokerKind, Running, seed};

@@ -1,5 +1,14 @@
 //! Finds a directory's owner, or makes this process the owner. The directory's `flock` decides, so
 //! a stopped or slow owner is never replaced. Everything here blocks.
+//!
+//! A lease could replace a suspended owner, but nothing could fence its open files.
+//!
+//! 1. A process reads `broker.process`. If that file is locked, it connects to the socket named
+//!    there.
+//! 2. Otherwise it locks the directory itself, so that candidates take turns, and starts a broker.
+//! 3. An attached process keeps one idle connection. When that closes, it returns to step 1.
+//!
+//! A process that was ever attached to `wellhead serve` skips step 2.
 
 use crate::cluster::join::block_on;
 use crate::config::Config;
