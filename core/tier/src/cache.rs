@@ -3,6 +3,9 @@
 //! A download reserves its memory first, and stays pinned until its readers have finished it or
 //! have gone. Further downloads wait in line, so that many readers cannot evict each other's unread
 //! data.
+//!
+//! The cache is in memory so that cold reads need no disk space and do not compete with the
+//! producers' writes.
 
 use parking_lot::Mutex;
 use std::any::Any;

@@ -1,7 +1,11 @@
-//! Tiered storage: a partition's *archive* in a bucket. See docs/internals/tiered-storage.md.
+//! Tiered storage: a partition's *archive* in a bucket.
 //!
 //! An archive has immutable *chunks* of record batches, and a numbered *manifest* that lists them.
 //! The partition's leader runs the [`Writer`], and serves older records through a [`Reader`].
+//!
+//! Chunks are offset ranges and not segments, because replicas roll at different offsets, and a
+//! default segment stays open for 1 GiB or a week. A chunk fits one request, so there is no
+//! multipart upload. docs/internals/format.md describes the objects.
 //!
 //! | module | purpose |
 //! |---|---|

@@ -1,4 +1,7 @@
 //! Reads an archive's batches by offset, through the cache.
+//!
+//! All readers share each download. A reader's second fetch from one starts the read-ahead of
+//! further downloads and footers.
 
 use crate::archive::{Archive, decode_page};
 use crate::cache::{Cache, Download, Key};

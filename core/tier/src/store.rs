@@ -1,4 +1,11 @@
 //! A node's bucket, with a deadline on each call and the limits that its archives share.
+//!
+//! An upload takes four requests: the chunk, the manifest, a listing, and the deletion of an old
+//! manifest. Local deletion reads each chunk once. A fencing token takes five, and its check two. A
+//! new leader takes five, and a sweep, which lists the chunks and reads the pages. A node runs at
+//! most 32 reads and 16 writes at once, and holds at most 96 MiB of chunks for uploads and
+//! verification. Each request has a deadline of 30 seconds, plus one for each 256 KiB, up to 5
+//! minutes.
 
 use crate::cache::Cache;
 use crate::codec::unavailable;

@@ -1,5 +1,10 @@
 //! The age of the oldest record that is not uploaded. Record timestamps cannot tell it: a backfill
 //! writes old ones.
+//!
+//! So a leader measures how long it has seen each offset. It uploads the records of earlier leaders
+//! at once. If that fails or takes over 10 seconds, their age counts from the first one's
+//! timestamp, so that failovers do not reset it. Until the manifest is loaded, the age may be too
+//! high.
 
 use std::collections::VecDeque;
 

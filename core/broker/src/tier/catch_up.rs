@@ -1,5 +1,9 @@
 //! Compares the logs that `local::held` keeps from leading with their archives, and downloads what
 //! they lack.
+//!
+//! A replica is held after a start or an unclean election, until its manifest is loaded or the
+//! bucket has failed or been silent for 3 seconds. A failover within the ISR holds nothing. A
+//! leader that later finds its log short is held again.
 
 use super::Tier;
 use super::settings::TopicSettings;

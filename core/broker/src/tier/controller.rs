@@ -1,4 +1,7 @@
 //! The controller's part: it gives topics their archives, and removes those of deleted topics.
+//!
+//! It writes each partition's first manifest before it records the archive, so a missing manifest
+//! is an error and not an empty history.
 
 use super::Tier;
 use super::fence::{FenceAction, demotion};

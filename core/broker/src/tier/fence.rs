@@ -1,8 +1,20 @@
-//! Decides whether this copy of a cluster may write to the bucket, by fencing tokens. See
-//! docs/internals/tiered-storage.md, "Copies".
+//! Decides whether this copy of a cluster may write to the bucket, by fencing tokens.
 //!
 //! The controller commits each token to the metadata before it writes it to the bucket. So a token
 //! that the metadata does not know is from another copy, which has gone on since the two parted.
+//!
+//! Leader epochs cannot do this, because copies have the same ones. A controller that fails one of
+//! these checks sets `wellhead.tier.read.only`:
+//!
+//! | The copy | The check |
+//! |---|---|
+//! | Is older than the bucket | The bucket's *fencing token* must be in the metadata. The controller commits a new one and then uploads it: in each term, before each metadata snapshot, and at a single node's shutdown. |
+//! | Was made file by file | `tier.origin` must have the directory's birth time, or its inode where there is none. |
+//! | Is a snapshot of a running node | `tier.origin` names another boot, container or device. So it does after a crash, so the controller writes `fence/NUMBER.challenge`, and waits 75 seconds. A running original reads the token every 30 seconds, and answers with a new one. |
+//!
+//! The controller then lists its members' processes in the metadata, so a single copied member may
+//! write. A bucket of release 0.4 has no token. There, a copy counts as older if the metadata
+//! snapshot has an archive that it does not know, or if a single node's log is short.
 
 use super::Tier;
 use super::origin::{Origin, OriginFile};

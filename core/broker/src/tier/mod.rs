@@ -1,7 +1,16 @@
-//! Tiered storage on a node: it runs `wellhead_tier` for the partitions that the node leads. See
-//! docs/internals/tiered-storage.md.
+//! Tiered storage on a node: it runs `wellhead_tier` for the partitions that the node leads.
 //!
 //! A log's start is that of its disk. Only [`Tier::history`] knows the earlier start of clients.
+//!
+//! Followers adopt the leader's log start and never use the bucket. A new replica therefore does
+//! not know the producers that wrote only below that start, which is why a replicated segment stays
+//! for `wellhead.tier.local.min.ms`.
+//!
+//! - Once a replica leads, produce requests and fetches of local records never wait for the bucket.
+//!   A fetch that needs a download waits like one at the log's end.
+//! - An unloaded manifest or a missing or damaged object gives `KAFKA_STORAGE_ERROR`, which clients
+//!   retry, and never `OFFSET_OUT_OF_RANGE`, which makes them skip. A follower sends a consumer
+//!   below its start back to the leader.
 
 mod backlog;
 mod catch_up;

@@ -1,6 +1,12 @@
 //! This node's work on one tiered partition during one leader epoch: when it uploads, expires and
 //! deletes locally. Steps run one at a time, and only if something is due, so an idle partition
 //! makes no request.
+//!
+//! While a replica's disk is full, the leader uploads without waiting for the interval.
+//!
+//! Compacted and internal topics are only backed up: their replicas keep all records, and the
+//! leader keeps a tombstone until it is uploaded. It uploads the whole log again, in one commit,
+//! when the archive has twice its size or the log was compacted beyond the archive.
 
 use super::Tier;
 use super::backlog::Backlog;

@@ -1,4 +1,21 @@
 //! The client of an S3-compatible store. No `AWS_*` variable or proxy setting is read.
+//!
+//! Tiered storage makes these assumptions. They follow AWS's documentation, but the tests run
+//! against MinIO.
+//!
+//! | S3 | Wellhead |
+//! |---|---|
+//! | A PUT stores a whole object or nothing, up to 5 GB. | `wellhead.tier.chunk.bytes` is at most 64 MiB. |
+//! | `If-None-Match: *` gives 412 if the name exists, even from a retried PUT. | A manifest with the same bytes counts as committed. A node first checks that `probe` cannot be written twice. |
+//! | It gives 409 if another request interferes. | The name may still be free, so the PUT is retried. |
+//! | Reads and listings see every completed write and deletion. | A listing finds the current manifest. A replicated bucket lags, so all nodes need the same one. |
+//! | A listing comes in pages, which may be short. | It follows the tokens. Each commit keeps the previous manifest. |
+//! | A missing object gives 404, but 403 without `s3:ListBucket`. | Only `NoSuchKey` means that it is missing. |
+//! | A range is cut at the object's end, and gives 416 if it starts there or later. | A short result means a damaged object. |
+//! | With versioning, a DELETE adds a marker. The name is free again, and markers slow down listings. | The listing after each commit detects a reused name. A lifecycle rule must remove the markers. |
+//! | Object Lock needs a checksum with each PUT. It protects versions, and permits markers. | Each PUT has `Content-MD5`. Deleted records remain as versions until their lock ends. |
+//! | 503 `SlowDown`, 500 and 400 `RequestTimeout` are transient. | A request is retried twice. Then the partition backs off for up to 15 seconds. |
+//! | An object in an archive storage class gives 403 `InvalidObjectState`. | The error names the lifecycle rule as the cause. |
 
 mod buffers;
 mod credentials;

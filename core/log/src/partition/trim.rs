@@ -4,6 +4,8 @@
 //! commit until a follower has space. So the segment that they end would keep all disks full. Its
 //! remaining batches are copied to a new segment, which replaces it like a compacted one: the
 //! rename to `.log.swap` is the commit point, and [`crate::state::load`] completes the swap.
+//!
+//! Dropping the uncommitted records instead could lose some that the leader has already counted.
 
 use super::PartitionLog;
 use crate::error::LogError;

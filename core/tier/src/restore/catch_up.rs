@@ -2,6 +2,10 @@
 //!
 //! The batches lose their producers, since older metadata assigns the same ids again, and a new
 //! producer's records would count as duplicates. Aborted batches and markers become empty ones.
+//!
+//! An empty log, or one with a local retention, takes only the newest two chunks' worth. A
+//! compacted log starts over if the archive has been compacted beyond it. Only the bucket's owner
+//! gives up a log that ends before the archive's start.
 
 use super::batches::{Cleaner, append_empty};
 use super::download::APPEND_BYTES;

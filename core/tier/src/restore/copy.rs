@@ -1,4 +1,7 @@
 //! Copies an extent into a new archive. The source is only read, and is verified.
+//!
+//! Transactions that are open at the end go into the manifest as aborted. A `keeps_local` copy
+//! loses aborted records, markers and producer ids, and an empty batch keeps each chunk's end.
 
 use super::batches::{Cleaner, RecordEditor, open_at, select};
 use super::{Extent, retry};

@@ -1,4 +1,8 @@
 //! A new leader compares the archive with its log, and fences earlier writers with a manifest.
+//!
+//! It compares the last chunk by epoch and batch CRC, since a restored disk reuses epochs. If they
+//! differ, an unclean leader unlists those chunks and keeps their objects, and any other leader
+//! stops.
 
 use super::{Writer, WriterSettings, log_error};
 use crate::codec::unavailable;

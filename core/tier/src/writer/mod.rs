@@ -2,6 +2,26 @@
 //!
 //! Any call may be cancelled, or fail with its write applied. The next one then loads the current
 //! manifest again.
+//!
+//! The cluster simulation has an injected bug for each of these invariants:
+//!
+//! 1. A chunk ends at or below the last stable offset and the durable offset, also under
+//!    `page-cache`.
+//! 2. A new leader first writes a manifest. A writer stops if it finds another's manifest with a
+//!    higher epoch, or with the same epoch after its own first commit.
+//! 3. Chunks are contiguous.
+//! 4. The leader deletes only records that it has read back from the bucket and verified. It
+//!    uploads a damaged chunk again.
+//! 5. The start rises in a manifest before objects are deleted, and before DeleteRecords changes
+//!    the log.
+//!
+//! A writer lists the manifests after each commit, since a leader that was frozen can create a
+//! number that has been deleted. After a failed commit it takes that number first, since the
+//! manifest may still arrive.
+//!
+//! An object that its manifest number does not list is never listed later. A writer that is new or
+//! has had a failure *sweeps* at its next upload or retention run: it deletes such objects up to
+//! its own number. One that arrives after that stays until the next sweep.
 
 mod claim;
 mod expire;

@@ -1,4 +1,8 @@
 //! The metadata snapshot in the bucket: what a restore needs of the image, in KRaft's format.
+//!
+//! The controller uploads one within about a second of a change, and at shutdown, if the cluster
+//! has a topic. It omits nodes and leaders, so elections cause no upload. Its bound on producer ids
+//! rises in steps of ten million, and a restored cluster starts above it.
 
 use super::super::Tier;
 use super::super::fence::FenceAction;

@@ -1,4 +1,14 @@
 //! Copies a restore's archives, and commits its metadata.
+//!
+//! 1. The job marks its new archives as unfinished in the metadata, and copies the chunks.
+//! 2. It waits while the command commits the rebuild of the topic's stored queries and their
+//!    instances stop. No query can start while its source is missing, so none adds the restored
+//!    records to its old state, wherever the command is killed.
+//! 3. One metadata command creates all topics and removes the marks. Their leader epochs are 10,000
+//!    above the archives'.
+//!
+//! The controller purges a mark without a job after five minutes, or after
+//! `wellhead.tier.deleted.retention.ms` if that is shorter. From then on, the last step fails.
 
 use super::super::Tier;
 use super::super::controller::is_system;

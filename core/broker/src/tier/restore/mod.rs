@@ -1,4 +1,4 @@
-//! Restores topics and clusters from a bucket. See docs/internals/tiered-storage.md, "Restore".
+//! Restores topics and clusters from a bucket.
 //!
 //! The controller runs each restore as a job. It copies the archives, and then creates all topics
 //! with one metadata command, so an interruption leaves only objects, which it removes later.

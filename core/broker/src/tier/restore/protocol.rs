@@ -1,4 +1,8 @@
 //! The JSON messages between the `wellhead` command and the controller. Not a stable interface.
+//!
+//! They use API key 0x5755, version 0, with the framing of RangeDigests. The receiving node
+//! authorizes a request and forwards it. Only the principal that has started a job can poll and
+//! finish it. Each node answers the request for its health itself.
 
 use serde::{Deserialize, Serialize};
 
