@@ -1,4 +1,6 @@
 //! Linker options of the released command. The libraries of the same profile do not get them.
+//!
+//! Cargo's `strip` has no effect on a package with its own `opt-level`, so the linker strips.
 
 use std::env::var;
 use std::process::Command;

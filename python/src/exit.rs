@@ -1,4 +1,7 @@
 //! Tracks application exit and interpreter finalization. `shutdown` closes the clients.
+//!
+//! Python stops a thread that requests the GIL during finalization, even inside Rust code. So
+//! blocking work runs on threads that do not use Python, and `atexit` cancels the waiters first.
 
 use pyo3::prelude::*;
 use std::sync::OnceLock;

@@ -1,4 +1,6 @@
 //! The command-line arguments.
+//!
+//! In clap, a subcommand's argument silently replaces a global one with the same field name.
 
 mod group;
 pub mod recover;

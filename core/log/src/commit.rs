@@ -8,6 +8,9 @@
 //!
 //! `sync_group` chooses between the journal ([`crate::journal`]), for small writes to many files,
 //! and syncing the segments directly.
+//!
+//! A partition looks synced once a commit has claimed its pending sync. So the journal frees space
+//! before that point. Afterwards it could overwrite the only durable copy of those records.
 
 use crate::error::LogError;
 use crate::job::{SyncCost, SyncJob};

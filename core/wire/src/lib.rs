@@ -5,6 +5,9 @@
 //!
 //! Tagged fields from 10000 on are Wellhead's additions, which Kafka and its clients skip.
 //!
+//! A nullable string defaults to "" in Kafka's definitions, so a field such as `transactional_id`
+//! must be set to null explicitly.
+//!
 //! # Naming
 //! - `messages::ProduceRequest` is the message; its inner structs are beside it in
 //!   `messages::produce_request::TopicProduceData`. Records of internal topics and of the metadata

@@ -31,8 +31,7 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-/// Wellhead only: the offset up to which the leader has compacted. See
-/// docs/internals/one-off-queries.md.
+/// Wellhead only: the offset up to which the leader has compacted, for reads as of a time.
 const CLEANER_OFFSET: i64 = -1000;
 /// Wellhead only: the first offset that is not uploaded, with its age in place of a timestamp.
 const UPLOAD_BACKLOG: i64 = -1001;

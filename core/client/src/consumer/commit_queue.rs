@@ -3,6 +3,8 @@
 //! Commits are sent in order. Consecutive asynchronous commits are coalesced, with the last offset
 //! of each partition, and each still gets its own result. Otherwise an application that commits
 //! every record would wait for one round trip per record when it closes.
+//!
+//! The caller enqueues each commit itself, because tasks do not acquire a lock in spawn order.
 
 use crate::topic_ids::TopicIds;
 use crate::types::{TopicPartition, TopicPartitionOffset};

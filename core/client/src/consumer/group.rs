@@ -6,6 +6,8 @@
 //! ones after the sync, and then rejoins.
 //!
 //! `consumer_protocol` drives KIP-848 with the same steps of assignment and revocation.
+//!
+//! JoinGroup blocks the responses behind it, so it and SyncGroup use a separate connection.
 
 mod consumer_protocol;
 

@@ -1,5 +1,8 @@
 //! Decodes fetched batches into record sets, lazily, when the application polls. Records are not
 //! copied: a set shares the fetch buffer, or the buffer of a decompressed batch.
+//!
+//! The error of a corrupt batch stays in order behind the valid records. If it were stored
+//! separately, a partial poll would lose it, and the consumer would skip the corruption silently.
 
 use crate::types::TimestampType;
 use bytes::Bytes;

@@ -3,6 +3,9 @@
 //! After a clean shutdown it reads only file names, the last index entries and the headers after
 //! them. Otherwise [`crate::recover`] runs first. Indexes, snapshots and epochs are rebuilt if they
 //! disagree with the log.
+//!
+//! The unsynced writes of a killed process look durable to the next one, including file names and
+//! topic ids. So recovery syncs everything that it exposes, and the parent directories.
 
 use super::LogState;
 use super::load_producers::load_producers;

@@ -1,4 +1,8 @@
 //! Membership changes, one at a time, and leadership transfer.
+//!
+//! The leader itself checks that a new voter has caught up. openraft's `add_learner(blocking)` does
+//! not wait for a node that lags by less than `replication_lag_threshold`, which can be the whole
+//! log.
 
 use super::apply::Applier;
 use super::codec::check_member;

@@ -3,6 +3,11 @@
 //!
 //! Named types are kept in one table and referenced by name, which allows recursive types and
 //! forward references.
+//!
+//! The parser is our own, because a stored schema must stay readable and its canonical text decides
+//! its id. On Confluent's texts in `vectors/`, `apache-avro` 0.22 rejects the type `error` and
+//! accepts some invalid schemas. It also drops the custom attributes of primitive types, where
+//! Kafka Connect puts `connect.name`.
 
 mod check;
 mod normalize;

@@ -1,5 +1,14 @@
 //! Protobuf schemas: parsing from `.proto` text or a descriptor, Confluent's canonical text, and
 //! compatibility.
+//!
+//! The parser is our own, because these libraries cannot read all that a registry may hold. Only
+//! the first was run on Confluent's texts in `vectors/`.
+//!
+//! - `protox-parse` 0.10 rejects a `bytes` default without quotes, list-valued options, an empty
+//!   `oneof`, defaults in proto3 and field number 0. It returns `{...}` option values unparsed,
+//!   with their numbers respelled.
+//! - `proto-parser` 1.14 recurses without a limit, and drops the brackets of extension names.
+//! - `tree-sitter-proto` 0.6 rejects list-valued options.
 
 mod check;
 mod descriptor;
