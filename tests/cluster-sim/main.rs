@@ -1,6 +1,28 @@
 //! The seeded simulation of a cluster: three or four real nodes, their clients, and injected
 //! faults. Each seed runs deterministically on one thread. `--bugs` checks that deliberate bugs are
 //! detected.
+//!
+//! Each node has its own disk, clocks and runtime, and they take steps of a few milliseconds in
+//! random order. Connections deliver frames late but in order, stall during one-way or two-way
+//! partitions, and go silent on power failure.
+//!
+//! Faults last eight virtual seconds: kills, graceful shutdowns, process pauses, power failures on
+//! one or all machines (also during writes), stalled syncs, network partitions and clock jumps.
+//! Meanwhile replicas and leaders move, a topic is created and deleted, idempotent producers write
+//! with `acks=all` and unlimited retries, consumers read, and a group commits. A quarter of the
+//! seeds use `page-cache`; some take the class and `min.insync.replicas` from node properties.
+//! `world` adds damaged disks, a failed first join, a one-way firewall and a disk that ignores
+//! case.
+//!
+//! The checks are:
+//! - Visible records are identical on all nodes and never change. Under `fsync`, the whole ISR has
+//!   synced them.
+//! - Each leader epoch has one leader, and no follower has to refuse a truncation.
+//! - Acknowledged records exist exactly once, in producer order and without gaps. An offset that
+//!   was read is never out of range.
+//! - Producer ids are unique, committed offsets never regress, and deleted topics leave no files.
+//! - Within 30 virtual seconds of the last fault, every partition accepts writes, every ISR is
+//!   full, and all metadata and logs are equal.
 
 mod admin;
 mod connection;

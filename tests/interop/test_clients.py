@@ -1,6 +1,6 @@
 """What every foreign client does with the node: one scenario each, run with every client that has the calls for it.
 
-`clients.py` says which client has what; docs/internals/interop.md shows it as a table."""
+`clients.py` says which client has what; tests/README.md shows it as a table."""
 
 import time
 

@@ -3,7 +3,7 @@
 They are fetched by Go's module proxy when they run, and laid beside a copy of `go/kafka` in a
 temporary folder, where they become tests of our package: its import is exchanged. Each runs in a
 process of its own, with a topic of its own on one node of ours. KNOWN has those that do not pass,
-with the reason; one that passes all the same is taken out of it. docs/internals/interop.md shows the same
+with the reason; one that passes all the same is taken out of it. tests/README.md shows the same
 table: `python tests/interop/test_confluent_go.py` prints it.
 
 What is changed in them: the wording of errors is ours, so that where they compare whole texts we
@@ -213,12 +213,12 @@ def test_they_pass_with_our_package(node, tmp_path):
 
 
 def test_the_docs_have_the_same_table():
-    page = (REPO / "docs/internals/interop.md").read_text()
+    page = (REPO / "tests/README.md").read_text()
     assert table() in page, "python tests/interop/test_confluent_go.py prints it"
 
 
 def table() -> str:
-    """KNOWN as docs/internals/interop.md shows it."""
+    """KNOWN as tests/README.md shows it."""
     rows = [f"| {', '.join(f'`{n}`' for n in names)} | {why} |" for why, names in KNOWN.items()]
     return "\n".join(["| test | why it does not pass |", "|---|---|", *rows])
 

@@ -7,7 +7,7 @@ take too long for CI, so pytest collects this file only by name:
 
 The sources come from package registries into build/suites, and are not kept in the repository.
 Each suite is given its cluster's address, and the default addresses in its copy are removed.
-docs/internals/interop.md lists the requirements and the other changes.
+tests/README.md lists the requirements and the other changes.
 """
 
 import json

@@ -1,6 +1,22 @@
 //! The seeded simulation of the metadata quorum. Each seed runs deterministically on one thread.
 //! `--bugs` checks that deliberate bugs are detected, and `--fail-over` measures the time without a
 //! leader.
+//!
+//! Three to seven machines run the quorum and its log with a model state machine. Messages are
+//! lost, duplicated, delayed and reordered. Machines are partitioned in one or both directions,
+//! killed, paused, or lose power singly or together, also during writes. Disks stall or are wiped.
+//! Machines change address, leave and rejoin, and get false reports of the leader's exit, all while
+//! the voter set changes.
+//!
+//! The checks are:
+//! - Each term has one leader, and machines agree on every record and image.
+//! - Acknowledged proposals exist exactly once, and rejected ones do not exist.
+//! - No message is rejected as malformed.
+//! - In half of the seeds, each proposal is derived from the leader's image and must commit
+//!   directly after that state.
+//! - Within 30 virtual seconds of the last fault, every machine has all committed records on disk.
+//! - Every twentieth seed repeats identically. A test confirms that another seed or step order
+//!   differs.
 
 mod damage;
 mod failover;

@@ -1,6 +1,23 @@
 //! The seeded simulation of one node. `make sim SEEDS=n [FROM=seed]` runs seeds; `--bugs` shows
 //! that deliberate bugs are found. Each seed is one thread's work and repeats byte for byte; seeds
 //! are spread over threads. Ends with one line that says how many passed and failed.
+//!
+//! It runs the log, and the broker from request frame to response frame, including its background
+//! tasks, startup and shutdown. A model connection returns responses in order. Each seed enables
+//! only a subset of the faults and workloads (`plan`), to explore those deeply. Group commits run
+//! between requests or, in half of the seeds, with requests arriving during each sync.
+//!
+//! A fifth of the seeds flip bits within the CRC-covered bytes of sealed, uncompacted segments. A
+//! read must then return correct data, fail, or fail the consumer's CRC check. Corruption of the
+//! last write looks like a torn write, so that partition is then held only to the guarantees of
+//! `page-cache`.
+//!
+//! Besides the invariants of `oracle`, a run checks that:
+//!
+//! - timestamp lookups agree with a scan, and fetched group offsets never regress;
+//! - acknowledged metadata survives restarts, topic and producer ids are unique, and a recreated
+//!   topic is empty;
+//! - after a failed sync nothing is acknowledged, and visible records stay readable.
 
 mod admin;
 mod clients;

@@ -1,6 +1,6 @@
 """Runs the last release's tests, unedited, on the test build. `make test-released` calls it.
 
-The variable ONLY selects parts, files or tests: see docs/internals/building.md.
+The variable ONLY selects parts, files or tests: see tests/README.md.
 """
 
 import io

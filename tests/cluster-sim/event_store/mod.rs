@@ -1,5 +1,17 @@
 //! The event store workload: 16 writers withdraw from 4 accounts with ReadKey and AppendIf, between
 //! aborted transactions and the records of other keys. [`history`] checks linearizability.
+//!
+//! Responses are lost, and requests arrive twice or reach deposed leaders. Meanwhile replicas move,
+//! and key indexes are lost or corrupted.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | E-CHAIN | each append directly follows the last event that its writer saw |
+//! | E-ONCE | the log has every acknowledged event once, and no rejected one |
+//! | E-READ | a read returns a contiguous part of the final events |
+//! | E-LINEAR | no read, append or conflict contradicts one that completed before it began |
+//! | E-CODE | a valid version gets only conflicts and retriable errors, and a stale one is rejected |
+//! | E-LIVE | after the faults, every writer appends |
 
 mod history;
 mod writer;

@@ -1,5 +1,9 @@
 //! A simulated bucket. Nodes queue their calls, and [`Bucket::step`] decides what becomes of each.
 //! A call that has been sent takes effect whether or not its caller still exists.
+//!
+//! The bucket delays, fails or never answers a call, and is down for one node or for all. It
+//! applies a write and reports an error, or applies it seconds after its caller has given up or
+//! died. It corrupts uploads, and damages or hides objects for a while. It never hides a manifest.
 
 use crate::seeds::lock;
 use crate::world::Step;

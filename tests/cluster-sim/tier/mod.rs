@@ -2,6 +2,32 @@
 //!
 //! [`history`] copies every committed batch. [`readers`] compares responses with it, and
 //! [`archives`] the bucket's objects. `world/tier` has the course of a seed.
+//!
+//! Producers write to a plain, a transactional, an expiring and a compacted topic, whose chunks,
+//! blocks and pages are tiny. Consumers read from random offsets at both isolation levels, and look
+//! up times. Meanwhile records are deleted, replicas move, a partition is added, a topic becomes
+//! tiered, and uploads are paused. Every third seed has a single node, and every fifth lasts for
+//! months. Clock jumps, restores, share groups and reads by key are omitted.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | R-READ | a fetch returns exactly the committed batches and their aborts, and all stay readable |
+//! | R-TIME | a lookup by time agrees with a scan |
+//! | R-RANGE | only an offset that retention or DeleteRecords may have removed is out of range |
+//! | R-GONE | the records of an acknowledged DeleteRecords never return |
+//! | R-LOCAL | writes and fetches of local records succeed during an outage, also on a new leader |
+//! | R-DURABLE | a chunk is sent only after its records are synced |
+//! | R-STABLE | a transaction is uploaded only with its outcome |
+//! | R-FENCE | the leader epochs of the manifests never decrease |
+//! | R-ARCHIVE | the chunks are contiguous, and have exactly the committed batches |
+//! | R-TABLE | a compacted topic's archive has the last record of each key |
+//! | R-KEEP | a replica deletes only what is uploaded, and the archive only what has expired |
+//! | R-LISTED | no listed or diverged object is deleted, until a week after its topic |
+//! | R-LIVE | within 45 virtual seconds of the last fault, everything is uploaded |
+//! | R-EXPIRE, R-SPACE | by then both kinds of retention have applied, and have freed full disks |
+//! | R-LEAK | by then every object is listed, unless it has diverged or arrived after the last sweep |
+//! | R-IDLE | idle partitions make no request |
+//! | R-PURGE | a week after a topic's deletion, its objects are gone |
 
 mod admin;
 pub mod archives;

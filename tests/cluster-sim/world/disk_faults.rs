@@ -2,6 +2,10 @@
 //!
 //! A fault strikes only while every partition has another replica in sync. So an intact copy
 //! exists, and the usual checks apply: nothing acknowledged is lost, and replication is restored.
+//!
+//! No other fault follows changed or restored files for three seconds, because some losses show
+//! only by comparison. `meta.properties`, `cluster.secret`, and the offsets and leader epochs of
+//! batches are not damaged.
 use super::{Step, World};
 use crate::machine::{DATA, Machine};
 use std::io;

@@ -3,6 +3,17 @@
 //! Each round writes, meets one of the [`incidents`], and lets hours or weeks pass. The wall clocks
 //! leap over that time, since running its heartbeats would take too long. [`checks`] compares every
 //! replica and coordinator with what was acknowledged.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | M-KEEP | nothing expires early on any replica or coordinator, and no deleted key returns |
+//! | M-EXPIRE | after the silence, records, offsets, producer ids and transactional ids are gone |
+//! | M-NAME | a recreated topic is empty |
+//! | M-SPACE | a producer's error names the full disk, and retention or a deletion frees it |
+//! | M-LIVE | after each incident, requests succeed and every ISR is full |
+//!
+//! The other seeds run without the clock check and the disk reserve, because any additional
+//! message, write or timer changes the regression seeds' course.
 
 mod checks;
 mod client;

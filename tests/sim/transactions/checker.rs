@@ -1,5 +1,23 @@
-//! Checks a finished run against the committed logs. docs/internals/simulation.md explains the
-//! names that begin the messages.
+//! Checks a finished run against the committed logs.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | T-ENROL | data is appended only after its partition's enrolment is durable |
+//! | T-SYNC | the whole ISR has synced a visible transactional batch or marker, in either class |
+//! | T-DECIDE | markers follow a durable decision and agree with it; the decision never changes |
+//! | T-COMPLETE | a transactional id gets no further record until its markers are durable |
+//! | T-LSO | Fetch and ListOffsets report the correct last stable offset, and nothing beyond it is served |
+//! | T-ATOMIC | records and offsets commit together, and as acknowledged; a repeated commit succeeds |
+//! | T-READ | consumers get every committed record and no aborted one |
+//! | T-OFFSET | a fetched group offset was committed, and a stable one is the latest |
+//! | T-COMPACT | a marker outlives its records, and all replicas yield the same table |
+//! | T-EPOCH | no producer epoch is granted twice, and a deposed coordinator writes no marker |
+//! | T-CODE | a correct producer gets only retriable, abortable and fencing errors |
+//! | T-LIVE | after the faults, every producer commits, and every replica's LSO reaches the end |
+//! | T-COST | on one node a commit takes four syncs, and plain records take no extra one |
+//!
+//! `tests/sim/scenarios.rs` checks T-COST. It also crashes a node at each of a workload's first 125
+//! disk operations; seeds 0 to 1999 cover them all.
 
 use super::batch::{Batch, Record};
 use super::history::{Commit, Fetch, History, OffsetFetch, Transaction};

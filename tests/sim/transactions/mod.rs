@@ -3,6 +3,16 @@
 //! The clients are futures that [`Workload::step`] polls. They speak Kafka's protocol and record a
 //! [`history`], while [`logs`] copies every committed batch from the nodes. After the run,
 //! [`checker`] compares the two.
+//!
+//! Producers of protocols v1 and v2 write to an `fsync`, a `page-cache` and a compacted topic, and
+//! commit group offsets. They abort, time out, crash, fence each other and exhaust their epochs.
+//! Their requests arrive late or twice, also in a later transaction. Plain records lie between
+//! theirs, and `read_committed` consumers fetch from random offsets of leaders and followers.
+//! Meanwhile replicas and coordinators move, records are deleted, single connections between nodes
+//! stall, and transaction indexes are lost or corrupted.
+//!
+//! These seeds omit read errors, and their groups have no members. A v1 producer bumps its epoch
+//! when a request may still be in the network, because v1 cannot reject that request (KAFKA-17754).
 
 mod admin;
 pub mod batch;

@@ -4,6 +4,23 @@
 //! reordered. The coordinator loses its uncommitted records, fails appends, and prunes its log.
 //! Members hang, disconnect and acknowledge late. The wall clock jumps, and records are deleted.
 //! In every third seed, the group is a queue, and the members are worker pools.
+//!
+//! | check | requirement |
+//! |---|---|
+//! | S-READ | only committed records are delivered |
+//! | S-ONCE | the current leader never delivers a record whose acceptance or rejection was confirmed |
+//! | S-LOST | a finished record was accepted, has a dead letter, or was deleted |
+//! | S-LIVE | after the faults, every record is finished |
+//! | S-LOCK | a record has at most one lock, and only its holder can acknowledge it |
+//! | S-EARLY | no record is delivered before its delay or back-off ends |
+//! | S-LIMIT | the delivery limit and `record_limit` hold |
+//! | S-DEAD | a dead letter keeps its reason across a failover |
+//! | Q-RUNNING | a pool that renews in time keeps its jobs across disconnects and failovers |
+//! | Q-HEALTHY | a dead letter has crashed its pool, failed every attempt, or timed out in a counted one |
+//! | Q-LIMIT | a poison job crashes at most as often as the delivery limit, or twice |
+//! | Q-READY | a fetch with room leaves no new job behind that is due |
+//!
+//! `tests/sim/transactions/queue.rs` checks the first four rows on complete nodes.
 
 use super::tests::{acknowledgements, key, settings};
 use super::*;

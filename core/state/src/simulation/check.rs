@@ -1,4 +1,12 @@
 //! Safety checks after each step, and liveness checks after the last fault.
+//!
+//! - Visible records are identical everywhere and never change. `page-cache` may lose records only
+//!   if all replicas that had them lost power.
+//! - Every ISR and ELR member has all visible records, on disk under `fsync`.
+//! - Each leader epoch has one leader. No ISR member is fenced, stopping, on a failed disk, or
+//!   admitted for progress under an earlier broker epoch.
+//! - Within 30 virtual seconds of the last fault, every partition accepts writes, every ISR is
+//!   full, reassignments are complete, and all images are equal.
 
 use super::network::Key;
 use super::oracle::same_visible;

@@ -8,6 +8,8 @@ use wellhead_broker::api::{Audience, TABLE};
 const TELEMETRY: &str = "No client telemetry (KIP-714), which needs a plugin in Kafka.";
 const DESCRIPTIONS: &str = "No topology descriptions (KIP-1331), which need a plugin in Kafka.";
 
+const DIFFERENCES: &str = include_str!("api_differences.txt");
+
 /// The effect of each missing API or version.
 const GAPS: &[(&str, &str)] = &[
     ("ApiVersions", "A client cannot have the cluster and node id checked."),
@@ -55,11 +57,12 @@ fn the_api_reference_is_current() {
 
 Wellhead serves {served} of the {} APIs of an Apache Kafka 4.4 broker, {complete} of them in all of Kafka's
 versions. A client uses the newest version that both sides have. See also the [differences in
-behaviour](../internals/interop.md).
+behaviour](#differences-from-kafka).
 
 | key | API | Kafka 4.4 | Wellhead | difference |
 |---|---|---|---|---|
-{rows}",
+{rows}
+{DIFFERENCES}",
         kafka.lines().count()
     );
     let path = root.join("docs/reference/apis.md");
