@@ -891,7 +891,7 @@ int32_t wh_admin_new(const struct wh_property *properties_ptr,
 int32_t wh_admin_of(uint64_t client, uint64_t *admin, struct wh_error *err);
 
 // Runs the operation `op` with the request `json`, waiting up to `timeout_ms`. The batch's arena
-// holds the JSON response, in which each item carries its own error. docs/internals/c-abi.md
+// holds the JSON response, in which each item carries its own error. ffi/README.md
 // lists the operations.
 //
 // # Safety

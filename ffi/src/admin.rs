@@ -58,7 +58,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
 }
 
 /// Runs the operation `op` with the request `json`, waiting up to `timeout_ms`. The batch's arena
-/// holds the JSON response, in which each item carries its own error. docs/internals/c-abi.md
+/// holds the JSON response, in which each item carries its own error. ffi/README.md
 /// lists the operations.
 ///
 /// # Safety

@@ -1,7 +1,7 @@
 //! Admin requests and responses as JSON. They are rare and small, and JSON is easier to keep stable
 //! across languages than one struct per operation.
 //!
-//! docs/internals/c-abi.md lists the fields. A failed item has an "error" object with "code",
+//! ffi/README.md lists the fields. A failed item has an "error" object with "code",
 //! "message" and "flags". A null or missing field takes its default.
 
 mod configs;

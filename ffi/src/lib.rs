@@ -12,7 +12,7 @@
 //! - Apart from those, the caller's pointers are used only during the call.
 //! - A returned pointer is valid until its batch is freed or its Arrow struct is released.
 //!
-//! docs/internals/c-abi.md describes the data layouts.
+//! ffi/README.md describes the data layouts.
 
 pub mod admin;
 pub mod batch;

@@ -89,7 +89,7 @@ type Metadata struct {
 	OriginatingBroker BrokerMetadata
 }
 
-// JSON responses of the C library; see docs/internals/c-abi.md.
+// JSON responses of the C library; see ffi/README.md.
 type (
 	errorJSON struct {
 		Code    int32
