@@ -11,6 +11,12 @@
 //!
 //! A partition looks synced once a commit has claimed its pending sync. So the journal frees space
 //! before that point. Afterwards it could overwrite the only durable copy of those records.
+//!
+//! On macOS, `fsync` only reaches the drive's cache, and each `F_FULLFSYNC` flushes that whole
+//! cache. So a group is either journaled as a whole, or calls `fsync` on each of its files and
+//! flushes once. Nothing is acknowledged before that flush. Emptying and replaying the journal
+//! share a flush in the same way. Only a partition directory that is linked to another volume
+//! flushes for each file.
 
 use crate::error::LogError;
 use crate::job::{SyncCost, SyncJob};

@@ -3,6 +3,9 @@
 //! A removal of any size costs one write per checkpoint file, one batch of journal voids and one
 //! directory sync. The names are then durably free. Only deletion destroys records, and a rename
 //! never overwrites anything.
+//!
+//! Deletion goes by topic id, so a node that replays an old deletion keeps the logs of a later
+//! topic with that name.
 
 use crate::checkpoint as names;
 use crate::error::LogError;

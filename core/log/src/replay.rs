@@ -4,6 +4,10 @@
 //! is emptied. The first invalid group is a torn, unacknowledged write and ends the journal. If a
 //! valid group follows it, the invalid one had been synced and acknowledged, so replay reports
 //! corruption.
+//!
+//! An entry has its directory's name, so replay can recreate a partition whose directory was not
+//! yet synced. Without void entries, it could not tell such a segment from a deleted one. Each
+//! group has its file's random key, which prevents record data from imitating a group.
 
 use crate::case_folding;
 use crate::checkpoint as names;

@@ -1,4 +1,9 @@
 //! ListGroups: all groups, or those in given states or of given types.
+//!
+//! A broker that is catching up, or has a replica of a leaderless offsets partition, waits up to 2
+//! s and then returns `COORDINATOR_LOAD_IN_PROGRESS`. If all replicas are down, the first active
+//! broker does. A former coordinator lists its groups for another 0.5 s, so librdkafka may show one
+//! twice. A group is still missed if its new coordinator learns of the election later than that.
 
 use super::request::{RequestBody, RequestContext};
 use crate::coordinator::group::partition_of;

@@ -7,6 +7,9 @@
 //! and group requests.
 //!
 //! Durability does not depend on this: acks=all waits for that replica anyway.
+//!
+//! A peer that refuses connections counts as dead, whereas a machine that is powered off looks like
+//! a network partition. A firewall that resets open connections therefore keeps the broker serving.
 
 use super::Cluster;
 use crate::local::LocalNode;

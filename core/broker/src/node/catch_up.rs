@@ -5,6 +5,8 @@
 //!
 //! A node without authentication or stored ACLs may have missed the first ACL. It waits too, but
 //! only briefly, because an unsecured cluster must stay usable without a quorum.
+//!
+//! It serves no records or groups until it has caught up.
 
 use super::Node;
 use std::sync::atomic::Ordering;

@@ -6,6 +6,9 @@
 //!
 //! A probe is a PreVote for term 0, which no candidate sends. Earlier releases answer it with
 //! their vote and last log id, and send no probes.
+//!
+//! A leader that a majority cannot reach stops making changes after 1.5 s and resigns after 3 s. It
+//! does not campaign again until a node reaches it. The only voter of two nodes cannot resign.
 
 use super::apply::{Applier, Progress};
 use super::gate::{Blocked, ElectionGate};

@@ -1,6 +1,9 @@
 //! Checks the quorum's files before a start, and sets damaged ones aside. Every step can be
 //! repeated after a crash. Fetching the metadata again is ordinary Raft replication, during which
 //! `gate` keeps the member out of elections.
+//!
+//! A segment of `__cluster_metadata-0` is rebuilt from the local quorum log. A damaged quorum log,
+//! state file or snapshot is fetched from the controller, and the node serves no clients meanwhile.
 
 use super::check::{as_damage, check, scan, snapshot};
 use super::checkpoint::name;

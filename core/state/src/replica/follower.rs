@@ -4,6 +4,10 @@
 //! A fetch acknowledges everything below its offset. The follower truncates only where the leader
 //! epochs diverge (KIP-101, KIP-279), and before it accepts a high watermark. Only truncation
 //! lowers its high watermark.
+//!
+//! A follower whose log ends at the leader's log start empties it if it ends in uncommitted records
+//! of an earlier epoch. The leader no longer has the epochs to compare them, and diverged batches
+//! would leave wrong producer state and open transactions.
 
 use super::{EpochEnd, LogMatch, ReplicaEnds};
 use crate::bugs::{self, Bug};

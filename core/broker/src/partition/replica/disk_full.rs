@@ -3,6 +3,8 @@
 //! Such a follower must stay out of the ISR, but needs its leader's log start to free space. So it
 //! fetches from [`FULL_DISK_OFFSET`]. Any leader responds with OFFSET_OUT_OF_RANGE, and counts no
 //! progress.
+//!
+//! If no committed record is left and its uncommitted ones have expired too, it empties its log.
 
 use super::LeaderResponse;
 use crate::partition::Partition;
