@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures one node's tiered storage against MinIO, and prints a table for each part.
 
-docs/internals/tiered-storage.md has the method. Needs Linux, minio, openssl, curl and the Python
+bench/README.md has the method. Needs Linux, minio, openssl, curl and the Python
 packages of the tests. All servers listen on free ports of the loopback interface.
 """
 

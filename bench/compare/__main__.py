@@ -2,8 +2,8 @@
 
 Each run prints a JSON line, each figure a table, and the end lists the regression checks. A
 complete figure of at least five rounds is stored under the command's commit and this machine.
-Once all figures are there, they replace docs/benchmarks.md. Without a selection, the missing
-ones are measured.
+Once all figures are there, they replace docs/benchmarks.md and bench/RESULTS.md. Without a
+selection, the missing ones are measured.
 """
 
 import argparse
@@ -139,7 +139,7 @@ def main() -> None:
     if OPTIONS.results and (missing := results.missing(required)):
         common.warn(f"docs/benchmarks.md is unchanged: it still needs {','.join(missing)}")
     elif OPTIONS.results:
-        page.write(results, list(FIGURES), common.DOCS)
+        page.write(results, list(FIGURES), common.REPO)
     if failed:
         sys.exit(f"these figures failed: {', '.join(failed)}")
 

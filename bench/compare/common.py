@@ -1,5 +1,5 @@
 """What the comparisons share: the sides (Wellhead, Apache Kafka) as processes, figures as JSON lines, tables and plots of them in
-docs/benchmarks.md, and the aims. Does not own: what is measured (broker.py, clients.py, streams.py)."""
+bench/RESULTS.md, and the aims. Does not own: what is measured (broker.py, clients.py, streams.py)."""
 
 import json
 import os
@@ -27,7 +27,6 @@ from settings import KAFKA_JVM, KAFKA_PROPERTIES, OPTIONS
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parent.parent
 BUILD = REPO / "build" / "compare"
-DOCS = REPO / "docs"
 OURS, KAFKA = "wellhead", "kafka"
 SECTIONS: list[str] = []
 
@@ -384,7 +383,7 @@ def table(head, rows):
 
 
 def section(title, lines):
-    """Prints a section of docs/benchmarks.md, and adds it to SECTIONS."""
+    """Prints a section of bench/RESULTS.md, and adds it to SECTIONS."""
     prose = lambda line: line if line.startswith(("|", "!")) else textwrap.fill(line, 100, break_long_words=False, break_on_hyphens=False)
     SECTIONS.append(f"## {title}\n" + "\n".join(map(prose, lines)).rstrip() + "\n")
     print(f"\n{SECTIONS[-1]}", flush=True)

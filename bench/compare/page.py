@@ -1,4 +1,4 @@
-"""Keeps the figures of one build on one machine, and writes docs/benchmarks.md from them."""
+"""Keeps the figures of one build on one machine, and writes the summary and the full tables."""
 
 import json
 import re
@@ -14,10 +14,8 @@ from settings import ROUNDS
 
 INTRODUCTION = """\
 All figures are from **{version}**, on **{machine}**. Brokers, clients and engines share these cores
-and one disk. A figure is the median of at least five alternating runs, unless its section says
-otherwise, with their range in parentheses. `make compare` generates this page.
-[Benchmarking](internals/benchmarking.md) has the method and the rivals' versions and settings, and
-[Performance](internals/performance.md) explains the results.
+and one disk. A figure is the median of at least five alternating runs, unless its full table says
+otherwise. `make compare` generates this page. {links}
 
 There are two durability classes. **page-cache** acknowledges before the disk sync, as Apache Kafka
 does by default. **fsync** acknowledges after it, as Wellhead does by default. Unless a table names
@@ -26,6 +24,15 @@ the class, each broker has its default.
 A **saturated** system did not sustain the load, so its figure would describe a backlog. With
 **generator-bound**, the load generator used a whole core or fell behind its schedule, so the system
 is at least this fast. The system's own stalls can cause the latter."""
+
+SUMMARY_LINKS = """\
+`bench/RESULTS.md` has the full tables, and `bench/README.md` explains the results.
+[Benchmarking](internals/benchmarking.md) has the method and the rivals' versions and settings."""
+
+TABLES_LINKS = """\
+Ranges are in parentheses. The [summary](../docs/benchmarks.md) says what the figures leave out,
+[Benchmarking](../docs/internals/benchmarking.md) has the method, and [Performance](README.md)
+explains the results."""
 
 
 class Results:
@@ -56,11 +63,20 @@ class Results:
         return f, sections
 
 
-def write(results: Results, figures: list[str], docs: Path) -> None:
+def introduction(results: Results, title: str, links: str) -> str:
+    text = INTRODUCTION.format(version=results.version, machine=results.machine, links=links)
+    paragraphs = [textwrap.fill(p, 100, break_on_hyphens=False) for p in text.split("\n\n")]
+    return f"# {title}\n" + "\n\n".join(paragraphs) + "\n"
+
+
+def write(results: Results, figures: list[str], repo: Path) -> None:
     f, sections = results.load(figures)
-    paragraphs = INTRODUCTION.format(version=results.version, machine=results.machine).split("\n\n")
-    introduction = "\n\n".join(textwrap.fill(p, 100, break_on_hyphens=False) for p in paragraphs)
-    parts = [f"# Benchmarks\n{introduction}\n", summary.section(f, results.folder), *sections]
-    (docs / "benchmarks.md").write_text("\n".join(parts))
+    selected = summary.section(f, results.folder)
+    parts = [introduction(results, "Benchmarks", SUMMARY_LINKS), selected, summary.CAVEATS]
+    (repo / "docs/benchmarks.md").write_text("\n".join(parts))
+    parts = [introduction(results, "Benchmark results", TABLES_LINKS), *sections]
+    (repo / "bench/RESULTS.md").write_text("\n".join(parts))
+
     for plot in results.folder.glob("*.svg"):
-        shutil.copy(plot, docs / "plots")
+        folder = "docs/plots" if plot.name.startswith("summary-") else "bench/plots"
+        shutil.copy(plot, repo / folder)

@@ -156,7 +156,7 @@ def report(f, names):
         f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
         "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet or the same JSON lines. "
         "Each run is a new process. "
-        "The [scan cache](reference/sql.md#the-scan-cache) is off by default; a cached query "
+        "The scan cache is off by default; a cached query "
         "is repeated with it on. Figures are CPU milliseconds, including the broker's, without "
         "start-up: declaring the tables and running SELECT 1, and for DuckDB loading Python. "
         "The results must equal DuckDB's."

@@ -17,10 +17,31 @@ LOWER_IS_BETTER = ("ms", "s", "CPU s", "CPU ms", "CPU us", "MB")
 SYNCED: Selection = {"durability": "fsync"}
 CLASSES: dict[str, Selection] = {"": SYNCED, ", both page-cache": {"durability": "page-cache"}}
 
+CAVEATS = """\
+## What the figures leave out
+- **Nexmark and TPC-H do not measure stored queries.** They run in `wellhead sql` without
+  `--server`, so with no memory budget and at least once. Flink likewise keeps its state on the
+  heap, and takes no checkpoints. A stored query is exactly-once, and spills beyond its budget. In
+  separate runs of 0.4.0 on a busy machine, six stateful queries took about twice the CPU time with
+  a stored query's defaults. By that estimate, Nexmark's q4 and q20 and TPC-H's Q17 reach 0.8 to 1.0
+  of Flink's speed. Flink with checkpoints is not measured.
+- **Nexmark's mean** covers 11 queries, three of them stateless. It omits q6, q9, q10, q12 to q17,
+  q19 and q21 to q23.
+- **The TPC-H jobs are short.** They take Flink a few CPU seconds, in which it also compiles their
+  generated code. More data would probably favor Flink.
+- **Transactions** are back to back, from one producer. Kafka rejects a transaction until the
+  previous one's markers are written, so its client retries, while Wellhead holds the request. That
+  probably explains Kafka's low rate with three replicas, but the cause has not been isolated.
+- **Kafka's restart** includes waiting for its old session to expire, which takes 9 s by default.
+- **The pause of a failover** is either short or nearly a second, depending on when librdkafka asks
+  for metadata. After a power failure, Wellhead also waits for its session timeout.
+- **State on disk** is compared only with Wellhead in memory. Redpanda is not measured, nor is a
+  streaming SQL engine that is written in Rust.
+"""
+
 
 class Row(NamedTuple):
     title: str
-    anchor: str
     rival: str
     unit: str
     ours: float
@@ -39,7 +60,6 @@ class Source(NamedTuple):
 
     f: Figures
     figure: str
-    anchor: str
     rival: str
     ours: Selection
     theirs: Selection
@@ -48,59 +68,64 @@ class Source(NamedTuple):
         sides = [self.f.median(self.figure, metric, **s | case) for s in (self.ours, self.theirs)]
         if None in sides:
             raise SystemExit(f"the summary lacks runs of {self.figure} for: {title}")
-        return Row(title, self.anchor, self.rival, unit, *sides)
+        return Row(title, self.rival, unit, *sides)
 
 
-def beside_kafka(f: Figures, figure: str, anchor: str, **ours: object) -> Source:
-    return Source(f, figure, anchor, "Kafka", {"side": OURS, **ours}, {"side": KAFKA})
+def beside_kafka(f: Figures, figure: str, **ours: object) -> Source:
+    return Source(f, figure, "Kafka", {"side": OURS, **ours}, {"side": KAFKA})
 
 
-def beside(f: Figures, figure: str, anchor: str, rival: str, side: str) -> Source:
-    return Source(f, figure, anchor, rival, {"side": OURS}, {"side": side})
+def beside(f: Figures, figure: str, rival: str, side: str) -> Source:
+    return Source(f, figure, rival, {"side": OURS}, {"side": side})
 
 
 def one_node(f: Figures) -> Iterator[Row]:
-    start = beside_kafka(f, "start", "startup")
+    start = beside_kafka(f, "start")
     yield start.row("Startup to the first acknowledged record", "first_ack_ms", "ms")
     yield start.row("Idle memory", "memory_mb", "MB")
-    restart = beside_kafka(f, "restart", "restart")
+    restart = beside_kafka(f, "restart")
     yield restart.row("Restart after kill -9, 6,200 partitions", "killed_ms", "ms")
-    rates = beside_kafka(f, "throughput", "throughput-of-one-node", **SYNCED)
+    rates = beside_kafka(f, "throughput", **SYNCED)
     yield rates.row("Broker CPU, 2 M records of 100 B", "broker_cpu_s", "CPU s", case="100 B")
     yield rates.row("Producing 10 KB records", "produce_mb_s", "MB/s", case="10 KB")
-    synced = beside_kafka(f, "fsync-1", "acknowledged-after-fsync")
+    synced = beside_kafka(f, "fsync-1")
     title = "Producing 10 KB records, both fsync"
     yield synced.row(title, "mb_s", "MB/s", client=OURS, size=10_000)
-    reads = beside_kafka(f, "tls", "reading-over-tls")
+    reads = beside_kafka(f, "tls")
     for how in ("plain", "TLS"):
         title = f"Reading with librdkafka, {how}"
         yield reads.row(title, "consume_mb_s", "MB/s", client="librdkafka", how=how)
     for rate in sorted(set(f.values("latency", "rate"))):
         for name, ours in CLASSES.items():
-            latency = beside_kafka(f, "latency", "latency-at-a-fixed-rate", **ours)
+            latency = beside_kafka(f, "latency", **ours)
             yield latency.row(f"p99 at {rate:,} records/s{name}", "p99_ms", "ms", rate=rate)
-    queue = beside_kafka(f, "records/s, 500 per poll", "queues")
+    queue = beside_kafka(f, "records/s, 500 per poll")
     title = "A job queue, one consumer, 500 per poll"
     yield queue.row(title, "records_per_s", "records/s", members=1)
     for writers, name in ((1, "one writer"), (64, "64 writers")):
         figure = f"appends of {writers} writers with 1 events per key"
-        appends = beside(f, figure, "conditional-appends", "PostgreSQL", "postgresql")
+        appends = beside(f, figure, "PostgreSQL", "postgresql")
         yield appends.row(f"Conditional appends, {name}, both fsync", "appends_per_s", "appends/s")
 
 
 def three_nodes(f: Figures) -> Iterator[Row]:
     for name, ours in CLASSES.items():
-        replicas = beside_kafka(f, "replicated", "throughput-with-three-replicas", **ours)
+        replicas = beside_kafka(f, "replicated", **ours)
         yield replicas.row(f"Three replicas: producing{name}", "produce", "records/s", client=OURS)
         for linger, how in ((0, "without"), (5, "with")):
             title = f"Three replicas: p99 {how} linger{name}"
             yield replicas.row(title, "p99_ms", "ms", linger_ms=linger)
-    commits = beside_kafka(f, "transactions/s, back to back", "transactions")
-    yield commits.row("Three replicas: transactions", "transactions_per_s", "commits/s", nodes=3)
+    commits = beside_kafka(f, "transactions/s, back to back")
+    for nodes, name in ((1, "One node"), (3, "Three replicas")):
+        yield commits.row(f"{name}: transactions", "transactions_per_s", "commits/s", nodes=nodes)
     side = "kafka, 3 s sessions"
-    failover = beside(f, "failover", "failover-in-a-cluster-of-three", "Kafka", side)
+    failover = beside(f, "failover", "Kafka", side)
     title = "Pause after kill -9 of a leader, Kafka tuned"
-    yield failover.row(title, "gap_ms", "ms", event="a leader, kill -9")
+    event = "a leader, kill -9"
+    pause = failover.row(title, "gap_ms", "ms", event=event)
+    yield pause
+    longest = [max(f.values("failover", "gap_ms", side=s, event=event)) for s in (OURS, side)]
+    yield pause._replace(title="The same pause, longest run", ours=longest[0], theirs=longest[1])
 
 
 def extremes(suite: str, rows: list[Row]) -> Iterator[Row]:
@@ -114,20 +139,18 @@ def extremes(suite: str, rows: list[Row]) -> Iterator[Row]:
 
 
 def processing(f: Figures) -> Iterator[Row]:
-    engines = beside(f, "streams", "streams", "Kafka Streams", "kafka-streams")
+    engines = beside(f, "streams", "Kafka Streams", "kafka-streams")
     rows = [engines.row(name, "rate", "records/s", workload=name) for name in streams.WORKLOADS]
     yield from extremes("Streams", rows)
-    latency = beside(f, "stream_latency", "streams-latency", "Kafka Streams", "kafka-streams")
+    latency = beside(f, "stream_latency", "Kafka Streams", "kafka-streams")
     yield latency.row("Streams: p99 of a filter", "p99_ms", "ms")
     rows = [
-        beside(f, name, "nexmark", "Flink", "flink").row(name, "rate", "events/CPU s")
+        beside(f, name, "Flink", "flink").row(name, "rate", "events/CPU s")
         for name in nexmark_queries.QUERIES
     ]
     yield from extremes("Nexmark", rows)
     rows = [
-        beside(f, f"tpch {name}", "tpc-h-under-changes", "Flink", "flink").row(
-            name, "cpu_s", "CPU s"
-        )
+        beside(f, f"tpch {name}", "Flink", "flink").row(name, "cpu_s", "CPU s")
         for name in tpch.QUERIES
     ]
     yield from extremes("TPC-H under changes", rows)
@@ -137,14 +160,14 @@ def processing(f: Figures) -> Iterator[Row]:
         ("20 one-off queries, cached", "wellhead, cached", "Parquet"),
     ):
         sides: list[Selection] = [{"side": ours}, {"side": f"duckdb, {form}"}]
-        queries = Source(f, "sql", "one-off-queries", f"DuckDB on {form}", *sides)
+        queries = Source(f, "sql", f"DuckDB on {form}", *sides)
         yield queries.row(title, "cpu_ms", "CPU ms")
     sides = [{"spills": True}, {"spills": False}]
-    spill = Source(f, "spill", "streams-state-beyond-memory", "itself in memory", *sides)
+    spill = Source(f, "spill", "itself in memory", *sides)
     for keys in ("uniform", "Zipf"):
         yield spill.row(f"State on disk, {keys} keys", "records_per_s", "records/s", keys=keys)
     sides = [{"processes": 2}, {"processes": 1}]
-    two = Source(f, "processes", "streams-two-processes", "one process", *sides)
+    two = Source(f, "processes", "one process", *sides)
     yield two.row("Two processes, per record", "cpu", "CPU us", partitions=2)
 
 
@@ -159,7 +182,7 @@ def cells(row: Row) -> list[str]:
     if reason := saturation.reason_of(row.advantage):
         verdict = f"{verdict}, {reason}" if reason == saturation.GENERATOR else "inconclusive"
     values = [number(row.ours), f"{number(row.theirs)} ({row.rival})"]
-    return [f"[{row.title}](#{row.anchor})", row.unit, *values, verdict]
+    return [row.title, row.unit, *values, verdict]
 
 
 def plot(title: str, rows: list[Row], path: Path) -> None:
@@ -191,7 +214,7 @@ def section(f: Figures, plots: Path) -> str:
     lines = [
         "## Summary",
         "Unless a row names the class, Wellhead syncs each write, and Kafka does not. The rows are",
-        "medians. Their sections have the ranges, and a small difference often lies within them.",
+        "medians. A small difference often lies within the ranges of the full tables.",
         "",
     ]
     for name, (title, rows) in groups.items():

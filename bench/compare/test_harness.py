@@ -91,11 +91,11 @@ def test_results_of_another_commit_or_machine_do_not_count(tmp_path):
     ],
 )
 def test_the_summary_names_losses_and_limits(unit, ours, theirs, verdict):
-    assert summary.cells(summary.Row("x", "x", "Kafka", unit, ours, theirs))[-1] == verdict
+    assert summary.cells(summary.Row("x", "Kafka", unit, ours, theirs))[-1] == verdict
 
 
 def test_the_summary_of_a_suite_has_its_worst_case():
-    rows = [summary.Row(name, "x", "Flink", "CPU s", s, 4) for name, s in (("q1", 8), ("q2", 0.5))]
+    rows = [summary.Row(name, "Flink", "CPU s", s, 4) for name, s in (("q1", 8), ("q2", 0.5))]
     assert [(row.title, summary.factor(row)) for row in summary.extremes("S", rows)] == [
         ("S: geometric mean", "2.0x better"),
         ("S: best (q2)", "8.0x better"),
