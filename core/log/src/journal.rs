@@ -15,11 +15,9 @@
 //!
 //! Lock order: a partition's state, the journal, then the locks in `sync`.
 //!
-//! A sync that grows a file also writes metadata. So while commits follow each other without a
-//! pause, the journal writes zeros ahead of its groups, and also takes a single partition's small
-//! batches. Each commit syncs a few journaled partitions, so wrapping around does not stall. Their
-//! files stay open until then to catch write-back errors, so the open-file limit bounds how many
-//! can wait.
+//! Each commit syncs a few journaled partitions, so wrapping around does not stall. Their files
+//! stay open until then to catch write-back errors, so the open-file limit bounds how many can
+//! wait.
 
 use crate::error::LogError;
 use crate::files::{is_full, is_resource_exhausted};

@@ -7,11 +7,6 @@
 //!
 //! Producers expire by the wall-clock time of their last append. Record timestamps would expire a
 //! producer that backfills old events. A producer with an open transaction never expires.
-//!
-//! Under transaction protocol v1, librdkafka reuses the sequence numbers of batches that were in
-//! flight when it aborted. Kafka takes the new batch for a duplicate, and so commits a transaction
-//! without it. Here a duplicate counts only within the open transaction. Any other gets
-//! `UNKNOWN_PRODUCER_ID`, on which the client aborts and bumps its epoch.
 
 use crate::batch::BatchHeader;
 use crate::error::AppendError;

@@ -1,7 +1,7 @@
 //! The cluster's brokers as clients of one listener see them. As in Kafka, fenced brokers and
 //! brokers without that listener are omitted. A standalone node reports only itself.
 //!
-//! Other clients than Wellhead's are always given a controller id. librdkafka's admin client asks
+//! Clients other than Wellhead's are always given a controller id. librdkafka's admin client asks
 //! for the controller only twice, and then waits for its timeout.
 
 use crate::node::Node;

@@ -6,8 +6,7 @@
 //! retention would delete the records of each later program that relies on the default.
 //!
 //! They are in a file because a broker needs its bucket before it loads the metadata, and because
-//! dynamic configs would take precedence over a program's properties. An attached process adds the
-//! limits that its owner does not set, and they apply from the next owner on.
+//! dynamic configs would take precedence over a program's properties.
 
 use super::Config;
 use serde::{Deserialize, Serialize};

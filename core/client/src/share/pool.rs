@@ -4,6 +4,7 @@
 //! to its pool again, the handler takes over the new lock. Otherwise it is cancelled when the old
 //! one would expire. There are no suspects. Instead, no other job starts while a fifth or later
 //! delivery runs.
+//!
 //! A binding has one dispatcher, which waits for the pool's descriptor and gets all new jobs in one
 //! call. Each handler reports its outcome in one call, which neither blocks nor releases the GIL.
 //! The next fetch carries the acknowledgements.

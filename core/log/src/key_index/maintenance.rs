@@ -4,8 +4,7 @@
 //! starts at the beginning of the segment replaces the file, which reclaims their space.
 //!
 //! A table is flushed as a run at 131,072 entries or 16 MiB of log, under memory pressure, when its
-//! segment is sealed, and at a clean shutdown. A run is merged with all later ones when they have
-//! three times its size. A sealed segment's runs are merged into one.
+//! segment is sealed, and at a clean shutdown. A sealed segment's runs are merged into one.
 
 use super::SUFFIX;
 use super::entry::{Boundary, IndexedBatches, PASS_BYTES};

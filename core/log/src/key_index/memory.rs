@@ -1,8 +1,7 @@
 //! The memory budget that all key indexes of a node share.
 //!
-//! Tables may use half of it, and the larger ones are flushed once they use a quarter. A FIFO cache
-//! of directory blocks uses the rest. Outside the budget are 72 bytes per run, and the buffers of
-//! the current flush and of running searches.
+//! The larger tables are flushed once all tables use a quarter of it. Outside the budget are 72
+//! bytes per run, and the buffers of the current flush and of running searches.
 
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};

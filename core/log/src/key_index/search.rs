@@ -1,7 +1,4 @@
 //! Visits the records of one key in either direction, through the index or by scanning.
-//!
-//! A search first indexes a tail of up to 4 MiB itself. It compares the real key of every hit, for
-//! which it reads only the header and the record of a large uncompressed batch.
 
 use super::entry::{Boundary, Entry, READ_COST_BYTES, hash_key, record_size};
 use super::faults::{self, Bug};

@@ -6,6 +6,7 @@
 //! If the definitions that directly follow in the script replace a dependent, their text is used,
 //! up to 128 KiB. An edit and its dependents are committed together, and only if a dry run of those
 //! following definitions succeeds.
+//!
 //! Each object lists those that it waits for. A writer waits until its changed readers are fenced,
 //! and a reader until its writer runs or, in a refill, has caught up. Below `wellhead.version` 4,
 //! nodes may ignore these lists, so an edit changes only its own object and does not backfill. Nor

@@ -8,6 +8,7 @@
 //! One step may compute for the node's `transaction.max.timeout.ms`, but at least 15 minutes. A
 //! query that exceeds this time or a budget restarts with one record at a time. If that fails too,
 //! it stays `failed` and does no work until it is replaced, resumed or moved, or its node restarts.
+//!
 //! A heartbeat has the states of the node's queries. Its response has the catalog's changes, or the
 //! whole catalog if the leader is new or the node has missed too many. So a sink on a node that
 //! cannot reach the leader learns of PAUSE or DROP only later.

@@ -1,8 +1,7 @@
 //! The option `instances`: its checks, and the requests that concern all instances of a query.
 //!
-//! After any statement on the query, its first instance starts alone and restores all state. It
-//! also does the rebuild or `REPLAY`, and then the others join. `SHOW QUERIES` lists all `nodes`,
-//! sums their counts, and shows the worst of their states.
+//! `SHOW QUERIES` lists all `nodes`, sums their counts, and shows the worst of their states.
+//!
 //! The instances are static members of the query's group. The first has the group's name as its
 //! ids, and its *siblings* append their numbers. Only the first pauses, converts and drops the
 //! query, so edits need to know nothing of siblings. Each change of the object is a new revision:

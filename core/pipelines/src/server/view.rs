@@ -8,6 +8,7 @@
 //! progress. `wellhead sql` waits for as long as the load advances. A client's first lookup, and
 //! the first after a statement or `catch_up`, sees all earlier commits. It also waits up to 5 s for
 //! queries that are starting or behind.
+//!
 //! If a view was last verified more than 5 s ago, a lookup first lists the topic's offsets and
 //! waits until the view has reached them. That also detects a recreated topic, new partitions and
 //! retention.

@@ -1,8 +1,5 @@
 //! Aggregate calls, with the meaning that they have in a continuous query. The approximate
 //! functions are exact. What DataFusion lacks or computes differently is a `fold`.
-//!
-//! DataFusion sums integers and decimals with ten more digits. A function then narrows the result
-//! and counts the overflows.
 
 use super::rows::clause;
 use super::scalar::order_by;

@@ -1,7 +1,7 @@
 //! Rebuilds a partition's groups from its log.
 //!
 //! A load deletes orphaned and undecodable records, and recomputes the target assignment if a
-//! record is missing. If a group id has records of two types, the newest record decides.
+//! record is missing.
 
 use super::classic::ClassicGroup;
 use super::codec::{GroupRecord, group_type_of};

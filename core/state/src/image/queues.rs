@@ -1,8 +1,8 @@
 //! Job queues: the share groups whose configs name the topics that they consume.
 //!
-//! A queue is a share group with topics in `wellhead.queue.topics`. Until a member joins, the
-//! coordinator lists, describes and reserves the group from the metadata alone. A deleted queue's
-//! state stays until the topic is deleted, unless the queue starts at `latest`.
+//! Until a member joins, the coordinator lists, describes and reserves the group from the metadata
+//! alone. A deleted queue's state stays until the topic is deleted, unless the queue starts at
+//! `latest`.
 
 use super::{AlterConfig, AlterOp, MetadataImage, Topic, is_internal};
 use std::collections::BTreeMap;

@@ -9,8 +9,7 @@
 //!
 //! For a suspect, the pool reserves the process, and all pools stop fetching. When no job runs, it
 //! renews the lock as `Isolated`, and starts the handler after the response. It frees the process
-//! only when the acknowledgement is confirmed, because until then the broker would blame the
-//! suspect for another job's crash.
+//! only when the acknowledgement is confirmed.
 //!
 //! A redelivery of a running job waits without occupying a worker. In the same pool, it receives
 //! the running handler's outcome. In another pool of the process, it starts after that handler

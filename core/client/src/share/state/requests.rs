@@ -1,11 +1,4 @@
 //! The brokers' side of the state machine: which request each session sends, and its response.
-//!
-//! Every member of a queue fetches from every leader. Leaders with a backlog divide the demand, or
-//! take turns of 100 ms if it is too small. Each other leader has a waiting fetch. A surplus that
-//! finds no worker within 25 ms is released as unprocessed.
-//!
-//! A fetch waits until its locks are durable. After 16 jobs in a row of at most 10 ms, the leaders
-//! therefore stop taking turns, and concurrently supply up to three times the demand.
 
 use super::locks::{Lock, LockLoss};
 use super::{Buffered, ShareState};

@@ -1,5 +1,4 @@
-//! The `range` assignor. Each member gets a consecutive range of each topic, which co-partitions
-//! topics of equal size.
+//! The `range` assignor.
 
 use super::{Assignment, Subscriber, subscribers_by_topic};
 

@@ -2,8 +2,7 @@
 //! and a classic group again after the last one has left.
 //!
 //! A group is not converted if `group.consumer.migration.policy` forbids it, or if a custom
-//! assignor has put user data in the assignments. It converts back only once all members are in the
-//! same epoch.
+//! assignor has put user data in the assignments.
 
 use super::{Consumer, ConsumerGroup, Metadata};
 use crate::group::assignor::{

@@ -1,7 +1,5 @@
-//! The manager's view of a heartbeat group: when its offsets may be committed, fetched, deleted
-//! and expired.
-//!
-//! A member may commit a partition's offset with any epoch since it got that partition (KIP-1251).
+//! The manager's view of a heartbeat group: when its offsets may be committed, fetched, deleted and
+//! expired.
 //!
 //! TxnOffsetCommit, and OffsetCommit before version 10, name the topic. While a KIP-848 member
 //! holds a deleted topic, its commits for partitions that it does not own get
