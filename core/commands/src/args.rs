@@ -46,6 +46,7 @@ pub enum Command {
     /// Write lines to a topic
     Produce(Produce),
     /// Load CSV, Excel, JSON, Parquet, Avro or log files into a topic
+    #[command(after_long_help = include_str!("args/help/load.txt"))]
     Load(crate::load::Load),
     /// Read and print the records of a topic
     Consume(Consume),
@@ -82,6 +83,7 @@ pub enum Command {
     /// Diagnose this machine, a data directory, a configuration or a cluster
     Doctor(Doctor),
     /// Run SQL on topics and files, at a prompt or from a script
+    #[command(after_long_help = include_str!("args/help/sql.txt"))]
     Sql(Sql),
     /// Serve a web console for any Kafka cluster
     Console(ConsoleArgs),

@@ -32,8 +32,10 @@ pub enum Group {
     /// Show or change a group's configs; the group need not exist yet
     Config(GroupConfig),
     /// Set up a job queue: a topic, and a share group with retries, delays and dead letters
+    #[command(after_long_help = include_str!("help/group-create-queue.txt"))]
     CreateQueue(CreateQueue),
     /// Return a share group's dead letters to their topics, continuing after the last redrive
+    #[command(after_long_help = include_str!("help/group-redrive.txt"))]
     Redrive(Redrive),
 }
 

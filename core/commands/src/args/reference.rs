@@ -39,6 +39,9 @@ fn render(command: &Command, path: &str, page: &mut String) {
     if !rows.is_empty() {
         write!(page, "\n| Argument | Description |\n|---|---|\n{rows}").unwrap();
     }
+    if let Some(details) = command.get_after_long_help() {
+        write!(page, "\n{details}").unwrap();
+    }
     for sub in command.get_subcommands().filter(|c| !c.is_hide_set() && c.get_name() != "help") {
         render(sub, &format!("{path} {}", sub.get_name()), page);
     }
