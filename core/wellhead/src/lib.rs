@@ -9,6 +9,8 @@
 //! Calls block by default. Async applications use [`AsyncProducer`], [`AsyncConsumer`],
 //! [`AsyncAdmin`] and `streams::run::AsyncApp`, and wrap other blocking calls, such as opening a
 //! broker, in [`spawn_blocking`].
+//!
+#![cfg_attr(feature = "broker", doc = include_str!("examples.md"))]
 
 /// The version of Wellhead.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
