@@ -21,7 +21,7 @@ import pytest
 from manual import ISOLATE, REPO, PageError, run_page
 
 DOCS = REPO / "docs"
-PATTERNS = ["tutorial.md", "guides/*.md", "use-cases/*.md", "reference/operators.md"]
+PATTERNS = ["tutorial.md", "guides/*.md", "use-cases/*.md", "../examples/streams/operators.md"]
 PAGES = [str(p.relative_to(DOCS)) for pattern in PATTERNS for p in sorted(DOCS.glob(pattern))]
 
 
