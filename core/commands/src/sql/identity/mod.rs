@@ -2,7 +2,7 @@
 //!
 //! A query is identified by its statement, its target and its sources, so it keeps its offsets when
 //! a new release or a new schema changes its plan. A compacted topic maps each application id to
-//! its query's [`Fingerprint`]. docs/reference/sql.md has the rules.
+//! its query's [`Fingerprint`]. `wellhead sql --help` has the rules.
 
 mod fingerprint;
 mod legacy;
