@@ -37,6 +37,7 @@ pub struct Cli {
 #[derive(Subcommand, Debug)]
 pub enum Command {
     /// Run a broker until SIGINT or SIGTERM
+    #[command(after_long_help = include_str!("args/help/serve.txt"))]
     Serve(Serve),
     /// Create, list, describe, change and delete topics
     Topic {
@@ -71,11 +72,13 @@ pub enum Command {
         command: Cluster,
     },
     /// Manage users for SASL authentication
+    #[command(after_long_help = include_str!("args/help/user.txt"))]
     User {
         #[command(subcommand)]
         command: UserCommand,
     },
     /// Manage ACLs on topics, groups and the cluster
+    #[command(after_long_help = include_str!("args/help/acl.txt"))]
     Acl {
         #[command(subcommand)]
         command: AclCommand,
@@ -86,6 +89,7 @@ pub enum Command {
     #[command(after_long_help = include_str!("args/help/sql.txt"))]
     Sql(Sql),
     /// Serve a web console for any Kafka cluster
+    #[command(after_long_help = include_str!("args/help/console.txt"))]
     Console(ConsoleArgs),
     /// Benchmark an embedded or remote broker
     Bench {
@@ -230,6 +234,7 @@ pub enum Cluster {
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
     /// Rebuild an empty cluster from the bucket of tiered storage (docs/guides/restore.md)
+    #[command(after_long_help = include_str!("args/help/restore.txt"))]
     Restore(restore::ClusterRestore),
     /// Let a recovered or moved cluster write to its bucket again
     Claim(restore::Claim),
@@ -385,6 +390,7 @@ pub enum Topic {
         names: Vec<String>,
     },
     /// Create a topic from its archive in the bucket of tiered storage (docs/guides/restore.md)
+    #[command(after_long_help = include_str!("args/help/restore.txt"))]
     Restore(Box<restore::TopicRestore>),
 }
 
