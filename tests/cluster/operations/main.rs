@@ -4,6 +4,7 @@ mod consumers;
 mod groups;
 mod harness;
 mod log_dirs;
+mod metrics_reference;
 mod monitoring;
 mod queues;
 mod recovery;

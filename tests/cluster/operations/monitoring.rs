@@ -1,7 +1,7 @@
 //! Metrics and health.
 
 use crate::harness::{Cluster, Node, command, free_address, wait_for};
-use crate::queues;
+use crate::{metrics_reference, queues};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -9,31 +9,29 @@ const ALERTS: &str = include_str!("../../../packaging/monitoring/alerts.yml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/dashboard.json");
 const MANUAL: &str = include_str!("../../../docs/reference/metrics.md");
 
+fn scrape(nodes: &[Node]) -> String {
+    nodes.iter().map(|node| node.get("/metrics").1).collect()
+}
+
 /// The values of all series of a metric on these nodes.
 fn values(nodes: &[Node], metric: &str) -> Vec<f64> {
-    let pages: String = nodes.iter().map(|node| node.get("/metrics").1).collect();
+    values_in(&scrape(nodes), metric)
+}
+
+fn values_in(pages: &str, metric: &str) -> Vec<f64> {
     let series = pages.lines().filter(|line| line.split(['{', ' ']).next() == Some(metric));
     series.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
 }
 
-/// Every series of the node has a row in the reference, with its type and labels.
-fn assert_all_metrics_are_documented(node: &Node) {
-    let (status, page) = node.get("/metrics");
-    assert_eq!(status, 200);
-    let mut kind = "";
-    for line in page.lines() {
-        if line.starts_with("# TYPE ") {
-            kind = line.rsplit(' ').next().unwrap();
-        }
-        let mut parts = line.split(['{', ',', ' ']);
-        let name = parts.next().unwrap();
-        if name == "#" || kind == "histogram" && !name.ends_with("_bucket") {
-            continue;
-        }
-        let mut labels: Vec<_> = parts.filter_map(|part| Some(part.split_once('=')?.0)).collect();
-        labels.sort_unstable();
-        let row = format!("| `{name}` | {kind} | {} |", labels.join(", "));
-        assert!(MANUAL.contains(&row), "docs/reference/metrics.md lacks {row}");
+/// With `WELLHEAD_REGENERATE=1`, this writes the page. Delete a removed metric's row first, since
+/// the test waits for every metric that the page names.
+fn assert_the_reference_is_current(scrapes: &str) {
+    let page = metrics_reference::render(scrapes);
+    if std::env::var_os("WELLHEAD_REGENERATE").is_some() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
+        std::fs::write(path, page).unwrap();
+    } else {
+        assert_eq!(page, MANUAL, "the metrics page is outdated: set WELLHEAD_REGENERATE=1");
     }
 }
 
@@ -129,6 +127,8 @@ fn lag_is_complete_and_every_documented_series_exists() {
     let pipeline = node_with_a_pipeline(lake.path());
     let worker = queues::worker(&pipeline, "a");
     wait_for("a job", || !queues::work(&worker).is_empty());
+    // Some series come and go, so the reference is made from all scrapes.
+    let mut scrapes = String::new();
     for text in [ALERTS, DASHBOARD, MANUAL] {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         let is_metric = |word: &&str| word.starts_with("wellhead_") || word.starts_with("process_");
@@ -145,11 +145,15 @@ fn lag_is_complete_and_every_documented_series_exists() {
             .iter()
             .any(|p| metric.starts_with(p));
             let nodes = if is_pipeline { &pipeline.nodes } else { &cluster.nodes };
-            wait_for(metric, || !values(nodes, metric).is_empty());
+            wait_for(metric, || {
+                let pages = scrape(nodes);
+                scrapes += &pages;
+                !values_in(&pages, metric).is_empty()
+            });
         }
     }
 
-    cluster.nodes.iter().chain(&pipeline.nodes).for_each(assert_all_metrics_are_documented);
+    assert_the_reference_is_current(&scrapes);
 
     cluster.node(3).kill();
     wait_for("the gap is reported", || {
