@@ -1,15 +1,14 @@
-"""What the READMEs show runs word for word, but for the address of a broker."""
+"""What the READMEs show runs word for word."""
 
-import os
 import re
 import sys
 import tarfile
 from pathlib import Path
 
 import pytest
-from stranger import REPO, one, run, serving
+from stranger import REPO, one, run
 
-PAGES = [REPO / "README.md", REPO / "python" / "README.md"]
+README = REPO / "README.md"
 
 
 def blocks(page: Path, language: str) -> list[str]:
@@ -26,10 +25,9 @@ def command(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.sources
-@pytest.mark.parametrize("page", PAGES, ids=["main", "python"])
-def test_python_runs(page: Path, tmp_path: Path) -> None:
+def test_python_runs(tmp_path: Path) -> None:
     """One after the other, as in a notebook."""
-    found = blocks(page, "python")
+    found = blocks(REPO / "python/README.md", "python")
     assert found
     program = tmp_path / "page.py"
     program.write_text("\n".join(found))
@@ -38,28 +36,15 @@ def test_python_runs(page: Path, tmp_path: Path) -> None:
 
 @pytest.mark.sources
 def test_the_first_example_prints_the_same_on_every_run(tmp_path: Path) -> None:
-    shown = blocks(PAGES[0], "python")[0]
     example = REPO / "examples/hello/python/orders.py"
-    assert example.read_text().endswith(shown)
+    shown = example.read_text()
     for _ in range(2):
         assert run([sys.executable, example], cwd=tmp_path) == shown.rpartition("# ")[2]
 
 
-def test_the_command_runs(command: Path, tmp_path: Path) -> None:
-    found = [b for b in blocks(PAGES[0], "sh") if b.startswith("wellhead topic create")]
-    assert len(found) == 1
-    with serving([command], tmp_path / "data") as address:
-        env = {
-            "PATH": f"{command.parent}:{os.environ['PATH']}",
-            "WELLHEAD_BOOTSTRAP": address,
-        }
-        assert "hello" in run(["sh", "-e", "-c", found[0]], cwd=tmp_path, env=env)
-
-
-def test_sql_runs(command: Path, tmp_path: Path) -> None:
-    """Up to the query that goes on until Ctrl-C."""
-    (found,) = blocks(PAGES[0], "sql")
-    ends = found[: found.index("SELECT * FROM")]
-    assert "GROUP BY" in ends
-    said = run([command, "sql", "--data", tmp_path / "data"], given=ends)
-    assert "ann" in said and "10" in said
+def test_sql_prints_what_the_page_shows(command: Path, tmp_path: Path) -> None:
+    lines = "".join(blocks(README, "sh")).splitlines()
+    (prompt,) = [line for line in lines if line.startswith("wellhead sql")]
+    (script,) = blocks(README, "sql")
+    (shown,) = blocks(README, "text")
+    assert run([command, *prompt.split()[1:]], cwd=tmp_path, given=script) == shown

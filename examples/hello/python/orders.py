@@ -1,4 +1,4 @@
-"""The README's example: produces and consumes orders, with a broker in this process."""
+"""Produces and consumes orders, with a broker in this process."""
 
 import tempfile
 
