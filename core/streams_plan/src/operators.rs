@@ -1,7 +1,7 @@
 //! The operators of a logical plan, and their definitions.
 //!
-//! [`NodeOp`] is private and may grow. The structs that it holds are released, so a new option of an
-//! existing operator is a field of [`crate::Node`].
+//! [`NodeOp`] is private and may grow. The structs that it holds are released, so a new option of
+//! an existing operator is a field of [`crate::Node`].
 
 use crate::agg::Agg;
 use crate::expr::Expr;
