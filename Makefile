@@ -39,6 +39,9 @@ export WELLHEAD_TEST_TARGETS := --workspace --lib --bins --tests
 export WELLHEAD_FIRST_PACKAGES := \
 	-p wellhead -p wellhead-sys -p wellhead-log -p wellhead-tests -p wellhead-ffi \
 	-p wellhead-python --features wellhead-base/bugs,wellhead-log/sim
+# `make quick` is a part of the first tier. Its one small test makes Cargo choose the same features.
+QUICK_TARGETS := $(WELLHEAD_FIRST_PACKAGES) --lib --test generations
+QUICK := $(CURDIR)/build/quick
 # With WITH_CLIPPY=1 the test build also lints, so it needs the examples and benchmarks too.
 ifdef WITH_CLIPPY
 WELLHEAD_TEST_CARGO += --config .cargo/with-clippy.toml
@@ -62,8 +65,15 @@ endif
 # No target is a file.
 .PHONY: $(shell sed -n 's/^\([a-z0-9 -]*\):.*/\1/p' Makefile)
 
-help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*##' Makefile | sort | awk -F':.*## ' '{printf "  %-22s %s\n", $$1, $$2}'
+HELP := awk -F':.*\#\# ' '{printf "  %-22s %s\n", $$1, $$2}'
+
+help: ## the main targets
+	@for target in quick demo console test test-all lint wheel install; do \
+		grep "^$$target:.*##" Makefile; done | $(HELP)
+	@echo "\`make help-all\` lists the others."
+
+help-all: ## every target
+	@grep -E '^[a-z0-9-]+:.*##' Makefile | sort | $(HELP)
 
 # Cargo compares file times, so it would take another checkout's newer artifacts for this one's.
 checkout:
@@ -80,29 +90,39 @@ data: ## the flights data set, from PyPI, as build/flights
 flights-go:
 	@cd examples && $(STEP) "Go producer" go build -o $(WELLHEAD_FLIGHTS_GO) ./flights/go
 
-# ---- Demos
+# ---- The quick build, and the demos
 
-# MODE=serve needs the command, which only the release build has.
-ifeq ($(filter-out 0,$(RELEASE))$(filter serve,$(MODE)),)
+quick: ## the command, the Python package and the Go library, unoptimized, in build/quick
+	@$(NEEDS) rust python
+	@$(MAKE) checkout
+	@$(STEP) "quick build" $(filter-out --quiet,$(TEST_BUILD)) $(QUICK_TARGETS)
+	@test -x $(QUICK)/bin/pip || $(PYTHON) -m venv $(QUICK)
+	@tests/tools/develop $(QUICK) $(DEBUG)/lib_wellhead.$(SHARED)
+	@tests/tools/go-library $(DEBUG)/libwellhead_c.$(SHARED)
+	@echo "To use \`wellhead\` and \`python\`, run: . build/quick/bin/activate"
+
+ifeq ($(filter-out 0,$(RELEASE)),)
 DEMO := $(CARGO_TARGET_DIR)/demo
 DEMO_CARGO := --profile demo --no-default-features
 DEMO_NOTE := This build is mostly unoptimized. For real speeds, run: make demo RELEASE=1
+demo-steps: $(if $(filter serve,$(MODE)),quick)
+demo-steps: export WELLHEAD_COMMAND := $(QUICK)/bin/wellhead
 else
 DEMO := $(BIN)
-DEMO_CARGO := --release $(if $(filter serve,$(MODE)),-p wellhead-cli --bin wellhead)
+DEMO_CARGO := --release
 DEMO_NOTE := This is the release build.
+demo-steps: export WELLHEAD_COMMAND := $(CURDIR)/build/demo-venv/bin/wellhead
 endif
 
 demo: ## flights from Go, through windows in Python, to Rust [RELEASE=1] [MODE=serve|HOST:PORT]
-	@$(NEEDS) rust$(if $(filter serve,$(MODE)),-sql) go python
+	@$(NEEDS) rust go python
 	@$(STEP) "make demo" $(MAKE) demo-steps
 	@echo "$(DEMO_NOTE)"
 	@echo "To run a Python script on it: build/demo-venv/bin/python examples/hello/python/orders.py"
 ifneq ($(filter embedded serve,$(MODE)),)
-	@echo "To browse this data, run \`make console\`. It makes a release build, then runs:"
-	@echo "  wellhead serve --data build/demo-data --console 8080"
+	@echo "To browse this data, run: make console"
 else
-	@echo "To browse this data, run \`make install\`, then: wellhead console -b $(MODE)"
+	@echo "To browse this data, run \`make quick\`, then: build/quick/bin/wellhead console -b $(MODE)"
 endif
 
 demo-steps: export KEEP_DATA := build/demo-data
@@ -116,8 +136,8 @@ demo-steps: checkout data
 	@$(STEP) "demo run" examples/flights/run.sh $(MODE) $(DATA) $(DEMO) \
 		build/demo-venv/bin/python $(WELLHEAD_FLIGHTS_GO)
 
-console: build ## opens the data of `make demo` in the web console [PORT=8080]
-	$(BIN)/wellhead serve --data build/demo-data --listen 127.0.0.1:0 \
+console: quick ## opens the data of `make demo` in the web console [PORT=8080]
+	$(QUICK)/bin/wellhead serve --data build/demo-data --listen 127.0.0.1:0 \
 		--console $(or $(PORT),8080) --console-write
 
 demo-streams: tools lib examples data venv-test wheel ## every streams example, optimized [MODE=...]
@@ -349,7 +369,8 @@ test-packages: package wheel venv-test ## installs the packages outside the chec
 	@$(STEP) "package tests" $(RUN_RELEASE) packages
 
 test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing, other platforms
-	@$(STEP) "installs from git" $(PY) -m pytest -q tests/packages --compile -k git_address
+	@$(STEP) "installs from source" \
+		$(PY) -m pytest -q tests/packages --compile -k "git_address or unoptimized"
 	@$(MAKE) lib examples data flights-go
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster

@@ -47,6 +47,21 @@ def test_the_first_tier_is_a_part_of_the_test_build():
     assert "wellhead_broker" in names(first) and "datafusion" not in names(first)
 
 
+def test_the_quick_build_is_a_part_of_the_first_tier():
+    quick = crates(make_variable("QUICK_TARGETS"))
+    assert quick - crates(make_variable("WELLHEAD_FIRST_PACKAGES") + " --lib --tests") == set()
+    assert {"_wellhead", "wellhead_c", "wellhead_console"} <= names(quick)
+
+
+def test_help_shows_eight_of_the_targets():
+    def targets(goal):
+        lines = run(["make", "-s", goal], cwd=REPO).splitlines()
+        return [line.split()[0] for line in lines if line.startswith("  ")]
+
+    main = targets("help")
+    assert len(main) == 8 and main[0] == "quick" and set(main) < set(targets("help-all"))
+
+
 def test_cargo_run_selects_the_command():
     metadata = json.loads(run(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=REPO))
     members = [p for p in metadata["packages"] if p["id"] in metadata["workspace_default_members"]]

@@ -85,6 +85,14 @@ def test_the_source_distribution_builds(tmp_path: Path) -> None:
 
 
 @pytest.mark.compiles
+def test_an_unoptimized_install_says_so(tmp_path):
+    profile = "--config-settings=build-args=--profile=dev"
+    python = installed(tmp_path, REPO / "python", profile, seconds=7200)
+    done = subprocess.run([python, "-m", "wellhead", "--version"], capture_output=True, text=True)
+    assert "unoptimized" in done.stderr
+
+
+@pytest.mark.compiles
 def test_a_git_address_builds(tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     run(["git", "clone", "-q", REPO, clone])

@@ -434,6 +434,7 @@ fn completions_are_printed() {
     let o = Command::new(BIN).arg("--version").output().expect("it runs");
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!(text(&o, &[], 0).trim(), format!("wellhead {version} ({})", wellhead::COMMIT));
+    assert_eq!(String::from_utf8_lossy(&o.stderr).contains("unoptimized"), cfg!(debug_assertions));
     let o = Command::new(BIN).arg("serv").output().expect("it runs");
     assert_eq!(o.status.code(), Some(2));
     assert!(

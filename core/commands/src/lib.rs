@@ -68,6 +68,12 @@ fn run_arguments(args: Vec<OsString>) -> i32 {
             // Help and version come this way as well.
             return match e.print().map_err(fail::Failure::from) {
                 Err(failure) if !e.use_stderr() => failure.report(),
+                Ok(()) if e.kind() == clap::error::ErrorKind::DisplayVersion => {
+                    if let Some(note) = serve::BUILD_NOTE {
+                        stderr::note(format_args!("{note}"));
+                    }
+                    0
+                }
                 _ => e.exit_code(),
             };
         }

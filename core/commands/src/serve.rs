@@ -14,6 +14,13 @@ use wellhead::{Broker, raise_open_files_limit};
 use wellhead_base::error::Cause;
 use wellhead_base::props::{self, broker};
 
+/// What `serve` and `--version` add in a build of the profile `dev`.
+pub const BUILD_NOTE: Option<&str> = if cfg!(debug_assertions) {
+    Some("this build is unoptimized; `make wheel` and `make install` build at full speed")
+} else {
+    None
+};
+
 pub fn run(args: &Serve) -> CommandResult {
     let plan = plan(args)?;
     // Listen before opening the broker, so that a signal during startup shuts down gracefully.
@@ -53,6 +60,9 @@ pub fn run(args: &Serve) -> CommandResult {
     }
     if let Some(console) = &console {
         let _ = out.line(&format!("{} is the web console", console.url()));
+    }
+    if let Some(note) = BUILD_NOTE {
+        let _ = out.line(note);
     }
     if std::io::stdout().is_terminal() {
         let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") {
