@@ -214,8 +214,8 @@ test-interop: test-setup flights-go ## foreign clients, Apache Kafka, kill -9 [O
 
 interop: test-interop
 
-test-integration: test-setup flights-go ## what CI adds: interop, faults, 500 seeds
-	@$(STEP) "integration tests" $(RUN) interop-main seeds faults
+test-integration: test-setup flights-go ## what CI adds: most interop suites, and faults
+	@$(STEP) "integration tests" $(RUN) interop-main faults
 	@$(MAKE) skips
 
 # The commands of the releases, for the rolling upgrades.
@@ -376,7 +376,7 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
 	@$(MAKE) test-released ONLY=
 	@$(MAKE) instructions UPDATE=
-	@$(STEP) simulations $(MAKE) sim
+	@$(STEP) simulations $(MAKE) sim sim-regressions
 	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored
 	@$(STEP) "streams simulations" env WELLHEAD_SEEDS=60 cargo test --locked --quiet \
 		-p wellhead-streams --lib -- sim::a_count_is sim::an_idle_member sim::rows_that_wait \

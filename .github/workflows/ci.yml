@@ -59,6 +59,7 @@ jobs:
         with:
           integration: "true"
       - run: .github/as-root make test-integration WELLHEAD_NO_SKIP=1
+      - run: .github/as-root make sim sim-regressions SEEDS=500
 
   platforms:
     name: ${{ matrix.target }} on ${{ matrix.runner }}

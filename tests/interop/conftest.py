@@ -152,13 +152,17 @@ def pytest_configure(config):
 
 #: These compile another project, or start several JVMs.
 SLOW_SUITES = "against_kafka confluent_go confluent_go_schemas mixed moving operator_tools".split()
+#: Each takes about a minute, mostly in Apache Kafka's JVM or in a repetition of another test.
+SLOW_TESTS = """test_output_is_exact_on_apache_kafka test_tools_say_the_same_as_with_apache_kafka
+    test_flights_end_to_end[serve]""".split()
 
 
 def pytest_itemcollected(item):
     # The program of the Rust clients compiles librdkafka.
     parameters = item.name.partition("[")[2].rstrip("]").split("-")
     uses_rust_client = "rdkafka" in parameters or "rskafka" in parameters
-    if uses_rust_client or item.path.stem.removeprefix("test_") in SLOW_SUITES:
+    is_listed = item.path.stem.removeprefix("test_") in SLOW_SUITES or item.name in SLOW_TESTS
+    if uses_rust_client or is_listed:
         item.add_marker("slow")
 
 

@@ -164,15 +164,6 @@ def simulations() -> list[Job]:
     ]
 
 
-def seeds() -> list[Job]:
-    """500 seeds and those that once failed, on the optimized build."""
-    # The broker crate dominates that build. At normal priority it overlaps the other jobs;
-    # before or after them, it would leave a core idle.
-    script = f"make sims; {' '.join(NICE)} make sim sim-regressions SEEDS=500"
-    # The seeds get little CPU time until the other jobs end, so their limit includes that wait.
-    return [Job("make sim", ["sh", "-ec", script], seconds_max=2 * JOB_SECONDS_MAX)]
-
-
 def first_tier() -> list[Job]:
     return [
         *python(*FIRST_PYTHON),
@@ -217,7 +208,6 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not (upgrade or slow)"),
     "faults": faults,
     "hostile": lambda: [dict(rust_binaries())["hostile"]],
-    "seeds": seeds,
 }
 
 
