@@ -27,6 +27,8 @@ TIMES = REPO / "build" / "test-times"
 SLOTS = int(os.environ.get("WELLHEAD_JOBS", (os.cpu_count() or 1) + 2))
 #: A job that takes this long hangs.
 JOB_SECONDS_MAX = 40 * 60
+#: So does a Python test that takes this long, with its fixtures, unless it compiles a project.
+TEST_SECONDS_MAX = 10 * 60
 #: OPEN_MAX, which every version of macOS allows.
 OPEN_FILES_MACOS = 10240
 #: The lines in which libtest, pytest and `go test -v` give the time of a test.
@@ -117,11 +119,18 @@ def faults() -> list[Job]:
     return [jobs[target] for target in (*FAULT_TARGETS, *STREAMS_SIMULATIONS)]
 
 
+def time_limit(seconds: int) -> list[str]:
+    """Options that end a hung test with the stacks of its threads, even inside native code."""
+    return ["-o", f"faulthandler_timeout={seconds}", "-o", "faulthandler_exit_on_timeout=true"]
+
+
 def pytest(name: str, workers: int, *selection: str, folder: Path = REPO) -> list[Job]:
     # Files share servers, so each worker takes its files in the order of a serial run.
     by_file = ["--dist", "loadfile", "--no-loadscope-reorder"]
-    parallel = ["-n", str(workers), *by_file] if workers > 1 else []
+    # A restarted worker would run the test that hung again.
+    parallel = ["-n", str(workers), *by_file, "--max-worker-restart=0"] if workers > 1 else []
     options = ["-q", "-p", "no:cacheprovider", "--durations=20", *parallel]
+    options += time_limit(TEST_SECONDS_MAX)
     return [Job(name, [sys.executable, "-m", "pytest", *options, *selection], folder)]
 
 
@@ -184,10 +193,12 @@ def second_tier() -> list[Job]:
         *(job for job in rust() if job.name not in done),
         *simulations(),
         *pytest("package sources", 1, "tests/packages", "-m", "sources"),
+        *pytest("test kit", 1, "tests/kit"),
         *pytest("benchmark harness", 1, "bench/compare"),
     ]
 
 
+COMPILING = time_limit(3 * TEST_SECONDS_MAX)
 SUITES: dict[str, Callable[[], list[Job]]] = {
     "first-tier": first_tier,
     "second-tier": second_tier,
@@ -201,9 +212,9 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
         *pytest("TLS upgrade", 1, "tests/interop/test_tls_cluster.py", "-m", "upgrade"),
         *pytest("key index rollback", 1, "tests/interop/test_key_index.py", "-m", "upgrade"),
     ],
-    "packages": lambda: pytest("packages", 1, "tests/packages"),
+    "packages": lambda: pytest("packages", 1, "tests/packages", *COMPILING),
     "interop": lambda: pytest(
-        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade"
+        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade", *COMPILING
     ),
     "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not (upgrade or slow)"),
     "faults": faults,
