@@ -2,6 +2,8 @@
 //!
 //! A write that fails for lack of space shrinks the file in doubling steps until it succeeds. The
 //! file then takes back what is left, before the journal or another process uses it.
+//!
+//! With a reserve of 0, retention keeps its usual interval on a full disk.
 
 use crate::error::LogError;
 use std::io;

@@ -3,6 +3,8 @@
 //!
 //! A client sends `MAGIC` and its process id, and the owner responds with a length-prefixed
 //! greeting. Kafka's protocol follows.
+//!
+//! `MAGIC` and the random process id have 8 bytes each. The greeting is JSON, after a u32 length.
 
 use crate::connection::gateway::Connecting;
 use crate::{Address, ConnectOptions, Connection, NetError, in_process, runtime};

@@ -18,6 +18,8 @@
 //! | Damaged block | That run and the segment's later ones are rebuilt, with a warning. |
 //! | Corrupt batch | Searches that need it fail, and the replica is repaired. Indexing of its segment stops there. |
 //! | Full disk | The tail stays unindexed. A merge that did not fit is retried after 10 minutes. |
+//!
+//! Null keys and control batches have no entries.
 
 mod entry;
 pub(crate) mod faults;

@@ -6,6 +6,9 @@
 //! - Operations run in arrival order, even if they wait for the topic or for a load.
 //! - A write is appended only in its shard's epoch, and succeeds only once it is committed.
 //! - A partition's previous shard is closed before the next one reads the log.
+//!
+//! The timer loop computes its next deadline instead of waking itself, which would starve the
+//! commit thread.
 
 mod loader;
 mod machine;
