@@ -233,7 +233,7 @@ pub enum Cluster {
     },
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
-    /// Rebuild an empty cluster from the bucket of tiered storage (docs/guides/restore.md)
+    /// Restore a cluster's records, but no query state, from its bucket (docs/guides/restore.md)
     #[command(after_long_help = include_str!("args/help/restore.txt"))]
     Restore(restore::ClusterRestore),
     /// Let a recovered or moved cluster write to its bucket again
