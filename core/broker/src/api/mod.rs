@@ -374,6 +374,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     if peer.is_unauthenticated() && node.sasl_exchanges.raw(peer) {
         return sasl::raw(node, peer, frame);
     }
+
     let (context, start) = match parse_header(peer, &frame) {
         Ok(read) => read,
         Err(why) => return why,
@@ -390,6 +391,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     {
         return ServiceReply::Close(format!("a stored query may not use API {key}").into());
     }
+
     let (api, row) = if let Some(api) = Api::find(key) {
         (api, find_handler(api.key))
     } else if let Some((api, row)) = event_store::find(key) {
@@ -410,38 +412,10 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     let Some(row) = row else {
         return ServiceReply::Close(format!("request for unsupported API {}", api.name).into());
     };
-    if Node::has_unknown_directory(peer) {
-        return ServiceReply::Close(
-            "request from a node that is registered with another data directory".into(),
-        );
-    }
-    if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
-        return ServiceReply::Close(
-            format!(
-                "inter-broker request {} from a peer that is not authenticated as a node",
-                api.name
-            )
-            .into(),
-        );
-    }
+
     let is_handshake =
         matches!(api.key, ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);
-    if !is_handshake && peer.is_unauthenticated() {
-        return ServiceReply::Close(
-            format!(
-                "{} request before authentication: the client needs security.protocol=SASL_...",
-                api.name
-            )
-            .into(),
-        );
-    }
-    if !is_handshake && !peer.is_session_valid(|| node.clock.mono_ms()) {
-        let principal = peer.principal();
-        let reason = format!(
-            "the session of {:?} has expired with its credential or connections.max.reauth.ms, and \
-             the client has not re-authenticated",
-            principal.as_str()
-        );
+    if let Some(reason) = refusal_reason(node, peer, api, row, is_handshake) {
         return ServiceReply::Close(reason.into());
     }
     if !api.serves(version) {
@@ -450,6 +424,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         }
         return ServiceReply::Close(format!("unsupported {} version {version}", api.name).into());
     }
+
     if node.membership.starting() && row.audience == Audience::Clients && !is_handshake {
         return once_started(node.clone(), peer.clone(), frame);
     }
@@ -470,6 +445,7 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
     {
         return delay(node.clone(), peer.clone(), frame, Duration::from_millis(ms));
     }
+
     node.track_new_connection(peer.id, context.client_id(), api.key);
     let body = RequestBody { frame, start };
     if let Some(quota) = throttling::mutation_quota(node, &context) {
@@ -480,6 +456,42 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         Some(own) => own.apply_or_forward(node, row, context, body),
         None => route(node, row, context, body),
     }
+}
+
+/// Why the peer may not use this API, in which case its connection is closed.
+#[inline]
+fn refusal_reason(
+    node: &Node,
+    peer: &Peer,
+    api: &Api,
+    row: &ApiHandler,
+    is_handshake: bool,
+) -> Option<String> {
+    if Node::has_unknown_directory(peer) {
+        return Some("request from a node that is registered with another data directory".into());
+    }
+    if row.audience == Audience::Nodes && !node.is_cluster_peer(peer) {
+        return Some(format!(
+            "inter-broker request {} from a peer that is not authenticated as a node",
+            api.name
+        ));
+    }
+
+    if !is_handshake && peer.is_unauthenticated() {
+        return Some(format!(
+            "{} request before authentication: the client needs security.protocol=SASL_...",
+            api.name
+        ));
+    }
+    if !is_handshake && !peer.is_session_valid(|| node.clock.mono_ms()) {
+        let principal = peer.principal();
+        return Some(format!(
+            "the session of {:?} has expired with its credential or connections.max.reauth.ms, and \
+             the client has not re-authenticated",
+            principal.as_str()
+        ));
+    }
+    None
 }
 
 /// Forwards the request to the controller or handles it locally.

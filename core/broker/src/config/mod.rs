@@ -173,35 +173,21 @@ impl Config {
                  FILE); pass the values directly",
             ));
         }
+
         let given = |name: &str| Some(read.text(name)).filter(|t| !t.is_empty());
         let admission = admission(|name| read.text(name))?;
         if refuses_all(&admission) {
             tracing::warn!("{REFUSES_ALL}");
         }
+
         let listeners = listeners::read(&texts)?;
         let listener_security: Vec<ListenerSecurity> = listeners
             .iter()
             .map(|l| security::read(l, overrides, &|name| read.text(name)))
             .collect::<Result<_>>()?;
-        let by_http = |name: &'static str, usual: SecurityProtocol| -> Result<Vec<Listener>> {
-            let text = read.text(name);
-            let all: Vec<Listener> = text
-                .split(',')
-                .map(str::trim)
-                .filter(|l| !l.is_empty())
-                .map(|l| Listener::of_http(name, l, usual))
-                .collect::<Result<_>>()?;
-            if all.iter().any(|l| l.protocol.tls)
-                && listener_security.iter().all(|d| d.tls().is_none())
-            {
-                let reason = format!(
-                    "{name}={text}: https uses the certificate of a TLS listener, and there \
-                     is none (wellhead serve --tls)"
-                );
-                return Err(Error::invalid_arg(reason));
-            }
-            Ok(all)
-        };
+
+        let has_certificate = listener_security.iter().any(|d| d.tls().is_some());
+        let by_http = |name, usual| http_listeners(&read, name, usual, has_certificate);
         // The registry and ingest are as protected as the Kafka listeners.
         let secured = SecurityProtocol {
             tls: listeners.iter().any(|l| l.protocol.tls),
@@ -218,6 +204,7 @@ impl Config {
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
         }
+
         let authorizer = Authorizer::read(
             &read.text("authorizer.class.name"),
             &read.text("super.users"),
@@ -227,6 +214,7 @@ impl Config {
         let inter_broker_name = Some(texts.inter_broker.trim().to_ascii_uppercase());
         let inter_broker = listeners.iter().find(|l| l.name == inter_broker_name);
         let seeds = seeds::Seeds::read(&read, &texts, &listeners, inter_broker)?;
+
         Ok(Config {
             node_id: read.int("node.id") as i32,
             joining_cluster_id: None,
@@ -456,6 +444,30 @@ pub fn type_id(p: &Property) -> i8 {
         Kind::List | Kind::ListOf(_) | Kind::Replicas => 7,
         Kind::Secret => 9,
     }
+}
+
+/// Parses the HTTP listeners in the property `name`. Those without a scheme use `usual`.
+fn http_listeners(
+    read: &PropertyReader<'_>,
+    name: &'static str,
+    usual: SecurityProtocol,
+    has_certificate: bool,
+) -> Result<Vec<Listener>> {
+    let text = read.text(name);
+    let all: Vec<Listener> = text
+        .split(',')
+        .map(str::trim)
+        .filter(|l| !l.is_empty())
+        .map(|l| Listener::of_http(name, l, usual))
+        .collect::<Result<_>>()?;
+    if !has_certificate && all.iter().any(|l| l.protocol.tls) {
+        let reason = format!(
+            "{name}={text}: https uses the certificate of a TLS listener, and there \
+             is none (wellhead serve --tls)"
+        );
+        return Err(Error::invalid_arg(reason));
+    }
+    Ok(all)
 }
 
 #[cfg(test)]

@@ -15,7 +15,9 @@ use crate::network::listeners::AdvertisedEndpoint;
 use crate::node::{Node, NodeParts};
 use crate::server::background;
 use crate::storage::log_dirs::{LogDirPaths, LogDirs};
-use crate::storage::preflight::{check, metadata_log_limits, offline_warnings, quorum_error};
+use crate::storage::preflight::{
+    PreflightReport, check, metadata_log_limits, offline_warnings, quorum_error,
+};
 use crate::tier::TierEnv;
 use std::path::Path;
 use std::sync::Arc;
@@ -53,6 +55,44 @@ fn journal_partitions(open_files: u64) -> usize {
     (open_files / 9).clamp(20, 4_000) as usize
 }
 
+/// Opens the metadata store from what the preflight check has replayed.
+fn open_metadata(
+    dirs: &LogDirs,
+    config: &Config,
+    report: PreflightReport,
+    disk: Arc<dyn Disk>,
+    clock: Arc<QuorumClock>,
+    rng: &mut Rng,
+) -> Result<MetadataStore> {
+    let (dir, _) = dirs.metadata();
+    let limits = metadata_log_limits(config);
+    if let Some(damage) = &report.damage {
+        tracing::warn!("{damage}");
+        Quorum::quarantine(&disk, dir, &*open_log(dir, limits)?, damage)
+            .map_err(|e| quorum_error(&e))?;
+    }
+
+    if dirs.is_member() {
+        clock.require_quorum();
+        // The image is empty, unless the first join was interrupted.
+        let mut image = report.metadata.image;
+        if bugs::on(Bug::FirstJoinForgetsTopics) {
+            image = MetadataImage::new(image.settings().clone());
+        }
+        let seed = Rng::seeded(rng.next_u64());
+        return MetadataStore::of_member(dir, disk, clock, image, limits, seed);
+    }
+
+    for (log, topic, partition) in dirs.stray_duplicates(&*disk, &report.metadata.image)? {
+        tracing::warn!(
+            "{} has {topic}-{partition} of a deleted topic; it is set aside",
+            log.path().display()
+        );
+        log.clear(&[(topic, partition)])?;
+    }
+    MetadataStore::open(dir, disk, clock, report.metadata, limits, Rng::seeded(rng.next_u64()))
+}
+
 impl Node {
     /// Opens or creates the data directories and loads the metadata, without starting any task. A
     /// rejected directory is left unchanged. Blocks on the disk.
@@ -78,6 +118,7 @@ impl Node {
         };
         let quorum_clock = Arc::new(QuorumClock::new(clock, skew_max_ms));
         let clock: Arc<dyn Clock> = quorum_clock.clone();
+
         let paths = LogDirPaths::new(dir, &config);
         let options = LogDirOptions {
             commit,
@@ -93,7 +134,7 @@ impl Node {
             ),
             ..options(&config)
         };
-        let report = check(&paths, &config, &disk, &clock, &options, &mut rng.clone())?;
+        let mut report = check(&paths, &config, &disk, &clock, &options, &mut rng.clone())?;
         let mut dirs = LogDirs::open(
             &paths,
             &disk,
@@ -104,81 +145,33 @@ impl Node {
             &mut rng,
         )?;
         dirs.set_kafka_dirs(&report.metadata.directories);
-        let opened = (|| {
-            if let Some(damage) = &report.damage {
-                tracing::warn!("{damage}");
-                let (dir, _) = dirs.metadata();
-                Quorum::quarantine(
-                    &disk,
-                    dir,
-                    &*open_log(dir, metadata_log_limits(&config))?,
-                    damage,
-                )
-                .map_err(|e| quorum_error(&e))?;
-            }
-            if dirs.is_member() {
-                quorum_clock.require_quorum();
-                // The image is empty, unless the first join was interrupted.
-                let mut image = report.metadata.image;
-                if bugs::on(Bug::FirstJoinForgetsTopics) {
-                    image = MetadataImage::new(image.settings().clone());
-                }
-                let seed = Rng::seeded(rng.next_u64());
-                return MetadataStore::of_member(
-                    dirs.metadata().0,
-                    disk,
-                    clock.clone(),
-                    image,
-                    metadata_log_limits(&config),
-                    seed,
-                );
-            }
-            for (log, topic, partition) in dirs.stray_duplicates(&*disk, &report.metadata.image)? {
-                tracing::warn!(
-                    "{} has {topic}-{partition} of a deleted topic; it is set aside",
-                    log.path().display()
-                );
-                log.clear(&[(topic, partition)])?;
-            }
-            MetadataStore::open(
-                dirs.metadata().0,
-                disk,
-                clock.clone(),
-                report.metadata,
-                metadata_log_limits(&config),
-                Rng::seeded(rng.next_u64()),
-            )
-        })();
-        match opened {
-            Ok(metadata) => {
-                for warning in offline_warnings(&dirs, &metadata.image()) {
-                    tracing::error!("{warning}");
-                }
-                if let Some(warning) = report.lost_identity {
-                    tracing::warn!("{warning}");
-                }
-                dirs.fill_reserves();
-                Ok(Node::new(
-                    NodeParts {
-                        key_index_memory: options.key_index_memory.clone(),
-                        config,
-                        clock: quorum_clock,
-                        dirs,
-                        metadata,
-                        runtime,
-                        blocking,
-                        rng,
-                        dial,
-                        process,
-                    },
-                    tier,
-                ))
-            }
-            Err(e) => {
-                let _ = dirs.close();
-                Err(e)
-            }
+
+        let lost_identity = report.lost_identity.take();
+        let metadata = open_metadata(&dirs, &config, report, disk, quorum_clock.clone(), &mut rng)
+            .inspect_err(|_| drop(dirs.close()))?;
+        for warning in offline_warnings(&dirs, &metadata.image()) {
+            tracing::error!("{warning}");
         }
+        if let Some(warning) = lost_identity {
+            tracing::warn!("{warning}");
+        }
+
+        dirs.fill_reserves();
+        Ok(Node::new(
+            NodeParts {
+                key_index_memory: options.key_index_memory.clone(),
+                config,
+                clock: quorum_clock,
+                dirs,
+                metadata,
+                runtime,
+                blocking,
+                rng,
+                dial,
+                process,
+            },
+            tier,
+        ))
     }
 
     /// A dry run of [`Self::open`]: returns its error or its warnings. Blocks on the disk.

@@ -129,42 +129,21 @@ impl LogDirs {
                 Err(e) => Err(e),
             });
         }
-        let mut cluster: Option<(&Path, &String)> = None;
-        let mut ids: HashMap<TopicId, &Path> = HashMap::new();
-        for ((path, _), (identity, _)) in
-            paths.all().zip(&known).filter_map(|(p, k)| Some((p, k.as_ref().ok()?)))
-        {
-            match (cluster, &identity.cluster) {
-                (Some((other, theirs)), Some(ours)) if theirs != ours => {
-                    return Err(Error::invalid_arg(format!(
-                        "the data directories {} and {} belong to two clusters ({theirs} and \
-                         {ours}): leave one of them out of log.dirs",
-                        other.display(),
-                        path.display()
-                    )));
-                }
-                (None, Some(ours)) => cluster = Some((path, ours)),
-                _ => {}
-            }
-            if let Some(other) = identity.directory.and_then(|id| ids.insert(id, path)) {
-                return Err(Error::invalid_arg(format!(
-                    "the data directories {} and {} have the same directory.id: they are \
-                     copies or the same directory; remove one from log.dirs",
-                    other.display(),
-                    path.display()
-                )));
-            }
-        }
-        let cluster_id = cluster.map_or_else(
-            || joins.map_or_else(|| new_id(rng).to_string(), str::to_owned),
-            |c| c.1.clone(),
-        );
+        let identities = paths
+            .all()
+            .zip(&known)
+            .filter_map(|((path, _), known)| Some((path.as_path(), &known.as_ref().ok()?.0)));
+        let cluster_id = common_cluster_id(identities)?
+            .or(joins)
+            .map_or_else(|| new_id(rng).to_string(), str::to_owned);
+
         let member =
             joins.is_some() || known.iter().flatten().any(|(identity, _)| identity.format.member);
         let transactions = known.iter().flatten().any(|(identity, _)| identity.format.transactions);
         let tiered = known.iter().flatten().any(|(identity, _)| identity.format.tiered);
         let format = DataFormat { member, transactions, tiered };
         let options = LogDirOptions { replicated: member, ..options.clone() };
+
         let mut all: Vec<DataDir> = Vec::new();
         for ((path, takes_partitions), known) in paths.all().zip(known) {
             let mut id = TopicId::ZERO;
@@ -187,6 +166,7 @@ impl LogDirs {
             }
             all.push(DataDir { path: path.clone(), id, takes_partitions, log });
         }
+
         let mut dirs = LogDirs {
             all,
             metadata: 0,
@@ -204,6 +184,7 @@ impl LogDirs {
                 return Err(e);
             }
         }
+
         let online: Vec<&LogDir> = dirs.online().map(|(_, log)| log).collect();
         if dirs.is_jbod()
             && let Err(e) = recover_moves(&online, online.len() == dirs.all.len())
@@ -700,4 +681,35 @@ pub(crate) fn open_error(dir: &Path, e: &LogError) -> Error {
         }
         _ => Error::new(Code::FS, format!("cannot use the data directory {dir}: {e}")),
     }
+}
+
+/// The cluster id that the directories name, if any. Fails if they disagree, or if two are copies.
+fn common_cluster_id<'a>(
+    identities: impl Iterator<Item = (&'a Path, &'a DirIdentity)>,
+) -> Result<Option<&'a str>> {
+    let mut cluster: Option<(&Path, &String)> = None;
+    let mut ids: HashMap<TopicId, &Path> = HashMap::new();
+    for (path, identity) in identities {
+        match (cluster, &identity.cluster) {
+            (Some((other, theirs)), Some(ours)) if theirs != ours => {
+                return Err(Error::invalid_arg(format!(
+                    "the data directories {} and {} belong to two clusters ({theirs} and \
+                     {ours}): leave one of them out of log.dirs",
+                    other.display(),
+                    path.display()
+                )));
+            }
+            (None, Some(ours)) => cluster = Some((path, ours)),
+            _ => {}
+        }
+        if let Some(other) = identity.directory.and_then(|id| ids.insert(id, path)) {
+            return Err(Error::invalid_arg(format!(
+                "the data directories {} and {} have the same directory.id: they are \
+                 copies or the same directory; remove one from log.dirs",
+                other.display(),
+                path.display()
+            )));
+        }
+    }
+    Ok(cluster.map(|(_, id)| id.as_str()))
 }

@@ -113,8 +113,12 @@ impl MetricFamily<'_> {
 impl Collector for MetricsSnapshot {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.node(&mut encoder)?;
+        self.file_system(&mut encoder)?;
         self.cluster(&mut encoder)?;
         self.topics(&mut encoder)?;
+        if self.by_partition {
+            self.partitions(&mut encoder)?;
+        }
         self.groups(&mut encoder)?;
         self.listed(&mut encoder)?;
         self.process(&mut encoder)
@@ -212,24 +216,21 @@ impl MetricsSnapshot {
                 rows: unlabeled(Value::Counter(self.hanging_transactions_aborted)),
             },
         ];
-        families.iter().try_for_each(|f| f.write(encoder))?;
-        if let Some((size, free)) = self.disk {
-            let bytes = |name, help, n: u64| MetricFamily {
-                name,
-                help,
-                unit: Some(Unit::Bytes),
-                rows: unlabeled(Value::Gauge(n.min(i64::MAX as u64) as i64)),
-            };
-            bytes("wellhead_disk_size", "Size of the data directory's file system", size)
-                .write(encoder)?;
-            bytes(
-                "wellhead_disk_free",
-                "Available space on the data directory's file system",
-                free,
-            )
+        families.iter().try_for_each(|f| f.write(encoder))
+    }
+
+    fn file_system(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let Some((size, free)) = self.disk else { return Ok(()) };
+        let bytes = |name, help, n: u64| MetricFamily {
+            name,
+            help,
+            unit: Some(Unit::Bytes),
+            rows: vec![(Labels::new(), Value::Gauge(n.min(i64::MAX as u64) as i64))],
+        };
+        bytes("wellhead_disk_size", "Size of the data directory's file system", size)
             .write(encoder)?;
-        }
-        Ok(())
+        bytes("wellhead_disk_free", "Available space on the data directory's file system", free)
+            .write(encoder)
     }
 
     fn listed(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -281,6 +282,7 @@ impl MetricsSnapshot {
             rows: durability,
         }
         .write(encoder)?;
+
         type Of = fn(&PartitionMetrics) -> u64;
         let counters: [(&'static str, &'static str, Option<Unit>, Of); 3] = [
             ("wellhead_produced_records", "Records produced", None, |p| p.records_in),
@@ -302,6 +304,7 @@ impl MetricsSnapshot {
                 .collect();
             MetricFamily { name, help, unit, rows }.write(encoder)?;
         }
+
         type OfTopic = fn(&TopicMetrics) -> u64;
         let gauges: [(&'static str, &'static str, Option<Unit>, OfTopic); 4] = [
             (
@@ -337,9 +340,10 @@ impl MetricsSnapshot {
                 .collect();
             MetricFamily { name, help, unit, rows }.write(encoder)?;
         }
-        if !self.by_partition {
-            return Ok(());
-        }
+        Ok(())
+    }
+
+    fn partitions(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let numbers: Vec<(&str, String, &PartitionMetrics)> = self
             .topics
             .iter()
@@ -350,6 +354,7 @@ impl MetricsSnapshot {
                     .map(|p| (&*t.name, p.partition.to_string(), p))
             })
             .collect();
+
         type OfPartition = fn(&PartitionMetrics) -> i64;
         let each: [(&'static str, &'static str, Option<Unit>, OfPartition); 5] = [
             ("wellhead_partition_size", "Size of the partition's log", Some(Unit::Bytes), |p| {

@@ -95,6 +95,14 @@ pub(super) struct Instance {
     born: ForkGeneration,
 }
 
+/// The addresses and servers of a node whose listeners are bound.
+struct BoundListeners {
+    name: String,
+    listening: Vec<SocketAddr>,
+    admin: Option<SocketAddr>,
+    controller_server: Option<Server>,
+}
+
 /// The servers and background tasks.
 struct Running {
     server: Server,
@@ -342,6 +350,7 @@ impl Instance {
         let settings = SettingsChange::prepare(dir, &mut config, kind)?;
         let pending_bucket = PendingBucket::of(&config);
         join::prepare(dir, &mut config, &runtime)?;
+
         let paths = LogDirPaths::new(dir, &config);
         let disk = GuardedDisk::new(real_disk(), &paths.all().map(|d| d.0).collect::<Vec<_>>());
         let process = in_process::init_host_process(seed()?);
@@ -362,6 +371,7 @@ impl Instance {
         let node = Node::open(dir, config, env)?;
         disk.arm();
         node.dirs.all().iter().for_each(|d| warn_if_writable_by_others(&d.path));
+
         let server = Server::new(
             Arc::new(NodeService(node.clone())),
             server_options(&node.config),
@@ -369,65 +379,16 @@ impl Instance {
         );
         node.start_probation();
         let mut tasks = Vec::new();
-        let opened = (|| {
-            node.config.authorizer.audit.start(&node.clock)?;
-            certificate::refresh(&node, dir)?;
-            warn_about_security(&node);
-            install_extension(&node)?;
-            let name = canonical(dir).to_string_lossy().into_owned();
-            server.listen_in_process(in_process::listen(&name)?);
-            let mut keep = |(address, task)| {
-                tasks.push(task);
-                address
-            };
-            // It binds first, so a script that waits for the broker's port can read the metrics.
-            let (set_open, is_open) = watch::channel(false);
-            let admin = node.config.admin.as_ref();
-            let admin = admin.map(|l| admin::listen(&node, l, server.watch_connections(), is_open));
-            let admin = admin.transpose()?.map(&mut keep);
-            let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
-            for (number, l) in node.config.listeners.iter().enumerate() {
-                let bound = listen(&server, number, l)?;
-                endpoints.extend(bound.first().map(|a| AdvertisedEndpoint::of(number, l, *a)));
-                listening.extend(bound);
-            }
-            let (here, home) = (node.clone(), name.clone());
-            block_on(&runtime, async move { here.listens(&home, endpoints).await })?;
-            // A member of our quorum records its addresses once it is admitted with them.
-            if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
-                address_file::write(&node);
-            }
-            for listener in &node.config.registry {
-                let _ = node.registry_address.set(keep(registry::listen(&node, listener)?));
-            }
-            #[cfg(feature = "ingest")]
-            for listener in &node.config.ingest {
-                let _ = node.ingest_address.set(keep(super::ingest::listen(&node, listener)?));
-            }
-            set_open.send_replace(true);
-            Ok((name, listening, admin, serve_controller_listeners(&node)?))
-        })();
-        let (name, listening, admin, controller_server) = match opened {
-            Ok(parts) => parts,
+        let bound = prepare_to_serve(&node, dir, install_extension)
+            .and_then(|()| bind_listeners(&node, dir, &server, &mut tasks));
+        let BoundListeners { name, listening, admin, controller_server } = match bound {
+            Ok(bound) => bound,
             Err(e) => {
-                // Release the embedded name, the ports and the directory.
-                let (closing, stop) =
-                    (node.clone(), async move { server.stop(Duration::ZERO).await });
-                let _ = block_on(&runtime, async move {
-                    for task in tasks {
-                        task.abort();
-                        let _ = task.await;
-                    }
-                    stop.await;
-                    if let Some(cluster) = closing.cluster() {
-                        cluster.close().await;
-                    }
-                    Ok(())
-                });
-                let _ = node.dirs.close();
+                abandon_startup(&node, server, tasks);
                 return Err(e);
             }
         };
+
         let settings = settings.commit(&node, dir);
         let ownership = Ownership::claim(&node, dir, process, kind);
         if let Some(bucket) = &pending_bucket {
@@ -435,6 +396,7 @@ impl Instance {
         }
         let greeting = Greeting::of(&node, dir, &listening);
         let owner = Owner { record: ownership.record.clone(), greeting };
+
         node.tier.open(dir);
         tasks.extend(node.start());
         tasks.push(Task::spawn_on(&runtime, super::attached::watch_survivors(node.clone())));
@@ -452,6 +414,7 @@ impl Instance {
             &runtime,
             shut_down_on_failure(Arc::downgrade(&node), Arc::downgrade(&running), sender),
         );
+
         let broker = Arc::new(Self {
             node,
             name,
@@ -464,18 +427,23 @@ impl Instance {
             failed,
             born: ForkGeneration::current(),
         });
-        if broker.node.config.joining_cluster_id.is_some() {
-            broker.join(&runtime);
-            // It has a new certificate now.
-            owner::publish(dir, &broker.node);
-        }
-        let transactions = broker.node.transactions.clone();
-        block_on(&runtime, async move {
-            transactions.wait_for_recovery().await;
-            Ok(())
-        })?;
+        broker.wait_until_ready(&runtime)?;
         broker.accept_attachments();
         Ok(broker)
+    }
+
+    /// Waits for a first join, and for the recovery of transactions.
+    fn wait_until_ready(&self, runtime: &Handle) -> Result<()> {
+        if self.node.config.joining_cluster_id.is_some() {
+            self.join(runtime);
+            // It has a new certificate now.
+            owner::publish(&self.dir, &self.node);
+        }
+        let transactions = self.node.transactions.clone();
+        block_on(runtime, async move {
+            transactions.wait_for_recovery().await;
+            Ok(())
+        })
     }
 
     fn accept_attachments(self: &Arc<Self>) {
@@ -547,6 +515,76 @@ impl Drop for Instance {
             tracing::error!("{e}");
         }
     }
+}
+
+/// Starts what must be in place before the first request arrives.
+fn prepare_to_serve(node: &Arc<Node>, dir: &Path, install: InstallExtension) -> Result<()> {
+    node.config.authorizer.audit.start(&node.clock)?;
+    certificate::refresh(node, dir)?;
+    warn_about_security(node);
+    install(node)
+}
+
+/// Binds all listeners. The tasks of the HTTP listeners are added to `tasks`, also on failure.
+fn bind_listeners(
+    node: &Arc<Node>,
+    dir: &Path,
+    server: &Server,
+    tasks: &mut Vec<Task<()>>,
+) -> Result<BoundListeners> {
+    let name = canonical(dir).to_string_lossy().into_owned();
+    server.listen_in_process(in_process::listen(&name)?);
+    let mut keep = |(address, task)| {
+        tasks.push(task);
+        address
+    };
+
+    // It binds first, so a script that waits for the broker's port can read the metrics.
+    let (set_open, is_open) = watch::channel(false);
+    let admin = node.config.admin.as_ref();
+    let admin = admin.map(|l| admin::listen(node, l, server.watch_connections(), is_open));
+    let admin = admin.transpose()?.map(&mut keep);
+
+    let (mut listening, mut endpoints) = (Vec::new(), Vec::new());
+    for (number, l) in node.config.listeners.iter().enumerate() {
+        let bound = listen(server, number, l)?;
+        endpoints.extend(bound.first().map(|a| AdvertisedEndpoint::of(number, l, *a)));
+        listening.extend(bound);
+    }
+    let (here, home) = (node.clone(), name.clone());
+    block_on(&node.runtime, async move { here.listens(&home, endpoints).await })?;
+    // A member of our quorum records its addresses once it is admitted with them.
+    if node.cluster().is_none_or(|c| c.quorum.is_kafka()) {
+        address_file::write(node);
+    }
+
+    for listener in &node.config.registry {
+        let _ = node.registry_address.set(keep(registry::listen(node, listener)?));
+    }
+    #[cfg(feature = "ingest")]
+    for listener in &node.config.ingest {
+        let _ = node.ingest_address.set(keep(super::ingest::listen(node, listener)?));
+    }
+    set_open.send_replace(true);
+    let controller_server = serve_controller_listeners(node)?;
+    Ok(BoundListeners { name, listening, admin, controller_server })
+}
+
+/// Releases the embedded name, the ports and the directory.
+fn abandon_startup(node: &Arc<Node>, server: Server, tasks: Vec<Task<()>>) {
+    let closing = node.clone();
+    let _ = block_on(&node.runtime, async move {
+        for task in tasks {
+            task.abort();
+            let _ = task.await;
+        }
+        server.stop(Duration::ZERO).await;
+        if let Some(cluster) = closing.cluster() {
+            cluster.close().await;
+        }
+        Ok(())
+    });
+    let _ = node.dirs.close();
 }
 
 /// Outside the generic `impl`, so that the future is compiled in this crate.
