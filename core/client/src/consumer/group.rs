@@ -217,14 +217,8 @@ impl GroupDriver {
         })
     }
 
-    /// A join continues while the consumer closes. The coordinator rejects the final commit from
-    /// the moment it answers JoinGroup until the leader's SyncGroup, and then accepts it only with
-    /// the new generation. Java and librdkafka do not retry that commit.
-    async fn join_and_sync(&mut self) -> Result<GroupAction> {
-        let node = self.coordinator().await?;
-        let inner = self.inner.clone();
-        let (cfg, cluster) = (&inner.cfg, &inner.cluster);
-        let Some(mut member) = self.begin_join() else { return Ok(GroupAction::Join) };
+    fn join_request(&self, member: &Membership) -> JoinGroupRequest {
+        let cfg = &self.inner.cfg;
         let owned: Vec<Partition> = match () {
             () if self.cooperative() => {
                 self.claims.iter().map(|tp| (tp.topic.to_string(), tp.partition)).collect()
@@ -234,14 +228,15 @@ impl GroupDriver {
             }
             () => Vec::new(),
         };
-        let user_data = inner.custom_assignor.get().map(|custom| custom.subscription_data());
+        let user_data = self.inner.custom_assignor.get().map(|custom| custom.subscription_data());
         let metadata =
             assignor::encode_subscription_with(&self.topics, &owned, member.generation, user_data);
+
         let protocols = cfg.assignors.iter().map(|a| JoinGroupRequestProtocol {
             name: a.name().into(),
             metadata: metadata.clone(),
         });
-        let request = JoinGroupRequest {
+        JoinGroupRequest {
             group_id: self.group.clone(),
             session_timeout_ms: cfg.session_timeout_ms as i32,
             rebalance_timeout_ms: cfg.max_poll_interval_ms as i32,
@@ -250,7 +245,19 @@ impl GroupDriver {
             protocol_type: PROTOCOL_TYPE.into(),
             protocols: protocols.collect(),
             ..JoinGroupRequest::default()
-        };
+        }
+    }
+
+    /// A join continues while the consumer closes. The coordinator rejects the final commit from
+    /// the moment it answers JoinGroup until the leader's SyncGroup, and then accepts it only with
+    /// the new generation. Java and librdkafka do not retry that commit.
+    async fn join_and_sync(&mut self) -> Result<GroupAction> {
+        let node = self.coordinator().await?;
+        let inner = self.inner.clone();
+        let (cfg, cluster) = (&inner.cfg, &inner.cluster);
+        let Some(mut member) = self.begin_join() else { return Ok(GroupAction::Join) };
+
+        let request = self.join_request(&member);
         let timeout = Duration::from_millis(cfg.max_poll_interval_ms as u64) + JOIN_GRACE;
         let joined = cluster.while_coordinator(
             CoordinatorType::Group,
@@ -270,6 +277,7 @@ impl GroupDriver {
         if next != GroupAction::Proceed {
             return Ok(next);
         }
+
         let strategy = cfg.assignors.iter().copied().find(|a| a.name() == member.protocol);
         let Some(strategy) = strategy else {
             return Ok(GroupAction::Report(Error::new(
@@ -296,6 +304,7 @@ impl GroupDriver {
                 assignments = self.compute_assignments(strategy, members);
             }
         }
+
         let request = SyncGroupRequest {
             group_id: self.group.clone(),
             generation_id: member.generation,
@@ -322,6 +331,7 @@ impl GroupDriver {
             // The member keeps its partitions until it leaves, so that `close` can commit them.
             return Ok(GroupAction::Join);
         }
+
         cluster.cfg.identity.rebalanced();
         let (mine, user_data) = assignor::decode_assignment_with(&r.assignment)
             .map_err(|e| Error::new(Code::BAD_MSG, format!("cannot decode the assignment: {e}")))?;

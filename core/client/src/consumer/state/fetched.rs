@@ -69,6 +69,7 @@ impl ConsumerState {
             // From a deposed leader, whose log may have diverged.
             return actions;
         }
+
         if !answer.code.is_ok() && Self::fall_back_to_leader(c, answer.node, cfg, now_ms) {
             return FetchActions {
                 moved: true,
@@ -83,6 +84,7 @@ impl ConsumerState {
             Self::use_preferred_replica(c, answer.preferred_read_replica, cfg, now_ms);
             return FetchActions { moved: true, ..actions };
         }
+
         let mut error = None;
         match answer.code {
             Code::NO_ERROR => {
@@ -128,25 +130,14 @@ impl ConsumerState {
                 c.fetch_position = out_of_range(tp, fetch_offset, cfg.reset, &mut self.queue);
             }
             code => {
-                c.retry_at_ms = now_ms + cfg.fetch_error_backoff_ms;
-                if code == Code::KAFKA_STORAGE_ERROR
-                    && c.storage_error_at.replace(fetch_offset) != Some(fetch_offset)
-                {
-                    tracing::warn!(
-                        target: "wellhead_client::storage",
-                        "{tp}: waiting for offset {fetch_offset}, which the leader cannot read \
-                         from its bucket or its disk. The leader's log names the cause"
-                    );
-                }
-                let replaced =
-                    matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
-                c.rejected_epoch = replaced.then_some(answer.leader_epoch);
+                back_off(c, tp, fetch_offset, &answer, now_ms + cfg.fetch_error_backoff_ms);
                 actions.refresh_metadata = code.retriable()
                     || code == Code::UNKNOWN_TOPIC_OR_PART
                     || code == Code::UNKNOWN_TOPIC_ID;
                 error = broker_error(tp, code, fetch_offset, actions.refresh_metadata);
             }
         }
+
         if let Some((at, behind, e)) = error
             && c.record_halt(at, behind, e.code, now_ms, cfg.fetch_error_backoff_ms)
         {
@@ -155,6 +146,29 @@ impl ConsumerState {
         }
         actions
     }
+}
+
+/// Delays the next fetch after an error response, and records what the error says of the leader.
+fn back_off(
+    c: &mut Cursor,
+    tp: &TopicPartition,
+    fetch_offset: i64,
+    answer: &PartitionResponse,
+    retry_at_ms: i64,
+) {
+    let code = answer.code;
+    c.retry_at_ms = retry_at_ms;
+    if code == Code::KAFKA_STORAGE_ERROR
+        && c.storage_error_at.replace(fetch_offset) != Some(fetch_offset)
+    {
+        tracing::warn!(
+            target: "wellhead_client::storage",
+            "{tp}: waiting for offset {fetch_offset}, which the leader cannot read \
+        from its bucket or its disk. The leader's log names the cause"
+        );
+    }
+    let replaced = matches!(code, Code::NOT_LEADER_FOR_PARTITION | Code::FENCED_LEADER_EPOCH);
+    c.rejected_epoch = replaced.then_some(answer.leader_epoch);
 }
 
 /// The error for a non-empty response without records at or after `fetch_offset`.
