@@ -41,34 +41,49 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         layout.moving = moves.into_iter().map(|m| (m.partition.clone(), m)).collect();
         tier = TierHealth::fetch(admin, &layout.metadata, timeout);
     }
-    status(out, &layout, quorum.as_ref(), levels, tier.as_ref())
+
+    let status = Status {
+        layout: &layout,
+        voters: quorum.as_ref().map(|(voters, _)| voters.as_slice()),
+        counts: replica_counts(&layout, quorum.as_ref()),
+        levels,
+        tier: tier.as_ref(),
+    };
+    if out.json { status.print_json(out) } else { status.print_text(out) }
 }
 
-fn status(
-    out: &mut Out,
-    layout: &Layout,
-    quorum: Option<&(Vec<i32>, Vec<i32>)>,
+struct Status<'a> {
+    layout: &'a Layout,
+    /// None if the controller did not respond.
+    voters: Option<&'a [i32]>,
+    /// How many partitions each node leads, hosts, and is behind in.
+    counts: BTreeMap<i32, [usize; 3]>,
+    /// The finalized and the newest supported level of `wellhead.version`.
     levels: Option<(i16, i16)>,
-    tier: Option<&TierHealth>,
-) -> CommandResult {
-    let voters = quorum.map(|(voters, _)| voters.as_slice());
-    let (metadata, leaving) = (&layout.metadata, layout.decommissioning());
-    let (safety, pending) = (ReplicationHealth::of(metadata), Pending::of(layout));
-    let counts = replica_counts(layout, quorum);
-    let racks = layout.nodes();
-    let rack = |id: &i32| racks.get(id).cloned().flatten();
-    let address = |id: i32| {
-        metadata.brokers.iter().find(|b| b.id == id).map(|b| format!("{}:{}", b.host, b.port))
-    };
-    if out.json {
+    tier: Option<&'a TierHealth>,
+}
+
+impl Status<'_> {
+    /// None if the node is down.
+    fn address(&self, id: i32) -> Option<String> {
+        let broker = self.layout.metadata.brokers.iter().find(|b| b.id == id)?;
+        Some(format!("{}:{}", broker.host, broker.port))
+    }
+
+    fn print_json(&self, out: &mut Out) -> CommandResult {
+        let &Self { layout, voters, ref counts, levels, tier } = self;
+        let (metadata, leaving) = (&layout.metadata, layout.decommissioning());
+        let (safety, pending) = (ReplicationHealth::of(metadata), Pending::of(layout));
+        let racks = layout.nodes();
+
         let node = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
             json!({
                 "node": id,
-                "address": address(*id),
+                "address": self.address(*id),
                 "leads": leads,
                 "replicas": replicas,
                 "behind": behind,
-                "rack": rack(id),
+                "rack": racks.get(id).cloned().flatten(),
                 "decommissioning": leaving.contains(id),
             })
         };
@@ -90,82 +105,99 @@ fn status(
             "tiered_storage": tier.map(TierHealth::to_json),
         }))?;
         out.flush()?;
+
         // As with text output, the exit code shows whether the cluster is available.
         let works = !lacks_quorum(metadata, voters) && safety.leaderless == 0;
-        return if works { Ok(()) } else { Err(Failure::already_reported(1)) };
+        if works { Ok(()) } else { Err(Failure::already_reported(1)) }
     }
-    let nodes = metadata.brokers.len();
-    let id = metadata.cluster_id.as_deref().unwrap_or("?");
-    let no_quorum = lacks_quorum(metadata, voters);
-    let leads = if no_quorum {
-        "no active controller".to_owned()
-    } else {
-        format!("node {} is the controller", metadata.controller_id)
-    };
-    out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
-    let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
-        let at = address(*id).unwrap_or_else(|| "down".to_owned());
-        let role = if voters.is_some_and(|all| all.contains(id)) { "voter" } else { "broker" };
-        let state = if leaving.contains(id) { ", decommissioning" } else { "" };
-        vec![
-            id.to_string(),
-            at,
-            leads.to_string(),
-            replicas.to_string(),
-            behind.to_string(),
-            rack(id).unwrap_or_else(|| "-".to_owned()),
-            if voters.is_some() { format!("{role}{state}") } else { "?".to_owned() },
-        ]
-    };
-    let rows: Vec<Vec<String>> = counts.iter().map(row).collect();
-    out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND", "RACK", "ROLE"], &rows)?;
-    if no_quorum {
-        let down: Vec<String> = counts
-            .keys()
-            .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
-            .map(i32::to_string)
-            .collect();
-        let down = if down.is_empty() {
-            String::new()
+
+    fn print_text(&self, out: &mut Out) -> CommandResult {
+        let &Self { layout, voters, ref counts, levels, tier } = self;
+        let metadata = &layout.metadata;
+        let nodes = metadata.brokers.len();
+        let id = metadata.cluster_id.as_deref().unwrap_or("?");
+        let no_quorum = lacks_quorum(metadata, voters);
+        let leads = if no_quorum {
+            "no active controller".to_owned()
         } else {
-            format!(" Known to be down: {}.", down.join(", "))
+            format!("node {} is the controller", metadata.controller_id)
         };
-        return Err(Failure::new(
-            "The metadata quorum has no reachable majority: this status may be stale, and the \
-             cluster accepts no metadata changes",
-        )
-        .hint(format!(
-            "Start the other nodes, or check the network between them.{down} If a majority of \
-             the voters is lost for good, stop a surviving node and run `wellhead cluster \
-             recover --data DIR` (docs/guides/recovery.md)."
-        )));
+        out.line(&format!("Cluster {id}: {nodes} node(s), {leads}"))?;
+        self.print_nodes(out)?;
+
+        if no_quorum {
+            let down: Vec<String> = counts
+                .keys()
+                .filter(|id| metadata.brokers.iter().all(|b| b.id != **id))
+                .map(i32::to_string)
+                .collect();
+            let down = if down.is_empty() {
+                String::new()
+            } else {
+                format!(" Known to be down: {}.", down.join(", "))
+            };
+            return Err(Failure::new(
+                "The metadata quorum has no reachable majority: this status may be stale, and the \
+                 cluster accepts no metadata changes",
+            )
+            .hint(format!(
+                "Start the other nodes, or check the network between them.{down} If a majority of \
+                 the voters is lost for good, stop a surviving node and run `wellhead cluster \
+                 recover --data DIR` (docs/guides/recovery.md)."
+            )));
+        }
+
+        let (safety, pending) = (ReplicationHealth::of(metadata), Pending::of(layout));
+        let alone = voters.filter(|v| v.len() == 1 && counts.len() == 2).map(|v| v[0]);
+        for line in safety
+            .summary(alone)
+            .into_iter()
+            .chain(pending.lines())
+            .chain(quorum_warning(metadata, voters))
+            .chain(levels.map(|levels| finalize::describe(levels, counts.len())))
+            .chain(tier.into_iter().flat_map(tier_lines))
+        {
+            out.line(&line)?;
+        }
+
+        if safety.leaderless > 0 {
+            let offline = layout.partitions().filter(|(_, p)| p.leader < 0).map(|(name, _)| name);
+            return Err(Failure::new(format!(
+                "{} partition(s) have no leader and take no records: {}",
+                safety.leaderless,
+                some_of(offline)
+            ))
+            .hint(if counts.keys().all(|id| layout.is_up(*id)) {
+                "All nodes are up; the logs of the replicas' nodes say why none can lead."
+            } else {
+                "Start the nodes that are down. If one is lost for good, `wellhead cluster leave \
+                 --node N` says how to continue with the other replicas."
+            }));
+        }
+        Ok(())
     }
-    let alone = voters.filter(|v| v.len() == 1 && counts.len() == 2).map(|v| v[0]);
-    for line in safety
-        .summary(alone)
-        .into_iter()
-        .chain(pending.lines())
-        .chain(quorum_warning(metadata, voters))
-        .chain(levels.map(|levels| finalize::describe(levels, counts.len())))
-        .chain(tier.into_iter().flat_map(tier_lines))
-    {
-        out.line(&line)?;
+
+    fn print_nodes(&self, out: &mut Out) -> CommandResult {
+        let &Self { layout, voters, ref counts, .. } = self;
+        let (racks, leaving) = (layout.nodes(), layout.decommissioning());
+        let row = |(id, [leads, replicas, behind]): (&i32, &[usize; 3])| {
+            let at = self.address(*id).unwrap_or_else(|| "down".to_owned());
+            let role = if voters.is_some_and(|all| all.contains(id)) { "voter" } else { "broker" };
+            let state = if leaving.contains(id) { ", decommissioning" } else { "" };
+            vec![
+                id.to_string(),
+                at,
+                leads.to_string(),
+                replicas.to_string(),
+                behind.to_string(),
+                racks.get(id).cloned().flatten().unwrap_or_else(|| "-".to_owned()),
+                if voters.is_some() { format!("{role}{state}") } else { "?".to_owned() },
+            ]
+        };
+        let rows: Vec<Vec<String>> = counts.iter().map(row).collect();
+        out.table(&["NODE", "ADDRESS", "LEADS", "REPLICAS", "BEHIND", "RACK", "ROLE"], &rows)?;
+        Ok(())
     }
-    if safety.leaderless > 0 {
-        let offline = layout.partitions().filter(|(_, p)| p.leader < 0).map(|(name, _)| name);
-        return Err(Failure::new(format!(
-            "{} partition(s) have no leader and take no records: {}",
-            safety.leaderless,
-            some_of(offline)
-        ))
-        .hint(if counts.keys().all(|id| layout.is_up(*id)) {
-            "All nodes are up; the logs of the replicas' nodes say why none can lead."
-        } else {
-            "Start the nodes that are down. If one is lost for good, `wellhead cluster leave \
-             --node N` says how to continue with the other replicas."
-        }));
-    }
-    Ok(())
 }
 
 fn tier_lines(health: &TierHealth) -> Vec<String> {

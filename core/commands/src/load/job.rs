@@ -306,20 +306,28 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
             validate(job, input, &working_dir, observer)?;
         }
     }
+
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
-    let producer = producer(job, &[])?;
-    let mut outcome = Outcome::default();
-    let (mut target, mut schemas, mut deferred) = (None, Vec::new(), Vec::new());
+    let mut load = RunningLoad {
+        job,
+        admin: &admin,
+        producer: producer(job, &[])?,
+        working_dir,
+        target: None,
+        schemas: Vec::new(),
+        deferred: Vec::new(),
+        outcome: Outcome::default(),
+    };
     for input in inputs {
         let (mut reader, path) = match input {
             Input::Reader(r) => (r, None),
-            Input::File(path) => match Reader::open_in(&working_dir, &path, &job.options) {
+            Input::File(path) => match Reader::open_in(&load.working_dir, &path, &job.options) {
                 Ok(reader) => (Box::new(reader), Some(path)),
-                Err(e) if outcome.files.is_empty() => return Err(e),
+                Err(e) if load.outcome.files.is_empty() => return Err(e),
                 // The results of earlier files are still reported.
                 Err(e) => {
                     let name = path.display().to_string();
-                    outcome.files.push(FileOutcome {
+                    load.outcome.files.push(FileOutcome {
                         name,
                         why: Some(e),
                         stopped: true,
@@ -329,40 +337,76 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
                 }
             },
         };
-        observer.opened(&reader);
+        let done = load.send_file(&mut reader, path, observer)?;
+        let is_stopped = done.stopped;
+        load.outcome.files.push(done);
+        if is_stopped {
+            break;
+        }
+    }
+    load.finish(observer)
+}
+
+/// The state that a job keeps from one file to the next.
+struct RunningLoad<'job> {
+    job: &'job Job,
+    admin: &'job Admin,
+    producer: Producer,
+    working_dir: WorkingDir,
+    target: Option<Target<'job>>,
+    /// The distinct schemas of the files so far.
+    schemas: Vec<TopicSchema>,
+    /// The checkpoints that wait for a replacement's commit, with their row counts and checksums.
+    deferred: Vec<(CheckpointStore<'job>, u64, u64)>,
+    outcome: Outcome,
+}
+
+impl RunningLoad<'_> {
+    fn send_file(
+        &mut self,
+        reader: &mut Reader,
+        path: Option<PathBuf>,
+        observer: &mut dyn LoadObserver,
+    ) -> Result<FileOutcome> {
+        let (job, admin) = (self.job, self.admin);
+        let Self { working_dir, schemas, outcome, .. } = self;
+        observer.opened(reader);
         outcome.columns(reader.columns());
-        let schema = schema::of_file(&reader, job);
-        let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
+        let schema = schema::of_file(reader, job);
+        let mut encoder = RecordEncoder::new(reader, &job.shape, job.options.time_unit)?;
         outcome.format.get_or_insert_with(|| encoder.format.clone());
+
         // The topic is created only now, so that an unreadable file leaves none behind.
-        let Target { id, partitions, replacement } = match &mut target {
+        let Target { id, partitions, replacement } = match &mut self.target {
             Some(target) => target,
-            none => none.insert(Target::open(&admin, job, &mut outcome)?),
+            none => none.insert(Target::open(admin, job, outcome)?),
         };
         let is_appending = replacement.is_none();
         let mut announce = |schema: &TopicSchema, notices: &mut Vec<String>| {
             if !schema.value.is_empty() && !schemas.contains(schema) {
                 if is_appending {
-                    notices.extend(schema::store(&admin, job, schema));
+                    notices.extend(schema::store(admin, job, schema));
                 }
                 schemas.push(schema.clone());
             }
         };
         announce(&schema, &mut outcome.notices);
+
         let shape = job.fingerprint();
         // Without checkpoints the load still works but cannot be resumed.
         let (checkpoints, history) = path
             .as_deref()
             .and_then(|p| FileId::of(&working_dir.resolve(p), &shape))
             .and_then(|file| {
-                CheckpointStore::open(&admin, &job.topic, id, *partitions, file, job.timeout).ok()
+                CheckpointStore::open(admin, &job.topic, id, *partitions, file, job.timeout).ok()
             })
             .unzip();
+
         let (done, sent) = (FileOutcome::default(), DeliveredRecords::default());
         let mut sending = FileSender {
             job,
-            working_dir: &working_dir,
-            producer: replacement.as_ref().map_or(&producer, |r| &r.producer).clone(),
+            working_dir,
+            producer: replacement.as_ref().map_or(&self.producer, |r| &r.producer).clone(),
             replacement: replacement.as_mut(),
             observer: &mut *observer,
             checkpoints,
@@ -378,11 +422,12 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
             None => Ok(0),
         };
         let is_tracked = sending.checkpoints.is_some();
-        let failed = skip.and_then(|skip| sending.file(&mut reader, &mut encoder, skip)).err();
+        let failed = skip.and_then(|skip| sending.file(reader, &mut encoder, skip)).err();
         if failed.is_some() {
             // Records sent earlier are still in flight.
             let _ = sending.await_acknowledgements();
         }
+
         if let Some(inference) = &sending.inference {
             let widened = schema::of_pipe(&schema, inference);
             announce(&widened, &mut outcome.notices);
@@ -390,8 +435,9 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
         }
         outcome.has_untracked_rows |= !is_tracked && sending.rows > 0;
         if let (Some(_), Some(store)) = (sending.replacement, sending.checkpoints) {
-            deferred.push((store, sending.rows, sending.checksum.finalize()));
+            self.deferred.push((store, sending.rows, sending.checksum.finalize()));
         }
+
         let mut done = sending.done;
         reader.name().clone_into(&mut done.name);
         done.unreadable = reader.unreadable().clone();
@@ -403,26 +449,28 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
         done.infinite_numbers = encoder.infinite_numbers + done.unreadable.endless;
         done.stopped |= failed.is_some();
         done.why = failed.or(done.why);
-        let over = done.stopped;
-        outcome.files.push(done);
-        if over {
-            break;
-        }
+        Ok(done)
     }
-    producer.close(job.timeout);
-    if let Some(mut replacement) = target.and_then(|target| target.replacement) {
-        if let Some(last) = outcome.files.last_mut() {
-            last.stopped |= !observer.should_commit();
+
+    /// Commits or aborts a replacement, and completes the notices.
+    fn finish(self, observer: &mut dyn LoadObserver) -> Result<Outcome> {
+        let Self { job, producer, target, schemas, deferred, mut outcome, .. } = self;
+        producer.close(job.timeout);
+        if let Some(mut replacement) = target.and_then(|target| target.replacement) {
+            if let Some(last) = outcome.files.last_mut() {
+                last.stopped |= !observer.should_commit();
+            }
+            outcome.notices.extend(replacement.finish(check_complete(&outcome.files), &schemas)?);
+            for (store, rows, checksum) in deferred {
+                // As in any load, the checkpoint is optional.
+                let _ = store.commit(rows, true, checksum);
+            }
         }
-        outcome.notices.extend(replacement.finish(check_complete(&outcome.files), &schemas)?);
-        for (store, rows, checksum) in deferred {
-            // As in any load, the checkpoint is optional.
-            let _ = store.commit(rows, true, checksum);
-        }
+
+        outcome.notices.extend(schemas.iter().flat_map(|s| schema::outlier_notices(job, s)));
+        outcome.notices.dedup();
+        Ok(outcome)
     }
-    outcome.notices.extend(schemas.iter().flat_map(|s| schema::outlier_notices(job, s)));
-    outcome.notices.dedup();
-    Ok(outcome)
 }
 
 pub(super) fn stopped() -> Error {
