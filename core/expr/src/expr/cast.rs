@@ -72,8 +72,38 @@ fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
     if let Some(kernel) = exact_kernel(from, to) {
         return Ok(kernel);
     }
-    let js = *from == Type::Json;
-    let one: fn(&ArrayRef, bool) -> Result<ArrayRef> = match (from, to) {
+    if let Some(convert) = column_cast(from, to) {
+        let is_json = *from == Type::Json;
+        return Ok(Arc::new(move |args, _| convert(args[0].array(), is_json)));
+    }
+
+    match (from, to) {
+        (Type::Int | Type::Bool, Type::Float)
+        | (Type::Int, Type::Bool)
+        | (Type::Bool, Type::Int) => {
+            let to = to.arrow();
+            Ok(Arc::new(move |args, _| arrow_cast::cast(args[0].array(), &to).map_err(arrow_error)))
+        }
+        (Type::Int, Type::Timestamp) | (Type::Timestamp, Type::Int) => {
+            let to = to.clone();
+            Ok(strict(to.clone(), move |args, _, nulls| {
+                Ok(int_column(NumberArg::ints(&args[0]).values.to_vec(), nulls, &to))
+            }))
+        }
+        (_, Type::String | Type::Json) => {
+            let (from, quoted) = (from.clone(), *to == Type::Json);
+            Ok(Arc::new(move |args, _| Ok(Arc::new(write_column(args[0].array(), &from, quoted)))))
+        }
+        _ => Err(none()),
+    }
+}
+
+/// Casts a column, given whether it is JSON.
+type ColumnCast = fn(&ArrayRef, bool) -> Result<ArrayRef>;
+
+/// The casts that need not know the types at run time.
+fn column_cast(from: &Type, to: &Type) -> Option<ColumnCast> {
+    let convert: ColumnCast = match (from, to) {
         (Type::String | Type::Json, Type::Int) => |a, js| {
             Ok(Arc::new(texts(a.as_string(), js).map(|s| text_to_int(&s?)).collect::<Int64Array>()))
         },
@@ -133,14 +163,6 @@ fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
             };
             Ok(Arc::new(a.as_binary::<i32>().iter().map(|b| read(b?)).collect::<StringArray>()))
         },
-        (Type::Int | Type::Bool, Type::Float)
-        | (Type::Int, Type::Bool)
-        | (Type::Bool, Type::Int) => {
-            let to = to.arrow();
-            return Ok(Arc::new(move |args, _| {
-                arrow_cast::cast(args[0].array(), &to).map_err(arrow_error)
-            }));
-        }
         (Type::Float, Type::Bool) => |a, _| {
             Ok(Arc::new(
                 a.as_primitive::<Float64Type>()
@@ -160,21 +182,9 @@ fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
                     .collect::<TimestampMillisecondArray>(),
             ))
         },
-        (Type::Int, Type::Timestamp) | (Type::Timestamp, Type::Int) => {
-            let to = to.clone();
-            return Ok(strict(to.clone(), move |args, _, nulls| {
-                Ok(int_column(NumberArg::ints(&args[0]).values.to_vec(), nulls, &to))
-            }));
-        }
-        (_, Type::String | Type::Json) => {
-            let (from, quoted) = (from.clone(), *to == Type::Json);
-            return Ok(Arc::new(move |args, _| {
-                Ok(Arc::new(write_column(args[0].array(), &from, quoted)))
-            }));
-        }
-        _ => return Err(none()),
+        _ => return None,
     };
-    Ok(Arc::new(move |args, _| one(args[0].array(), js)))
+    Some(convert)
 }
 
 /// Converts a column to unscaled decimal values.
