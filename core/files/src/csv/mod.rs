@@ -48,6 +48,7 @@ pub fn open(
         skip(&mut text, skipped).ok()?;
         Some(prepare::prepare(head, whole, text, all).1)
     };
+
     let (head, text) = prepare::prepare(head, whole, text, all);
     let Some(dialect) = dialect::find(&head, whole, all) else {
         return Ok(OpenedSource::empty(
@@ -58,6 +59,7 @@ pub fn open(
         let why = format!("the table exceeds the limit of {} columns", dialect::COLUMNS_MAX);
         return Err(Error::new(Code::FS, why));
     }
+
     let memo = all.sampling.memo.clone().unwrap_or_default();
     let guesses = memo.csv.get_or_init(|| {
         let of_head = || (Box::new(io::Cursor::new(head.to_string())) as Text, whole);
@@ -69,6 +71,50 @@ pub fn open(
     }
     let locale = inference::file_locale(guesses, dialect.separator, options);
     let mut inferred: Vec<InferredType> = guesses.iter().map(|g| g.infer(locale)).collect();
+    apply_cell_types(&mut inferred, cell_types, guesses);
+    apply_declared_types(&mut inferred, &dialect.names, options)?;
+
+    // An event time cannot widen. If one is invalid, the file has bad rows, and all are reported.
+    let is_bad_time =
+        |(name, m): (&String, &InferredType)| all.time.as_ref() == Some(name) && m.has_outliers();
+    let keeps_rows = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
+    let widens = keeps_rows && !all.sampling.narrows;
+    let usual_type = |m: &InferredType| (keeps_rows && m.has_outliers()).then(|| m.sql_type());
+    let usual_types: Vec<_> = inferred.iter().map(usual_type).collect();
+    let mut cells = Vec::new();
+    for (name, m) in dialect.names.iter().zip(&mut inferred) {
+        let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
+        cells.push(if declared == Some(&DeclaredType::Serial) {
+            CellParser::Serial
+        } else if widens && m.has_outliers() {
+            m.widen();
+            CellParser::widened(m)
+        } else {
+            CellParser::of(name, m, declared.is_some(), all.time_unit)?
+        });
+    }
+
+    let fields: Vec<Field> =
+        dialect.names.iter().zip(&inferred).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
+    let columns = fields
+        .iter()
+        .zip(&inferred)
+        .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
+        .collect();
+    let mut found = layout_guesses(&head, &dialect, all);
+    found.extend(table_findings(&dialect, guesses, &inferred, options, keeps_rows));
+    let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
+    rows.sampled.clone_from(guesses);
+    rows.usual_types = usual_types;
+    Ok(OpenedSource { columns, found, rows: Box::new(rows) })
+}
+
+/// Overrides the inferred number types by the types of a workbook's cells.
+fn apply_cell_types(
+    inferred: &mut [InferredType],
+    cell_types: &[Option<Type>],
+    guesses: &[ColumnStats],
+) {
     for ((m, cells), guess) in inferred.iter_mut().zip(cell_types).zip(guesses) {
         match (cells, &m.ty) {
             (Some(Type::Float), Type::Int | Type::Float) if !guess.fits_decimal_point() => {
@@ -83,9 +129,16 @@ pub fn open(
             _ => {}
         }
     }
-    let mut cells = Vec::new();
+}
+
+/// Overrides the inferred types by the user's. Fails if a column's values remain ambiguous.
+fn apply_declared_types(
+    inferred: &mut [InferredType],
+    names: &[String],
+    options: &Options,
+) -> Result<()> {
     for (name, declared) in &options.types {
-        let m = &mut inferred[column(dialect.names.iter().map(String::as_str), name)?];
+        let m = &mut inferred[column(names.iter().map(String::as_str), name)?];
         m.ty = if let DeclaredType::Type(t) = declared { t.clone() } else { Type::Timestamp };
         // A type alone does not resolve the ambiguity.
         let open = match (m.ambiguity.take(), &m.ty, declared) {
@@ -105,37 +158,7 @@ pub fn open(
             return Err(Error::invalid_arg(format!("column \"{name}\": {why}")));
         }
     }
-    // An event time cannot widen. If one is invalid, the file has bad rows, and all are reported.
-    let is_bad_time =
-        |(name, m): (&String, &InferredType)| all.time.as_ref() == Some(name) && m.has_outliers();
-    let keeps_rows = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
-    let widens = keeps_rows && !all.sampling.narrows;
-    let usual_type = |m: &InferredType| (keeps_rows && m.has_outliers()).then(|| m.sql_type());
-    let usual_types: Vec<_> = inferred.iter().map(usual_type).collect();
-    for (name, m) in dialect.names.iter().zip(&mut inferred) {
-        let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
-        cells.push(if declared == Some(&DeclaredType::Serial) {
-            CellParser::Serial
-        } else if widens && m.has_outliers() {
-            m.widen();
-            CellParser::widened(m)
-        } else {
-            CellParser::of(name, m, declared.is_some(), all.time_unit)?
-        });
-    }
-    let fields: Vec<Field> =
-        dialect.names.iter().zip(&inferred).map(|(n, m)| Field::new(n, m.ty.clone())).collect();
-    let columns = fields
-        .iter()
-        .zip(&inferred)
-        .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
-        .collect();
-    let mut found = layout_guesses(&head, &dialect, all);
-    found.extend(table_findings(&dialect, guesses, &inferred, options, keeps_rows));
-    let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
-    rows.sampled.clone_from(guesses);
-    rows.usual_types = usual_types;
-    Ok(OpenedSource { columns, found, rows: Box::new(rows) })
+    Ok(())
 }
 
 /// Whether a text of unknown format is a table.
