@@ -23,15 +23,15 @@ use crate::reserve::{Reserve, WriteClass};
 use crate::shared::DirShared;
 use crate::store::{OpenedDir, Store};
 use crate::sync::Syncer;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread::JoinHandle;
 use wellhead_base::TopicId;
 use wellhead_base::bugs::{self, Bug};
-use wellhead_base::env::{Clock, Disk};
+use wellhead_base::env::{Clock, Disk, DiskFile};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::lock::Mutex;
 use wellhead_base::meter::Histogram;
@@ -104,17 +104,7 @@ impl LogDir {
         options: LogDirOptions,
     ) -> Result<Self, LogError> {
         make_root(&*disk, path)?;
-        let lock = match disk.lock(&path.join(files::LOCK)) {
-            Ok(l) => l,
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-                return Err(LogError::Locked(path.to_owned()));
-            }
-            Err(e) => return Err(LogError::io("locking", &path.join(files::LOCK), e)),
-        };
-        if disk.needs_drive_flush() {
-            // Refuses a volume that cannot flush, before anything is acknowledged.
-            lock.sync_data().map_err(|e| LogError::io("syncing", path, e))?;
-        }
+        let lock = lock_root(&*disk, path)?;
         let marker = path.join(files::CLEAN_SHUTDOWN);
         let was_clean = disk.exists(&marker);
         let previous_epoch = read_derived(&*disk, &marker, 4096)
@@ -122,6 +112,7 @@ impl LogDir {
             .flatten()
             .map_or(-1, |text| files::broker_epoch(&text));
         let ignores_case = case_folding::ignores_case(&*disk, path)?;
+
         // Replay comes first because it may create partition directories.
         let replay =
             || replay::replay(&*disk, &*lock, path, was_clean, ignores_case, options.journal_key);
@@ -139,26 +130,8 @@ impl LogDir {
             }
             other => other?,
         };
-        let mut on_disk = HashSet::new();
-        let mut unfinished = Vec::new();
-        for (name, is_dir) in disk.read_dir(path).map_err(|e| LogError::io("listing", path, e))? {
-            let Some(name) = name.to_str() else { continue };
-            if parse_dir_name(name).is_some() {
-                if is_dir {
-                    on_disk.insert(name.to_owned());
-                } else {
-                    // The records may still exist elsewhere, so the operator must decide.
-                    replayed
-                        .damaged
-                        .insert(name.to_owned(), not_a_directory(&*disk, &path.join(name)));
-                }
-            } else if is_dir && is_deleted_name(name) {
-                unfinished.push(path.join(name));
-            } else if name.strip_suffix(".tmp").is_some_and(|n| files::DIRECTORY_FILES.contains(&n))
-            {
-                remove_if_exists(&*disk, &path.join(name))?;
-            }
-        }
+        let (on_disk, unfinished) = scan_root(&*disk, path, &mut replayed.damaged)?;
+
         if was_clean && !bugs::on(Bug::MarkerKept) {
             remove_if_exists(&*disk, &marker)?;
         }
@@ -167,6 +140,7 @@ impl LogDir {
         if was_clean || !on_disk.is_empty() {
             disk.sync_dir(path).map_err(|e| LogError::io("syncing", path, e))?;
         }
+
         let ReplayedJournal { files: ring, seq, key, damaged } = replayed;
         let journal =
             Journal::new(options.journal_bytes / 2, options.journal_partitions_max, ring, seq, key);
@@ -181,6 +155,7 @@ impl LogDir {
         for folder in &unfinished {
             shared.trash.remove_folder(folder);
         }
+
         let thread = match shared.store.options.commit {
             CommitMode::Manual => None,
             CommitMode::Thread => {
@@ -611,4 +586,46 @@ impl Directory for DirShared {
     fn delete(&self, partition: Arc<PartitionLog>) -> Result<(), LogError> {
         remove_partitions(self, &[partition], RemovalMode::Deleted)
     }
+}
+
+fn lock_root(disk: &dyn Disk, path: &Path) -> Result<Arc<dyn DiskFile>, LogError> {
+    let lock = match disk.lock(&path.join(files::LOCK)) {
+        Ok(l) => l,
+        Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
+            return Err(LogError::Locked(path.to_owned()));
+        }
+        Err(e) => return Err(LogError::io("locking", &path.join(files::LOCK), e)),
+    };
+    if disk.needs_drive_flush() {
+        // Refuses a volume that cannot flush, before anything is acknowledged.
+        lock.sync_data().map_err(|e| LogError::io("syncing", path, e))?;
+    }
+    Ok(lock)
+}
+
+/// Returns the names of the partitions' directories, and the directories whose deletion is
+/// unfinished. Removes temporary files.
+fn scan_root(
+    disk: &dyn Disk,
+    path: &Path,
+    damaged: &mut HashMap<String, LogError>,
+) -> Result<(HashSet<String>, Vec<PathBuf>), LogError> {
+    let mut on_disk = HashSet::new();
+    let mut unfinished = Vec::new();
+    for (name, is_dir) in disk.read_dir(path).map_err(|e| LogError::io("listing", path, e))? {
+        let Some(name) = name.to_str() else { continue };
+        if parse_dir_name(name).is_some() {
+            if is_dir {
+                on_disk.insert(name.to_owned());
+            } else {
+                // The records may still exist elsewhere, so the operator must decide.
+                damaged.insert(name.to_owned(), not_a_directory(disk, &path.join(name)));
+            }
+        } else if is_dir && is_deleted_name(name) {
+            unfinished.push(path.join(name));
+        } else if name.strip_suffix(".tmp").is_some_and(|n| files::DIRECTORY_FILES.contains(&n)) {
+            remove_if_exists(disk, &path.join(name))?;
+        }
+    }
+    Ok((on_disk, unfinished))
 }

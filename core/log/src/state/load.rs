@@ -39,24 +39,13 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     if !topic_id_matches(p)? {
         return Ok(fresh());
     }
-    if p.store.options.replicated
-        && let Some(from) = marker::read(disk, p.path())?
-    {
-        let what = format!("records from offset {from} on are missing or were skipped");
-        p.mark_defect(LogError::corrupt(p.path(), what), Some(from));
-    }
+
     let listing: Vec<String> = entries
         .into_iter()
         .filter(|e| !e.1)
         .filter_map(|e| e.0.to_str().map(str::to_owned))
         .collect();
-    if listing.iter().any(|name| name == MOVE_MARKER) {
-        let what = format!(
-            "it was moved to a log directory that is missing now. Restore that directory, or delete \
-             the file {MOVE_MARKER} to continue without the records written since the move"
-        );
-        return Err(LogError::corrupt(p.path(), what));
-    }
+    check_markers(p, &listing)?;
     let bases = segment_bases(p, &listing)?;
     maintenance::remove_orphans(p, &listing, &bases)?;
 
@@ -103,31 +92,19 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
         let what = format!("it ends at offset {end}, though it was closed at {recovery_point}");
         p.mark_defect(LogError::corrupt(p.path(), what), Some(recovery_point));
     }
+
     let mut log = LogState { end, dir_created: true, ..LogState::default() };
     let first_epoch_start = load_epochs(p, &mut log, &segments, last.as_ref(), recovered.as_ref())?;
     // Snapshots beyond this offset describe missing batches.
     let end_on_disk = end;
     if end < recovery_point {
-        if end == segments[0].base {
-            return Err(LogError::corrupt(
-                p.path(),
-                format!(
-                    "it has no records, though those below {recovery_point} were durable{}",
-                    advice(p)
-                ),
-            ));
-        }
-        if p.has_peers() {
-            let what = format!(
-                "it ends at offset {end}, though records below {recovery_point} were durable"
-            );
-            return Err(LogError::corrupt(p.path(), what));
-        }
+        check_gap_is_fillable(p, segments[0].base, end, recovery_point)?;
         end =
             gap::fill_gap(p, &mut segments, end, recovery_point, log.epochs.latest().unwrap_or(0))?;
         log.end = end;
     }
     check_head(p, first_epoch_start, checkpointed_start, segments[0].base)?;
+
     let snapshots = snapshots_up_to(p, &listing, end_on_disk)?;
     // Perhaps the oldest is the one that a compaction relied on.
     log.snapshot_durable = snapshots.first().copied();
@@ -144,6 +121,48 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
     let (segments, first_unstable) = (Arc::new(segments), log.producers.first_open_offset());
     Ok((log, LogView { segments, log_start, first_unstable, hw: at, end: at }, end))
+}
+
+/// Applies the marker files of missing records and of a move to another log directory.
+fn check_markers(p: &PartitionDir, listing: &[String]) -> Result<(), LogError> {
+    if p.store.options.replicated
+        && let Some(from) = marker::read(&*p.store.disk, p.path())?
+    {
+        let what = format!("records from offset {from} on are missing or were skipped");
+        p.mark_defect(LogError::corrupt(p.path(), what), Some(from));
+    }
+    if listing.iter().any(|name| name == MOVE_MARKER) {
+        let what = format!(
+            "it was moved to a log directory that is missing now. Restore that directory, or \
+             delete the file {MOVE_MARKER} to continue without the records written since the move"
+        );
+        return Err(LogError::corrupt(p.path(), what));
+    }
+    Ok(())
+}
+
+/// A log that ends below its recovery point continues only if it has records and no other replica.
+fn check_gap_is_fillable(
+    p: &PartitionDir,
+    first_base: i64,
+    end: i64,
+    recovery_point: i64,
+) -> Result<(), LogError> {
+    if end == first_base {
+        return Err(LogError::corrupt(
+            p.path(),
+            format!(
+                "it has no records, though those below {recovery_point} were durable{}",
+                advice(p)
+            ),
+        ));
+    }
+    if p.has_peers() {
+        let what =
+            format!("it ends at offset {end}, though records below {recovery_point} were durable");
+        return Err(LogError::corrupt(p.path(), what));
+    }
+    Ok(())
 }
 
 /// Reports first segments that are missing. A replica would pass its start on to its followers.
