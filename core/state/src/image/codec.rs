@@ -62,43 +62,24 @@ pub fn encode_records(records: &[Record]) -> Vec<Vec<u8>> {
 }
 
 fn encode(record: &Record) -> Vec<u8> {
-    let m: MetadataRecord = match record {
+    let m = to_kafka(record);
+    let version = m.version_max();
+    let mut w = Writer::with_capacity(64);
+    w.uvarint(FRAME_VERSION);
+    w.uvarint(m.api_key() as u32);
+    w.uvarint(version as u32);
+    m.encode_body(&mut w, version)
+        .expect("names and values are bounded where commands are decided");
+    w.as_slice().to_vec()
+}
+
+fn to_kafka(record: &Record) -> MetadataRecord {
+    match record {
         Record::Topic { name, id } => TopicRecord { name: name.clone(), topic_id: *id }.into(),
-        Record::Partition { topic, partition, state } => PartitionRecord {
-            partition_id: *partition,
-            topic_id: *topic,
-            replicas: state.replicas.to_vec(),
-            isr: state.isr.to_vec(),
-            leader: state.leader,
-            leader_epoch: state.leader_epoch,
-            partition_epoch: state.partition_epoch,
-            directories: state.directories.to_vec(),
-            adding_replicas: state.adding.clone(),
-            removing_replicas: state.removing.clone(),
-            leader_recovery_state: i8::from(state.recovering),
-            // Omitted when empty, which keeps a standalone node's encoding unchanged.
-            eligible_leader_replicas: (!state.eligible.is_empty()).then(|| state.eligible.clone()),
-            last_known_elr: (!state.last_known.is_empty()).then(|| state.last_known.clone()),
+        Record::Partition { topic, partition, state } => {
+            partition_record(*topic, *partition, state).into()
         }
-        .into(),
-        Record::PartitionChange(u) => PartitionChangeRecord {
-            partition_id: u.partition,
-            topic_id: u.topic,
-            isr: u.isr.clone(),
-            leader: u.leader.unwrap_or(NO_LEADER_CHANGE),
-            replicas: u.replicas.clone(),
-            removing_replicas: u.removing.clone(),
-            adding_replicas: u.adding.clone(),
-            leader_recovery_state: u.recovering.map_or(-1, i8::from),
-            // Apache Kafka does not read a log where replicas change and their directories do not.
-            directories: u
-                .directories
-                .clone()
-                .or_else(|| u.replicas.as_ref().map(|r| vec![TopicId::ZERO; r.len()])),
-            eligible_leader_replicas: u.eligible.clone(),
-            last_known_elr: u.last_known.clone(),
-        }
-        .into(),
+        Record::PartitionChange(change) => partition_change_record(change).into(),
         Record::Broker(b) => register(b).into(),
         Record::BrokerChange { id, epoch, fenced, stopping, directories } => {
             BrokerRegistrationChangeRecord {
@@ -183,15 +164,83 @@ fn encode(record: &Record) -> Vec<u8> {
             next_producer_id: *next,
         }
         .into(),
-    };
-    let version = m.version_max();
-    let mut w = Writer::with_capacity(64);
-    w.uvarint(FRAME_VERSION);
-    w.uvarint(m.api_key() as u32);
-    w.uvarint(version as u32);
-    m.encode_body(&mut w, version)
-        .expect("names and values are bounded where commands are decided");
-    w.as_slice().to_vec()
+    }
+}
+
+fn partition_record(topic: TopicId, partition: i32, state: &Partition) -> PartitionRecord {
+    PartitionRecord {
+        partition_id: partition,
+        topic_id: topic,
+        replicas: state.replicas.to_vec(),
+        isr: state.isr.to_vec(),
+        leader: state.leader,
+        leader_epoch: state.leader_epoch,
+        partition_epoch: state.partition_epoch,
+        directories: state.directories.to_vec(),
+        adding_replicas: state.adding.clone(),
+        removing_replicas: state.removing.clone(),
+        leader_recovery_state: i8::from(state.recovering),
+        // Omitted when empty, which keeps a standalone node's encoding unchanged.
+        eligible_leader_replicas: (!state.eligible.is_empty()).then(|| state.eligible.clone()),
+        last_known_elr: (!state.last_known.is_empty()).then(|| state.last_known.clone()),
+    }
+}
+
+fn partition_of(p: PartitionRecord) -> Record {
+    let directories = normalize_directories(directories(p.directories), p.replicas.len());
+    Record::Partition {
+        topic: p.topic_id,
+        partition: p.partition_id,
+        state: Partition {
+            replicas: p.replicas.into(),
+            isr: p.isr.into(),
+            leader: p.leader,
+            leader_epoch: p.leader_epoch,
+            partition_epoch: p.partition_epoch,
+            directories,
+            eligible: p.eligible_leader_replicas.unwrap_or_default(),
+            last_known: p.last_known_elr.unwrap_or_default(),
+            adding: p.adding_replicas,
+            removing: p.removing_replicas,
+            recovering: p.leader_recovery_state == 1,
+        },
+    }
+}
+
+fn partition_change_record(u: &PartitionChange) -> PartitionChangeRecord {
+    PartitionChangeRecord {
+        partition_id: u.partition,
+        topic_id: u.topic,
+        isr: u.isr.clone(),
+        leader: u.leader.unwrap_or(NO_LEADER_CHANGE),
+        replicas: u.replicas.clone(),
+        removing_replicas: u.removing.clone(),
+        adding_replicas: u.adding.clone(),
+        leader_recovery_state: u.recovering.map_or(-1, i8::from),
+        // Apache Kafka does not read a log where replicas change and their directories do not.
+        directories: u
+            .directories
+            .clone()
+            .or_else(|| u.replicas.as_ref().map(|r| vec![TopicId::ZERO; r.len()])),
+        eligible_leader_replicas: u.eligible.clone(),
+        last_known_elr: u.last_known.clone(),
+    }
+}
+
+fn partition_change_of(p: PartitionChangeRecord) -> PartitionChange {
+    PartitionChange {
+        topic: p.topic_id,
+        partition: p.partition_id,
+        replicas: p.replicas,
+        adding: p.adding_replicas,
+        removing: p.removing_replicas,
+        isr: p.isr,
+        eligible: p.eligible_leader_replicas,
+        last_known: p.last_known_elr,
+        leader: (p.leader != NO_LEADER_CHANGE).then_some(p.leader),
+        recovering: (p.leader_recovery_state != -1).then_some(p.leader_recovery_state == 1),
+        directories: p.directories.map(directories),
+    }
 }
 
 fn register(b: &Broker) -> RegisterBrokerRecord {
@@ -291,46 +340,19 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
         .map_err(bad)?
         .ok_or_else(|| CodecError(format!("metadata record of the unknown type {key}")))?;
     r.finish().map_err(bad)?;
+    Ok(from_kafka(m))
+}
+
+fn from_kafka(m: MetadataRecord) -> MetadataEntry {
     let guard = |what, key: String, present| MetadataEntry::Unsupported { what, key, present };
     // Every type is named: one that is not understood must not be skipped.
-    Ok(match m {
+    match m {
         MetadataRecord::Topic(t) => {
             MetadataEntry::Record(Record::Topic { name: t.name, id: t.topic_id })
         }
-        MetadataRecord::Partition(p) => {
-            let directories = normalize_directories(directories(p.directories), p.replicas.len());
-            MetadataEntry::Record(Record::Partition {
-                topic: p.topic_id,
-                partition: p.partition_id,
-                state: Partition {
-                    replicas: p.replicas.into(),
-                    isr: p.isr.into(),
-                    leader: p.leader,
-                    leader_epoch: p.leader_epoch,
-                    partition_epoch: p.partition_epoch,
-                    directories,
-                    eligible: p.eligible_leader_replicas.unwrap_or_default(),
-                    last_known: p.last_known_elr.unwrap_or_default(),
-                    adding: p.adding_replicas,
-                    removing: p.removing_replicas,
-                    recovering: p.leader_recovery_state == 1,
-                },
-            })
-        }
+        MetadataRecord::Partition(p) => MetadataEntry::Record(partition_of(p)),
         MetadataRecord::PartitionChange(p) => {
-            MetadataEntry::Record(Record::PartitionChange(PartitionChange {
-                topic: p.topic_id,
-                partition: p.partition_id,
-                replicas: p.replicas,
-                adding: p.adding_replicas,
-                removing: p.removing_replicas,
-                isr: p.isr,
-                eligible: p.eligible_leader_replicas,
-                last_known: p.last_known_elr,
-                leader: (p.leader != NO_LEADER_CHANGE).then_some(p.leader),
-                recovering: (p.leader_recovery_state != -1).then_some(p.leader_recovery_state == 1),
-                directories: p.directories.map(directories),
-            }))
+            MetadataEntry::Record(Record::PartitionChange(partition_change_of(p)))
         }
         MetadataRecord::RemoveTopic(t) => {
             MetadataEntry::Record(Record::RemoveTopic { id: t.topic_id })
@@ -418,5 +440,5 @@ pub fn decode(value: &[u8]) -> Result<MetadataEntry, CodecError> {
         MetadataRecord::NoOp(_)
         | MetadataRecord::RegisterController(_)
         | MetadataRecord::ZkMigrationState(_) => MetadataEntry::Ignored,
-    })
+    }
 }

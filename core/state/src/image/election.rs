@@ -191,15 +191,12 @@ impl MetadataImage {
         mut next: PartitionTarget,
     ) -> Option<Record> {
         let lost = next.lost;
-        let available = |b: &i32| {
-            (self.replica_available(p, *b)
-                || bugs::on(Bug::FailedDirectoryLeads) && self.active(*b))
-                && Some(*b) != lost
-        };
-        next.isr
-            .retain(|b| next.replicas.contains(b) && (available(b) || bugs::on(Bug::FencedInIsr)));
+        next.isr.retain(|b| {
+            next.replicas.contains(b) && (self.can_serve(p, *b, lost) || bugs::on(Bug::FencedInIsr))
+        });
         let requested_isr = if bugs::check_invariants() { next.isr.clone() } else { Vec::new() };
         next.complete_reassignment();
+
         // In the order of the replicas, so that equal sets are equal lists.
         let mut isr: Vec<i32> =
             next.replicas.iter().copied().filter(|b| next.isr.contains(b)).collect();
@@ -216,42 +213,7 @@ impl MetadataImage {
         };
         let mut eligible = eligible_beside(&isr);
 
-        // With an empty ISR the election waits for the comparison of the logs, unless it is forced.
-        let waits = self.compares_logs(p) && next.election != Election::Unclean;
-        let candidate = next.candidate.filter(|b| available(b) && next.replicas.contains(b));
-        let returns = |b: &i32| match candidate {
-            // It has at least what the eligible replicas have.
-            Some(best) => *b == best && (waits || eligible.contains(b)),
-            None => !waits && eligible.contains(b),
-        };
-        let can = |b: &i32| available(b) && (isr.contains(b) || isr.is_empty() && returns(b));
-        let first = next.replicas.iter().copied().find(can);
-        let wanted = if next.election == Election::Preferred {
-            next.replicas.first().copied()
-        } else {
-            Some(p.leader)
-        };
-        let clean = wanted.filter(can).or(Some(p.leader).filter(can)).or(first);
-        // Under `fsync` the last leader is eligible unless it has lost its files.
-        let no_candidates = isr.is_empty() && eligible.is_empty();
-        let last = p.last_known.first().copied().filter(|b| {
-            no_candidates
-                && self.may_lose_unsynced(rules, *b)
-                && p.last_known.len() == 1
-                && available(b)
-                && next.replicas.contains(b)
-        });
-        let allow_unclean = next.election == Election::Unclean || rules.unclean;
-        let unclean = || {
-            candidate
-                .or(last)
-                .or_else(|| next.replicas.iter().copied().filter(|_| allow_unclean).find(available))
-        };
-        let (leader, is_unclean) = match clean {
-            Some(b) => (b, false),
-            None if waits => (-1, false),
-            None => unclean().map_or((-1, false), |b| (b, true)),
-        };
+        let (leader, is_unclean) = self.elect_leader(p, rules, &next, &isr, &eligible);
         if is_unclean {
             isr = vec![leader];
             eligible = Vec::new();
@@ -260,6 +222,7 @@ impl MetadataImage {
             isr = vec![leader];
             eligible = eligible_beside(&isr);
         }
+
         if bugs::check_invariants() {
             debug_assert!(
                 isr.contains(&leader) || leader < 0 && isr.is_empty(),
@@ -276,6 +239,7 @@ impl MetadataImage {
             }
             debug_assert!(eligible.is_empty() || isr.len() < min_isr, "the ELR may become stale");
         }
+
         let mut last_known = match leader {
             0.. => Vec::new(),
             _ if p.leader >= 0 => vec![p.leader],
@@ -306,6 +270,60 @@ impl MetadataImage {
         };
         let nothing = PartitionChange { topic, partition, ..PartitionChange::default() };
         (update != nothing).then_some(Record::PartitionChange(update))
+    }
+
+    /// Whether a replica may lead or be in the ISR.
+    fn can_serve(&self, p: &Partition, broker: i32, lost: Option<i32>) -> bool {
+        let is_available = self.replica_available(p, broker)
+            || (bugs::on(Bug::FailedDirectoryLeads) && self.active(broker));
+        is_available && Some(broker) != lost
+    }
+
+    /// Returns the leader for the new ISR and ELR, or -1, and whether its election is unclean.
+    fn elect_leader(
+        &self,
+        p: &Partition,
+        rules: &ReplicationRules,
+        next: &PartitionTarget,
+        isr: &[i32],
+        eligible: &[i32],
+    ) -> (i32, bool) {
+        let available = |b: &i32| self.can_serve(p, *b, next.lost);
+        // With an empty ISR the election waits for the comparison of the logs, unless it is forced.
+        let waits = self.compares_logs(p) && next.election != Election::Unclean;
+        let candidate = next.candidate.filter(|b| available(b) && next.replicas.contains(b));
+
+        let returns = |b: &i32| match candidate {
+            // It has at least what the eligible replicas have.
+            Some(best) => *b == best && (waits || eligible.contains(b)),
+            None => !waits && eligible.contains(b),
+        };
+        let can = |b: &i32| available(b) && (isr.contains(b) || (isr.is_empty() && returns(b)));
+        let first = next.replicas.iter().copied().find(can);
+        let wanted = if next.election == Election::Preferred {
+            next.replicas.first().copied()
+        } else {
+            Some(p.leader)
+        };
+        if let Some(clean) = wanted.filter(can).or(Some(p.leader).filter(can)).or(first) {
+            return (clean, false);
+        }
+        if waits {
+            return (-1, false);
+        }
+
+        // Under `fsync` the last leader is eligible unless it has lost its files.
+        let no_candidates = isr.is_empty() && eligible.is_empty();
+        let last = p.last_known.first().copied().filter(|b| {
+            no_candidates
+                && self.may_lose_unsynced(rules, *b)
+                && p.last_known.len() == 1
+                && available(b)
+                && next.replicas.contains(b)
+        });
+        let allow_unclean = next.election == Election::Unclean || rules.unclean;
+        let any = || next.replicas.iter().copied().find(|b| allow_unclean && available(b));
+        candidate.or(last).or_else(any).map_or((-1, false), |b| (b, true))
     }
 
     /// Whether a power failure can lose records that this broker acknowledged.

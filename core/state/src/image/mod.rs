@@ -468,89 +468,18 @@ impl MetadataImage {
     /// Applies one record, during both recovery and normal operation.
     pub fn replay(&mut self, record: &Record) -> Result<(), ReplayError> {
         match record {
-            Record::Topic { name, id } => {
-                if !topic_name_valid(name) {
-                    return Err(ReplayError(format!("invalid topic name {name:?}")));
-                }
-                if self.topics.contains_key(name.as_str()) || self.by_id.contains_key(id) {
-                    return Err(ReplayError(format!("topic {name} ({id}) already exists")));
-                }
-                let name: Arc<str> = name.as_str().into();
-                if names::has_collision_chars(&name) {
-                    self.collisions.insert(names::unify(&name), name.clone());
-                }
-                self.by_id.insert(*id, name.clone());
-                self.topics.insert(
-                    name.clone(),
-                    Arc::new(Topic {
-                        name,
-                        id: *id,
-                        partitions: Vec::new(),
-                        configs: BTreeMap::new(),
-                    }),
-                );
-            }
+            Record::Topic { name, id } => self.replay_topic(name, *id)?,
             Record::Partition { topic, partition, state } => {
-                let shared = self.shared_replicas(state);
-                let topic = self.topic_mut(*topic)?;
-                let at = usize::try_from(*partition).map_err(|_| {
-                    ReplayError(format!("partition {partition} of topic {}", topic.name))
-                })?;
-                match at.cmp(&topic.partitions.len()) {
-                    std::cmp::Ordering::Less => {
-                        let old = std::mem::replace(&mut topic.partitions[at], shared);
-                        self.replica_counts.add(&old.replicas, -1);
-                    }
-                    std::cmp::Ordering::Equal => {
-                        topic.partitions.push(shared);
-                        self.partition_count += 1;
-                    }
-                    std::cmp::Ordering::Greater => {
-                        return Err(ReplayError(format!(
-                            "partition {partition} of topic {} leaves a gap",
-                            topic.name
-                        )));
-                    }
-                }
-                self.replica_counts.add(&state.replicas, 1);
+                self.replay_partition(*topic, *partition, state)?;
             }
             Record::PartitionChange(change) => self.change(change)?,
             Record::Broker(_) | Record::BrokerChange { .. } | Record::RemoveBroker { .. } => {
                 self.replay_broker(record)?;
             }
-            Record::ClearEligible { topic } => {
-                for t in self
-                    .topics
-                    .values_mut()
-                    .filter(|t| topic.as_ref().is_none_or(|name| **name == *t.name))
-                {
-                    if t.partitions
-                        .iter()
-                        .any(|p| !p.eligible.is_empty() || !p.last_known.is_empty())
-                    {
-                        for p in &mut Arc::make_mut(t).partitions {
-                            p.eligible.clear();
-                            p.last_known.clear();
-                        }
-                    }
-                }
-            }
+            Record::ClearEligible { topic } => self.replay_clear_eligible(topic.as_deref()),
             Record::Feature { name, level: 0 } => drop(self.features.remove(name)),
             Record::Feature { name, level } => drop(self.features.insert(name.clone(), *level)),
-            Record::RemoveTopic { id } => {
-                let name = self
-                    .by_id
-                    .remove(id)
-                    .ok_or_else(|| ReplayError(format!("no topic {id} to remove")))?;
-                self.remove_topic_state(*id);
-                if let Some(topic) = self.topics.remove(&name) {
-                    self.partition_count -= topic.partitions.len();
-                    topic.partitions.iter().for_each(|p| self.replica_counts.add(&p.replicas, -1));
-                }
-                if names::has_collision_chars(&name) {
-                    self.collisions.remove(&names::unify(&name));
-                }
-            }
+            Record::RemoveTopic { id } => self.replay_remove_topic(*id)?,
             Record::Config { resource: Resource::Topic(topic), name, value } => {
                 let id =
                     self.topics.get(topic.as_str()).map(|t| t.id).ok_or_else(|| {
@@ -584,6 +513,85 @@ impl MetadataImage {
                 }
                 self.next_producer_id = *next;
             }
+        }
+        Ok(())
+    }
+
+    fn replay_topic(&mut self, name: &str, id: TopicId) -> Result<(), ReplayError> {
+        if !topic_name_valid(name) {
+            return Err(ReplayError(format!("invalid topic name {name:?}")));
+        }
+        if self.topics.contains_key(name) || self.by_id.contains_key(&id) {
+            return Err(ReplayError(format!("topic {name} ({id}) already exists")));
+        }
+
+        let name: Arc<str> = name.into();
+        if names::has_collision_chars(&name) {
+            self.collisions.insert(names::unify(&name), name.clone());
+        }
+        self.by_id.insert(id, name.clone());
+        self.topics.insert(
+            name.clone(),
+            Arc::new(Topic { name, id, partitions: Vec::new(), configs: BTreeMap::new() }),
+        );
+        Ok(())
+    }
+
+    fn replay_partition(
+        &mut self,
+        topic: TopicId,
+        partition: i32,
+        state: &Partition,
+    ) -> Result<(), ReplayError> {
+        let shared = self.shared_replicas(state);
+        let topic = self.topic_mut(topic)?;
+        let at = usize::try_from(partition)
+            .map_err(|_| ReplayError(format!("partition {partition} of topic {}", topic.name)))?;
+
+        match at.cmp(&topic.partitions.len()) {
+            std::cmp::Ordering::Less => {
+                let old = std::mem::replace(&mut topic.partitions[at], shared);
+                self.replica_counts.add(&old.replicas, -1);
+            }
+            std::cmp::Ordering::Equal => {
+                topic.partitions.push(shared);
+                self.partition_count += 1;
+            }
+            std::cmp::Ordering::Greater => {
+                return Err(ReplayError(format!(
+                    "partition {partition} of topic {} leaves a gap",
+                    topic.name
+                )));
+            }
+        }
+        self.replica_counts.add(&state.replicas, 1);
+        Ok(())
+    }
+
+    /// Empties the ELR of one topic's partitions, or of all.
+    fn replay_clear_eligible(&mut self, topic: Option<&str>) {
+        for t in self.topics.values_mut().filter(|t| topic.is_none_or(|name| *name == *t.name)) {
+            if t.partitions.iter().any(|p| !p.eligible.is_empty() || !p.last_known.is_empty()) {
+                for p in &mut Arc::make_mut(t).partitions {
+                    p.eligible.clear();
+                    p.last_known.clear();
+                }
+            }
+        }
+    }
+
+    fn replay_remove_topic(&mut self, id: TopicId) -> Result<(), ReplayError> {
+        let name = self
+            .by_id
+            .remove(&id)
+            .ok_or_else(|| ReplayError(format!("no topic {id} to remove")))?;
+        self.remove_topic_state(id);
+        if let Some(topic) = self.topics.remove(&name) {
+            self.partition_count -= topic.partitions.len();
+            topic.partitions.iter().for_each(|p| self.replica_counts.add(&p.replicas, -1));
+        }
+        if names::has_collision_chars(&name) {
+            self.collisions.remove(&names::unify(&name));
         }
         Ok(())
     }

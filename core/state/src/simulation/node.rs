@@ -279,34 +279,7 @@ impl Node {
     pub fn turn(&mut self, now: i64, rng: &mut Rng, net: &mut Network) {
         if now >= self.next_ms {
             self.next_ms = now + HEARTBEAT_MS;
-            let message = if self.epoch < 0 {
-                Message::Register(self.registration())
-            } else {
-                let offset = self.applied as i64 - 1;
-                let failed =
-                    if self.disk_failed { self.directories().split_off(1) } else { Vec::new() };
-                Message::Beat(
-                    BrokerHeartbeat {
-                        id: self.id,
-                        epoch: self.epoch,
-                        offset,
-                        want_fence: false,
-                        want_stop: self.wants_stop,
-                    },
-                    failed,
-                )
-            };
-            net.send(rng, now, self.id, CONTROLLER, message);
-            let placed = self.misplaced();
-            if self.epoch >= 0 && !placed.is_empty() {
-                net.send(
-                    rng,
-                    now,
-                    self.id,
-                    CONTROLLER,
-                    Message::Place { epoch: self.epoch, placed },
-                );
-            }
+            self.heartbeat(now, rng, net);
         }
         if rng.below(4) == 0 {
             net.send(rng, now, self.id, CONTROLLER, Message::ReadLog { applied: self.applied });
@@ -314,10 +287,12 @@ impl Node {
         if self.epoch < 0 {
             return;
         }
+
         let full = now < self.full_until;
         if full && rng.below(20) == 0 {
             self.leave(now, rng, net);
         }
+
         let disk_failed = self.disk_failed;
         for (key, part) in &mut self.parts {
             if rng.below(if part.page_cache { 400 } else { 3 }) == 0
@@ -328,6 +303,7 @@ impl Node {
             if rng.below(20) == 0 {
                 part.saved = part.replica.watermark();
             }
+
             let ends = part.log.ends();
             match &mut part.replica {
                 Replica::Idle { .. } => {}
@@ -376,6 +352,33 @@ impl Node {
                     );
                 }
             }
+        }
+    }
+
+    /// Registers or sends a heartbeat, and reports the replicas that are in another directory.
+    fn heartbeat(&mut self, now: i64, rng: &mut Rng, net: &mut Network) {
+        let message = if self.epoch < 0 {
+            Message::Register(self.registration())
+        } else {
+            let offset = self.applied as i64 - 1;
+            let failed =
+                if self.disk_failed { self.directories().split_off(1) } else { Vec::new() };
+            Message::Beat(
+                BrokerHeartbeat {
+                    id: self.id,
+                    epoch: self.epoch,
+                    offset,
+                    want_fence: false,
+                    want_stop: self.wants_stop,
+                },
+                failed,
+            )
+        };
+        net.send(rng, now, self.id, CONTROLLER, message);
+
+        let placed = self.misplaced();
+        if self.epoch >= 0 && !placed.is_empty() {
+            net.send(rng, now, self.id, CONTROLLER, Message::Place { epoch: self.epoch, placed });
         }
     }
 
