@@ -2,31 +2,16 @@
 //! their dead letters then do not depend on a worker.
 
 use super::ShareManager;
+use super::retention::queue_partitions;
 use crate::local::LocalNode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use wellhead_state::image::{GroupProtocol, MetadataImage, Partition};
+use wellhead_state::image::GroupProtocol;
 use wellhead_state::share::SharePartitionKey;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The share-partitions of all queues, for the partitions that are `wanted`.
-pub(super) fn queue_partitions(
-    image: &MetadataImage,
-    wanted: &dyn Fn(&Partition) -> bool,
-) -> BTreeSet<SharePartitionKey> {
-    let mut keys = BTreeSet::new();
-    for group in image.queues().map(Arc::<str>::from) {
-        for topic in image.queue_topics(&group) {
-            for (partition, _) in (0..).zip(topic.partitions.iter()).filter(|(_, p)| wanted(p)) {
-                keys.insert(SharePartitionKey { group: group.clone(), topic: topic.id, partition });
-            }
-        }
-    }
-    keys
-}
 
 /// Runs until it is aborted.
 pub(crate) async fn keep_queues_loaded(shares: Arc<ShareManager>) {

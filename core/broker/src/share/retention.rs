@@ -5,17 +5,16 @@
 //!
 //! A partition whose bound is unavailable keeps all its jobs.
 
-use super::queues::queue_partitions;
 use crate::config::log_config;
 use crate::coordinator::share::ShareCoordinator;
 use crate::local::LocalNode;
 use crate::task::join::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_base::btree::CollectBTree;
 use wellhead_log::{PartitionLog, RetentionBounds};
-use wellhead_state::image::MetadataImage;
+use wellhead_state::image::{MetadataImage, Partition};
 use wellhead_state::share::{SharePartitionKey, StateRequest};
 
 /// The stored start offsets of queues, as far as they are available.
@@ -95,4 +94,20 @@ async fn start_offset(
             _ => i64::MAX,
         };
     Some((key, stored.start_offset.min(epoch_end)))
+}
+
+/// The share-partitions of all queues, for the partitions that are `wanted`.
+pub(super) fn queue_partitions(
+    image: &MetadataImage,
+    wanted: &dyn Fn(&Partition) -> bool,
+) -> BTreeSet<SharePartitionKey> {
+    let mut keys = BTreeSet::new();
+    for group in image.queues().map(Arc::<str>::from) {
+        for topic in image.queue_topics(&group) {
+            for (partition, _) in (0..).zip(topic.partitions.iter()).filter(|(_, p)| wanted(p)) {
+                keys.insert(SharePartitionKey { group: group.clone(), topic: topic.id, partition });
+            }
+        }
+    }
+    keys
 }
