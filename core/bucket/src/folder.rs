@@ -3,7 +3,6 @@
 //! This does not use `object_store`'s `LocalFileSystem`, which leaves a file out of a listing after
 //! an I/O error, creates a missing root, and does not sync a folder that another writer has made.
 
-use crate::store::Purpose;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::fs::{self, DirBuilder, DirEntry, File, Permissions};
@@ -13,6 +12,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_sys::ext::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+
+/// Who uses a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The folder belongs to its users, who may add files to it or replace it.
+    Sink,
+    /// The folder is Wellhead's alone, so empty folders and abandoned files in it are removed.
+    Tier,
+}
 
 /// How often a write makes its folders again after concurrent deletions have removed them.
 const ATTEMPTS_MAX: usize = 100;

@@ -18,13 +18,19 @@ mod store;
 mod tests;
 
 #[cfg(feature = "folder")]
-pub use store::{Purpose, Store};
+pub use folder::Purpose;
+#[cfg(feature = "folder")]
+pub use store::Store;
 
 use bytes::Bytes;
 pub use futures_core::future::BoxFuture;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+
+/// The longest time for one operation, including its retries and the transfer of a whole object.
+#[cfg(feature = "folder")]
+const OPERATION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(300);
 
 /// Immutable objects with names such as `a/b/c`. Reads and listings see every completed write.
 ///

@@ -1,26 +1,14 @@
 //! A folder or a bucket: validates names, sets deadlines, and names the object in each error.
 
+use crate::OPERATION_TIMEOUT;
 use crate::blocking::Threads;
-use crate::folder::Folder;
+use crate::folder::{Folder, Purpose};
 use crate::options::Options;
 use crate::{BoxFuture, Bucket};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-
-/// The longest time for one operation, including its retries and the transfer of a whole object.
-pub const OPERATION_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Who uses a store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
-    /// The folder belongs to its users, who may add files to it or replace it.
-    Sink,
-    /// The folder is Wellhead's alone, so empty folders and abandoned files in it are removed.
-    Tier,
-}
 
 /// A [`Bucket`] with the additional operations of the Parquet sink.
 pub struct Store {

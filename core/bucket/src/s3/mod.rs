@@ -22,10 +22,10 @@ mod credentials;
 mod responses;
 mod transport;
 
+use crate::OPERATION_TIMEOUT;
 use crate::blocking::{Threads, poll_off_workers};
 use crate::connection::is_plain_name;
 use crate::options::Options;
-use crate::store::OPERATION_TIMEOUT;
 use crate::{BoxFuture, with_causes};
 use bytes::Bytes;
 use credentials::{Credentials, is_header_text};

@@ -2,7 +2,7 @@
 
 use super::mock::{Objects, Request, Response, Server, error, response, serve};
 use super::*;
-use crate::store::OPERATION_TIMEOUT;
+use crate::OPERATION_TIMEOUT;
 use parking_lot::Mutex;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
