@@ -213,15 +213,6 @@ impl GroupMember {
     }
 }
 
-/// A random member id, which lasts as long as the client (KIP-1082).
-pub(crate) fn new_member_id() -> Result<String> {
-    let mut random = [0; 16];
-    getrandom::fill(&mut random).map_err(|e| {
-        Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot generate a member id: {e}"))
-    })?;
-    Ok(TopicId::from_random(random).to_string())
-}
-
 /// Groups sorted rows by topic.
 pub(crate) fn by_topic_id<T>(
     rows: impl IntoIterator<Item = (TopicId, T)>,

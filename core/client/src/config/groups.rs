@@ -1,9 +1,8 @@
 //! The settings of the consumer group protocol (KIP-848) and of share consumers (KIP-932).
 
 use super::{Backoff, Config};
-use crate::heartbeat::new_member_id;
 use wellhead_base::compat::Case;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result, TopicId};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ConsumerProtocolConfig {
@@ -106,6 +105,15 @@ impl Config {
             retry_backoff: self.retry_backoff(),
         })
     }
+}
+
+/// A random member id, which lasts as long as the client (KIP-1082).
+fn new_member_id() -> Result<String> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).map_err(|e| {
+        Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot generate a member id: {e}"))
+    })?;
+    Ok(TopicId::from_random(random).to_string())
 }
 
 #[cfg(test)]
