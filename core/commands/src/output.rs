@@ -106,6 +106,19 @@ pub fn grouped(n: u64) -> String {
     out
 }
 
+/// Items that a message names where there are more.
+const NAMED_MAX: usize = 10;
+
+/// The first few items, and how many more there are.
+pub fn some_of(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut items = items.into_iter();
+    let named: Vec<String> = items.by_ref().take(NAMED_MAX).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

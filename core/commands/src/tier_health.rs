@@ -37,7 +37,7 @@ impl TierHealth {
         let mut found = Vec::new();
         let mut add = |is_failure, what: &str, nodes: Vec<i32>, advice| {
             if !nodes.is_empty() {
-                let what = format!("{what} on node {}", crate::cluster::some_of(nodes));
+                let what = format!("{what} on node {}", crate::output::some_of(nodes));
                 found.push(Finding { is_failure, what, advice });
             }
         };

@@ -4,10 +4,9 @@
 
 use super::plan::Layout;
 use super::reassignment::{self, POLL_INTERVAL};
-use super::some_of;
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
-use crate::output::Out;
+use crate::output::{Out, some_of};
 use crate::stderr::{note, progress};
 use serde_json::json;
 use std::collections::BTreeSet;

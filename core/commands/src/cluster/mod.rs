@@ -17,9 +17,6 @@ use crate::owner::connect_as_owner;
 use std::path::PathBuf;
 use wellhead::Admin;
 
-/// Items that a message names where there are more.
-const NAMED_MAX: usize = 10;
-
 pub fn run(global: &Global, command: Asked) -> CommandResult {
     let mut out = Out::stdout(global.json);
     match command {
@@ -62,14 +59,4 @@ fn connect(global: &Global, data: Option<PathBuf>) -> Result<(Cluster, Admin)> {
     }
     let cluster = Cluster::new(global);
     cluster.admin().map(|admin| (cluster, admin))
-}
-
-/// The first few items, and how many more there are.
-pub fn some_of(items: impl IntoIterator<Item = impl ToString>) -> String {
-    let mut items = items.into_iter();
-    let named: Vec<String> = items.by_ref().take(NAMED_MAX).map(|item| item.to_string()).collect();
-    match items.count() {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
 }

@@ -1,10 +1,10 @@
 //! `wellhead cluster status`: the nodes, the metadata quorum, replication and tiered storage.
 
+use super::finalize;
 use super::plan::Layout;
-use super::{finalize, some_of};
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure};
-use crate::output::Out;
+use crate::output::{Out, some_of};
 use crate::tier_health::TierHealth;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
