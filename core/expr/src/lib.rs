@@ -17,6 +17,7 @@ pub mod headers;
 pub mod limits;
 #[doc(hidden)]
 pub mod logical;
+mod spelling;
 #[doc(hidden)]
 pub mod sql;
 pub mod types;

@@ -2,7 +2,7 @@
 
 use crate::calendar;
 pub(crate) use crate::calendar::{DAY_MS, date_of, days_of};
-use crate::types::nearest;
+use crate::spelling::nearest;
 use wellhead_base::{Error, Result};
 
 /// Formats as `2024-01-31T12:00:00.000Z`. Returns `None` for years outside 0 to 9999.
