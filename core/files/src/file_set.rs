@@ -3,8 +3,9 @@
 //! at a time.
 
 use crate::findings::Finding;
-use crate::options::{DeclaredType, Format, Options, ReadOptions};
+use crate::options::{DeclaredType, Format, Options};
 use crate::partitioning::HivePartitioning;
+use crate::read_options::ReadOptions;
 use crate::reader::Reader;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;

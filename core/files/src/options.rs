@@ -3,9 +3,7 @@
 //! An option has the same name everywhere: `--decimal ,` in the command, `decimal=","` in Python,
 //! and `WITH (decimal = ',')` in SQL.
 
-use crate::event_time::TimeUnit;
 use crate::number::Decimal;
-use crate::sample::Sampling;
 use crate::time::Order;
 use encoding_rs::Encoding;
 use wellhead_base::{Error, Result};
@@ -85,70 +83,7 @@ pub struct Options {
     pub rows: usize,
 }
 
-/// [`Options`], whose fields are frozen, and the options that were added after release 2.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct ReadOptions {
-    pub base: Options,
-    /// Lines that begin with this character are skipped.
-    pub comment: Option<u8>,
-    /// Whether the row below the header holds units instead of values.
-    pub units: Option<bool>,
-    /// The column that is checked as the event time.
-    pub time: Option<String>,
-    /// The unit of numbers that are read as times.
-    pub time_unit: Option<TimeUnit>,
-    /// A workbook's sheet, by name or by position from 1.
-    pub sheet: Option<String>,
-    pub(crate) sampling: Sampling,
-    /// The timestamp columns of `base.types` that were declared as dates.
-    pub(crate) date_columns: Vec<String>,
-}
-
-impl From<&Options> for ReadOptions {
-    fn from(base: &Options) -> ReadOptions {
-        ReadOptions { base: base.clone(), ..ReadOptions::default() }
-    }
-}
-
-impl ReadOptions {
-    /// Sets any option of [`NAMES`].
-    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
-        let name = name.to_ascii_lowercase();
-        let invalid = || invalid_value(&name, value);
-        match name.as_str() {
-            "sheet" => self.sheet = Some(value.to_owned()),
-            "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
-            "units" => self.units = Some(parse_bool(value.trim()).ok_or_else(invalid)?),
-            "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
-            "type" | "types" | "columns" => {
-                self.base.set(&name, value)?;
-                for one in columns(value) {
-                    let date = one
-                        .rsplit_once('=')
-                        .filter(|(_, ty)| ty.trim().eq_ignore_ascii_case("date"));
-                    self.date_columns.extend(date.map(|(column, _)| column.trim().to_owned()));
-                }
-            }
-            _ => self.base.set(&name, value)?,
-        }
-        Ok(())
-    }
-
-    /// Infers the types from all rows of a file, however long it is.
-    #[doc(hidden)]
-    pub fn sample_all_rows(&mut self) {
-        self.sampling.is_unbounded = true;
-    }
-
-    /// Makes opening a file fail once `is_stopped`, which is polled during inference, is true.
-    #[doc(hidden)]
-    pub fn stop_sampling_if(&mut self, is_stopped: crate::sample::StopCheck) {
-        self.sampling.stop = crate::sample::Stop(Some(is_stopped));
-    }
-}
-
-fn invalid_value(name: &str, value: &str) -> Error {
+pub(crate) fn invalid_value(name: &str, value: &str) -> Error {
     let takes = NAMES.iter().find(|(n, _)| *n == name).map_or("", |(_, takes)| takes);
     Error::invalid_arg(format!("{name} must be {takes}, not {value:?}"))
 }
@@ -267,7 +202,7 @@ impl Options {
 }
 
 /// Cuts `a=int, b=decimal(10,2)` at the commas that are in no brackets.
-fn columns(text: &str) -> Vec<&str> {
+pub(crate) fn columns(text: &str) -> Vec<&str> {
     let (mut out, mut from, mut depth) = (Vec::new(), 0, 0);
     for (i, c) in text.char_indices() {
         match c {
@@ -284,7 +219,7 @@ fn columns(text: &str) -> Vec<&str> {
     out
 }
 
-fn parse_bool(text: &str) -> Option<bool> {
+pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "yes" | "true" | "1" | "on" | "" => Some(true),
         "no" | "false" | "0" | "off" | "none" => Some(false),
@@ -292,7 +227,7 @@ fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-fn character(text: &str) -> Option<u8> {
+pub(crate) fn character(text: &str) -> Option<u8> {
     match text.as_bytes() {
         [b] if b.is_ascii() && !matches!(b, b'\n' | b'\r') => Some(*b),
         _ => None,

@@ -2,7 +2,8 @@
 //! loaded again. It looks like `Debug` output because the first releases hashed that.
 
 use crate::number::Decimal;
-use crate::options::{DeclaredType, Format, Options, ReadOptions};
+use crate::options::{DeclaredType, Format, Options};
+use crate::read_options::ReadOptions;
 use crate::time::Order;
 use std::fmt::Display;
 use wellhead_expr::Type;

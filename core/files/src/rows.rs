@@ -1,7 +1,6 @@
 //! The interface that every file format implements: columns, and rows in batches.
 
 use crate::findings::{Finding, UnreadableRows};
-use crate::sample::{Misfit, MisfitPolicy};
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
@@ -130,4 +129,30 @@ impl Texts {
         }
         (self.bytes, self.ends) = (bytes, ends);
     }
+}
+
+/// What happens to a row with a value beyond the sample that does not fit its inferred type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MisfitPolicy {
+    /// For a file, which can be read again with another type.
+    Fail,
+    /// The row is reported as unreadable. Failing would lose the rest of a pipe.
+    Skip,
+    /// The row is kept, unless the value is in one of these columns.
+    KeepExcept(Vec<String>),
+}
+
+impl MisfitPolicy {
+    pub fn keeps(&self, column: &str) -> bool {
+        matches!(self, MisfitPolicy::KeepExcept(typed) if typed.iter().all(|name| name != column))
+    }
+}
+
+/// A CSV value that is null in its batch, because it does not fit the type of its column.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Misfit {
+    pub row: usize,
+    pub column: usize,
+    pub json: String,
 }

@@ -1,7 +1,7 @@
 //! The part of a text from which column types are inferred.
 //!
 //! A file that is longer than its buffered head is read twice. A pipe cannot be, so its head is the
-//! sample. [`MisfitPolicy`] handles a later value that does not fit an inferred type.
+//! sample. `MisfitPolicy` handles a later value that does not fit an inferred type.
 
 use crate::csv::ColumnStats;
 use crate::rows::Text;
@@ -66,32 +66,6 @@ impl Sampling {
     pub fn bytes_max(&self) -> u64 {
         if self.is_unbounded { u64::MAX } else { SAMPLE_BYTES_MAX }
     }
-}
-
-/// What happens to a row with a value beyond the sample that does not fit its inferred type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MisfitPolicy {
-    /// For a file, which can be read again with another type.
-    Fail,
-    /// The row is reported as unreadable. Failing would lose the rest of a pipe.
-    Skip,
-    /// The row is kept, unless the value is in one of these columns.
-    KeepExcept(Vec<String>),
-}
-
-impl MisfitPolicy {
-    pub fn keeps(&self, column: &str) -> bool {
-        matches!(self, MisfitPolicy::KeepExcept(typed) if typed.iter().all(|name| name != column))
-    }
-}
-
-/// A CSV value that is null in its batch, because it does not fit the type of its column.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Misfit {
-    pub row: usize,
-    pub column: usize,
-    pub json: String,
 }
 
 pub fn misfit_reason(why: &str) -> String {

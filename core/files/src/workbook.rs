@@ -5,7 +5,7 @@
 //! strings are held in memory.
 
 use crate::findings::{Finding, short};
-use crate::options::ReadOptions;
+use crate::read_options::ReadOptions;
 use crate::rows::{OpenedSource, Text};
 use crate::source::{HEAD_BYTES, Source};
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};

@@ -2,7 +2,8 @@
 //! header. `inference` detects the column types.
 
 use super::inference::ColumnStats;
-use crate::options::{Options, ReadOptions};
+use crate::options::Options;
+use crate::read_options::ReadOptions;
 use csv::{ByteRecord, ReaderBuilder};
 
 /// The separators that are detected.

@@ -4,7 +4,7 @@
 
 use super::dialect::{self, SEPARATORS};
 use super::read::ROW_BYTES_MAX;
-use crate::options::ReadOptions;
+use crate::read_options::ReadOptions;
 use crate::rows::Text;
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Cursor, Read};

@@ -8,9 +8,10 @@ mod values;
 
 use crate::batch::BATCH_BYTES;
 use crate::findings::{Finding, UnreadableRows, short};
-use crate::options::{DeclaredType, ReadOptions};
-use crate::rows::{Column, OpenedSource, RowSource, Text, Texts, column};
-use crate::sample::{self, MisfitPolicy, Reopen};
+use crate::options::DeclaredType;
+use crate::read_options::ReadOptions;
+use crate::rows::{Column, MisfitPolicy, OpenedSource, RowSource, Text, Texts, column};
+use crate::sample::{self, Reopen};
 use crate::source::describe_io_error;
 use crate::time::{self, Order};
 use arrow_array::{ArrayRef, StringArray};
