@@ -3,8 +3,8 @@
 //! source that is marked as having outliers, those are reported and their rows are kept.
 
 use super::json::{self, JsonDecoder};
-use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, strip_bom};
-use crate::topic_schema::EXACT_INT_MAX;
+use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, excerpt, strip_bom};
+use crate::topic_schema::{EXACT_INT_MAX, is_outlier};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use std::collections::{BTreeMap, HashSet};
@@ -12,7 +12,6 @@ use wellhead_base::{Code, Error};
 use wellhead_expr::{Field, Type};
 
 const UNKNOWN_FIELDS_REPORTED_MAX: usize = 10;
-const EXCERPT_CHARS: usize = 100;
 
 impl Format {
     /// Marks a source's value format as inferred or stored. Formats with a schema of their own
@@ -68,7 +67,9 @@ impl Format {
 
 /// A JSON decoder that accepts the outliers of these columns. The caller reports them.
 pub fn outlier_decoder(fields: &[Field], columns: Vec<String>) -> Box<dyn Decoder> {
-    let filter = move |field: &Field, _: &[u8]| columns.contains(&field.name);
+    let filter = move |field: &Field, value: &[u8]| {
+        is_outlier(value, &(&field.ty).into()) && columns.contains(&field.name)
+    };
     Box::new(JsonDecoder::new(fields).accepting_outliers(Box::new(filter)))
 }
 
@@ -82,6 +83,9 @@ pub(super) fn json_decoder(
     if source.format.has_outliers() {
         let (topic, check) = (source.topic.clone(), check.clone());
         decoder = decoder.accepting_outliers(Box::new(move |field, value| {
+            if !is_outlier(value, &(&field.ty).into()) {
+                return false;
+            }
             check.report_outlier(&topic, &field.name, &|| describe_outlier(field, value));
             true
         }));
@@ -112,10 +116,6 @@ fn describe_outlier(field: &Field, value: &[u8]) -> String {
         excerpt(value),
         if field.ty == Type::String { "text" } else { "null" }
     )
-}
-
-pub(crate) fn excerpt(json: &[u8]) -> String {
-    String::from_utf8_lossy(json).chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect()
 }
 
 /// Finds the records that do not fit.

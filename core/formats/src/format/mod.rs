@@ -25,6 +25,7 @@ mod registered;
 mod rows;
 mod serialize;
 mod source;
+mod source_schema;
 mod text;
 mod time_unit;
 
@@ -36,14 +37,14 @@ mod nested_tests;
 mod tests;
 
 pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
-pub(crate) use inferred::excerpt;
 #[doc(hidden)]
 pub use inferred::outlier_decoder;
 pub use input_check::InputCheck;
 #[doc(hidden)]
 pub use null_key::{NULL_KEY, encode_null_key};
 pub use registered::{JsonRenderer, Registered, read_json};
-pub use source::{SourceDecoder, SourceSchema};
+pub use source::SourceDecoder;
+pub use source_schema::SourceSchema;
 pub use time_unit::TimeUnit;
 pub use wellhead_expr::decode::{Column, from_json};
 
@@ -461,4 +462,10 @@ fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
         .encode_slice(bytes, &mut out[at..])
         .expect("base64 takes four letters for three bytes");
     debug_assert_eq!(at + n, out.len());
+}
+
+const EXCERPT_CHARS: usize = 100;
+
+pub(crate) fn excerpt(json: &[u8]) -> String {
+    String::from_utf8_lossy(json).chars().filter(|c| !c.is_control()).take(EXCERPT_CHARS).collect()
 }

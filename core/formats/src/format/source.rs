@@ -4,24 +4,10 @@ use super::connect::{self, Accept};
 use super::debezium::{self, Mode, OP_COLUMN};
 use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
+use super::source_schema::SourceSchema;
 use super::{Decoded, Decoder, Format, NULL_KEY, Registered, time_unit};
 use wellhead_base::Result;
 use wellhead_expr::types::Field;
-
-/// The declared columns and formats of a source topic.
-#[derive(Clone, Debug, PartialEq)]
-pub struct SourceSchema {
-    pub topic: String,
-    /// False for a table or global table.
-    pub is_stream: bool,
-    pub key: Vec<Field>,
-    pub key_format: Format,
-    /// The value columns.
-    pub fields: Vec<Field>,
-    pub format: Format,
-    /// The event time column.
-    pub time: Option<String>,
-}
 
 /// A format's decoder with what depends on the whole source: the meaning of change events, and the
 /// comparison of the declaration with the records.

@@ -137,7 +137,7 @@ impl JsonDecoder {
     pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
         JsonDecoder { on_new_shape: Some(observer), ..self }
     }
-    /// Keeps the row of each outlier that `filter` accepts. The value is null, or its JSON text in
+    /// Keeps the row of each misfit that `filter` accepts. The value is null, or its JSON text in
     /// a string column.
     pub fn accepting_outliers(self, filter: OutlierFilter) -> JsonDecoder {
         JsonDecoder { outliers: Some(filter), ..self }

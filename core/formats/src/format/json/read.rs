@@ -3,7 +3,6 @@
 use super::block::{BLOCK_ROWS, Block};
 use super::simd::{WINDOW_BYTES, parse_suffix};
 use super::{BlockSpans, Field, OutlierFilter, Type};
-use crate::topic_schema::is_outlier;
 use std::ops::Range;
 use wellhead_expr::decode::Column;
 use wellhead_expr::decode::json::{POWERS, value};
@@ -60,9 +59,7 @@ impl Cells<'_> {
 
     #[cold]
     fn accepts_outlier(&self, text: &[u8]) -> bool {
-        self.outliers.is_some_and(|accepts| {
-            is_outlier(text, &(&self.field.ty).into()) && accepts(self.field, text)
-        })
+        self.outliers.is_some_and(|accepts| accepts(self.field, text))
     }
 
     /// Where a value lies in the block. It is empty if the value is absent.
