@@ -4,8 +4,7 @@
 
 use crate::checkpoint::LOCK;
 use crate::error::LogError;
-use crate::journal;
-use crate::naming::parse_dir_name;
+use crate::naming::{JOURNAL_FILES, parse_dir_name};
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
@@ -30,7 +29,7 @@ impl FolderNames {
         folders: impl Iterator<Item = &'a str>,
         missing: Vec<(String, i32)>,
     ) -> Self {
-        let names = folders.chain(journal::FILES);
+        let names = folders.chain(JOURNAL_FILES);
         let owners = names.map(|name| (name.to_ascii_lowercase(), name.to_owned())).collect();
         Self { owners: Mutex::new(owners), missing }
     }

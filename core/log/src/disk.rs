@@ -1,6 +1,6 @@
 //! The `Disk` implementation for the operating system's file system.
 
-use crate::files::is_resource_exhausted;
+use crate::error::is_resource_exhausted;
 use parking_lot::Mutex;
 use std::fs::{File, OpenOptions};
 use std::io;

@@ -48,11 +48,11 @@ impl LogError {
     }
     /// Whether a write failed for lack of space.
     pub(crate) fn is_full(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if crate::files::is_full(source))
+        matches!(self, Self::Io { source, .. } if is_full(source))
     }
     /// Whether the process lacked descriptors or memory.
     pub(crate) fn is_shortage(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if crate::files::is_resource_exhausted(source))
+        matches!(self, Self::Io { source, .. } if is_resource_exhausted(source))
     }
     /// Whether the files are at fault, and not a shortage of space or descriptors.
     pub(crate) fn is_defect(&self) -> bool {
@@ -193,4 +193,17 @@ impl From<ReadError> for Error {
     fn from(e: ReadError) -> Self {
         Self::new(e.code(), e.to_string())
     }
+}
+
+/// Whether a write failed for lack of space.
+pub(crate) fn is_full(e: &io::Error) -> bool {
+    matches!(
+        e.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
+    )
+}
+
+/// Whether an operation failed for lack of descriptors or memory, so a retry may succeed.
+pub(crate) fn is_resource_exhausted(e: &io::Error) -> bool {
+    wellhead_sys::is_out_of_resources(e) || e.kind() == io::ErrorKind::OutOfMemory
 }

@@ -4,7 +4,7 @@
 //! with unsynced bytes are pinned, because closing one could lose a write-back error. A retired
 //! file cannot be reopened, since its path may have been reused; existing handles stay readable.
 
-use crate::error::LogError;
+use crate::error::{LogError, is_full, is_resource_exhausted};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use wellhead_base::env::{Disk, DiskFile, OpenMode};
+
+pub(crate) const BLOCK_BYTES: u64 = 4096;
 
 /// The number of eviction candidates examined per open. Each open adds one file and may close
 /// several, so the limit holds without scanning thousands of pinned files.
@@ -277,19 +279,6 @@ pub(crate) fn is_permanent_open_error(e: &io::Error) -> bool {
     )
 }
 
-/// Whether a write failed for lack of space.
-pub(crate) fn is_full(e: &io::Error) -> bool {
-    matches!(
-        e.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::FileTooLarge
-    )
-}
-
-/// Whether an operation failed for lack of descriptors or memory, so a retry may succeed.
-pub(crate) fn is_resource_exhausted(e: &io::Error) -> bool {
-    wellhead_sys::is_out_of_resources(e) || e.kind() == io::ErrorKind::OutOfMemory
-}
-
 /// Puts `bytes` in place of the file at `path` atomically; with `durable` they are on the disk on
 /// return.
 pub(crate) fn replace(
@@ -306,7 +295,7 @@ pub(crate) fn replace(
         f.set_len(0)?;
         f.write_all_at(bytes, 0).inspect_err(|e| {
             // The blocks that did fit may have come from the reserve.
-            if is_full(e) && bytes.len() as u64 > crate::reserve::BLOCK_BYTES {
+            if is_full(e) && bytes.len() as u64 > BLOCK_BYTES {
                 let _ = f.set_len(0);
             }
         })?;

@@ -19,10 +19,10 @@
 //! stay open until then to catch write-back errors, so the open-file limit bounds how many can
 //! wait.
 
-use crate::error::LogError;
-use crate::files::{is_full, is_resource_exhausted};
+use crate::error::{LogError, is_full, is_resource_exhausted};
 use crate::job::{SyncCost, SyncJob};
 use crate::job_runner::run_jobs;
+use crate::naming::JOURNAL_FILES;
 use crate::store::Store;
 use crate::sync::Syncer;
 use std::collections::{HashMap, VecDeque};
@@ -34,8 +34,6 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{DiskFile, OpenMode};
 use wellhead_record::crc32c;
 
-/// The files of the ring, in the data directory.
-pub(crate) const FILES: [&str; 2] = ["wellhead-journal-0", "wellhead-journal-1"];
 /// Groups begin at multiples of this: no sync ever writes into a page that an earlier one made
 /// durable.
 pub(crate) const PAGE: usize = 4096;
@@ -522,7 +520,7 @@ impl Journal {
     /// Removes the files at a clean shutdown, after `drain_all`.
     pub(crate) fn remove_files(&mut self, store: &Store) -> Result<(), LogError> {
         assert!(self.live.is_empty(), "the ring is emptied before its files go");
-        for file in 0..FILES.len() {
+        for file in 0..JOURNAL_FILES.len() {
             if self.files[file].take().is_some() {
                 crate::files::remove_if_exists(&*store.disk, &path(store, file))?;
             }
@@ -545,7 +543,7 @@ pub(crate) fn sync_segments(store: &Store, partitions: &[Arc<Syncer>]) -> Result
 }
 
 fn path(store: &Store, file: usize) -> PathBuf {
-    store.path.join(FILES[file])
+    store.path.join(JOURNAL_FILES[file])
 }
 
 fn put_header(buf: &mut Vec<u8>, kind: u8, name: &str, id: TopicId) {

@@ -6,6 +6,9 @@ use std::fmt::Write;
 use wellhead_base::TopicId;
 use wellhead_base::ids::topic_name_valid;
 
+/// The files of the journal's ring, in the data directory.
+pub(crate) const JOURNAL_FILES: [&str; 2] = ["wellhead-journal-0", "wellhead-journal-1"];
+
 /// Marks the source of a move between data directories. It holds the name of the copy.
 pub(crate) const MOVE_MARKER: &str = "wellhead-moved";
 

@@ -15,11 +15,11 @@ use crate::error::LogError;
 use crate::files::{quarantine_file, remove_if_exists};
 use crate::job::SyncMode;
 use crate::journal::{
-    DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, FILES, GROUP_HEADER, GROUP_MAGIC,
-    PAGE, SYNC_ALL_FROM, VOID, file_header,
+    DATA, DATA_HEADER, ENTRY_HEADER, FILE_HEADER, FILE_MAGIC, GROUP_HEADER, GROUP_MAGIC, PAGE,
+    SYNC_ALL_FROM, VOID, file_header,
 };
 use crate::marker;
-use crate::naming::parse_dir_name;
+use crate::naming::{JOURNAL_FILES, parse_dir_name};
 use crate::segment::file_name;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -76,7 +76,7 @@ pub(crate) fn replay(
         key: if key == 0 { new_key() } else { key },
         damaged: HashMap::new(),
     };
-    let paths = FILES.map(|f| root.join(f));
+    let paths = JOURNAL_FILES.map(|f| root.join(f));
     if was_clean {
         let stale: Vec<_> = paths.iter().filter(|p| disk.exists(p)).collect();
         for path in &stale {
@@ -163,7 +163,7 @@ pub(crate) fn abandon(disk: &dyn Disk, root: &Path, why: &LogError) -> Result<()
             marker::write(disk, &root.join(name), None)?;
         }
     }
-    for path in FILES.map(|f| root.join(f)).iter().filter(|p| disk.exists(p)) {
+    for path in JOURNAL_FILES.map(|f| root.join(f)).iter().filter(|p| disk.exists(p)) {
         quarantine_file(disk, path)?;
     }
     disk.sync_dir(root).map_err(|e| LogError::io("syncing", root, e))

@@ -6,6 +6,7 @@
 //! With a reserve of 0, retention keeps its usual interval on a full disk.
 
 use crate::error::LogError;
+use crate::files::BLOCK_BYTES;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use wellhead_base::lock::Mutex;
 use wellhead_sys::ext::MetadataExt;
 
 const FILE: &str = "wellhead-reserve";
-pub(crate) const BLOCK_BYTES: u64 = 4096;
 const GROWTH_BYTES_MAX: u64 = 1 << 20;
 
 /// The priority of a write. Its value is the number of quarters of the reserve that it must leave,
@@ -124,6 +124,6 @@ fn is_sparse(file: &dyn DiskFile) -> bool {
 fn preallocate(file: &dyn DiskFile, offset: u64, bytes: u64) -> Option<bool> {
     match wellhead_sys::preallocate(file.as_file()?, offset, bytes) {
         Ok(()) => Some(true),
-        Err(e) => crate::files::is_full(&e).then_some(false),
+        Err(e) => crate::error::is_full(&e).then_some(false),
     }
 }

@@ -9,7 +9,8 @@
 use super::SUFFIX;
 use super::entry::{Boundary, IndexedBatches, PASS_BYTES};
 use super::run::{IndexError, Run, RunReader, RunWriter};
-use super::segment_index::{Contents, SegmentIndex, StoredRuns};
+use super::segment_index::SegmentIndex;
+use super::state::{Contents, StoredRuns};
 use crate::error::LogError;
 use crate::files::{LogFile, remove_if_exists};
 use crate::partition_dir::PartitionDir;

@@ -23,16 +23,19 @@
 
 mod entry;
 pub(crate) mod faults;
+mod indexing;
 pub(crate) mod maintenance;
 mod memory;
 mod run;
 mod search;
 mod segment_index;
+mod state;
 mod table;
 
 pub(crate) use entry::BatchStamp;
 pub use memory::KeyIndexMemory;
 pub(crate) use search::{Direction, KeySearch};
-pub(crate) use segment_index::{KeyIndex, SegmentIndex};
+pub(crate) use segment_index::SegmentIndex;
+pub(crate) use state::KeyIndex;
 
 pub(crate) const SUFFIX: &str = "keyindex";

@@ -5,8 +5,8 @@
 
 use super::entry::{Boundary, Entry, HASH_BITS, word};
 use super::memory::KeyIndexMemory;
-use crate::error::LogError;
-use crate::files::{LogFile, is_resource_exhausted};
+use crate::error::{LogError, is_resource_exhausted};
+use crate::files::LogFile;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;

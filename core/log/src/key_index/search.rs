@@ -3,7 +3,8 @@
 use super::entry::{Boundary, Entry, READ_COST_BYTES, hash_key, record_size};
 use super::faults::{self, Bug};
 use super::run::{IndexError, Run, RunReader};
-use super::segment_index::{SegmentIndex, StoredRuns};
+use super::segment_index::SegmentIndex;
+use super::state::StoredRuns;
 use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
 use crate::error::LogError;
 use crate::partition_dir::PartitionDir;

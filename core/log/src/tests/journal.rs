@@ -2,7 +2,8 @@
 //! step, and corrupt journal files.
 
 use super::util::*;
-use crate::journal::{BUSY_AFTER_GROUPS, FILES, PAGE, UNSYNCED_BYTES_MAX, cheaper};
+use crate::journal::{BUSY_AFTER_GROUPS, PAGE, UNSYNCED_BYTES_MAX, cheaper};
+use crate::naming::JOURNAL_FILES;
 use crate::sim::{Fault, Op, SimDisk};
 use crate::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,7 +124,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
             38 => {
                 dir.close()?;
                 drop((p, dir));
-                for name in FILES {
+                for name in JOURNAL_FILES {
                     assert!(
                         sim.content(&f.path.join(name)).is_none(),
                         "a clean stop leaves no journal"
@@ -318,7 +319,7 @@ fn stopped() -> (SimDisk, Fixture) {
 #[test]
 fn a_damaged_group_with_others_behind_it_is_an_error_and_a_torn_last_one_is_the_end() {
     let (sim, f) = stopped();
-    let path = f.path.join(FILES[0]);
+    let path = f.path.join(JOURNAL_FILES[0]);
     let whole = sim.content(&path).unwrap();
     assert_eq!(whole.len(), 4 * PAGE, "a header and three groups");
     for (at, opens) in [
@@ -351,7 +352,7 @@ fn a_damaged_group_with_others_behind_it_is_an_error_and_a_torn_last_one_is_the_
 #[test]
 fn every_byte_cut_off_or_changed_is_an_error_or_a_prefix() {
     let (sim, f) = stopped();
-    let path = f.path.join(FILES[0]);
+    let path = f.path.join(JOURNAL_FILES[0]);
     let whole = sim.content(&path).unwrap();
     let mut rng = Rng::seeded(5);
     for case in 0..2_000u64 {
@@ -382,7 +383,7 @@ fn every_byte_cut_off_or_changed_is_an_error_or_a_prefix() {
 #[test]
 fn a_journal_from_before_a_clean_stop_is_not_believed() {
     let (sim, f) = stopped();
-    let path = f.path.join(FILES[0]);
+    let path = f.path.join(JOURNAL_FILES[0]);
     let old = sim.content(&path).unwrap();
     let dir = f.open();
     let p = dir.partition("p", 0, ID, LogConfig::default()).unwrap();
@@ -554,7 +555,7 @@ fn a_busy_partition_overwrites_preallocated_space_and_survives_a_power_cut_at_ev
         let sim = SimDisk::new();
         let f = fixture(&sim, options());
         let dir = f.open();
-        let size = || sim.content(&f.path.join(FILES[0])).unwrap().len();
+        let size = || sim.content(&f.path.join(JOURNAL_FILES[0])).unwrap().len();
         let p = group(&dir, 1, "x").remove(0);
         dir.shared().journal.lock().drain_all(dir.store()).unwrap();
         for n in 0..BUSY_AFTER_GROUPS + 3 {

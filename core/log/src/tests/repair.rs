@@ -102,7 +102,7 @@ fn a_damaged_journal_marks_every_replica_until_it_is_repaired() {
     catch_up(&open(&dir));
     drop(dir);
     sim.kill();
-    let journal = Path::new("/data").join(journal::FILES[0]);
+    let journal = Path::new("/data").join(naming::JOURNAL_FILES[0]);
     sim.damage(&journal, |b| b[1] ^= 1);
     for _ in 0..2 {
         assert!(open(&in_memory(&sim).open()).load().is_err());
