@@ -1,17 +1,14 @@
 //! A one-off query in the form that an executor runs.
 
 use crate::Cancellation;
-use crate::catalog::QueryCatalog;
 use crate::executor::{Executor, SETTINGS};
 use crate::export::Export;
 use crate::function::Function;
 use crate::input::{Input, Table};
 use crate::limits::MemoryLimit;
 use crate::output::Output;
-use crate::translate::translate;
 use crate::warnings::QueryWarnings;
 use std::sync::Arc;
-use wellhead_base::Result;
 use wellhead_streams::sql::{Catalog, OneOffQuery};
 
 pub struct Request<'a> {
@@ -47,17 +44,6 @@ pub struct Program {
 }
 
 impl Program {
-    pub fn new(request: &Request<'_>) -> Result<Program> {
-        let plan = || {
-            let export = Export::of(request.query)?;
-            let catalog = QueryCatalog::new(request);
-            let bound =
-                wellhead_sql::bind(&request.query.into(), &catalog, wellhead_sql::Mode::OneOff)?;
-            translate(bound, &catalog, export)
-        };
-        wellhead_sql::with_large_stack(plan).map_err(|e| request.query.place.annotate(&e))
-    }
-
     /// DataFusion's settings for this query.
     pub fn settings(&self) -> Vec<(&'static str, String)> {
         let mut all = SETTINGS.map(|(name, value)| (name, value.to_owned())).to_vec();

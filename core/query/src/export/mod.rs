@@ -126,7 +126,9 @@ impl Export {
         let file = Writer::create(&path)?;
         Ok(match self.text_format() {
             Some(format) => Box::new(text::TextFile::new(file, format, self, &program.output)?),
-            None => Box::new(parquet::ParquetFile::new(file, program, schema)?),
+            None => {
+                Box::new(parquet::ParquetFile::new(file, &program.output, program.memory, schema)?)
+            }
         })
     }
 }

@@ -1,7 +1,8 @@
 //! Writes Parquet. A column that a query passes through keeps its Arrow type.
 
 use super::FileEncoder;
-use crate::Program;
+use crate::limits::MemoryLimit;
+use crate::output::Output;
 use crate::output::{needs_export, to_physical};
 use crate::scan::{EXTENSION, JSON};
 use arrow_array::{ArrayRef, RecordBatch, new_empty_array};
@@ -25,8 +26,13 @@ pub struct ParquetFile {
 }
 
 impl ParquetFile {
-    pub fn new(file: Writer, program: &Program, batches: &SchemaRef) -> Result<ParquetFile> {
-        let types = program.output.types.clone();
+    pub fn new(
+        file: Writer,
+        output: &Output,
+        memory: MemoryLimit,
+        batches: &SchemaRef,
+    ) -> Result<ParquetFile> {
+        let types = output.types.clone();
         let field = |(f, ty): (&FieldRef, &SqlType)| {
             let column = stored(&new_empty_array(f.data_type()), ty)?;
             let field = Field::new(f.name(), column.data_type().clone(), true);
@@ -38,7 +44,7 @@ impl ParquetFile {
         let zstd = Compression::ZSTD(ZstdLevel::try_new(3).map_err(write_error)?);
         let properties = WriterProperties::builder().set_compression(zstd).build();
         let writer = ArrowWriter::try_new(Sink(file), schema.clone(), Some(properties));
-        let row_group_bytes_max = program.memory.bytes() / 8;
+        let row_group_bytes_max = memory.bytes() / 8;
         Ok(ParquetFile { writer: writer.map_err(write_error)?, schema, types, row_group_bytes_max })
     }
 }

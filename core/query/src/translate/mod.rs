@@ -35,6 +35,7 @@ use crate::export::Export;
 use crate::function::Function;
 use crate::input::Input;
 use crate::output::Output;
+use crate::program::Request;
 use crate::{Cancellation, Program};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -129,4 +130,17 @@ struct Translator<'a> {
     text_dates: TextDates,
     cancellation: Cancellation,
     disabled_rule: Option<&'static str>,
+}
+
+impl Program {
+    pub fn new(request: &Request<'_>) -> Result<Program> {
+        let plan = || {
+            let export = Export::of(request.query)?;
+            let catalog = QueryCatalog::new(request);
+            let bound =
+                wellhead_sql::bind(&request.query.into(), &catalog, wellhead_sql::Mode::OneOff)?;
+            translate(bound, &catalog, export)
+        };
+        wellhead_sql::with_large_stack(plan).map_err(|e| request.query.place.annotate(&e))
+    }
 }
