@@ -41,7 +41,8 @@ mod webhook;
 pub use connections::{Connections, User};
 pub use relation::{Relation, RelationDetails, TopicOffsets};
 pub use runner::RunningSink;
-pub use sink::{Environment, Sink};
+pub use sink::Sink;
+pub use target::Environment;
 pub use task::{State, Status};
 
 #[cfg(all(test, feature = "parquet", feature = "webhook"))]

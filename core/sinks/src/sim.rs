@@ -10,8 +10,8 @@
 //! repaired, and instances replay their dead letters.
 
 use crate::bugs::{Bug, PLANTED};
-use crate::parquet::commit::{Layout, ParquetTarget};
-use crate::parquet::file::{FileFormat, Partitioning};
+use crate::parquet::commit::ParquetTarget;
+use crate::parquet::file::{FileFormat, Layout, Partitioning};
 use crate::parquet::folder::Folder;
 use crate::policy::{Policy, WriteMode};
 use crate::relation::Relation;

@@ -6,7 +6,7 @@ use crate::policy::{Policy, WriteMode};
 use crate::relation::{Relation, TopicOffsets};
 use crate::runner::RunningSink;
 use crate::source::TopicSource;
-use crate::target::Destination;
+use crate::target::{Destination, Environment};
 use crate::task::Task;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -24,21 +24,6 @@ pub struct Sink {
     source: Relation,
     policy: Policy,
     starts_at_end: bool,
-}
-
-/// What the node that runs a sink provides.
-#[derive(Clone, Default)]
-pub struct Environment {
-    /// The properties of the sink's clients.
-    pub client: Vec<(String, String)>,
-    /// The prefix of the sink's own topics and transactional ids.
-    pub prefix: String,
-    pub replication_factor: i32,
-    pub memory_bytes: usize,
-    /// Whether a node of release 0.3 may take over the sink.
-    pub has_older_nodes: bool,
-    /// Identifies the last edit that has emptied the topic and written it again.
-    pub source_version: Option<u64>,
 }
 
 impl Sink {

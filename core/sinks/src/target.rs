@@ -7,7 +7,6 @@ use crate::placement::Placement;
 use crate::policy::Policy;
 use crate::relation::Relation;
 use crate::rows::Rows;
-use crate::sink::Environment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -168,4 +167,19 @@ pub fn shorten(message: &str) -> String {
 /// The error of a failed compare-and-set.
 pub fn conflict() -> Error {
     Error::new(Code::CONFLICT, "the offsets in the target have changed since they were read")
+}
+
+/// What the node that runs a sink provides.
+#[derive(Clone, Default)]
+pub struct Environment {
+    /// The properties of the sink's clients.
+    pub client: Vec<(String, String)>,
+    /// The prefix of the sink's own topics and transactional ids.
+    pub prefix: String,
+    pub replication_factor: i32,
+    pub memory_bytes: usize,
+    /// Whether a node of release 0.3 may take over the sink.
+    pub has_older_nodes: bool,
+    /// Identifies the last edit that has emptied the topic and written it again.
+    pub source_version: Option<u64>,
 }

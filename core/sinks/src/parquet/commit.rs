@@ -8,7 +8,7 @@
 //! Recovery needs neither the topic, which may have been compacted, nor the files that have a
 //! receipt, which their users may move or delete.
 
-use super::file::{DATE_FOLDER_PREFIX, FileFormat, FileWriter, Partitioning};
+use super::file::{DATE_FOLDER_PREFIX, FileFormat, FileWriter, Layout, Partitioning};
 use super::folder::Folder;
 use crate::bugs::{self, Bug};
 use crate::rows::Rows;
@@ -22,16 +22,6 @@ pub const METADATA: &str = "_wellhead";
 const FILE_PREFIX: &str = "wellhead-";
 /// More than one, because a listing can miss files that are created and deleted during it.
 const MANIFESTS_KEPT: u64 = 3;
-
-/// A path keeps its layout, because readers need the same types in all of its files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Layout {
-    /// That of release 0.3: the log is in `NAME/_wellhead`, and timestamps have no time zone.
-    V1,
-    /// The log is in `_wellhead/NAME`, because Polars reads every file below a folder that is not
-    /// empty. An empty first manifest in the place of V1 marks the layout, and stops release 0.3.
-    V2,
-}
 
 pub struct ParquetTarget {
     folder: Box<dyn Folder>,

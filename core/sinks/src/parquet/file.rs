@@ -1,6 +1,5 @@
 //! Encodes rows, with the metadata of their records, as Parquet files in memory.
 
-use super::commit::Layout;
 use super::schema;
 use crate::relation::Column;
 use crate::rows::Rows;
@@ -186,4 +185,14 @@ impl FileWriter {
         }
         Ok(())
     }
+}
+
+/// A path keeps its layout, because readers need the same types in all of its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// That of release 0.3: the log is in `NAME/_wellhead`, and timestamps have no time zone.
+    V1,
+    /// The log is in `_wellhead/NAME`, because Polars reads every file below a folder that is not
+    /// empty. An empty first manifest in the place of V1 marks the layout, and stops release 0.3.
+    V2,
 }

@@ -1,13 +1,12 @@
 //! A connection to a file system or a bucket, and a sink's path within it.
 
-use super::commit::{Layout, METADATA, ParquetTarget};
-use super::file::{FileFormat, Partitioning};
+use super::commit::{METADATA, ParquetTarget};
+use super::file::{FileFormat, Layout, Partitioning};
 use super::folder::StoreFolder;
 use crate::io::Io;
 use crate::policy::Policy;
 use crate::relation::Relation;
-use crate::sink::Environment;
-use crate::target::{Connection, Destination, Target};
+use crate::target::{Connection, Destination, Environment, Target};
 use std::fmt;
 use std::sync::Arc;
 use wellhead_base::env::Rng;

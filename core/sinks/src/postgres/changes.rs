@@ -1,7 +1,6 @@
 //! Buffers rows as the JSON objects that PostgreSQL's `json_to_recordset` reads.
 
-use super::schema::Attributes;
-use super::table::Table;
+use super::table::{Attributes, Table};
 use super::values::{self, Syntax};
 use crate::rows::Rows;
 use serde::{Deserialize, Serialize};

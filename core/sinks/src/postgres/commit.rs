@@ -2,9 +2,9 @@
 
 use super::changes::{self, Change, Changes, Operation};
 use super::offsets::{self, Offsets};
-use super::schema::{self, Attributes};
+use super::schema;
 use super::session::{ROW_CONFLICTS, ROW_DEPENDS, ROW_REJECTED, Server, Session};
-use super::table::{Statements, Table};
+use super::table::{Attributes, Statements, Table};
 use super::{failures, versions};
 use crate::io::Io;
 use crate::placement::Placement;

@@ -1,7 +1,7 @@
 //! Creates, alters and describes tables.
 
 use super::session::{NOT_ALTERABLE, ROW_REJECTED, Session};
-use super::table::{HIDDEN_RANK, RANK, Table, column_type, quote};
+use super::table::{Attribute, Attributes, HIDDEN_RANK, RANK, Table, column_type, quote};
 use super::values::Syntax;
 use crate::relation::Column;
 use crate::target::Checkpoint;
@@ -30,18 +30,6 @@ const DESCRIBE: &str = "WITH RECURSIVE part(path, id, ty, identity, generated) A
         ) AS child(step, id))
     SELECT path, ty, identity, generated, typname FROM part JOIN pg_type t ON t.oid = part.id
     WHERE typtype <> 'd'";
-
-pub type Attributes = BTreeMap<String, Attribute>;
-
-/// A column in the database.
-#[derive(PartialEq, Eq)]
-pub struct Attribute {
-    pub ty: String,
-    pub syntax: Syntax,
-    /// GENERATED ALWAYS AS IDENTITY, which can be inserted but not updated.
-    pub is_identity: bool,
-    pub is_generated: bool,
-}
 
 #[derive(Deserialize)]
 struct Part {

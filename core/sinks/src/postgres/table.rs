@@ -1,7 +1,8 @@
 //! A sink's table: its validated name, columns and key, and the SQL that creates and changes it.
 
-use super::schema::Attributes;
+use super::values::Syntax;
 use crate::relation::{Column, Relation};
+use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 use wellhead_bucket::options::Options;
 use wellhead_expr::logical::SqlType;
@@ -257,6 +258,18 @@ pub fn quote(identifier: &str) -> String {
 
 fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
+}
+
+pub type Attributes = BTreeMap<String, Attribute>;
+
+/// A column in the database.
+#[derive(PartialEq, Eq)]
+pub struct Attribute {
+    pub ty: String,
+    pub syntax: Syntax,
+    /// GENERATED ALWAYS AS IDENTITY, which can be inserted but not updated.
+    pub is_identity: bool,
+    pub is_generated: bool,
 }
 
 #[cfg(test)]

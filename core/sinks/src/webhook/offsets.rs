@@ -5,9 +5,8 @@
 //! compare-and-set.
 
 use super::delivery::CheckpointStore;
-use crate::sink::Environment;
 use crate::source::{REQUEST_TIMEOUT, committed_consumer, with_properties};
-use crate::target::{Checkpoint, conflict};
+use crate::target::{Checkpoint, Environment, conflict};
 use std::ops::Range;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
