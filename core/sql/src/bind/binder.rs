@@ -1,13 +1,13 @@
 //! The binder's entry points, its state and its limits.
 
 use super::clauses::Checked;
-use super::query::Cte;
 use super::scope::Block;
 use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
 use crate::syntax::{self, Annotations, error, to_position};
 use crate::typing::{DayCounts, Typed};
 use crate::{Catalog, Position, Relation, RelationKind};
 use sqlparser::ast;
+use std::rc::Rc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::text::SourceText;
 use wellhead_expr::expr::{DEPTH_MAX, Expr};
@@ -197,4 +197,15 @@ impl<'a> Binder<'a> {
             error(self.text.keyword(&[keyword], start), &refusal)
         })
     }
+}
+
+/// A WITH query. It is bound at each use.
+#[derive(Clone)]
+pub(super) struct Cte {
+    pub tree: Rc<ast::Cte>,
+    pub recursive: bool,
+    /// The number of blocks around its definition.
+    pub blocks: usize,
+    /// Inside its own query: its columns, once they are known.
+    pub work_table: Option<Vec<ColumnId>>,
 }

@@ -1,5 +1,6 @@
 //! Binds a query with its WITH clause, and VALUES.
 
+use super::binder::Cte;
 use super::sets::{common_type, convert};
 use super::{Binder, clauses};
 use crate::Position;
@@ -10,17 +11,6 @@ use sqlparser::ast::{self, SetExpr};
 use std::rc::Rc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::sql::names;
-
-/// A WITH query. It is bound at each use.
-#[derive(Clone)]
-pub(super) struct Cte {
-    tree: Rc<ast::Cte>,
-    recursive: bool,
-    /// The number of blocks around its definition.
-    blocks: usize,
-    /// Inside its own query: its columns, once they are known.
-    work_table: Option<Vec<ColumnId>>,
-}
 
 impl Binder<'_> {
     pub fn query(&mut self, query: &ast::Query) -> Result<Query> {

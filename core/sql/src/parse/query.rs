@@ -2,8 +2,10 @@
 
 use super::cursor::{TokenCursor, is_word};
 use crate::syntax::{Query, Statement, error};
+use sqlparser::ast;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use wellhead_base::Result;
+use std::borrow::Cow;
+use wellhead_base::{Error, Result};
 use wellhead_expr::expr::DEPTH_MAX;
 
 /// The nesting levels that the parser counts for the statement around an expression.
@@ -78,5 +80,39 @@ impl TokenCursor<'_> {
             tokens += 1;
         }
         (0..tokens).for_each(|_| self.p.prev_token());
+    }
+}
+
+impl Query {
+    /// The query whose rows the statement reads.
+    pub fn rows(&self) -> Result<Cow<'_, ast::Query>> {
+        let mut tree = &*self.tree;
+        while let ast::Statement::Explain { statement, .. } = tree {
+            tree = statement;
+        }
+        match tree {
+            ast::Statement::Query(query)
+            | ast::Statement::Copy { source: ast::CopySource::Query(query), .. } => {
+                Ok(Cow::Borrowed(query))
+            }
+            ast::Statement::Copy {
+                source: ast::CopySource::Table { table_name, columns }, ..
+            } => {
+                let names: Vec<_> = columns.iter().map(ToString::to_string).collect();
+                let items = if names.is_empty() { "*".to_owned() } else { names.join(", ") };
+                let all = parse_query(&format!("SELECT {items} FROM {table_name}"))?;
+                Ok(Cow::Owned(all.rows()?.into_owned()))
+            }
+            _ => Err(self.position.annotate(&Error::invalid_arg("expected SELECT"))),
+        }
+    }
+
+    /// Finds the names in FROM, also after an edit of the tree.
+    pub fn with_relations(mut self) -> Result<Query> {
+        let mut versions = std::mem::take(&mut self.annotations.versions);
+        let relations =
+            crate::syntax::relations(&*self.rows()?, &self.annotations.joins, &mut versions);
+        self.annotations.versions = versions;
+        Ok(Query { relations, ..self })
     }
 }

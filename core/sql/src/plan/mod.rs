@@ -11,6 +11,7 @@ mod columns;
 mod display;
 mod from;
 mod query;
+mod scalars;
 mod visit;
 
 pub use calls::{
@@ -25,7 +26,7 @@ pub use query::{
     Body, Distinct, Emit, GroupBy, GroupKey, GroupWindow, Item, Located, Naming, Query, Select,
     SetOperation, SetOperator, TimeWindow, WINDOW_MS_MAX, WINDOWS_PER_ROW_MAX,
 };
-pub use visit::{arguments, conjunction, conjuncts, rewrite};
+pub use scalars::{arguments, conjunction, conjuncts, rewrite};
 
 use crate::Position;
 

@@ -12,10 +12,9 @@ pub(crate) use nodes::{
     body_position, error, name_position, not_a_file, plain_arguments, query_position, sort_key,
     to_position,
 };
-pub use query::{Annotations, JoinClauses, Part, Query, TableVersion, WindowClause};
-pub use relations::READERS;
-pub use relations::RelationName;
+pub use query::{Annotations, Part, Query, WindowClause};
 pub(crate) use relations::relations;
+pub use relations::{JoinClauses, READERS, RelationName, TableVersion};
 pub use statement::{
     Column, CreateQuery, CreateSink, Kind, Options, Parsed, RecoveryAction, Show, Statement, option,
 };

@@ -1,14 +1,13 @@
 //! A parsed query: sqlparser's tree, and what that tree cannot hold.
 
-use super::{RelationName, name_position, to_position};
+use super::relations::{JoinClauses, TableVersion};
+use super::{RelationName, name_position};
 use crate::Position;
-use crate::parse::{offset, parse_query};
+use crate::parse::offset;
 use crate::plan::{Emit, TimeWindow};
 use sqlparser::ast;
-use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
@@ -22,37 +21,6 @@ pub struct Query {
 }
 
 impl Query {
-    /// The query whose rows the statement reads.
-    pub fn rows(&self) -> Result<Cow<'_, ast::Query>> {
-        let mut tree = &*self.tree;
-        while let ast::Statement::Explain { statement, .. } = tree {
-            tree = statement;
-        }
-        match tree {
-            ast::Statement::Query(query)
-            | ast::Statement::Copy { source: ast::CopySource::Query(query), .. } => {
-                Ok(Cow::Borrowed(query))
-            }
-            ast::Statement::Copy {
-                source: ast::CopySource::Table { table_name, columns }, ..
-            } => {
-                let names: Vec<_> = columns.iter().map(ToString::to_string).collect();
-                let items = if names.is_empty() { "*".to_owned() } else { names.join(", ") };
-                let all = parse_query(&format!("SELECT {items} FROM {table_name}"))?;
-                Ok(Cow::Owned(all.rows()?.into_owned()))
-            }
-            _ => Err(self.position.annotate(&Error::invalid_arg("expected SELECT"))),
-        }
-    }
-
-    /// Finds the names in FROM, also after an edit of the tree.
-    pub fn with_relations(mut self) -> Result<Query> {
-        let mut versions = std::mem::take(&mut self.annotations.versions);
-        let relations = super::relations(&*self.rows()?, &self.annotations.joins, &mut versions);
-        self.annotations.versions = versions;
-        Ok(Query { relations, ..self })
-    }
-
     /// Its text, split before each clause that is not in parentheses.
     pub fn clauses(&self) -> Vec<(Part, &str)> {
         let bytes = |at: Position| offset(&self.annotations.script, (at.line, at.column).into());
@@ -127,43 +95,6 @@ impl Annotations {
 
 fn ordered(at: Position) -> (u64, u64) {
     (at.line, at.column)
-}
-
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct JoinClauses {
-    /// The position of the first word of the right side.
-    pub position: Position,
-    pub within: Option<(i64, i64)>,
-    pub grace_ms: Option<i64>,
-    pub ttl_ms: Option<i64>,
-    /// The time of FOR SYSTEM_TIME AS OF.
-    pub as_of: Option<Arc<ast::Expr>>,
-    /// ASOF JOIN, whose inequality is in ON or in MATCH_CONDITION.
-    pub is_asof: bool,
-    pub match_condition: Option<Arc<ast::Expr>>,
-}
-
-/// A clause FOR SYSTEM_TIME AS OF.
-#[derive(Clone, Debug, PartialEq)]
-pub struct TableVersion {
-    pub(crate) time: Arc<ast::Expr>,
-    pub(crate) position: Position,
-    /// The position of the token before it.
-    pub(crate) previous: Position,
-    /// It is between JOIN and ON.
-    pub(crate) is_joined: bool,
-    /// It is the first one of a name in FROM.
-    pub(crate) follows_table: bool,
-}
-
-impl TableVersion {
-    /// Whether it follows this table's name or alias.
-    pub(crate) fn follows(&self, table: &ast::TableFactor) -> bool {
-        let ast::TableFactor::Table { name, alias, args: None, .. } = table else { return false };
-        let parts = name.0.iter().filter_map(|part| part.as_ident());
-        let mut words = parts.chain(alias.iter().map(|alias| &alias.name));
-        words.any(|word| to_position(word.span.start) == self.previous)
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,10 +1,11 @@
 //! The names of the streams, tables, views and files that a query reads.
 
-use super::{JoinClauses, TableVersion, dotted, plain_arguments, table_position, unnested};
+use super::{dotted, plain_arguments, table_position, to_position, unnested};
 use crate::Position;
 use crate::plan::TableOptions;
 use sqlparser::ast::{self, TableFactor, Visit, Visitor};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
 /// The file-reading functions of other dialects.
@@ -130,5 +131,42 @@ impl Visitor for Collector<'_> {
             }
         }
         ControlFlow::Continue(())
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct JoinClauses {
+    /// The position of the first word of the right side.
+    pub position: Position,
+    pub within: Option<(i64, i64)>,
+    pub grace_ms: Option<i64>,
+    pub ttl_ms: Option<i64>,
+    /// The time of FOR SYSTEM_TIME AS OF.
+    pub as_of: Option<Arc<ast::Expr>>,
+    /// ASOF JOIN, whose inequality is in ON or in MATCH_CONDITION.
+    pub is_asof: bool,
+    pub match_condition: Option<Arc<ast::Expr>>,
+}
+
+/// A clause FOR SYSTEM_TIME AS OF.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TableVersion {
+    pub(crate) time: Arc<ast::Expr>,
+    pub(crate) position: Position,
+    /// The position of the token before it.
+    pub(crate) previous: Position,
+    /// It is between JOIN and ON.
+    pub(crate) is_joined: bool,
+    /// It is the first one of a name in FROM.
+    pub(crate) follows_table: bool,
+}
+
+impl TableVersion {
+    /// Whether it follows this table's name or alias.
+    pub(crate) fn follows(&self, table: &TableFactor) -> bool {
+        let TableFactor::Table { name, alias, args: None, .. } = table else { return false };
+        let parts = name.0.iter().filter_map(|part| part.as_ident());
+        let mut words = parts.chain(alias.iter().map(|alias| &alias.name));
+        words.any(|word| to_position(word.span.start) == self.previous)
     }
 }
