@@ -4,6 +4,7 @@ use super::classic::ClassicGroup;
 use super::codec::{offset_key, offset_value};
 use super::consumer::ConsumerGroup;
 use super::effects::{AfterAppend, Append, Effects, KeyValue, Now, Reply, Token};
+use super::heartbeat::StoredRecords;
 use super::membership::{GroupSummary, GroupType, Membership};
 use super::offsets::{DeletedTopics, OffsetAndMetadata, OffsetCommit, OffsetStore};
 use crate::image::MetadataImage;
@@ -227,4 +228,12 @@ impl Group {
         };
         fx.appends.push(Append { group: self.id.clone(), records, after });
     }
+}
+
+/// The records of a consumer, share or streams group, until the end of the log.
+#[derive(Debug, Default)]
+pub(super) struct LoadingGroup {
+    pub records: StoredRecords,
+    /// A classic group's record follows them. Earlier releases wrote one without deleting these.
+    pub superseded: bool,
 }

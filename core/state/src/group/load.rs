@@ -7,20 +7,13 @@ use super::classic::ClassicGroup;
 use super::codec::{GroupRecord, group_type_of};
 use super::consumer::Consumer;
 use super::effects::{Effects, Now};
+use super::entry::LoadingGroup;
 use super::heartbeat::{HeartbeatGroup, Protocol, StoredRecords};
 use super::manager::GroupMetadataManager;
 use super::membership::{GroupType, Membership};
 use super::share::Share;
 use super::streams::Streams;
 use crate::bugs::{self, Bug};
-
-/// The records of a consumer, share or streams group, until the end of the log.
-#[derive(Debug, Default)]
-pub(super) struct LoadingGroup {
-    records: StoredRecords,
-    /// A classic group's record follows them. Earlier releases wrote one without deleting these.
-    superseded: bool,
-}
 
 impl GroupMetadataManager {
     /// Applies one record of the log. `producer_id` is set if it is transactional.

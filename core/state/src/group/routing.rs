@@ -7,53 +7,15 @@ use super::classic::{ClassicGroup, JoinContext, join_error, sync_error};
 use super::consumer::ConsumerGroup;
 use super::effects::{Effects, Now, Reply, Token};
 use super::heartbeat::{Context, HeartbeatGroup, Protocol};
+use super::image_snapshot::ImageSnapshot;
 use super::manager::GroupMetadataManager;
 use super::membership::GroupType;
-use crate::image::{GroupDefaults, ImageSettings, MetadataImage};
-use std::sync::{Arc, LazyLock};
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error};
 use wellhead_wire::messages::leave_group_response::MemberResponse;
 use wellhead_wire::messages::{
     HeartbeatRequest, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest,
 };
-
-/// A copy of the metadata, which a shard can read without the image's lock. Its partition leaders
-/// and ISRs may be stale.
-#[derive(Debug, Clone)]
-pub struct ImageSnapshot {
-    /// Higher in each later snapshot of a node.
-    pub version: u64,
-    pub image: Arc<MetadataImage>,
-}
-
-impl Default for ImageSnapshot {
-    /// An empty cluster, at version 1.
-    fn default() -> Self {
-        static EMPTY: LazyLock<Arc<MetadataImage>> = LazyLock::new(|| {
-            Arc::new(MetadataImage::new(ImageSettings {
-                cluster_id: String::new(),
-                node_id: 1,
-                default_partitions: 1,
-                default_replication_factor: 1,
-                groups: GroupDefaults::default(),
-            }))
-        });
-        Self { version: 1, image: EMPTY.clone() }
-    }
-}
-
-impl ImageSnapshot {
-    fn context(&self, now: Now, group_type: GroupType, group_id: &str) -> Context<'_> {
-        let settings = self.image.group_settings(group_id);
-        let config = match group_type {
-            GroupType::Classic | GroupType::Consumer => settings.consumer.session,
-            GroupType::Share => settings.share.session,
-            GroupType::Streams => settings.streams.session,
-        };
-        Context { now, image: &self.image, image_version: self.version, settings, config }
-    }
-}
 
 /// The group that serves a request of the classic protocol.
 enum ClassicTarget<'a> {

@@ -2,7 +2,8 @@
 
 use super::packed::PackedRanges;
 use super::packed_format::{Decoder, Encoder};
-use super::stored::{BatchFields, SharePartitionKey, ShareState, StateBatch, StateRange, Totals};
+use super::state_batch::{BatchFields, StateBatch, StateRange};
+use super::stored::{SharePartitionKey, ShareState, Totals};
 use crate::group::KeyValue;
 use bytes::Bytes;
 use wellhead_base::{Code, Error};

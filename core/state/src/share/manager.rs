@@ -12,7 +12,8 @@
 
 use super::codec::{self, StateRecord};
 use super::packed::PackedRanges;
-use super::stored::{SharePartitionKey, ShareState, StateBatch, Totals};
+use super::state_batch::StateBatch;
+use super::stored::{SharePartitionKey, ShareState, Totals};
 use crate::bugs::{self, Bug};
 use crate::group::{KeyValue, Now};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

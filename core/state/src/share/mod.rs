@@ -38,6 +38,7 @@ mod queue_tests;
 mod range_map;
 #[cfg(test)]
 mod simulation;
+mod state_batch;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -50,5 +51,6 @@ pub use partition::acknowledge::Acknowledged;
 pub use partition::acquire::{Acquisition, SuspectMode};
 pub use partition::locks::SessionEnd;
 pub use partition::waiting::WAITING_BYTES_MAX;
-pub use partition::{SharePartition, ShareStats, WriteTicket};
-pub use stored::{Holder, LockScope, SharePartitionKey, ShareState, Totals};
+pub use partition::{SharePartition, ShareStats};
+pub use state_batch::{Holder, LockScope};
+pub use stored::{SharePartitionKey, ShareState, Totals, WriteTicket};

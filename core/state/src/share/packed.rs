@@ -4,7 +4,7 @@
 //! operation decodes only the pages that it changes.
 
 use super::packed_format::{Decoder, Encoder};
-use super::stored::{StateBatch, StateRange};
+use super::state_batch::{StateBatch, StateRange};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! A range is one byte of the bits below, followed by the fields that they announce, in that order.
 //! Numbers are zigzag varints. An omitted value is that of the previous unfinished range.
 
-use super::stored::{BatchFields, StateBatch, StateRange};
+use super::state_batch::{BatchFields, StateBatch, StateRange};
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::{Reader, Writer};
 

@@ -13,7 +13,8 @@ pub(super) mod waiting;
 use super::attempts::Attempts;
 use super::packed::PackedRanges;
 use super::range_map::RangeMap;
-use super::stored::{DeliveryState, ShareState, StateBatch, Totals};
+use super::state_batch::{DeliveryState, StateBatch};
+use super::stored::{ShareState, Totals, WriteTicket};
 use super::unfinished::{State, StateIndex, Unfinished};
 use crate::bugs::{self, Bug};
 use crate::group::Now;
@@ -42,15 +43,6 @@ pub struct SharePartition {
     requested: WriteTicket,
     started: WriteTicket,
     durable: WriteTicket,
-}
-
-/// The sequence number of a state write. The default is always durable.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct WriteTicket(pub(super) i64);
-
-impl WriteTicket {
-    /// The write that follows a load.
-    pub const FIRST: Self = Self(1);
 }
 
 /// Counts of offsets.

@@ -1,9 +1,9 @@
 //! The states of unfinished records, and an index of them by state and deadline.
 
 use super::attempts::Attempts;
-use super::partition::WriteTicket;
 use super::range_map::RangeIndex;
-use super::stored::Holder;
+use super::state_batch::Holder;
+use super::stored::WriteTicket;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;

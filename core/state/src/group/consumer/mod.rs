@@ -6,15 +6,16 @@ mod patterns;
 mod protocol;
 
 pub use patterns::ResolvedPattern;
-pub(super) use protocol::Consumer;
+pub(super) use protocol::{Consumer, ConsumerGroup};
 
 use super::assignor::{Assignment, Partition, by_topic, by_topic_name, normalize, partitions_of};
 use super::classic::MemberClient;
 use super::config::shown;
 use super::effects::{Effects, Now};
-use super::heartbeat::{Context, Heartbeat, HeartbeatGroup, require};
+use super::heartbeat::{Context, Heartbeat, require};
 use super::manager::GroupMetadataManager;
 use crate::image::{ConsumerSettings, MetadataImage};
+use patterns::pattern_of;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error};
 use wellhead_wire::messages::{
@@ -22,8 +23,6 @@ use wellhead_wire::messages::{
     consumer_group_describe_response as described, consumer_group_heartbeat_response as response,
 };
 use wellhead_wire::records::ConsumerGroupMemberMetadataValue as Metadata;
-
-pub(super) type ConsumerGroup = HeartbeatGroup<Consumer>;
 
 /// A ConsumerGroupHeartbeat request and its sender.
 #[derive(Debug, Clone)]
@@ -35,6 +34,16 @@ pub struct ConsumerHeartbeat {
 }
 
 impl GroupMetadataManager {
+    /// The sender's pattern, if it is new or the metadata has changed since it was resolved.
+    pub fn unresolved_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Option<String> {
+        let (group, id) = (self.typed::<Consumer>(&request.group_id).ok(), &*request.member_id);
+        let known = || pattern_of(&group?.members().get(id)?.metadata);
+        let pattern = request.subscribed_topic_regex.as_deref().or_else(known)?;
+        let resolved = group.and_then(|group| group.protocol.patterns.resolved(id, pattern));
+        let is_current = resolved.is_some_and(|r| r.image_version >= self.snapshot.version);
+        (request.member_epoch >= 0 && !pattern.is_empty() && !is_current).then(|| pattern.into())
+    }
+
     /// The caller must hold the result until [`Self::reply_when_durable`] replies.
     pub fn consumer_heartbeat(
         &mut self,
@@ -150,7 +159,7 @@ impl ConsumerGroup {
     fn subscribe(&mut self, id: &str, new: Metadata, resolved: Option<&ResolvedPattern>) -> bool {
         let old = &self.members()[id].metadata;
         let mut changed = old.subscribed_topic_names != new.subscribed_topic_names
-            || patterns::pattern_of(old) != patterns::pattern_of(&new)
+            || pattern_of(old) != pattern_of(&new)
             || old.server_assignor != new.server_assignor;
         changed |= self.protocol.patterns.update(id, &new, resolved);
         self.set_metadata(id, new);

@@ -4,16 +4,14 @@
 //! The log has the union of each pattern's matches. After a load it stands in for a member's own
 //! matches until that member's first heartbeat.
 
-use super::{Consumer, ConsumerGroup, Metadata};
+use super::{ConsumerGroup, Metadata};
 use crate::group::assignor::normalize;
 use crate::group::codec::record_key;
 use crate::group::heartbeat::StoredRecords;
-use crate::group::manager::GroupMetadataManager;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Error;
 use wellhead_base::btree::CollectBTree;
-use wellhead_wire::messages::ConsumerGroupHeartbeatRequest;
 use wellhead_wire::records::ConsumerGroupRegularExpressionValue as PatternValue;
 
 const PATTERN_RECORD: i16 = 16;
@@ -22,7 +20,7 @@ const PATTERN_RECORD: i16 = 16;
 #[derive(Debug, Clone)]
 pub struct ResolvedPattern {
     pattern: String,
-    image_version: u64,
+    pub(super) image_version: u64,
     topics: Vec<String>,
 }
 
@@ -95,7 +93,7 @@ impl Patterns {
         }
     }
 
-    fn resolved(&self, member_id: &str, pattern: &str) -> Option<&ResolvedPattern> {
+    pub(super) fn resolved(&self, member_id: &str, pattern: &str) -> Option<&ResolvedPattern> {
         self.by_member.get(member_id).filter(|resolved| resolved.pattern == pattern)
     }
 }
@@ -129,17 +127,5 @@ impl ConsumerGroup {
             self.write::<PatternValue>(PATTERN_RECORD, Some(unused), None);
         }
         self.protocol.patterns = Patterns { stored, ..patterns };
-    }
-}
-
-impl GroupMetadataManager {
-    /// The sender's pattern, if it is new or the metadata has changed since it was resolved.
-    pub fn unresolved_pattern(&self, request: &ConsumerGroupHeartbeatRequest) -> Option<String> {
-        let (group, id) = (self.typed::<Consumer>(&request.group_id).ok(), &*request.member_id);
-        let known = || pattern_of(&group?.members().get(id)?.metadata);
-        let pattern = request.subscribed_topic_regex.as_deref().or_else(known)?;
-        let resolved = group.and_then(|group| group.protocol.patterns.resolved(id, pattern));
-        let is_current = resolved.is_some_and(|r| r.image_version >= self.snapshot.version);
-        (request.member_epoch >= 0 && !pattern.is_empty() && !is_current).then(|| pattern.into())
     }
 }

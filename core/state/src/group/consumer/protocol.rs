@@ -1,14 +1,15 @@
 //! Plugs consumer groups into the heartbeat core, with Kafka's `ConsumerGroup*` records.
 
+use super::Metadata;
 use super::patterns::Patterns;
-use super::{ConsumerGroup, Metadata};
 use crate::group::assignor::{
     self, Assignment, MetadataHash, Partition, PartitionProtocol, Subscriber, by_topic,
     partitions_of,
 };
 use crate::group::classic::ClassicGroup;
 use crate::group::heartbeat::{
-    Context, CurrentAssignment, MemberInfo, MemberState, Protocol, RecordTypes, StoredRecords,
+    Context, CurrentAssignment, HeartbeatGroup, MemberInfo, MemberState, Protocol, RecordTypes,
+    StoredRecords,
 };
 use crate::group::membership::GroupType;
 use crate::group::offsets::NewOffset;
@@ -22,6 +23,8 @@ use wellhead_wire::records::{
     ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMetadataValue,
     ConsumerGroupTargetAssignmentMemberValue,
 };
+
+pub type ConsumerGroup = HeartbeatGroup<Consumer>;
 
 /// A consumer group's state beyond the heartbeat core.
 #[derive(Debug, Default)]

@@ -4,13 +4,14 @@
 //! renewal still applies. An acceptance applies whenever the job is unfinished and no other member
 //! holds it.
 
-use super::{SharePartition, WriteTicket};
+use super::SharePartition;
 use crate::bugs::{self, Bug};
 use crate::group::Now;
 use crate::share::acknowledgement::{AcknowledgeType, Acknowledgement, Acknowledgements};
 use crate::share::attempts::{Attempts, Run};
 use crate::share::range_map::RangeMap;
-use crate::share::stored::{Holder, LockScope, StateBatch};
+use crate::share::state_batch::{Holder, LockScope, StateBatch};
+use crate::share::stored::WriteTicket;
 use crate::share::unfinished::{Lock, State, Unfinished};
 use std::ops::Range;
 use wellhead_base::{Code, Error, Result};

@@ -3,10 +3,11 @@
 //! In a plain share group, a record's last attempt is alone in its response, from the third attempt
 //! on. That protects the records around one that crashes a single-threaded consumer.
 
-use super::{SharePartition, WriteTicket};
+use super::SharePartition;
 use crate::group::Now;
 use crate::share::attempts::{Attempts, Run};
-use crate::share::stored::{Holder, LockScope, StateBatch};
+use crate::share::state_batch::{Holder, LockScope, StateBatch};
+use crate::share::stored::WriteTicket;
 use crate::share::unfinished::{State, Unfinished};
 use std::ops::Range;
 use wellhead_wire::messages::share_fetch_response::AcquiredRecords;

@@ -11,10 +11,11 @@
 //! in its own process. That costs an fsync per fetch, and ends a crash loop one attempt after the
 //! limit.
 
-use super::{SharePartition, WriteTicket};
+use super::SharePartition;
 use crate::group::Now;
 use crate::share::attempts::Attempts;
-use crate::share::stored::{Holder, LockScope, StateBatch};
+use crate::share::state_batch::{Holder, LockScope, StateBatch};
+use crate::share::stored::WriteTicket;
 use crate::share::unfinished::{Lock, State, Unfinished};
 use std::ops::Range;
 

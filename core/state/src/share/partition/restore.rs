@@ -1,14 +1,15 @@
 //! Builds a share-partition from its stored state.
 
+use super::SharePartition;
 use super::waiting::Backlog;
-use super::{SharePartition, WriteTicket};
 use crate::bugs::{self, Bug};
 use crate::group::Now;
 use crate::image::GroupSettings;
 use crate::share::attempts::{Attempts, Run};
 use crate::share::packed::append;
 use crate::share::range_map::RangeMap;
-use crate::share::stored::{DeliveryState, Holder, LockScope, ShareState, StateBatch, StateRange};
+use crate::share::state_batch::{DeliveryState, Holder, LockScope, StateBatch, StateRange};
+use crate::share::stored::{ShareState, WriteTicket};
 use crate::share::unfinished::{Lock, State, Unfinished};
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@ use super::SharePartition;
 use crate::group::Now;
 use crate::share::attempts::Attempts;
 use crate::share::packed::{PackedRanges, append};
-use crate::share::stored::{StateBatch, StateRange};
+use crate::share::state_batch::{StateBatch, StateRange};
 use crate::share::unfinished::{State, Unfinished};
 use std::ops::{Range, RangeInclusive};
 use wellhead_base::env::Rng;
