@@ -2,10 +2,10 @@
 
 use crate::cache::{Download, Key, Value};
 use crate::codec::{self, damaged, unavailable};
-use crate::key_search::UnfinishedSearches;
 use crate::manifest::{Entry, Manifest, ObjectId, covers};
 use crate::reader::Reader;
 use crate::store::Store;
+use crate::unfinished_searches::UnfinishedSearches;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::ops::Range;

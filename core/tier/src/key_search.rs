@@ -19,7 +19,6 @@ use crate::manifest::{Aborted, Entry};
 use crate::reader::{Reader, peek, wait_for};
 use bytes::Bytes;
 use futures_util::future::join_all;
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
@@ -33,33 +32,6 @@ use wellhead_record::{BatchError, Batches};
 const CONCURRENT_READS: usize = 16;
 /// What a lookup in a table counts towards [`KeyRead::max_examined_bytes`].
 const LOOKUP_COST_BYTES: u64 = 4 << 10;
-/// The unfinished conditions that a partition remembers, and the size of their keys.
-const UNFINISHED_MAX: usize = 256;
-const UNFINISHED_KEY_BYTES_MAX: usize = 256 << 10;
-
-/// The offsets in which interrupted conditions have found no record of their keys, oldest first.
-#[derive(Default)]
-pub(crate) struct UnfinishedSearches(Mutex<VecDeque<(Vec<u8>, Range<i64>)>>);
-
-impl UnfinishedSearches {
-    /// Where a search from `start` continues.
-    fn resume(&self, key: &[u8], start: i64) -> i64 {
-        let all = self.0.lock();
-        let found = all.iter().find(|(known, absent)| known == key && absent.contains(&start));
-        found.map_or(start, |(_, absent)| absent.end)
-    }
-
-    fn save(&self, key: &[u8], absent: Range<i64>) {
-        let mut all = self.0.lock();
-        all.retain(|(known, earlier)| known != key || earlier.start != absent.start);
-        while all.len() >= UNFINISHED_MAX
-            || all.iter().map(|(key, _)| key.len()).sum::<usize>() > UNFINISHED_KEY_BYTES_MAX
-        {
-            all.pop_front();
-        }
-        all.push_back((key.to_vec(), absent));
-    }
-}
 
 /// Each record's offset, and a batch with only that record.
 type Records = VecDeque<(i64, Vec<u8>)>;

@@ -30,6 +30,7 @@ mod manifest;
 mod reader;
 pub mod restore;
 mod store;
+mod unfinished_searches;
 mod writer;
 
 pub use archive::Archive;
