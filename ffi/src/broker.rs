@@ -3,40 +3,13 @@
 
 use crate::batch::{Batch, wh_view};
 use crate::boundary::{OutParam, ffi_call, text, wh_error};
-use crate::handle::{self, Object};
+use crate::handle::{self, Broker, Object};
 use crate::lists::{BatchOut, properties, wh_property};
 use crate::log;
 use std::ffi::c_char;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
-use wellhead::{Result, SharedBroker};
-
-/// The object behind a broker handle.
-pub enum Broker {
-    Exclusive(wellhead::Broker),
-    Shared(SharedBroker),
-}
-
-impl Broker {
-    fn bootstrap_servers(&self) -> String {
-        match self {
-            Self::Exclusive(broker) => broker.bootstrap_servers(),
-            Self::Shared(broker) => broker.bootstrap_servers(),
-        }
-    }
-    fn registry_url(&self) -> Option<String> {
-        match self {
-            Self::Exclusive(broker) => broker.registry_url(),
-            Self::Shared(broker) => broker.registry_url(),
-        }
-    }
-    fn close(&self) -> Result<()> {
-        match self {
-            Self::Exclusive(broker) => broker.close(),
-            Self::Shared(broker) => broker.close(),
-        }
-    }
-}
+use wellhead::SharedBroker;
 
 /// Returns the library version as a static string.
 #[unsafe(no_mangle)]

@@ -10,13 +10,12 @@
 //! Each call holds a reference to its object, so a concurrent close cannot free it.
 
 use crate::batch::Batch;
-use crate::broker::Broker;
 use crate::driver_handle::Driver;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use wellhead::streams::run::App;
-use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer, WorkerPool};
+use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer, SharedBroker, WorkerPool};
 use wellhead_base::process::PerProcess;
 use wellhead_base::{Code, Error, Result};
 
@@ -213,6 +212,33 @@ kinds! {
 /// How many handles are open; for tests that look for leaks.
 pub fn open_count() -> usize {
     slab().read().slots.iter().filter(|s| s.object.is_some()).count()
+}
+
+/// The object behind a broker handle.
+pub enum Broker {
+    Exclusive(wellhead::Broker),
+    Shared(SharedBroker),
+}
+
+impl Broker {
+    pub(crate) fn bootstrap_servers(&self) -> String {
+        match self {
+            Self::Exclusive(broker) => broker.bootstrap_servers(),
+            Self::Shared(broker) => broker.bootstrap_servers(),
+        }
+    }
+    pub(crate) fn registry_url(&self) -> Option<String> {
+        match self {
+            Self::Exclusive(broker) => broker.registry_url(),
+            Self::Shared(broker) => broker.registry_url(),
+        }
+    }
+    pub(crate) fn close(&self) -> Result<()> {
+        match self {
+            Self::Exclusive(broker) => broker.close(),
+            Self::Shared(broker) => broker.close(),
+        }
+    }
 }
 
 #[cfg(test)]
