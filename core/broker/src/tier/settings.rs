@@ -1,6 +1,5 @@
 //! The settings of a tiered partition.
 
-use super::RetentionRequest;
 use crate::config::{dynamic_int, dynamic_text, rules, topic_value};
 use crate::local::LocalNode;
 use crate::partition::Partition;
@@ -110,4 +109,14 @@ pub(super) fn is_read_only(local: &LocalNode, image: &MetadataImage) -> bool {
 pub(super) fn has_moved(local: &LocalNode, image: &MetadataImage) -> bool {
     image.is_standalone()
         && image.controller_state(HOME).is_some_and(|home| home != local.embedded_name())
+}
+
+/// One run of the node's retention.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RetentionRequest {
+    /// None while the clock cannot be trusted.
+    pub now_ms: Option<i64>,
+    /// A replica's disk is full.
+    pub needs_space: bool,
+    pub bounds: RetentionBounds,
 }

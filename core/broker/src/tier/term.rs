@@ -11,7 +11,7 @@
 use super::Tier;
 use super::backlog::Backlog;
 use super::failure_log::FailureLog;
-use super::settings::TopicSettings;
+use super::settings::{RetentionRequest, TopicSettings};
 use super::status::UploadBacklog;
 use crate::local::LocalNode;
 use crate::partition::Partition;
@@ -35,16 +35,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(15);
 const LOG_INTERVAL: Duration = Duration::from_secs(300);
 /// A new leader that works has uploaded its predecessor's records by then.
 const TAKEOVER_MS: i64 = 10_000;
-
-/// One run of the node's retention.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct RetentionRequest {
-    /// None while the clock cannot be trusted.
-    pub now_ms: Option<i64>,
-    /// A replica's disk is full.
-    pub needs_space: bool,
-    pub bounds: RetentionBounds,
-}
 
 pub(super) struct Term {
     pub partition: Arc<Partition>,
