@@ -17,6 +17,8 @@ pub struct Error {
     cause: Option<Cause>,
     /// The message names a position in SQL text.
     has_position: bool,
+    /// The message begins with a node of a plan.
+    names_plan_node: bool,
     location: Option<Box<ErrorLocation>>,
 }
 
@@ -48,6 +50,8 @@ pub enum Cause {
     /// A user-defined function failed, and the message has its name.
     UserFunction,
     UnknownFunction,
+    /// A function does not accept its arguments. The message begins with its name and a colon.
+    InvalidArguments,
     AmbiguousColumn,
     /// An element of GROUP BY is an aggregate, or a position outside the select list.
     InvalidGroupKey,
@@ -89,6 +93,7 @@ impl Error {
             recovery: Recovery::ByCode,
             cause: None,
             has_position: false,
+            names_plan_node: false,
             location: None,
         }
     }
@@ -134,6 +139,16 @@ impl Error {
     pub fn has_position(&self) -> bool {
         self.has_position
     }
+    /// Records whether the message begins with a node of a plan: `LABEL (node ID, OPERATOR): `.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn naming_plan_node(self, names_plan_node: bool) -> Self {
+        Self { names_plan_node, ..self }
+    }
+    #[doc(hidden)]
+    pub fn names_plan_node(&self) -> bool {
+        self.names_plan_node
+    }
     /// A new error with the code and the cause of this one, for a message that includes its text.
     #[doc(hidden)]
     #[must_use]
@@ -144,7 +159,8 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn wrapped(&self, code: Code, message: String) -> Self {
-        Self { cause: self.cause, has_position: self.has_position, ..Self::new(code, message) }
+        let Self { cause, has_position, names_plan_node, .. } = *self;
+        Self { cause, has_position, names_plan_node, ..Self::new(code, message) }
     }
     /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {

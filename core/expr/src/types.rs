@@ -158,11 +158,12 @@ impl Type {
         let scalar = |name: &str, depth| match SqlType::parse(name) {
             // SQL's spellings are accepted inside a nested type.
             Ok(ty) if depth > 0 && ty != SqlType::Null => Ok(ty),
-            _ => Type::parse_scalar(name).map(SqlType::from),
+            _ => Type::parse_scalar(name, "timestamp").map(SqlType::from),
         };
         Ok(text::parse(text, 0, &scalar)?.physical())
     }
-    pub(crate) fn parse_scalar(t: &str) -> Result<Type> {
+    /// An error lists `time_types` among the alternatives.
+    pub(crate) fn parse_scalar(t: &str, time_types: &str) -> Result<Type> {
         let lower = t.to_ascii_lowercase();
         for name in ["decimal", "numeric", "dec"] {
             if let Some(rest) = lower.strip_prefix(name)
@@ -192,7 +193,7 @@ impl Type {
             _ => {
                 return Err(Error::invalid_arg(format!(
                     "\"{t}\" is not a type: use bool, int, float, decimal(precision, scale), \
-                     string, bytes, timestamp, json, list<type>, struct<name: type, ...> or \
+                     string, bytes, {time_types}, json, list<type>, struct<name: type, ...> or \
                      map<key, value>"
                 )));
             }

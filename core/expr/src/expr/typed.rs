@@ -25,6 +25,7 @@ use arrow_array::{
 };
 use std::fmt;
 use std::sync::Arc;
+use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
 
 /// Keeps the memory of a bound expression proportional to its text.
@@ -230,7 +231,7 @@ impl Args<'_> {
         self.list[i].ty.as_ref()
     }
     pub fn error(&self, what: impl fmt::Display) -> Error {
-        Error::invalid_arg(format!("{}: {what}", self.function))
+        Error::invalid_arg(format!("{}: {what}", self.function)).with_cause(Cause::InvalidArguments)
     }
     /// "argument 2 (price, int)", for messages.
     pub fn describe(&self, i: usize) -> String {

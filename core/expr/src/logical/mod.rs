@@ -15,7 +15,7 @@ use arrow_schema::DataType;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast;
 use std::fmt;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 
 /// The type of a SQL expression or column.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -135,6 +135,7 @@ impl SqlType {
     }
 
     fn parse_scalar(text: &str) -> Result<SqlType> {
+        let physical = |name| Type::parse_scalar(name, "timestamp, date, time, interval");
         // A length or a precision has no effect, except on a decimal.
         let lower = text.to_ascii_lowercase();
         let words = lower.split(|c: char| c.is_whitespace() || "()".contains(c));
@@ -154,13 +155,8 @@ impl SqlType {
             ["tinyint" | "int2" | "int4"] => SqlType::Int,
             ["float4" | "float8"] => SqlType::Float,
             ["jsonb"] => SqlType::Json,
-            ["decimal" | "numeric" | "dec", ..] => Type::parse_scalar(text)?.into(),
-            _ => Type::parse_scalar(text.split('(').next().unwrap_or_default().trim())
-                .map_err(|e| {
-                    let names = "timestamp, date, time, interval, json";
-                    Error::invalid_arg(e.message().replace("timestamp, json", names))
-                })?
-                .into(),
+            ["decimal" | "numeric" | "dec", ..] => physical(text)?.into(),
+            _ => physical(text.split('(').next().unwrap_or_default().trim())?.into(),
         })
     }
 }

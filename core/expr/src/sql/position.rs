@@ -12,11 +12,11 @@ pub struct Position {
 impl Position {
     /// Appends this position to an error that has none.
     pub fn annotate(self, e: &Error) -> Error {
-        let what = strip_node_prefix(e.message());
+        let e = without_plan_node(e);
         if self.line == 0 || e.has_position() {
-            return e.reworded(what.to_owned());
+            return e;
         }
-        e.reworded(format!("{what} (line {}, column {})", self.line, self.column)).into_positioned()
+        e.reworded(format!("{e} (line {}, column {})", self.line, self.column)).into_positioned()
     }
     #[deprecated(since = "0.3.0", note = "use `annotate`")]
     pub fn of(self, e: &Error) -> Error {
@@ -30,11 +30,10 @@ pub fn split_position(e: &Error) -> Option<(&str, &str)> {
 }
 
 /// Removes the node number from a plan validation error, since SQL users do not see nodes.
-fn strip_node_prefix(message: &str) -> &str {
-    match message.split_once(" (node ") {
-        Some((_, rest)) => rest.split_once("): ").map_or(message, |(_, what)| what),
-        None => message,
-    }
+fn without_plan_node(e: &Error) -> Error {
+    let after_node = || Some(e.message().split_once(" (node ")?.1.split_once("): ")?.1);
+    let what = if e.names_plan_node() { after_node() } else { None };
+    e.reworded(what.unwrap_or(e.message()).to_owned()).naming_plan_node(false)
 }
 
 #[cfg(test)]
@@ -47,5 +46,12 @@ mod tests {
         let e = outer.annotate(&inner.annotate(&Error::invalid_arg("no column \"a (line 7)\"")));
         assert_eq!(e.message(), "no column \"a (line 7)\" (line 2, column 3)");
         assert_eq!(split_position(&e), Some(("no column \"a (line 7)\"", "2, column 3)")));
+    }
+
+    #[test]
+    fn only_a_plans_node_is_removed() {
+        let (at, text) = (Position::default(), "no column \"a (node 1): b\"");
+        let e = Error::invalid_arg(format!("- (node 2, filter): {text}")).naming_plan_node(true);
+        assert_eq!(at.annotate(&at.annotate(&e)).message(), text);
     }
 }

@@ -3,6 +3,7 @@
 use super::arithmetic::{days_as_duration, duration};
 use super::casts::uncounted;
 use super::{Typed, cast, decimals, physical, typed_literal};
+use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
@@ -18,7 +19,7 @@ fn comparable(values: Vec<Typed>) -> Result<Vec<Typed>> {
 
 /// Types a function that returns one of its arguments.
 pub(super) fn choose(function: &str, values: Vec<Typed>) -> Result<Typed> {
-    let (values, ty) = unify(values)?;
+    let (values, ty) = unify(function, values)?;
     if ty == SqlType::Interval && matches!(function, "greatest" | "least") {
         return Ok(Typed::of_packed(call(function, values.into_iter().map(Typed::packed))));
     }
@@ -31,8 +32,7 @@ pub(super) fn choose(function: &str, values: Vec<Typed>) -> Result<Typed> {
 pub fn case(when: Vec<(Typed, Typed)>, otherwise: Option<Typed>) -> Result<Typed> {
     let (conditions, mut values): (Vec<_>, Vec<_>) = when.into_iter().unzip();
     values.extend(otherwise);
-    let (values, ty) =
-        unify(decimals::exact_literals(values)).map_err(|e| in_construct("CASE", &e))?;
+    let (values, ty) = unify("CASE", decimals::exact_literals(values))?;
     let mut values = values.into_iter().map(|value| value.expr);
     let arms = conditions.into_iter().zip(&mut values);
     let when = arms.map(|(c, value)| Ok((condition(c)?.expr, value))).collect::<Result<_>>()?;
@@ -57,7 +57,7 @@ pub fn common_type(values: &[Typed]) -> Result<SqlType> {
         Some(first) if typed.iter().all(|v| v.ty == first.ty) => Ok(first.ty.clone()),
         // Only JSON holds both every integer and every fraction.
         _ if has(SqlType::Json) && has(SqlType::Int) && !has(SqlType::String) => Ok(SqlType::Json),
-        _ => Ok(unify(typed).map_err(|e| in_construct("the values of a column", &e))?.1),
+        _ => Ok(unify("the values of a column", typed)?.1),
     }
 }
 
@@ -72,7 +72,7 @@ pub fn join_keys(a: Typed, b: Typed) -> Result<(Typed, Typed)> {
     if b.ty == SqlType::Json && is_exact(&a) {
         return join_keys(b, a).map(|(b, a)| (a, b));
     }
-    let (mut keys, ty) = unify(comparable(vec![a, b])?).map_err(|e| in_construct("=", &e))?;
+    let (mut keys, ty) = unify("=", comparable(vec![a, b])?)?;
     let ty = SqlType::from(ty.physical());
     let convert = |k: Typed| if k.ty.physical() == ty.physical() { Ok(k) } else { cast(k, &ty) };
     Ok((convert(keys.remove(0))?, convert(keys.remove(0))?))
@@ -86,10 +86,12 @@ pub fn sort_key(value: Typed) -> Typed {
     }
 }
 
-/// Converts the values as far as the engine does not, and returns their common type.
-pub(super) fn unify(values: Vec<Typed>) -> Result<(Vec<Typed>, SqlType)> {
+/// Converts the values as far as the engine does not, and returns their common type. An error names
+/// the `construct` that needs it.
+pub(super) fn unify(construct: &str, values: Vec<Typed>) -> Result<(Vec<Typed>, SqlType)> {
     let values = decimals::unified(align(values)?)?;
-    let common = physical::call("coalesce", values.clone())?;
+    let common =
+        physical::call("coalesce", values.clone()).map_err(|e| in_construct(construct, e))?;
     let typed: Vec<_> =
         values.iter().filter(|v| v.ty != SqlType::Null && v.text().is_none()).collect();
     let ty = match typed.first() {
@@ -100,11 +102,11 @@ pub(super) fn unify(values: Vec<Typed>) -> Result<(Vec<Typed>, SqlType)> {
     Ok((values, ty))
 }
 
-/// Names the construct in an error of [`unify`].
-pub(super) fn in_construct(name: &str, error: &Error) -> Error {
-    match error.message().strip_prefix("coalesce") {
-        Some(rest) => error.reworded(format!("{name}{rest}")),
-        None => error.clone(),
+/// Replaces the name of a function that has rejected its arguments.
+fn in_construct(name: &str, error: Error) -> Error {
+    match (error.typed_cause(), error.message().split_once(':')) {
+        (Some(Cause::InvalidArguments), Some((_, why))) => error.reworded(format!("{name}:{why}")),
+        _ => error,
     }
 }
 

@@ -1,9 +1,10 @@
 //! Selects the rule for a call, and defines the functions that only SQL has.
 
 use super::casts::uncounted;
-use super::coercion::{self, in_construct};
 use super::literals::string;
-use super::{Typed, arithmetic, case, cast, dates, decimals, literal, physical, template};
+use super::{
+    Typed, arithmetic, case, cast, coercion, dates, decimals, literal, physical, template,
+};
 use std::ops::RangeInclusive;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{self, Scalar, functions};
@@ -71,7 +72,7 @@ pub fn call(name: &str, args: Vec<Typed>) -> Result<Typed> {
     if !(function.args.0..=function.args.1).contains(&args.len()) {
         return physical::call(function.name, args);
     }
-    engine_call(function.name, args).map_err(|e| in_construct(function.name, &e))
+    engine_call(function.name, args)
 }
 
 /// The number of arguments is valid.
@@ -85,11 +86,11 @@ fn engine_call(name: &str, mut args: Vec<Typed>) -> Result<Typed> {
         }
         "coalesce" | "nullif" | "greatest" | "least" => coercion::choose(name, args),
         "if" => {
-            let (values, ty) = coercion::unify(args.split_off(1))?;
+            let (values, ty) = coercion::unify(name, args.split_off(1))?;
             Ok(physical::call(name, [args, values].concat())?.with_type(ty))
         }
         "make_array" if !args.is_empty() => {
-            let (values, ty) = coercion::unify(args)?;
+            let (values, ty) = coercion::unify(name, args)?;
             Ok(physical::call(name, values)?.with_type(SqlType::List(Box::new(ty))))
         }
         "||" if args.iter().all(|a| matches!(a.ty, SqlType::List(_))) => call("array_concat", args),
