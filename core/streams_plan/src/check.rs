@@ -53,6 +53,7 @@ impl Plan {
                     node.op.word(),
                     e.message()
                 ))
+                .naming_plan_node(true)
             })?;
             c.of_plan.push(at);
         }

@@ -50,7 +50,8 @@ impl Plan {
                 "{} (node {id}, join): a stream-stream join needs a time window (within, or \
                  before and after)",
                 split_name(&self.nodes[*id]).0.unwrap_or("-")
-            ))),
+            ))
+            .naming_plan_node(true)),
             None => Ok(()),
         }
     }
