@@ -43,7 +43,7 @@ impl LeaderEpochCache {
             return self.entries.len() < known;
         }
         self.entries.push((epoch, offset));
-        debug_assert!(self.entries.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "{self:?}");
+        self.assert_increasing();
         true
     }
     pub(crate) fn recent(&self, count: usize) -> &[(i32, i64)] {
@@ -94,7 +94,12 @@ impl LeaderEpochCache {
         }
         self.entries.drain(..n - 1);
         self.entries[0].1 = start;
+        self.assert_increasing();
         true
+    }
+
+    fn assert_increasing(&self) {
+        debug_assert!(self.entries.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "{self:?}");
     }
 
     pub(crate) fn to_text(&self) -> String {

@@ -101,6 +101,7 @@ impl Syncer {
     pub(crate) fn loaded(&self, view: LogView, durable: i64) {
         let mut sync = self.sync.lock();
         (sync.durable, sync.first_open) = (durable, view.first_unstable);
+        sync.assert_consistent(&view);
         *self.view.write() = view;
     }
 
@@ -174,6 +175,7 @@ impl Syncer {
     /// Readers see this list, whose new segment is empty and begins at the log's end.
     pub(crate) fn begin_segment(&self, segments: Arc<Vec<Arc<Segment>>>, base: i64) {
         let mut view = self.view.write();
+        debug_assert_eq!(view.end.offset, base, "a new segment begins at the log end");
         view.end = LogPos { offset: base, segment: base, pos: 0 };
         view.segments = segments;
     }
@@ -195,7 +197,9 @@ impl Syncer {
         ended: Option<(i64, i64)>,
     ) {
         let marker = first_open.map(|first_open| UncommittedMarker { offset, first_open, ended });
-        self.sync.lock().uncommitted_markers.extend(marker);
+        let markers = &mut self.sync.lock().uncommitted_markers;
+        debug_assert!(markers.back().is_none_or(|m| m.offset < offset), "markers out of order");
+        markers.extend(marker);
     }
     /// Moves the log's end behind a write, and the high watermark with it where no sync is waited
     /// for.
@@ -288,7 +292,9 @@ impl Syncer {
     }
     /// To an offset that is visible and durable.
     pub(crate) fn set_log_start(&self, offset: i64) {
-        self.view.write().log_start = offset;
+        let mut view = self.view.write();
+        debug_assert!(offset <= view.end.offset, "log start {offset} is above the end");
+        view.log_start = offset;
     }
     /// Takes the first `count` segments out and retires them. Gives them and the log start.
     pub(crate) fn drop_first(&self, count: usize) -> (Vec<Arc<Segment>>, i64) {
@@ -353,6 +359,7 @@ impl Syncer {
         debug_assert!(sync.frozen, "a truncation must exclude running syncs");
         sync.truncated(&segments, end.offset);
         let mut view = self.view.write();
+        debug_assert!(end.offset < view.end.offset, "a truncation lowers the readers' log end");
         view.segments = segments;
         view.end = end;
         if view.hw.offset >= end.offset {
@@ -376,6 +383,10 @@ impl Syncer {
     /// The log is empty, and begins at `end`.
     pub(crate) fn install_empty(&self, segments: Arc<Vec<Arc<Segment>>>, end: LogPos) {
         let mut sync = self.sync.lock();
+        debug_assert!(
+            sync.frozen || self.view.read().segments.is_empty(),
+            "a reset must exclude running syncs"
+        );
         sync.truncated(&segments, end.offset);
         sync.first_open = None;
         sync.uncommitted_markers.clear();
@@ -401,6 +412,7 @@ impl Syncer {
                 {
                     view.hw = position;
                     sync.update_last_stable(&mut view);
+                    sync.assert_consistent(&view);
                     break;
                 }
                 (view.clone(), sync.generation)
@@ -417,6 +429,7 @@ impl Syncer {
                 }
                 now.hw = position;
                 sync.update_last_stable(&mut now);
+                sync.assert_consistent(&now);
                 break;
             }
         }
@@ -550,6 +563,10 @@ impl Syncer {
     pub(crate) fn finish_job(&self, job: &SyncJob) {
         let mut sync = self.sync.lock();
         if sync.generation == job.generation && !sync.frozen {
+            debug_assert!(
+                job.upto.offset <= self.view.read().end.offset,
+                "a sync covers truncated records"
+            );
             sync.durable = sync.durable.max(job.upto.offset);
             if sync.batch_ends.is_none() {
                 let mut view = self.view.write();
@@ -683,7 +700,8 @@ impl SyncState {
             self.uncommitted_markers.front().map(|m| m.first_open).or(self.first_open);
     }
 
-    /// The order of a log's offsets, which holds whenever the locks are free.
+    /// The order of a log's offsets, which holds whenever the locks are free. The log start may be
+    /// above the high watermark, if a follower's first batch lies after a gap.
     fn assert_consistent(&self, view: &LogView) {
         let end = view.end.offset;
         debug_assert!(view.log_start <= end, "log start {} is above the end {end}", view.log_start);

@@ -109,6 +109,10 @@ impl BatchEnds {
     const KEPT_MAX: usize = 128;
 
     pub(crate) fn push(&mut self, end: LogPos) {
+        debug_assert!(
+            self.0.back().is_none_or(|last| last.offset <= end.offset),
+            "batches out of order"
+        );
         if self.0.len() == Self::KEPT_MAX {
             self.0.pop_front();
         }

@@ -55,9 +55,12 @@ impl PartitionLog {
         let mut log = self.log()?;
         log.check_fence(epoch)?;
         if offset < self.syncer.view().log_start {
-            return Ok(self.truncate_fully(&mut log, offset)?);
+            self.truncate_fully(&mut log, offset)?;
+        } else {
+            self.truncate(&mut log, offset)?;
         }
-        Ok(self.truncate(&mut log, offset)?)
+        debug_assert!(log.end() <= offset, "divergent records remain from offset {offset} on");
+        Ok(())
     }
     /// Deletes all records and restarts at `offset`, the log start of the leader of `epoch`.
     pub fn truncate_fully_and_start_at(&self, offset: i64, epoch: i32) -> Result<(), AppendError> {
