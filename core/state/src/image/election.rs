@@ -108,6 +108,15 @@ impl PartitionTarget {
         }
     }
 
+    /// Below the minimum ISR, the ELR has exactly the complete replicas outside the ISR.
+    fn assert_eligible(&self, old: &Partition, isr: &[i32], eligible: &[i32]) {
+        for b in self.replicas.iter().filter(|b| !isr.contains(b)) {
+            let was_complete = old.isr.contains(b) || old.eligible.contains(b);
+            let is_complete = was_complete && Some(*b) != self.lost;
+            debug_assert_eq!(eligible.contains(b), is_complete, "{b} and the ELR {eligible:?}");
+        }
+    }
+
     /// Completes a reassignment once all target replicas are in the ISR.
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
@@ -213,7 +222,7 @@ impl MetadataImage {
         };
         let mut eligible = eligible_beside(&isr);
 
-        let (leader, is_unclean) = self.elect_leader(p, rules, &next, &isr, &eligible);
+        let (leader, is_unclean) = self.choose_leader(p, rules, &next, &isr, &eligible);
         if is_unclean {
             isr = vec![leader];
             eligible = Vec::new();
@@ -238,6 +247,14 @@ impl MetadataImage {
                 );
             }
             debug_assert!(eligible.is_empty() || isr.len() < min_isr, "the ELR may become stale");
+            let is_complete = p.isr.contains(&leader)
+                || p.eligible.contains(&leader)
+                || requested_isr.contains(&leader)
+                || next.candidate == Some(leader);
+            debug_assert!(leader < 0 || is_unclean || is_complete, "{leader} may lack records");
+            if !is_unclean && isr.len() < min_isr {
+                next.assert_eligible(p, &isr, &eligible);
+            }
         }
 
         let mut last_known = match leader {
@@ -280,7 +297,7 @@ impl MetadataImage {
     }
 
     /// Returns the leader for the new ISR and ELR, or -1, and whether its election is unclean.
-    fn elect_leader(
+    fn choose_leader(
         &self,
         p: &Partition,
         rules: &ReplicationRules,

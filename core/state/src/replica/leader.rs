@@ -264,6 +264,8 @@ impl Leader {
     /// Every replica that the controller could elect has the records below `offset`.
     fn assert_replicated(&self, offset: i64) {
         debug_assert!(self.writable().is_ok(), "commit below min.insync.replicas: {self:?}");
+        let own = self.ends.acknowledged(self.role.page_cache);
+        debug_assert!(offset <= own, "commit before the leader's own sync: {self:?}");
         for (id, follower) in &self.followers {
             let electable = self.role.isr.contains(id) || self.proposed.contains(id);
             debug_assert!(!electable || follower.end >= offset, "commit without {id}: {self:?}");
