@@ -9,6 +9,7 @@
 mod convert;
 #[allow(dead_code)]
 #[path = "../../core/wire/tests/messages/json.rs"]
+#[expect(clippy::too_many_lines, reason = "a generated table of all messages")]
 #[rustfmt::skip]
 mod json;
 #[allow(dead_code)]

@@ -355,16 +355,18 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
     println!("{count:?}, the most memory {worst:?}");
     assert!(count[&Outcome::Answered] > 1_000 && count[&Outcome::Closed] > 1_000, "{count:?}");
     drop(node);
-    let log_text = logged.text();
+    assert_disconnects_are_logged(&logged.text(), count[&Outcome::Closed]);
+}
+
+fn assert_disconnects_are_logged(log_text: &str, disconnects: usize) {
     let closed = log_text.lines().filter(|l| l.contains("connection closed")).count();
     let left_out: usize = log_text
         .lines()
         .filter_map(|l| l.split("left_out=").nth(1)?.split(' ').next()?.parse::<usize>().ok())
         .sum();
     assert!(
-        closed > 0 && closed + left_out <= count[&Outcome::Closed],
-        "{closed} lines and {left_out} left out of {}",
-        count[&Outcome::Closed]
+        closed > 0 && closed + left_out <= disconnects,
+        "{closed} lines and {left_out} left out of {disconnects}"
     );
     assert!(
         log_text

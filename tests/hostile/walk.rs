@@ -293,6 +293,7 @@ fn replaced(b: &[u8], at: usize, len: usize, by: &[u8]) -> Vec<u8> {
 /// The mutations of a position. Lengths: -2, -1, 0, 1, 2^15-1, 2^31-1, more than remains, and an
 /// overlong varint. Integers: their extremes. Strings: invalid UTF-8. Tags: unknown, duplicate and
 /// unordered.
+#[expect(clippy::too_many_lines, reason = "a table of mutations for each kind of field")]
 pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
     let mut out = Vec::new();
     let mut lie = |what: String, by: &[u8]| {

@@ -202,90 +202,93 @@ fn a_missing_directory_takes_its_own_partitions_out_of_service_and_no_others() {
 
 /// Each row does something to a directory that was used (and one beside it), which then must not
 /// open, with these words.
+/// A name, a change to two directories, broker properties, and words of the error.
+type Rejection = (
+    &'static str,
+    fn(&Path, &Path),
+    &'static [(&'static str, &'static str)],
+    &'static [&'static str],
+);
+
+const REJECTIONS: &[Rejection] = &[
+    (
+        "a later format",
+        |a, _| set_property(a, "wellhead.format", Some("7")),
+        &[],
+        &["format \"7\"", "supports formats up to 6", "or a later one"],
+    ),
+    ("no format", |a, _| set_property(a, "wellhead.format", Some("x")), &[], &["format \"x\""]),
+    (
+        "a later Kafka",
+        |a, _| set_property(a, "version", Some("2")),
+        &[],
+        &["meta.properties of version \"2\""],
+    ),
+    ("another node", |_, _| {}, &[("node.id", "7")], &["belongs to node 1", "node.id=1"]),
+    (
+        "the metadata left out",
+        |a, _| fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap(),
+        &[],
+        &["t-0 first", "__cluster_metadata-0", "backup"],
+    ),
+    (
+        "the metadata's files left out",
+        |a, _| {
+            fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
+            fs::create_dir(a.join("__cluster_metadata-0")).unwrap();
+            fs::remove_file(a.join("recovery-point-offset-checkpoint")).unwrap();
+        },
+        &[],
+        &["t-0 first", "__cluster_metadata-0"],
+    ),
+    (
+        "every partition left out",
+        |a, _| {
+            fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
+            fs::remove_dir_all(a.join("t-0")).unwrap();
+        },
+        &[],
+        &["recovery points", "__cluster_metadata-0"],
+    ),
+    (
+        "ZooKeeper's",
+        |a, _| {
+            fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
+            fs::write(
+                a.join("meta.properties"),
+                "version=0\nbroker.id=1\ncluster.id=4l8n7ZddRcSWaDnUYGoKGg\n",
+            )
+            .unwrap();
+        },
+        &[],
+        &["ZooKeeper", "KRaft"],
+    ),
+    ("a copy beside it", |a, b| copy(a, b), &[], &["the same directory.id", "/a", "/b"]),
+    (
+        "a partition twice",
+        |a, b| {
+            copy(a, b);
+            set_property(b, "directory.id", None);
+            fs::remove_dir_all(b.join("__cluster_metadata-0")).unwrap();
+        },
+        &[],
+        &["t-0 is in two", "/a", "/b"],
+    ),
+    (
+        "the metadata twice",
+        |a, b| {
+            copy(a, b);
+            set_property(b, "directory.id", None);
+        },
+        &[],
+        &["__cluster_metadata-0 is in two", "/a", "/b"],
+    ),
+    ("another cluster's", |_, b| drop(open(&[b])), &[], &["two clusters", "/a", "/b"]),
+];
+
 #[test]
 fn a_rejected_directory_is_reported_and_unchanged() {
-    type Case = (
-        &'static str,
-        fn(&Path, &Path),
-        &'static [(&'static str, &'static str)],
-        &'static [&'static str],
-    );
-    let cases: &[Case] = &[
-        (
-            "a later format",
-            |a, _| set_property(a, "wellhead.format", Some("7")),
-            &[],
-            &["format \"7\"", "supports formats up to 6", "or a later one"],
-        ),
-        ("no format", |a, _| set_property(a, "wellhead.format", Some("x")), &[], &["format \"x\""]),
-        (
-            "a later Kafka",
-            |a, _| set_property(a, "version", Some("2")),
-            &[],
-            &["meta.properties of version \"2\""],
-        ),
-        ("another node", |_, _| {}, &[("node.id", "7")], &["belongs to node 1", "node.id=1"]),
-        (
-            "the metadata left out",
-            |a, _| fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap(),
-            &[],
-            &["t-0 first", "__cluster_metadata-0", "backup"],
-        ),
-        (
-            "the metadata's files left out",
-            |a, _| {
-                fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
-                fs::create_dir(a.join("__cluster_metadata-0")).unwrap();
-                fs::remove_file(a.join("recovery-point-offset-checkpoint")).unwrap();
-            },
-            &[],
-            &["t-0 first", "__cluster_metadata-0"],
-        ),
-        (
-            "every partition left out",
-            |a, _| {
-                fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
-                fs::remove_dir_all(a.join("t-0")).unwrap();
-            },
-            &[],
-            &["recovery points", "__cluster_metadata-0"],
-        ),
-        (
-            "ZooKeeper's",
-            |a, _| {
-                fs::remove_dir_all(a.join("__cluster_metadata-0")).unwrap();
-                fs::write(
-                    a.join("meta.properties"),
-                    "version=0\nbroker.id=1\ncluster.id=4l8n7ZddRcSWaDnUYGoKGg\n",
-                )
-                .unwrap();
-            },
-            &[],
-            &["ZooKeeper", "KRaft"],
-        ),
-        ("a copy beside it", |a, b| copy(a, b), &[], &["the same directory.id", "/a", "/b"]),
-        (
-            "a partition twice",
-            |a, b| {
-                copy(a, b);
-                set_property(b, "directory.id", None);
-                fs::remove_dir_all(b.join("__cluster_metadata-0")).unwrap();
-            },
-            &[],
-            &["t-0 is in two", "/a", "/b"],
-        ),
-        (
-            "the metadata twice",
-            |a, b| {
-                copy(a, b);
-                set_property(b, "directory.id", None);
-            },
-            &[],
-            &["__cluster_metadata-0 is in two", "/a", "/b"],
-        ),
-        ("another cluster's", |_, b| drop(open(&[b])), &[], &["two clusters", "/a", "/b"]),
-    ];
-    for (name, change, properties, words) in cases {
+    for (name, change, properties, words) in REJECTIONS {
         for clean in [true, false] {
             let root = tempfile::tempdir().expect("a directory");
             let (a, b) = (root.path().join("a"), root.path().join("b"));

@@ -434,17 +434,29 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
     // A row that closes every window.
     let far = ts + 1_000_000;
     produce(&bootstrap, "one", [(0, format!("{{\"k\":\"end\",\"v\":1,\"ts\":{far}}}"), far)]);
+    await_results(&bootstrap, &evens, &windows);
+    child.kill().expect("it is killed");
+    child.wait().expect("it ended");
+    broker.close().expect("a clean stop");
+}
+
+/// Waits until the killed program's topics have exactly these results.
+fn await_results(
+    bootstrap: &str,
+    evens: &BTreeMap<String, i64>,
+    windows: &BTreeMap<(String, i64), (i64, i64)>,
+) {
     let json = |t: &str| serde_json::from_str::<serde_json::Value>(t).expect("JSON");
     // The last record of a key is its result; a final window must be the same every time that it
     // was written.
     let mut last = (BTreeMap::new(), BTreeMap::new());
     let full = || {
-        let evens: BTreeMap<String, i64> = read_all(&bootstrap, "evens")
+        let evens: BTreeMap<String, i64> = read_all(bootstrap, "evens")
             .into_iter()
             .map(|(k, v)| (k, json(&v)["n"].as_i64().expect("n")))
             .collect();
         let mut finals = BTreeMap::new();
-        for (_, v) in read_all(&bootstrap, "windows") {
+        for (_, v) in read_all(bootstrap, "windows") {
             let v = json(&v);
             let key = (
                 v["k"].as_str().expect("k").to_owned(),
@@ -459,14 +471,15 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         }
         (evens, finals)
     };
+
     let end = Instant::now() + Duration::from_secs(60);
     while last != (evens.clone(), windows.clone()) {
         if Instant::now() > end {
             let (e, w) = &last;
-            for (k, v) in &evens {
+            for (k, v) in evens {
                 assert_eq!(e.get(k), Some(v), "the count of {k}");
             }
-            for (k, v) in &windows {
+            for (k, v) in windows {
                 assert_eq!(w.get(k), Some(v), "the window {k:?}");
             }
             panic!("there is more than there should be: {last:?}");
@@ -474,7 +487,4 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         std::thread::sleep(Duration::from_millis(100));
         last = full();
     }
-    child.kill().expect("it is killed");
-    child.wait().expect("it ended");
-    broker.close().expect("a clean stop");
 }

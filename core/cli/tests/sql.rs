@@ -69,6 +69,20 @@ const ORDERS: &str = "CREATE STREAM orders (customer string KEY, amount int, at 
 fn a_session_from_the_command_line() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(&dir.path().join("data"));
+    run_one_off_queries(&s);
+    run_continuous_queries(&s);
+
+    // Queries by hand leave no group and no topic behind.
+    let o = s.command(&["group", "list"]).output().expect("it runs");
+    let groups = String::from_utf8_lossy(&o.stdout).into_owned();
+    assert!(
+        groups.lines().filter(|l| l.contains("wellhead-sql-")).count() <= 3
+            && !groups.contains("query"),
+        "{groups}"
+    );
+}
+
+fn run_one_off_queries(s: &Server) {
     // Rows by hand, and the answers that are there: of a stream, a group, windows, a join.
     let script = format!(
         "{ORDERS}
@@ -111,6 +125,9 @@ fn a_session_from_the_command_line() {
             r#"{"id":"bob","name":"Bob","since":2}"#,
         ]
     );
+}
+
+fn run_continuous_queries(s: &Server) {
     let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
                     (timestamp = 'at');";
     // Continuous queries: one fills a table and another reads it. Pull queries see all earlier
@@ -167,14 +184,6 @@ fn a_session_from_the_command_line() {
         out.contains(r#"{"topic":"orders","partitions":2}"#)
             && out.contains(r#"{"column":"total","type":"int"}"#),
         "{out}"
-    );
-    // Queries by hand leave no group and no topic behind.
-    let o = s.command(&["group", "list"]).output().expect("it runs");
-    let groups = String::from_utf8_lossy(&o.stdout).into_owned();
-    assert!(
-        groups.lines().filter(|l| l.contains("wellhead-sql-")).count() <= 3
-            && !groups.contains("query"),
-        "{groups}"
     );
 }
 

@@ -299,6 +299,16 @@ fn every_version_of_every_group_api_is_answered() {
     let node = Node::start(&[]);
     let mut c = node.client();
     let id = c.create("t", 1);
+
+    find_coordinator_in_every_version(&mut c);
+    join_and_leave_in_every_version(&mut c);
+    commit_in_every_version(&mut c, id);
+    fetch_offsets_in_every_version(&mut c, id);
+    describe_and_list_in_every_version(&mut c);
+    delete_in_every_version(&mut c);
+}
+
+fn find_coordinator_in_every_version(c: &mut Client) {
     for v in versions::<FindCoordinatorRequest>() {
         for (key_type, want) in [(0i8, Code::NONE), (1, Code::NONE), (2, Code::INVALID_REQUEST)] {
             if v == 0 && key_type != 0 {
@@ -315,6 +325,9 @@ fn every_version_of_every_group_api_is_answered() {
             assert_eq!(Code(code), want, "v{v} type {key_type}");
         }
     }
+}
+
+fn join_and_leave_in_every_version(c: &mut Client) {
     // A generation per version of JoinGroup, with the versions of the others taken in turn.
     for v in versions::<JoinGroupRequest>() {
         let group = format!("g{v}");
@@ -357,7 +370,7 @@ fn every_version_of_every_group_api_is_answered() {
         let l = v.min(5);
         let mut request = LeaveGroupRequest { group_id: group.clone(), ..Default::default() };
         if l < 3 {
-            request.member_id = member.clone();
+            request.member_id.clone_from(&member);
         } else {
             request.members = vec![leave_group_request::MemberIdentity {
                 member_id: member.clone(),
@@ -372,6 +385,9 @@ fn every_version_of_every_group_api_is_answered() {
             Code::UNKNOWN_MEMBER_ID
         );
     }
+}
+
+fn commit_in_every_version(c: &mut Client, id: TopicId) {
     for v in versions::<OffsetCommitRequest>() {
         let request = commit_request(
             "simple",
@@ -398,6 +414,9 @@ fn every_version_of_every_group_api_is_answered() {
             "commit v{v}"
         );
     }
+}
+
+fn fetch_offsets_in_every_version(c: &mut Client, id: TopicId) {
     for v in versions::<OffsetFetchRequest>() {
         for all in [false, true] {
             if v < 2 && all {
@@ -456,6 +475,9 @@ fn every_version_of_every_group_api_is_answered() {
             );
         }
     }
+}
+
+fn describe_and_list_in_every_version(c: &mut Client) {
     for v in versions::<DescribeGroupsRequest>() {
         let r = c.call(
             v,
@@ -491,6 +513,9 @@ fn every_version_of_every_group_api_is_answered() {
             assert!(c.call(v, &request).groups.is_empty());
         }
     }
+}
+
+fn delete_in_every_version(c: &mut Client) {
     let topics = vec![
         offset_delete_request::OffsetDeleteRequestTopic {
             name: "t".into(),

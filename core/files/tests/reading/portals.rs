@@ -3,6 +3,7 @@
 use crate::common::{self, of};
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn tables_of_offices() {
     for (name, text, columns, first, last, says) in [
         (

@@ -19,7 +19,21 @@ fn topics_configs_records_groups_and_offsets() {
         [("bootstrap.servers", at.as_str()), ("group.id", "g"), ("auto.offset.reset", "earliest")];
     let a = Admin::new(pairs).unwrap();
 
-    // Topics
+    create_topic_and_add_partitions(&a);
+    alter_configs(&a);
+    list_offsets_and_delete_records(&a, pairs);
+    manage_group(&a, pairs);
+
+    let gone = a.delete_topics(&["t", "none"], LONG).unwrap();
+    assert_eq!(
+        gone.iter().map(|g| code(&g.1)).collect::<Vec<_>>(),
+        [Code::NO_ERROR, Code::UNKNOWN_TOPIC_OR_PART]
+    );
+    a.close();
+    assert_eq!(code(&a.describe_cluster(LONG)), Code::STATE);
+}
+
+fn create_topic_and_add_partitions(a: &Admin) {
     let new = |name: &str, partitions| NewTopic {
         name: name.into(),
         partitions,
@@ -49,8 +63,9 @@ fn topics_configs_records_groups_and_offsets() {
     assert_eq!(a.describe_topics(&["t"], LONG).unwrap()[0].partitions.len(), 3);
     assert!(a.metadata(None, LONG).unwrap().topics.iter().any(|t| &*t.name == "t"));
     assert_eq!(a.describe_cluster(LONG).unwrap().brokers.len(), 1);
+}
 
-    // Configs
+fn alter_configs(a: &Admin) {
     let t = ConfigResource { kind: ResourceType::Topic, name: "t".into() };
     let value = |name: &str| {
         let rows = a.describe_configs(std::slice::from_ref(&t), LONG).unwrap().remove(0).1.unwrap();
@@ -104,8 +119,10 @@ fn topics_configs_records_groups_and_offsets() {
         code(&a.alter_configs(&[(t.clone(), vec![])], LONG, false).unwrap()[0].1),
         Code::NO_ERROR
     );
+}
 
-    // Records and offsets; the admin comes from a producer's configuration.
+/// The second admin comes from a producer's configuration.
+fn list_offsets_and_delete_records(a: &Admin, pairs: [(&str, &str); 3]) {
     let p = Producer::new(pairs).unwrap();
     for i in 0..10 {
         p.send(&ProducerRecord {
@@ -133,8 +150,10 @@ fn topics_configs_records_groups_and_offsets() {
     let deleted = a.delete_records(&[tp.at(3)], LONG).unwrap();
     assert_eq!((deleted[0].offset, deleted[0].error.clone()), (3, None));
     assert_eq!(ask(OffsetSpec::Earliest), 3);
+}
 
-    // Groups
+fn manage_group(a: &Admin, pairs: [(&str, &str); 3]) {
+    let tp = TopicPartition::new("t", 0);
     let c = Consumer::new(pairs).unwrap();
     c.subscribe(&["t"]).unwrap();
     let mut n = 0;
@@ -179,14 +198,6 @@ fn topics_configs_records_groups_and_offsets() {
     assert_eq!(committed(), [(1, 0)]);
     assert_eq!(code(&a.delete_groups(&["g", "none"], LONG).unwrap()[0].1), Code::NO_ERROR);
     assert!(committed().is_empty());
-
-    let gone = a.delete_topics(&["t", "none"], LONG).unwrap();
-    assert_eq!(
-        gone.iter().map(|g| code(&g.1)).collect::<Vec<_>>(),
-        [Code::NO_ERROR, Code::UNKNOWN_TOPIC_OR_PART]
-    );
-    a.close();
-    assert_eq!(code(&a.describe_cluster(LONG)), Code::STATE);
 }
 
 /// What a newcomer trips over, and what is answered at the edges; over TCP and in process.
@@ -266,50 +277,8 @@ fn edges_in_process_and_over_tcp() {
         );
         assert_eq!(rows[2].1.as_ref().unwrap().offset, -1, "no record is that late");
 
-        // The broker's own configs, by its id; a broker that is not there.
-        let id = a.describe_cluster(LONG).unwrap().brokers[0].id;
-        let broker = |name: String| ConfigResource { kind: ResourceType::Broker, name };
-        let rows = a
-            .describe_configs(
-                &[broker(id.to_string()), broker((id + 1).to_string()), broker(String::new())],
-                LONG,
-            )
-            .unwrap();
-        let own = rows[0].1.as_ref().unwrap();
-        assert!(
-            own.len() > 20 && own.iter().any(|c| c.name == "num.partitions" && c.is_default),
-            "{own:?}"
-        );
-        assert_eq!([code(&rows[1].1), code(&rows[2].1)], [Code::UNKNOWN_BROKER, Code::NO_ERROR]);
-
-        // Groups that are not there.
-        let dead = a.describe_groups(&["nobody"], LONG).unwrap().remove(0).1.unwrap();
-        assert_eq!((dead.state.as_str(), dead.members.len(), dead.coordinator.id), ("Dead", 0, id));
-        assert_eq!(
-            code(&a.delete_groups(&["nobody"], LONG).unwrap()[0].1),
-            Code::GROUP_ID_NOT_FOUND
-        );
-        assert_eq!(
-            code(&a.delete_group_offsets("nobody", &[TopicPartition::new("t0", 0)], LONG)),
-            Code::GROUP_ID_NOT_FOUND
-        );
-        let rows = a
-            .list_group_offsets("nobody", Some(&[TopicPartition::new("t0", 0)]), false, LONG)
-            .unwrap();
-        assert_eq!((rows[0].offset, rows[0].error.is_none()), (OFFSET_INVALID, true));
-        let rows = a.alter_group_offsets("fresh", &[of("t0", 1), of("none", 1)], LONG).unwrap();
-        assert_eq!(
-            rows.iter().map(|o| o.error.as_ref().map(|e| e.code)).collect::<Vec<_>>(),
-            [None, Some(Code::UNKNOWN_TOPIC_OR_PART)]
-        );
-        assert!(
-            a.list_groups(&["Empty"], &["classic"], LONG)
-                .unwrap()
-                .0
-                .iter()
-                .any(|g| g.group_id == "fresh")
-        );
-        assert!(a.list_groups(&["Stable"], &[], LONG).unwrap().0.is_empty());
+        describe_broker_configs(&a);
+        address_unknown_groups(&a);
 
         // A broker that went away is a timeout that says what was waited for, and comes back as if
         // nothing had been.
@@ -333,4 +302,50 @@ fn edges_in_process_and_over_tcp() {
             assert!(gone.iter().all(|(_, r)| r.is_ok()), "{gone:?}");
         }
     }
+}
+
+fn describe_broker_configs(a: &Admin) {
+    // The broker's own configs, by its id; a broker that is not there.
+    let id = a.describe_cluster(LONG).unwrap().brokers[0].id;
+    let broker = |name: String| ConfigResource { kind: ResourceType::Broker, name };
+    let rows = a
+        .describe_configs(
+            &[broker(id.to_string()), broker((id + 1).to_string()), broker(String::new())],
+            LONG,
+        )
+        .unwrap();
+    let own = rows[0].1.as_ref().unwrap();
+    assert!(
+        own.len() > 20 && own.iter().any(|c| c.name == "num.partitions" && c.is_default),
+        "{own:?}"
+    );
+    assert_eq!([code(&rows[1].1), code(&rows[2].1)], [Code::UNKNOWN_BROKER, Code::NO_ERROR]);
+}
+
+fn address_unknown_groups(a: &Admin) {
+    let id = a.describe_cluster(LONG).unwrap().brokers[0].id;
+    let of = |topic: &str, offset| TopicPartitionOffset::new(topic, 0, offset);
+    let dead = a.describe_groups(&["nobody"], LONG).unwrap().remove(0).1.unwrap();
+    assert_eq!((dead.state.as_str(), dead.members.len(), dead.coordinator.id), ("Dead", 0, id));
+    assert_eq!(code(&a.delete_groups(&["nobody"], LONG).unwrap()[0].1), Code::GROUP_ID_NOT_FOUND);
+    assert_eq!(
+        code(&a.delete_group_offsets("nobody", &[TopicPartition::new("t0", 0)], LONG)),
+        Code::GROUP_ID_NOT_FOUND
+    );
+    let rows =
+        a.list_group_offsets("nobody", Some(&[TopicPartition::new("t0", 0)]), false, LONG).unwrap();
+    assert_eq!((rows[0].offset, rows[0].error.is_none()), (OFFSET_INVALID, true));
+    let rows = a.alter_group_offsets("fresh", &[of("t0", 1), of("none", 1)], LONG).unwrap();
+    assert_eq!(
+        rows.iter().map(|o| o.error.as_ref().map(|e| e.code)).collect::<Vec<_>>(),
+        [None, Some(Code::UNKNOWN_TOPIC_OR_PART)]
+    );
+    assert!(
+        a.list_groups(&["Empty"], &["classic"], LONG)
+            .unwrap()
+            .0
+            .iter()
+            .any(|g| g.group_id == "fresh")
+    );
+    assert!(a.list_groups(&["Stable"], &[], LONG).unwrap().0.is_empty());
 }

@@ -11,6 +11,7 @@ mod freshness;
 mod generator;
 mod hostile;
 #[rustfmt::skip]
+#[expect(clippy::too_many_lines, reason = "a generated table of all messages")]
 mod json;
 mod oracle;
 mod vectors;
