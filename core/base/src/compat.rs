@@ -1,6 +1,10 @@
 //! `WELLHEAD_COMPAT`, which restores an earlier release's behaviour for unedited programs, as Go's
 //! GODEBUG does. [`Case`] lists everything that it changes. It applies to a program's own calls:
 //! code that runs for a server's clients, such as a stored query, must not depend on it.
+//!
+//! `properties` has the property values that stay accepted without that variable.
+
+pub(crate) mod properties;
 
 use crate::{Error, Result};
 

@@ -11,7 +11,8 @@ mod records;
 mod tier;
 
 pub use super::unused::TABLE as UNUSED;
-use super::{Kind, Property, Side, joined, rows, tolerated};
+use super::{Kind, Property, Side, joined, rows};
+use crate::compat::properties::ignored_by_first_release;
 use crate::error::{Error, Result};
 
 const CONNECTION_PREFIX: &str = "wellhead.connection.";
@@ -84,7 +85,7 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
     if let Some(p) = super::find(TABLE, name) {
         // Releases without the new group protocols started with any value of their properties.
         let was_ignored = !name.starts_with("errors.") && super::find(groups::ROWS, name).is_some();
-        return checked(p, tolerated::ignored_by_first_release(p) || was_ignored);
+        return checked(p, ignored_by_first_release(p) || was_ignored);
     }
     if let Some((_, _, property)) = parse_listener_property(name) {
         if !value.is_empty() {

@@ -5,7 +5,6 @@ pub mod broker;
 pub mod client;
 pub mod group;
 pub mod purpose;
-mod tolerated;
 pub mod topic;
 mod unused;
 
@@ -95,7 +94,7 @@ impl Property {
         })
     }
 
-    fn check_kind(&self, value: &str) -> Result<String> {
+    pub(crate) fn check_kind(&self, value: &str) -> Result<String> {
         let bad = |want: &str| {
             Err(Error::invalid_arg(format!(
                 "Invalid value for configuration property \"{}\": {value} ({want})",

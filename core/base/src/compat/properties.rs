@@ -1,7 +1,7 @@
 //! Values that Apache Kafka refuses and release 0.1.0 accepted without harm. Programs that set
 //! them keep running, with a warning.
 
-use super::Property;
+use crate::props::Property;
 
 /// Broker properties that 0.1.0 ignored, whatever their value, and that have an effect now.
 const IGNORED_BY_FIRST_RELEASE: &[&str] = &[
@@ -24,13 +24,13 @@ const IGNORED_BY_FIRST_RELEASE: &[&str] = &[
 ];
 
 /// Whether 0.1.0 started with any value of this property from the broker's table.
-pub(super) fn ignored_by_first_release(p: &Property) -> bool {
+pub(crate) fn ignored_by_first_release(p: &Property) -> bool {
     IGNORED_BY_FIRST_RELEASE.contains(&p.name)
 }
 
 impl Property {
     /// The effect of a value that is accepted although it does not match the property's kind.
-    pub(super) fn tolerates(&self, value: &str) -> Option<&'static str> {
+    pub(crate) fn tolerates(&self, value: &str) -> Option<&'static str> {
         let zero = value.trim().parse() == Ok(0);
         match self.name {
             "compression.gzip.level" if zero => {
