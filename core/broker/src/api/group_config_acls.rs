@@ -1,26 +1,16 @@
 //! The topic ACLs that a change of group configs needs. The broker writes dead letters and retains
 //! a queue's jobs for the group, so it checks the client that names those topics.
 
-use super::codes::code_and_message;
-use super::request::{RequestBody, RequestContext};
-use crate::node::Node;
 use crate::security::authorizer::RequestAuthorizer;
 use std::collections::{BTreeMap, HashSet};
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Error, Result};
-use wellhead_net::ServiceReply;
 use wellhead_state::image::{
-    AlterOp, Decision, MetadataImage, QUEUE_TOPICS, Record, Resource, ResourceResult,
-    WELLHEAD_VERSION, dead_letter_topic_names,
-};
-use wellhead_wire::ApiKey;
-use wellhead_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
-use wellhead_wire::messages::{
-    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse, incremental_alter_configs_response as incremental,
+    Decision, MetadataImage, QUEUE_TOPICS, Record, Resource, ResourceResult,
+    dead_letter_topic_names,
 };
 
-type Configs = BTreeMap<String, String>;
+pub(super) type Configs = BTreeMap<String, String>;
 
 /// Refuses the groups of a decision that name topics without the ACLs, and drops their records.
 pub(super) fn enforce(
@@ -50,55 +40,8 @@ pub(super) fn enforce(
     decision.records.retain(|record| !is_refused(record));
 }
 
-/// The controllers of Apache Kafka and of release 0.3 do not check these ACLs. A request that may
-/// go to one is checked before it is forwarded, and refused as a whole.
-pub(super) fn refuse_forwarding(
-    node: &Node,
-    context: &RequestContext,
-    body: RequestBody,
-) -> Option<ServiceReply> {
-    let (image, key) = (node.metadata.image(), ApiKey::from_i16(context.header.api_key)?);
-    let is_upgraded = image.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, WELLHEAD_VERSION.1));
-    if is_upgraded && node.config.kafka_controllers.is_empty() {
-        return None;
-    }
-    let resources = match key {
-        ApiKey::AlterConfigs => replaced(body.decode(context).ok()?),
-        ApiKey::IncrementalAlterConfigs => altered(&image, body.decode(context).ok()?),
-        _ => return None,
-    };
-    let authorizer = context.authorizer(node);
-    let error = resources.iter().find_map(|(type_id, name, next)| {
-        let Resource::Group(group) = Resource::from_type(*type_id, name.clone())? else {
-            return None;
-        };
-        let may_alter = authorizer.permits(Operation::AlterConfigs, Kind::Group, &group);
-        may_alter.then(|| authorize(&authorizer, &image, &group, next))?.err()
-    })?;
-    let (error_code, message) = code_and_message(&Err::<(), _>(error));
-    let rows = resources.into_iter().map(|(type_id, name, _)| (type_id, name, message.clone()));
-    Some(if key == ApiKey::AlterConfigs {
-        let responses = rows.map(|(resource_type, resource_name, error_message)| {
-            AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
-        });
-        context
-            .respond(&AlterConfigsResponse { throttle_time_ms: 0, responses: responses.collect() })
-    } else {
-        let responses = rows.map(|(resource_type, resource_name, error_message)| {
-            incremental::AlterConfigsResourceResponse {
-                error_code,
-                error_message,
-                resource_type,
-                resource_name,
-            }
-        });
-        let responses = responses.collect();
-        context.respond(&IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses })
-    })
-}
-
 /// Checks only the topics that `next` adds, so that other changes need no topic ACL.
-fn authorize(
+pub(super) fn authorize(
     authorizer: &RequestAuthorizer,
     image: &MetadataImage,
     group: &str,
@@ -131,37 +74,7 @@ fn authorize(
     Ok(())
 }
 
-/// The type, name and resulting configs of each resource.
-fn replaced(request: AlterConfigsRequest) -> Vec<(i8, String, Configs)> {
-    let resources = request.resources.into_iter().map(|r| {
-        let mut next = Configs::new();
-        r.configs.into_iter().for_each(|c| set(&mut next, &c.name, c.value));
-        (r.resource_type, r.resource_name, next)
-    });
-    resources.collect()
-}
-
-/// Like [`replaced`], if each resource were a group. Those controllers know no list of topics, so
-/// appending and subtracting name none.
-fn altered(
-    image: &MetadataImage,
-    request: IncrementalAlterConfigsRequest,
-) -> Vec<(i8, String, Configs)> {
-    let resources = request.resources.into_iter().map(|r| {
-        let mut next = image.group_configs(&r.resource_name).clone();
-        for c in r.configs {
-            match AlterOp::from_id(c.config_operation) {
-                Some(AlterOp::Set) => set(&mut next, &c.name, c.value),
-                Some(AlterOp::Delete) => set(&mut next, &c.name, None),
-                _ => {}
-            }
-        }
-        (r.resource_type, r.resource_name, next)
-    });
-    resources.collect()
-}
-
-fn set(configs: &mut Configs, name: &str, value: Option<String>) {
+pub(super) fn set(configs: &mut Configs, name: &str, value: Option<String>) {
     match value {
         Some(value) => configs.insert(name.to_owned(), value),
         None => configs.remove(name),

@@ -22,6 +22,7 @@ mod broker_registration;
 mod broker_view;
 mod client_quotas;
 mod codes;
+mod compat;
 mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
