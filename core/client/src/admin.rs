@@ -8,6 +8,7 @@
 
 mod batch_scan;
 pub(crate) mod call;
+mod compat;
 mod configs;
 mod describe_groups;
 mod extension;

@@ -112,11 +112,6 @@ pub(super) fn is_denial(error: &Error) -> bool {
     matches!(error.code, Code::TOPIC_AUTHORIZATION_FAILED | Code::GROUP_AUTHORIZATION_FAILED)
 }
 
-/// A controller that does not know a property names it only in its message.
-pub(super) fn rejects_queue_topics(error: &Error) -> bool {
-    error.message().ends_with(QUEUE_TOPICS)
-}
-
 /// Adds the missing ACL to a denial of `operation` on the topic or group `name`.
 pub(super) fn with_acl(error: Error, operation: &str, name: &str) -> Error {
     let kind = match error.code {

@@ -1,10 +1,11 @@
 //! The setup of a job queue: a topic, a share group and a dead-letter topic.
 
 use super::call::outcome;
+use super::compat::rejects_queue_topics;
 use super::configs::SOURCE_TOPIC;
 use super::group_configs::{
     Configs, DEAD_LETTER_TOPIC, QUEUE_TOPICS, SOURCE_GROUP, dead_letter_topic_of,
-    default_dead_letter_topic, is_denial, rejects_queue_topics,
+    default_dead_letter_topic, is_denial,
 };
 use super::{Admin, AlterOp, ConfigChange, ConfigEntry, GroupType, ResourceType};
 use std::collections::BTreeMap;

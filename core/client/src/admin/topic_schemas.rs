@@ -1,10 +1,11 @@
 //! The transport of stored topic schemas (docs/internals/format.md). Not a stable interface.
 
 use super::Admin;
-use super::call::{AdminCall, outcome};
+use super::call::AdminCall;
+use super::compat::{schema_outcome, schemas_unsupported};
 use crate::cluster::{RequestClass, Target};
 use std::time::Duration;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Result};
 use wellhead_wire::RANGE_DIGESTS_API_KEY;
 use wellhead_wire::messages::describe_configs_request::DescribeConfigsResource;
 use wellhead_wire::messages::incremental_alter_configs_request::{
@@ -62,7 +63,7 @@ async fn read(call: AdminCall, topic: &str) -> Result<StoredSchema> {
     let any = call.bounded(call.cluster.connection(Target::Any, RequestClass::Control)).await?;
     // Apache Kafka would log the unknown resource type as an error.
     if !any.versions.supports(RANGE_DIGESTS_API_KEY) {
-        return Err(unsupported());
+        return Err(schemas_unsupported());
     }
     match read_from(&call, Target::Any, topic).await {
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => {}
@@ -74,7 +75,7 @@ async fn read(call: AdminCall, topic: &str) -> Result<StoredSchema> {
             return Ok(stored);
         }
     }
-    Err(unsupported())
+    Err(schemas_unsupported())
 }
 
 async fn read_from(call: &AdminCall, target: Target, topic: &str) -> Result<StoredSchema> {
@@ -84,10 +85,14 @@ async fn read_from(call: &AdminCall, target: Target, topic: &str) -> Result<Stor
         configuration_keys: None,
     };
     let request = |_| DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let result = call.request(target, request).await?.results.pop().ok_or_else(unsupported)?;
-    check(result.error_code, result.error_message)?;
+    let result =
+        call.request(target, request).await?.results.pop().ok_or_else(schemas_unsupported)?;
+    schema_outcome(result.error_code, result.error_message)?;
     let mut values = result.configs.into_iter().filter_map(|config| config.value);
-    Ok(StoredSchema { version: values.next().ok_or_else(unsupported)?, text: values.collect() })
+    Ok(StoredSchema {
+        version: values.next().ok_or_else(schemas_unsupported)?,
+        text: values.collect(),
+    })
 }
 
 async fn compare_and_set(call: AdminCall, topic: &str, update: &Update) -> Result<Vec<String>> {
@@ -111,22 +116,11 @@ async fn compare_and_set(call: AdminCall, topic: &str, update: &Update) -> Resul
     let resources =
         vec![AlterConfigsResource { resource_type: RESOURCE_TYPE, resource_name, configs }];
     let request = |_| IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let result =
-        call.request(Target::Any, request).await?.responses.pop().ok_or_else(unsupported)?;
-    check(result.error_code, result.error_message).map(|()| notices)
-}
-
-/// An earlier release checks a cluster ACL for an unknown resource type, and then rejects it.
-fn check(code: i16, message: Option<String>) -> Result<()> {
-    match Code(code) {
-        Code::INVALID_REQUEST | Code::CLUSTER_AUTHORIZATION_FAILED | Code::UNSUPPORTED_VERSION => {
-            Err(unsupported())
-        }
-        _ => outcome(code, message),
-    }
-}
-
-fn unsupported() -> Error {
-    let reason = "Apache Kafka and Wellhead up to 0.3 do not store schemas";
-    Error::new(Code::UNSUPPORTED_FEATURE, reason)
+    let result = call
+        .request(Target::Any, request)
+        .await?
+        .responses
+        .pop()
+        .ok_or_else(schemas_unsupported)?;
+    schema_outcome(result.error_code, result.error_message).map(|()| notices)
 }
