@@ -8,6 +8,8 @@
 //! Recovery needs neither the topic, which may have been compacted, nor the files that have a
 //! receipt, which their users may move or delete.
 
+mod compat;
+
 use super::file::{DATE_FOLDER_PREFIX, FileFormat, FileWriter, Layout, Partitioning};
 use super::folder::Folder;
 use crate::bugs::{self, Bug};
@@ -82,14 +84,6 @@ impl ParquetTarget {
         self
     }
 
-    fn log_of(&self, layout: Layout) -> String {
-        let (parent, name) = self.path.split_at(self.path.rfind('/').map_or(0, |at| at + 1));
-        match layout {
-            Layout::V1 => format!("{parent}{name}/{METADATA}"),
-            Layout::V2 => format!("{parent}{METADATA}/{name}"),
-        }
-    }
-
     fn log(&self) -> String {
         self.log_of(self.layout)
     }
@@ -107,30 +101,6 @@ impl ParquetTarget {
         }
         self.is_probed = true;
         Ok(())
-    }
-
-    /// Both layouts begin by creating the same manifest, so only one of them can claim a new path.
-    fn find_layout(&mut self) -> Result<Layout> {
-        let [inner, outer] = [Layout::V1, Layout::V2].map(|layout| self.log_of(layout));
-        let mut latest = latest_version(&self.folder.list(&inner)?);
-        if latest.is_none() {
-            if latest_version(&self.folder.list(&outer)?).is_some() {
-                return Err(Error::invalid_arg(format!(
-                    "{inner} is missing: restore it, or delete the files and {outer} to write them \
-                     again"
-                )));
-            }
-            self.check_has_no_files(&inner)?;
-            if self.layout == Layout::V1 {
-                return Ok(Layout::V1);
-            }
-            self.folder.create(&manifest_name(&inner, 1), Vec::new())?;
-            latest = latest_version(&self.folder.list(&inner)?);
-        }
-        match latest.ok_or_else(conflict)? {
-            1 if self.folder.get(&manifest_name(&inner, 1))?.is_empty() => Ok(Layout::V2),
-            _ => Ok(Layout::V1),
-        }
     }
 
     fn check_has_no_files(&mut self, log: &str) -> Result<()> {
