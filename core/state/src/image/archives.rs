@@ -3,7 +3,6 @@
 //! Nodes act on this state and not on `remote.storage.enable`, so all of them agree, whatever their
 //! properties say. A node without the connection then reports an error instead of a shorter log.
 
-use super::features::{TIER_LEVEL, WELLHEAD_VERSION};
 use super::{MetadataImage, Record, Resource, Topic, api_error};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, TopicId};
@@ -115,18 +114,6 @@ impl MetadataImage {
             }
         }
         records
-    }
-
-    /// Fails unless every node that can become a replica knows that logs continue in the bucket.
-    pub fn check_tier_supported(&self) -> Result<(), Error> {
-        let Some(node) = self.nodes().find(|b| !b.supports(WELLHEAD_VERSION.0, TIER_LEVEL)) else {
-            return self.check_finalized("Tiered topics", TIER_LEVEL);
-        };
-        let message = format!(
-            "Tiered topics need Wellhead 0.4 or later on all nodes: upgrade or remove node {}",
-            node.id
-        );
-        Err(api_error(Code::UNSUPPORTED_VERSION, message))
     }
 
     /// Validates the configs that are to replace those of `topic`.

@@ -1,7 +1,7 @@
 //! The rules of the catalog topic, which holds stored queries and their owners. A client that
 //! changed it could run a query as any user.
 
-use super::features::{CATALOG_LEVEL, protects_catalog};
+use super::compat::{CATALOG_LEVEL, protects_catalog};
 use super::{Broker, MetadataImage, Topic, api_error};
 use std::collections::BTreeMap;
 use std::sync::Arc;

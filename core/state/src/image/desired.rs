@@ -110,13 +110,6 @@ impl MetadataImage {
         }
         Ok(state)
     }
-
-    /// An older node that became the controller would ignore the wanted state.
-    fn check_upgraded(&self) -> Result<(), Error> {
-        let why = "Decommissioning needs a cluster at wellhead.version 1. Upgrade all nodes, then \
-                   run `wellhead cluster finalize`.";
-        if self.feature_level() < 1 { Err(api_error(Code::INVALID_REQUEST, why)) } else { Ok(()) }
-    }
 }
 
 fn decommissioning_key(node: i32) -> String {

@@ -3,30 +3,17 @@
 //! Kafka are preserved but not advertised.
 
 use super::brokers::APACHE_KAFKA_MARKER;
-use super::group_protocols::{GroupProtocol, supports_groups};
+use super::compat::{
+    CATALOG_LEVEL, GROUPS_LEVEL, KEY_INDEX_LEVEL, TIER_LEVEL, TRANSACTION_VERSION,
+    TRANSACTIONS_LEVEL, WELLHEAD_VERSION, protects_catalog, supports_groups, supports_transactions,
+};
+use super::group_protocols::GroupProtocol;
 use super::{
     Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, TRANSACTIONS_TOPIC,
     api_error,
 };
 use wellhead_base::{Code, Error};
 
-/// Our own feature and its newest level. `upgrade` decides when a level takes effect.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 4);
-/// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would
-/// not keep earlier releases out, because they accept all its levels.
-const TRANSACTIONS_LEVEL: i16 = 2;
-/// The level of `wellhead.version` whose nodes protect the catalog.
-pub(super) const CATALOG_LEVEL: i16 = 3;
-/// The level of `wellhead.version` that has group configs and the heartbeat protocols.
-pub(super) const GROUPS_LEVEL: i16 = 3;
-/// The level of `wellhead.version` whose nodes run stored queries with the rules of standard SQL.
-pub(super) const STANDARD_SQL_LEVEL: i16 = 4;
-/// The level of `wellhead.version` whose nodes serve ReadKey and AppendIf.
-pub(super) const KEY_INDEX_LEVEL: i16 = 4;
-/// The level of `wellhead.version` whose nodes know that a log may continue in a bucket.
-pub(super) const TIER_LEVEL: i16 = 4;
-/// Tells clients that they may use protocol v2 (KIP-890).
-const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 /// Declared by Apache Kafka's brokers, and by ours under its controllers.
 pub(super) const KRAFT_VERSION: &str = "kraft.version";
 
@@ -58,19 +45,6 @@ pub fn levels_under_kafka() -> Vec<FeatureRange> {
     let mut levels = levels();
     levels.push(FeatureRange { feature: KRAFT_VERSION.to_owned(), min: 0, max: 1 });
     levels
-}
-
-/// Under Kafka's controllers its brokers have no marker, but they declare the highest
-/// `transaction.version` that they implement. Our earlier releases declare 0 or `i16::MAX`.
-fn supports_transactions(levels: &[FeatureRange]) -> bool {
-    levels.iter().any(|l| {
-        l.feature == APACHE_KAFKA_MARKER
-            || l.feature == TRANSACTION_VERSION.0 && (1..i16::MAX).contains(&l.max)
-    })
-}
-
-pub(super) fn protects_catalog(levels: &[FeatureRange]) -> bool {
-    levels.iter().any(|l| l.feature == WELLHEAD_VERSION.0 && l.max >= CATALOG_LEVEL)
 }
 
 /// A feature that is known here.

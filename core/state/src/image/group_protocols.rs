@@ -1,10 +1,9 @@
 //! The upgrade gate of consumer, share and streams groups. Any node may become a group's
 //! coordinator, so a protocol is enabled only if all nodes implement it.
 
-use super::features::{GROUPS_LEVEL, WELLHEAD_VERSION};
+use super::compat::{GROUPS_LEVEL, WELLHEAD_VERSION, supports_groups};
 use super::{
-    Feature, FeatureRange, FeatureUpdate, MetadataImage, Record, SHARE_STATE_TOPIC, UpgradeType,
-    api_error,
+    Feature, FeatureUpdate, MetadataImage, Record, SHARE_STATE_TOPIC, UpgradeType, api_error,
 };
 use wellhead_base::{Code, Error};
 
@@ -45,13 +44,6 @@ impl GroupProtocol {
     }
 }
 
-/// Our earlier releases declare every level of `share.version`, and implement none. Other nodes
-/// declare what they implement.
-pub(super) fn supports_groups(levels: &[FeatureRange]) -> bool {
-    let (name, _) = GroupProtocol::Share.feature();
-    !levels.iter().any(|l| l.feature == name && l.max == i16::MAX)
-}
-
 impl MetadataImage {
     /// Fails with UNSUPPORTED_VERSION and the remedy unless the protocol is enabled.
     pub fn check_group_protocol(&self, protocol: GroupProtocol) -> Result<(), Error> {
@@ -80,17 +72,6 @@ impl MetadataImage {
     fn groups_enabled(&self) -> bool {
         (self.feature_level() >= GROUPS_LEVEL || self.enables_features_on_use())
             && self.nodes().all(|b| supports_groups(&b.features))
-    }
-
-    pub(super) fn check_nodes_support_groups(&self, what: &str) -> Result<(), Error> {
-        let Some(old) = self.nodes().find(|b| !supports_groups(&b.features)) else {
-            return self.check_finalized(what, GROUPS_LEVEL);
-        };
-        let message = format!(
-            "{what} need Wellhead 0.3 or later on all nodes: upgrade or remove node {}",
-            old.id
-        );
-        Err(api_error(Code::UNSUPPORTED_VERSION, message))
     }
 
     /// The records that switch a protocol off, if the update asks for that.

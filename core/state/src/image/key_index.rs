@@ -7,7 +7,6 @@
 //! partitioner: reads ask all partitions, and conditions are refused. Keys that a producer
 //! misplaced meanwhile are not detected.
 
-use super::features::{KEY_INDEX_LEVEL, WELLHEAD_VERSION};
 use super::{MetadataImage, Topic, api_error};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error};
@@ -33,19 +32,6 @@ impl Topic {
 }
 
 impl MetadataImage {
-    /// Fails unless every node that can become a replica serves ReadKey and AppendIf.
-    pub fn check_key_index_supported(&self) -> Result<(), Error> {
-        let Some(node) = self.nodes().find(|b| !b.supports(WELLHEAD_VERSION.0, KEY_INDEX_LEVEL))
-        else {
-            return self.check_finalized("Key indexes", KEY_INDEX_LEVEL);
-        };
-        let message = format!(
-            "Key indexes need Wellhead 0.4 or later on all nodes: upgrade or remove node {}",
-            node.id
-        );
-        Err(api_error(Code::UNSUPPORTED_VERSION, message))
-    }
-
     /// Validates and completes the configs of a new topic.
     pub(super) fn create_key_configs(
         &self,

@@ -14,6 +14,7 @@ mod assignment;
 mod brokers;
 mod catalog;
 mod codec;
+mod compat;
 mod configs;
 mod controller_state;
 mod defaults;
@@ -55,12 +56,11 @@ pub use archives::{DeletedArchive, TopicArchive};
 pub use brokers::{Broker, Endpoint, FeatureRange};
 pub use catalog::{CATALOG_TOPIC, catalog_protected};
 pub use codec::{CodecError, MetadataEntry, decode, encode_records};
+pub use compat::WELLHEAD_VERSION;
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
 pub use election::{DataLoss, Election, PartitionRole, PartitionTarget, ReplicationRules};
-pub use features::{
-    Feature, FeatureUpdate, UpgradeType, WELLHEAD_VERSION, levels, levels_under_kafka,
-};
+pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
 pub use group_configs::{DEAD_LETTER_OPT_IN, GroupDefaults};
 pub use group_protocols::GroupProtocol;
 pub use group_settings::{

@@ -1,7 +1,8 @@
 //! When a level of `wellhead.version` takes effect. Earlier releases cannot register after that, so
 //! an upgraded cluster keeps its level until the operator finalizes the new one (KIP-778).
 
-use super::features::{CATALOG_LEVEL, KRAFT_VERSION, STANDARD_SQL_LEVEL, WELLHEAD_VERSION};
+use super::compat::{CATALOG_LEVEL, WELLHEAD_VERSION};
+use super::features::KRAFT_VERSION;
 use super::{MetadataImage, Record, api_error};
 use wellhead_base::{Code, Error};
 
@@ -17,16 +18,6 @@ impl MetadataImage {
         }
         let requested = self.controller_state(STANDALONE_LEVEL_KEY).and_then(|l| l.parse().ok());
         requested.max(self.uses_level_3_features().then_some(CATALOG_LEVEL)).unwrap_or(0)
-    }
-
-    /// Whether there is state that release 0.2 would lose or expose.
-    pub fn uses_level_3_features(&self) -> bool {
-        self.transactions_in_use() || self.catalog().is_some() || self.group_protocols_in_use()
-    }
-
-    /// Whether a stored query may get a plan that release 0.3 cannot run.
-    pub fn standard_sql_enabled(&self) -> bool {
-        self.feature_level() >= STANDARD_SQL_LEVEL || self.nodes().len() <= 1
     }
 
     /// Whether all nodes are upgraded, and the new features wait for the operator.
