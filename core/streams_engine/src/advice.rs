@@ -1,8 +1,6 @@
 //! The remedies in errors. A program has properties and commands; a stored query has statements.
-//!
-//! The front end is a property of the worker thread, which passes it to the threads that it starts.
 
-use std::cell::RefCell;
+use std::sync::Arc;
 
 /// A stored query's status has room for an error of this length, and for one more sentence.
 const STORED_ERROR_CHARS_MAX: usize = 900;
@@ -10,57 +8,50 @@ const STORED_ERROR_CHARS_MAX: usize = 900;
 pub const SKIP_ADVICE: &str = ". To skip it, set dead.letter.skip=";
 const STORED_SKIP_ADVICE: &str = ". To skip the record, run SKIP ";
 
-thread_local! {
-    /// Its name as a SQL identifier.
-    static STORED_QUERY: RefCell<Option<String>> = const { RefCell::new(None) };
+/// How the user controls an application. The default is a program.
+#[derive(Clone, Debug, Default)]
+pub struct FrontEnd {
+    /// The name of a stored query, as a SQL identifier.
+    stored_query: Option<Arc<str>>,
 }
 
-/// Declares that this thread runs a stored query.
-pub fn set_stored_query(name: &str) {
-    let is_plain = name.starts_with(char::is_alphabetic)
-        && name.chars().all(|c| c.is_alphanumeric() || c == '_');
-    let quoted = || format!("\"{}\"", name.replace('"', "\"\""));
-    STORED_QUERY.set(Some(if is_plain { name.to_owned() } else { quoted() }));
-}
+impl FrontEnd {
+    pub fn stored_query(name: &str) -> FrontEnd {
+        let is_plain = name.starts_with(char::is_alphabetic)
+            && name.chars().all(|c| c.is_alphanumeric() || c == '_');
+        let quoted = || format!("\"{}\"", name.replace('"', "\"\""));
+        FrontEnd { stored_query: Some(if is_plain { name.into() } else { quoted().into() }) }
+    }
 
-/// This thread's front end, for `inherit`.
-pub fn current() -> Option<String> {
-    STORED_QUERY.with_borrow(Clone::clone)
-}
+    pub fn choose(&self, for_program: &str, for_stored_query: &str) -> String {
+        if self.stored_query.is_some() { for_stored_query } else { for_program }.to_owned()
+    }
 
-pub fn inherit(front_end: Option<String>) {
-    STORED_QUERY.set(front_end);
-}
+    /// The remedy for state that cannot be used.
+    pub fn start_over(&self, for_program: &str) -> String {
+        self.choose(
+            for_program,
+            "Restore the previous statement if it was replaced, or start over: DROP it with \
+             DELETE TOPIC, and create it again",
+        )
+    }
 
-pub fn choose(for_program: &str, for_stored_query: &str) -> String {
-    let is_stored = STORED_QUERY.with_borrow(Option::is_some);
-    if is_stored { for_stored_query } else { for_program }.to_owned()
-}
+    /// The remedy for state that cannot be rebuilt from all of its input.
+    pub fn rebuild_partially(&self, for_program: &str) -> String {
+        self.choose(for_program, "Replace it WITH (backfill = false), or DROP it with DELETE TOPIC")
+    }
 
-/// The remedy for state that cannot be used.
-pub fn start_over(for_program: &str) -> String {
-    choose(
-        for_program,
-        "Restore the previous statement if it was replaced, or start over: DROP it with DELETE \
-         TOPIC, and create it again",
-    )
-}
+    pub(crate) fn check_disk(&self, for_program: &str) -> String {
+        self.choose(for_program, "Check the disk of the node's data directory, and its free space")
+    }
 
-/// The remedy for state that cannot be rebuilt from all of its input.
-pub fn rebuild_partially(for_program: &str) -> String {
-    choose(for_program, "Replace it WITH (backfill = false), or DROP it with DELETE TOPIC")
-}
-
-pub fn check_disk(for_program: &str) -> String {
-    choose(for_program, "Check the disk of the node's data directory, and its free space")
-}
-
-/// Adds to a problem how to skip the record with this name.
-pub fn skippable(problem: &str, record: &str) -> String {
-    let Some(query) = current() else {
-        return format!("{problem}{SKIP_ADVICE}{record}");
-    };
-    shortened(format!("{problem}{STORED_SKIP_ADVICE}'{record}' IN {query}"))
+    /// Adds to a problem how to skip the record with this name.
+    pub(crate) fn skippable(&self, problem: &str, record: &str) -> String {
+        let Some(query) = &self.stored_query else {
+            return format!("{problem}{SKIP_ADVICE}{record}");
+        };
+        shortened(format!("{problem}{STORED_SKIP_ADVICE}'{record}' IN {query}"))
+    }
 }
 
 /// Cuts the problem in a stored query's error, so that its status has the whole statement.

@@ -355,7 +355,8 @@ impl TestDriver {
                 let mut entries = Vec::new();
                 self.engine.scan(old, from, &mut |k, v| entries.push((k.to_vec(), v.to_vec())))?;
                 if let Some(migration) = migration {
-                    entries = migration.convert(entries.into_iter().collect_btree())?;
+                    entries = migration
+                        .convert(entries.into_iter().collect_btree(), &Default::default())?;
                 }
                 let target = next.engine.store(new, store)?;
                 entries.iter().try_for_each(|(k, v)| target.apply(k, Some(v)))?;

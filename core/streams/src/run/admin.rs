@@ -310,7 +310,9 @@ impl Applications {
     fn replayed_offsets(&self, application: &str, state_version: &str) -> Result<CommittedOffsets> {
         let ApplicationResources { mut committed, history, .. } =
             find(self.connection(), application)?;
-        let recorded = history?.active(application, &committed)?.map(|a| a.manifest.state_version);
+        let recorded = history?
+            .active(application, &committed, &Default::default())?
+            .map(|a| a.manifest.state_version);
         let new = StateVersion::parse(state_version).since(&recorded.unwrap_or_default());
         committed.retain(|tp, _| !new.names_source(&tp.topic));
         Ok(committed)
@@ -318,7 +320,7 @@ impl Applications {
 
     fn description(&self, application: &str, found: ApplicationResources) -> Result<Description> {
         let ApplicationResources { committed, history, internal, .. } = found;
-        let active = history?.active(application, &committed)?;
+        let active = history?.active(application, &committed, &Default::default())?;
         let (mut stores, mut unused_topics) = (Vec::new(), Vec::new());
         if let Some(active) = &active {
             let (options, mut used) =

@@ -26,7 +26,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_client::{ProducerRecord, TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::advice;
 use wellhead_streams_engine::engine::{Checkpoint, EngineOptions, SinkWatermark};
 
 pub const TOPIC_SUFFIX: &str = "-streams-commits";
@@ -382,7 +381,7 @@ impl CommitLog {
                 let text = format!(
                     "{} has a record that is corrupt or from a later version of Wellhead. {}",
                     self.partition.topic,
-                    advice::start_over(&format!(
+                    connection.cluster.front_end().start_over(&format!(
                         "Use that version, or run `wellhead streams reset {}`",
                         self.application
                     ))

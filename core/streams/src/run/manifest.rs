@@ -11,7 +11,7 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_record::partitioner::Partitioner;
-use wellhead_streams_engine::advice;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::{Checkpoint, EngineOptions};
 use wellhead_streams_engine::evolve::StoreLayout;
 
@@ -214,7 +214,7 @@ impl ManifestHistory {
                         "offset {} of {} is corrupt or from a later version of Wellhead. {}",
                         record.offset,
                         set.topic,
-                        advice::start_over(&format!(
+                        connection.cluster.front_end().start_over(&format!(
                             "Use that version, or run `wellhead streams reset {application}`"
                         ))
                     );
@@ -238,6 +238,7 @@ impl ManifestHistory {
         &self,
         application: &str,
         committed: &CommittedOffsets,
+        front_end: &FrontEnd,
     ) -> Result<Option<ActiveManifest>> {
         let amended = self.0.values().filter_map(|entry| Some(entry.amends?.0)).max();
         let generation = committed_generation(committed).max(amended).unwrap_or(0);
@@ -256,7 +257,7 @@ impl ManifestHistory {
                 Code::STATE,
                 format!(
                     "{application}{TOPIC_SUFFIX} has lost the plan of the application's state. {}",
-                    advice::start_over(&format!(
+                    front_end.start_over(&format!(
                         "Run `wellhead streams reset {application}` to start again"
                     ))
                 ),

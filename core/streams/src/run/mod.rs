@@ -490,9 +490,6 @@ impl App {
             .stack_size(STACK_BYTES)
             .spawn(move || {
                 let _exit_guard = exit_guard;
-                if let Some(node) = &supervision {
-                    wellhead_streams_engine::advice::set_stored_query(&node.query);
-                }
                 let run = || {
                     let mut cluster = port::KafkaCluster::new(clients, port::TIMEOUT, shutdown)?;
                     cluster.supervision = supervision;

@@ -17,7 +17,7 @@
 
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use wellhead_base::{Code, Error};
-use wellhead_streams_engine::advice;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::RecordCost;
 
 /// The first window of frequent transactions.
@@ -164,11 +164,11 @@ impl TransactionTimeout {
         self.ms.swap(self.max_ms.min(self.ms() * GROWTH_MAX as i64), Relaxed) < self.max_ms
     }
 
-    pub fn exceeded_by(&self, what: &str) -> Error {
+    pub fn exceeded_by(&self, what: &str, front_end: &FrontEnd) -> Error {
         let text = format!(
             "{what} must be written in one transaction, which takes more than {} ms. {}",
             self.ms(),
-            advice::choose(
+            front_end.choose(
                 "Raise the producer_byte_rate quota, or transaction.timeout.ms and \
                  max.poll.interval.ms",
                 "Raise the owner's producer_byte_rate quota, or the nodes' \

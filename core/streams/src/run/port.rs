@@ -27,6 +27,7 @@ use wellhead_client::{
     Admin, DeliveryReport, Event, GroupMetadata, ProducerRecord, TopicPartition,
     TopicPartitionOffset,
 };
+use wellhead_streams_engine::advice::FrontEnd;
 
 /// The timeout of requests that the application cannot proceed without.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -96,6 +97,10 @@ pub trait Cluster {
     /// Set for a stored query.
     fn supervision(&self) -> Option<&Supervision> {
         None
+    }
+    /// Whose remedies the application's errors name.
+    fn front_end(&self) -> FrontEnd {
+        self.supervision().map(|node| FrontEnd::stored_query(&node.query)).unwrap_or_default()
     }
     /// Aborts the open transaction of the configured `transactional.id`, if there is one.
     fn fence_predecessor(&self);

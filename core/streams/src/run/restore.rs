@@ -19,7 +19,7 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::advice;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, TaskId};
 use wellhead_streams_engine::state::Store;
 use wellhead_streams_plan::StoreSpec;
@@ -42,6 +42,7 @@ pub fn restore_error(
     store: &str,
     changelog: &TopicPartition,
     cause: &Error,
+    front_end: &FrontEnd,
 ) -> Error {
     // The changelog is not at fault if the state cannot spill.
     if matches!(cause.code, Code::FS | Code::CRIT_SYS_RESOURCE) {
@@ -50,7 +51,7 @@ pub fn restore_error(
     let text = format!(
         "the store {store} cannot be restored from {changelog}: {}. {}",
         cause.message(),
-        advice::start_over(&format!(
+        front_end.start_over(&format!(
             "Run the topology that wrote it, delete that topic to rebuild the store, or run \
              `wellhead streams reset {application}`"
         ))
@@ -328,7 +329,13 @@ impl StateRestorer<'_> {
         let mut repair: BTreeSet<(TaskId, String, Vec<u8>)> = BTreeSet::new();
         let mut assemblers: BTreeMap<usize, FragmentAssembler> = BTreeMap::new();
         let failed = |w: &StoreToRestore, e: Error| {
-            restore_error(self.application, &w.spec.name, &w.changelog(), &e)
+            restore_error(
+                self.application,
+                &w.spec.name,
+                &w.changelog(),
+                &e,
+                &self.connection.cluster.front_end(),
+            )
         };
         let mut last_progress_ms = self.connection.clock.mono_ms();
         while !reading.is_empty() {

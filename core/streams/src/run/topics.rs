@@ -13,7 +13,6 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_base::props::{find, nearest as nearest_of, topic};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
-use wellhead_streams_engine::advice;
 use wellhead_streams_engine::engine::{Engine, EngineOptions};
 use wellhead_streams_plan::{Checked, NodeKind, NodeOp, SourceKind};
 
@@ -130,7 +129,7 @@ pub fn sources(
                 format!(
                     "the source topic {} does not exist{suggestion}{}",
                     missing.join(", "),
-                    advice::choose(" (create.sources=true creates it)", "")
+                    cluster.front_end().choose(" (create.sources=true creates it)", "")
                 ),
             ));
         }
@@ -335,7 +334,7 @@ pub fn create_missing(
                         "the internal topic {} has {n} partitions and must have {}. {}",
                         t.name,
                         t.partitions,
-                        advice::start_over(&format!(
+                        cluster.front_end().start_over(&format!(
                             "Delete it, or run `wellhead streams reset {}`",
                             config.application
                         ))

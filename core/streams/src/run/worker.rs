@@ -140,6 +140,7 @@ impl Worker {
         skipped.is_strict = cluster.supervision().is_none()
             && settings.dead_letters.topic.is_none()
             && Case::UnwritableRows.is_restored();
+        skipped.front_end = cluster.front_end();
         skipped.oversized = match cluster.supervision() {
             Some(node) => Some(node.oversized.clone()),
             None => (!settings.fixed_identity && !skipped.is_strict).then(Arc::default),

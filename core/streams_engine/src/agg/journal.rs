@@ -23,7 +23,7 @@ mod accumulator;
 pub use accumulator::{JournaledAccumulator, JournaledColumn};
 
 use super::index::{JournalIndex, ReadSegment, RewrittenJournal, SEGMENT_BYTES};
-use crate::advice;
+use crate::advice::FrontEnd;
 use crate::state::OnKey;
 use crate::state::rows::{corrupt_row, put_bytes, put_len, take, take_bytes, take_len, take_u64};
 use crate::state::spill::SpillQueue;
@@ -97,6 +97,7 @@ struct Journal {
 pub struct Journals {
     store: String,
     windowed: bool,
+    pub front_end: FrontEnd,
     all: BTreeMap<JournalId, Journal>,
     last_id: u64,
     unwritten: Vec<SegmentKey>,
@@ -185,7 +186,11 @@ impl Journals {
     }
 
     pub fn clear(&mut self) {
-        *self = Journals { index: self.index.take(), ..Journals::new(&self.store, self.windowed) };
+        *self = Journals {
+            index: self.index.take(),
+            front_end: self.front_end.clone(),
+            ..Journals::new(&self.store, self.windowed)
+        };
     }
 
     pub fn bytes(&self) -> usize {
@@ -289,14 +294,19 @@ pub(super) fn lost_segment() -> Error {
 }
 
 /// Adds the remedy to an error that a journal's contents have caused.
-pub(super) fn restore_error(store: &str, column: &str, cause: Error) -> Error {
+pub(super) fn restore_error(
+    store: &str,
+    column: &str,
+    cause: Error,
+    front_end: &FrontEnd,
+) -> Error {
     if matches!(cause.code, Code::FS | Code::TIMED_OUT | Code::CRIT_SYS_RESOURCE) {
         return cause;
     }
     let text = format!(
         "store {store}: cannot restore a group of \"{column}\": {}. {}",
         cause.message(),
-        advice::start_over("Run `wellhead streams reset` to compute the state again")
+        front_end.start_over("Run `wellhead streams reset` to compute the state again")
     );
     cause.reworded(text)
 }

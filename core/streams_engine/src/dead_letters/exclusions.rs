@@ -2,7 +2,7 @@
 //! limit. `engine::blame` finds them.
 
 use super::{RecordPosition, SkipList};
-use crate::advice;
+use crate::advice::FrontEnd;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -51,12 +51,12 @@ impl OversizedRecords {
         }
     }
 
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self, front_end: &FrontEnd) -> Option<String> {
         (self.count.load(Relaxed) >= WARNING_RECORDS).then(|| {
             format!(
                 "the memory budget is too small: {WARNING_RECORDS} or more records have exceeded \
                  it and are dead letters. Raise {}",
-                advice::choose(
+                front_end.choose(
                     "state.max.bytes, and set dead.letter.replay, or state.version if the rows are \
                      a table's",
                     "the query's option memory and run REPLAY, or raise it with backfill = true if \
@@ -130,8 +130,8 @@ impl SkipList {
 }
 
 /// Adds the record that has caused an error, and how to skip it.
-pub fn with_exclusion_advice(e: &Error, record: &RecordPosition) -> Error {
+pub fn with_exclusion_advice(e: &Error, record: &RecordPosition, front_end: &FrontEnd) -> Error {
     let RecordPosition { topic, partition, offset } = record;
     let problem = format!("{topic}-{partition} at offset {offset}: {}", e.message());
-    e.reworded(advice::skippable(&problem, &format!("{EXCLUSION_PREFIX}{record}")))
+    e.reworded(front_end.skippable(&problem, &format!("{EXCLUSION_PREFIX}{record}")))
 }

@@ -11,7 +11,7 @@
 //! pair.
 
 use super::{OversizedRecords, digest};
-use crate::advice;
+use crate::advice::FrontEnd;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
@@ -25,12 +25,14 @@ pub struct SkipList {
     pub oversized: Option<Arc<OversizedRecords>>,
     /// An unwritable or oversized row that is not listed is an error, whatever its source.
     pub is_strict: bool,
+    /// It decides how errors tell the user to skip a record, or to change a limit.
+    pub front_end: FrontEnd,
 }
 
 impl SkipList {
     pub fn parse(names: &str) -> SkipList {
         let names = names.split(',').map(|name| name.trim().to_owned()).collect();
-        SkipList { names, oversized: None, is_strict: false }
+        SkipList { names, ..SkipList::default() }
     }
 
     pub fn contains(&self, name: &str) -> bool {
@@ -47,7 +49,7 @@ impl SkipList {
         if self.contains(name) {
             return Ok(());
         }
-        Err(Error::new(Code::BAD_MSG, advice::skippable(&problem.to_string(), name)))
+        Err(Error::new(Code::BAD_MSG, self.front_end.skippable(&problem.to_string(), name)))
     }
 }
 

@@ -97,7 +97,7 @@ impl Engine {
             {
                 e.reworded(format!("{record} becomes a dead letter: {}", e.message()))
             }
-            (Some(record), _) => with_exclusion_advice(&e, &record),
+            (Some(record), _) => with_exclusion_advice(&e, &record, self.shared.front_end()),
             (None, Some((_, oversized))) if self.slicer.limit().is_some_and(|l| !l.is_minimal) => {
                 oversized.request_restart();
                 e

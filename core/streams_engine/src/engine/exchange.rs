@@ -148,7 +148,7 @@ impl Engine {
         for values in input.values.chunk_by(|a, b| is_legacy(*a) && is_legacy(*b)) {
             let start = end;
             end += values.len();
-            let unreadable = |_| repartition.unreadable(input.offsets[start]);
+            let unreadable = |_| repartition.unreadable(input.offsets[start], shared.front_end());
             if is_legacy(values[0]) {
                 let task = self.task(id)?;
                 let queue = task.inbox.queue(QueueId::new(&shared.timing, node, LEGACY_SENDER));

@@ -1,6 +1,5 @@
 //! Fork-join on scoped threads, so that an idle application has no additional thread.
 
-use crate::advice;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -68,12 +67,14 @@ fn run_on(threads: usize, drain: &(dyn Fn() + Sync)) {
     thread::scope(|scope| {
         let spawn = |_| {
             let builder = thread::Builder::new().name("wellhead-task".to_owned());
-            let front_end = advice::current();
-            let spawned = builder.stack_size(STACK_BYTES).spawn_scoped(scope, move || {
-                advice::inherit(front_end);
-                drain();
-            });
-            spawned.inspect_err(|e| tracing::debug!(target: "wellhead_streams::engine::fork_join", "continuing with fewer threads: {e}")).ok()
+            let spawned = builder.stack_size(STACK_BYTES).spawn_scoped(scope, drain);
+            if let Err(e) = &spawned {
+                tracing::debug!(
+                    target: "wellhead_streams::engine::fork_join",
+                    "continuing with fewer threads: {e}"
+                );
+            }
+            spawned.ok()
         };
         let spawned: Vec<_> = (1..threads).map_while(spawn).collect();
         #[cfg(any(test, feature = "test-util"))]

@@ -6,7 +6,7 @@
 //! real clock and no such bounds.
 
 use super::inbox::NEVER;
-use crate::advice;
+use crate::advice::FrontEnd;
 use crate::dropped::format_duration;
 
 #[derive(Clone, Copy)]
@@ -32,7 +32,7 @@ impl FutureBound {
 
     /// The rows that jump beyond both the wall clock and the rows before them, with the reason.
     /// Data that lies in the future as a whole has none.
-    pub fn outliers(&self, times: &[i64]) -> Vec<(usize, String)> {
+    pub fn outliers(&self, times: &[i64], front_end: &FrontEnd) -> Vec<(usize, String)> {
         let future = times.iter().filter(|time| self.exceeded_by(**time)).count();
         let begins_there = self.latest == NEVER && future == times.len();
         if future == 0 || begins_there || self.exceeded_by(self.latest) {
@@ -45,7 +45,7 @@ impl FutureBound {
                     "its timestamp {time} is {} in the future and would make later rows late; \
                      check the producer's clock and the time unit, or raise the grace period or {}",
                     format_duration(time.saturating_sub(self.now_ms)),
-                    advice::choose("max.timestamp.ahead.ms", "the query's option max_ahead")
+                    front_end.choose("max.timestamp.ahead.ms", "the query's option max_ahead")
                 );
                 out.push((row, reason));
             } else {
@@ -64,7 +64,7 @@ mod tests {
     fn only_a_jump_is_an_outlier() {
         let rows = |latest, times: &[i64]| -> Vec<usize> {
             let bound = FutureBound { now_ms: 1000, ahead_ms: 100, deadline: 1001, latest };
-            bound.outliers(times).into_iter().map(|(row, _)| row).collect()
+            bound.outliers(times, &FrontEnd::default()).into_iter().map(|(row, _)| row).collect()
         };
         assert_eq!(rows(5, &[6, 1101, 7, 1100]), [1]);
         assert_eq!(rows(NEVER, &[9000, 7]), [0]);

@@ -137,7 +137,9 @@ impl SourceReader {
         let (last_offset, max_record_time) = (input.offsets.last().copied(), max_time(&times));
         let bound = self.future.filter(|bound| bound.may_reject(max_record_time));
         let mut future = Vec::new();
-        for (i, reason) in bound.iter().flat_map(|bound| bound.outliers(&times)) {
+        for (i, reason) in
+            bound.iter().flat_map(|bound| bound.outliers(&times, &self.policy.skipped.front_end))
+        {
             future.extend((!bad.contains_key(&i)).then(|| input.offsets[i]));
             bad.entry(i).or_insert(reason);
         }

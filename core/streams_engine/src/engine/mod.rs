@@ -77,6 +77,7 @@ pub use slicing::StepLimit;
 pub use task_id::TaskId;
 pub use timing::upstream_subtopologies;
 
+use crate::advice::FrontEnd;
 use crate::chunk::Chunk;
 use crate::dropped::DroppedRecords;
 use crate::keys::Keys;
@@ -221,6 +222,10 @@ impl ExecutionPlan {
     /// The part of `step_bytes` of each running thread.
     fn thread_step_bytes(&self) -> usize {
         self.budget.as_ref().map_or(self.step_bytes, |budget| budget.thread_share(self.step_bytes))
+    }
+
+    fn front_end(&self) -> &FrontEnd {
+        &self.rejections.policy.skipped.front_end
     }
 
     fn queue(&self, rows: Chunk) -> QueuedRows {

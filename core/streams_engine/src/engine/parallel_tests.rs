@@ -239,18 +239,6 @@ fn a_row_beyond_the_budget_is_rejected_once_also_by_a_filter_that_runs_ahead() {
 }
 
 #[test]
-fn other_threads_advise_as_their_caller_does() {
-    crate::advice::set_stored_query("q");
-    let both_running = Barrier::new(2);
-    let job = |()| {
-        both_running.wait();
-        crate::advice::choose("program", "stored")
-    };
-    assert_eq!(fork_join::map(2, vec![(); 2], job), ["stored"; 2]);
-    crate::advice::inherit(None);
-}
-
-#[test]
 fn only_decoding_is_parallel_in_a_subtopology_with_a_user_function() {
     let caller = thread::current().id();
     let check_thread = move || assert_eq!(thread::current().id(), caller);

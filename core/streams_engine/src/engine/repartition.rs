@@ -6,7 +6,7 @@ use super::holds::Hold;
 use super::inbox::NEVER;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
-use crate::advice;
+use crate::advice::FrontEnd;
 use crate::chunk::{Chunk, Op, Origin};
 use crate::format::Encoder;
 use crate::headers::SparseHeaders;
@@ -303,12 +303,12 @@ impl Repartition {
         Ok(())
     }
 
-    pub(super) fn unreadable(&self, offset: i64) -> Error {
+    pub(super) fn unreadable(&self, offset: i64, front_end: &FrontEnd) -> Error {
         let text = format!(
             "the record at offset {offset} of {} is corrupt, or another version of the \
              application wrote it. {}",
             self.topic,
-            advice::start_over(
+            front_end.start_over(
                 "Run that version until it has caught up, or run `wellhead streams reset`"
             )
         );

@@ -189,8 +189,12 @@ impl Task {
         let skips_nulls =
             shared.stores_without_null_group.contains(store) && node.schema.key_len() > 0;
         let rules = if skips_nulls { Rules::KafkaStreams } else { shared.plan.rules(at) };
-        let build =
-            || ops::build_operator(at, &shared.timing.plan, &shared.functions, readers, rules);
+        let build = || -> Result<_> {
+            let mut operator =
+                ops::build_operator(at, &shared.timing.plan, &shared.functions, readers, rules)?;
+            operator.set_front_end(shared.front_end());
+            Ok(operator)
+        };
         let mut operator = build()?;
         if let Some(budget) = &shared.budget
             && operator.store().is_some_and(|own| !own.set_budget(budget, store))

@@ -3,7 +3,7 @@
 
 use super::layout::{AggregateLayout, StoreKind, StoreLayout};
 use super::lineage::Column;
-use crate::advice;
+use crate::advice::FrontEnd;
 use crate::agg::journal::{JOURNAL_PREFIX, SegmentKey};
 use crate::agg::migrate::StateConverter;
 use crate::chunk::kernel;
@@ -36,7 +36,11 @@ impl Migration {
     }
 
     /// Converts the live entries of one partition.
-    pub fn convert(&self, entries: BTreeMap<Vec<u8>, Vec<u8>>) -> Result<Vec<Entry>> {
+    pub fn convert(
+        &self,
+        entries: BTreeMap<Vec<u8>, Vec<u8>>,
+        front_end: &FrontEnd,
+    ) -> Result<Vec<Entry>> {
         if self.keeps_bytes() {
             return Ok(entries.into_iter().collect());
         }
@@ -53,7 +57,7 @@ impl Migration {
                     "store {} cannot be migrated: {}. {}",
                     self.old.name,
                     e.message(),
-                    advice::start_over(
+                    front_end.start_over(
                         "Undo the edit, or run `wellhead streams reset` to compute the state again"
                     )
                 ),

@@ -249,7 +249,9 @@ fn a_damaged_entry_names_its_store() {
         panic!("a wider type migrates")
     };
     for len in (0..25).chain(26..40) {
-        let e = migration.convert([(vec![0; 12], vec![1; len])].into()).unwrap_err();
+        let e = migration
+            .convert([(vec![0; 12], vec![1; len])].into(), &Default::default())
+            .unwrap_err();
         assert!(e.message().contains(&name), "{e}");
     }
 }

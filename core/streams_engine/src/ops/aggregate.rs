@@ -13,6 +13,7 @@ use super::grouping::{
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
 use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, nth_deadline};
+use crate::advice::FrontEnd;
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
@@ -534,6 +535,10 @@ impl WindowState {
 }
 
 impl Operator for GroupBy {
+    fn set_front_end(&mut self, front_end: &FrontEnd) {
+        self.columns.journals.lock().front_end = front_end.clone();
+    }
+
     fn set_hold(&mut self, time: i64) {
         self.hold = time;
     }

@@ -45,6 +45,7 @@ pub use process::{Clock, ProcessFn, Processor, State};
 pub use table::{Materialize, TableCodec};
 pub use udf::{catch_panic, link};
 
+use crate::advice::FrontEnd;
 use crate::chunk::{Chunk, Op};
 use crate::dropped::{self, DropReason, DroppedRecords, Example};
 use crate::keys::KeyRange;
@@ -270,6 +271,8 @@ pub trait Operator: Send {
     }
     /// Keeps rows from advancing event time beyond `time`. The task calls `advance` when it rises.
     fn set_hold(&mut self, _time: i64) {}
+    /// Sets whose remedies its errors name.
+    fn set_front_end(&mut self, _front_end: &FrontEnd) {}
     /// Shows a lookup join the rows of its table that are still queued.
     fn set_lookahead(&mut self, _lookahead: &SharedLookahead) {}
     /// Like `advance`, on a standby task whose store has a retention. The output is discarded.

@@ -16,6 +16,7 @@ use super::paging::{EntryInfo, Pageable};
 use super::retention::ClosedWindows;
 use super::window_slots::{ResultValue, WindowResult, WindowSlots};
 use super::{Cx, Operator, Readers, nth_deadline};
+use crate::advice::FrontEnd;
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::chunk::{Chunk, Op};
 use crate::keys::KeyRange;
@@ -393,6 +394,10 @@ impl SessionWindows {
 }
 
 impl Operator for SessionWindows {
+    fn set_front_end(&mut self, front_end: &FrontEnd) {
+        self.accumulators.args.journals.lock().front_end = front_end.clone();
+    }
+
     fn set_hold(&mut self, time: i64) {
         self.hold = time;
     }

@@ -45,7 +45,10 @@ impl Deployer<'_> {
             // An outage fails here, and says nothing about the transaction's size.
             cluster.group_offsets(&self.config.application)?;
             if !timeout.extend() {
-                return Err(timeout.exceeded_by("the rows that the converted state changes"));
+                return Err(timeout.exceeded_by(
+                    "the rows that the converted state changes",
+                    &self.connection.cluster.front_end(),
+                ));
             }
         }
     }

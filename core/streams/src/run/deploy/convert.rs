@@ -29,7 +29,6 @@ use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::advice;
 use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
 use wellhead_streams_engine::state::Store;
 use wellhead_streams_plan::{Kind, NodeKind, NodeOp, SourceKind};
@@ -227,7 +226,7 @@ impl Deployer<'_> {
         } else if target.manifest.stores.len() == target.rebuilds.len() {
             return self.check_repeated_output(&target.plan, CAUSE);
         }
-        let remedy = advice::start_over(
+        let remedy = self.connection.cluster.front_end().start_over(
             "Run the previous topology until it has caught up, or change state.version",
         );
         let text = format!(
@@ -283,6 +282,7 @@ impl Deployer<'_> {
         new: &EngineOptions,
     ) -> Result<BTreeMap<TopicPartition, Checkpoint>> {
         let old = self.options(&observed.recorded);
+        let front_end = self.connection.cluster.front_end();
         let mut written = BTreeMap::new();
         for (store, migration) in &target.migrations {
             let (from, to) = (old.changelog_topic(migration.from()), new.changelog_topic(store));
@@ -297,7 +297,13 @@ impl Deployer<'_> {
                     .is_some_and(|s| s.retention_ms.is_some());
                 if committed.offset > extent.end || extent.start > 0 && !windowed {
                     let lost = Error::new(Code::OFFSET_OUT_OF_RANGE, "it has lost records");
-                    return Err(restore_error(&old.application, migration.from(), &tp, &lost));
+                    return Err(restore_error(
+                        &old.application,
+                        migration.from(),
+                        &tp,
+                        &lost,
+                        &front_end,
+                    ));
                 }
                 let range = extent.start..committed.offset;
                 self.connection.read(OffsetRanges::from([(tp.clone(), range)]), |set| {
@@ -307,12 +313,13 @@ impl Deployer<'_> {
                         },
                     )
                 })?;
-                let failed = |e| restore_error(&old.application, migration.from(), &tp, &e);
+                let failed =
+                    |e| restore_error(&old.application, migration.from(), &tp, &e, &front_end);
                 assembler.finish().map_err(failed)?;
                 let mut write = |batch| {
-                    migration.convert(batch).map_err(failed)?.iter().try_for_each(|(key, value)| {
-                        writer.write_change(&to, tp.partition, key, Some(value))
-                    })
+                    migration.convert(batch, &front_end).map_err(failed)?.iter().try_for_each(
+                        |(key, value)| writer.write_change(&to, tp.partition, key, Some(value)),
+                    )
                 };
                 let (mut batch, mut bytes) = (BTreeMap::new(), 0);
                 entries.scan_from(&[], &[], &mut |key, value| {

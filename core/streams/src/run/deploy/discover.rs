@@ -88,7 +88,8 @@ impl Deployer<'_> {
             },
             None => ManifestHistory::default(),
         };
-        let active = history.active(application, &committed)?;
+        let active =
+            history.active(application, &committed, &self.connection.cluster.front_end())?;
         // An earlier release has converted the state since the last commit record.
         let generation = manifest::committed_generation(&committed).unwrap_or(0);
         let was_rolled_back = group.is_empty()

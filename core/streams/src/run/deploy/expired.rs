@@ -10,7 +10,7 @@ use crate::run::table_sinks::sink_nodes;
 use crate::run::{Rebuild, commit_log};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartition;
-use wellhead_streams_engine::advice;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_plan::properties::is_append_only;
 
 impl Deployer<'_> {
@@ -50,7 +50,7 @@ impl Deployer<'_> {
                 return Err(self.expired_error(
                     &format!("it would repeat its output in {sink}"),
                     "start once with processing.guarantee=at_least_once to accept duplicates",
-                    advice::start_over,
+                    FrontEnd::start_over,
                 ));
             }
         }
@@ -88,7 +88,7 @@ impl Deployer<'_> {
                 return Err(self.expired_error(
                     &format!("its state cannot be computed again from {}", source.topic),
                     "set state.rebuild=partial to start from the remaining records",
-                    advice::rebuild_partially,
+                    FrontEnd::rebuild_partially,
                 ));
             }
         }
@@ -99,16 +99,19 @@ impl Deployer<'_> {
         &self,
         consequence: &str,
         alternative: &str,
-        remedy: fn(&str) -> String,
+        remedy: fn(&FrontEnd, &str) -> String,
     ) -> Error {
         let application = &self.config.application;
         let text = format!(
             "the last offsets of {application} were deleted or have expired, and {consequence}. \
              The state is unchanged. {}",
-            remedy(&format!(
-                "Set the group's offsets to where it stopped, {alternative}, or run `wellhead \
+            remedy(
+                &self.connection.cluster.front_end(),
+                &format!(
+                    "Set the group's offsets to where it stopped, {alternative}, or run `wellhead \
                  streams reset {application}`"
-            ))
+                )
+            )
         );
         Error::new(Code::STATE, text)
     }

@@ -44,7 +44,6 @@ use target::{ObservedState, TargetState};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
-use wellhead_streams_engine::advice;
 use wellhead_streams_engine::engine::{Engine, EngineOptions, RepartitionMode};
 use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_engine::state::spill::{DiskBudget, MemoryBudget};
@@ -152,7 +151,11 @@ impl Deployer<'_> {
         let dir = self.config.state_dir.as_ref().map(|dir| dir.join(&self.config.application));
         let settings = Settings::parse(&self.config.client).unwrap_or_default();
         let guard = self.connection.cluster.supervision().map(|node| node.disk.clone());
-        let disk = DiskBudget { max_bytes: settings.disk_max_bytes, guard };
+        let disk = DiskBudget {
+            max_bytes: settings.disk_max_bytes,
+            guard,
+            front_end: self.connection.cluster.front_end(),
+        };
         let budget = settings.state_max_bytes.map(|max| MemoryBudget::with_disk(max, dir, disk));
         EngineOptions {
             timestamp_ahead_ms,
@@ -187,7 +190,7 @@ impl Deployer<'_> {
             "the state of {} must be rebuilt, which would repeat output because {cause}. The \
              state is unchanged. {}",
             self.config.application,
-            advice::start_over(
+            self.connection.cluster.front_end().start_over(
                 "After an edit, run one process of the previous topology until it has caught up. \
                  To accept duplicates, start once with processing.guarantee=at_least_once"
             )
@@ -550,7 +553,7 @@ impl Deployer<'_> {
         let text = format!(
             "the store {store} of {application} must be rebuilt from its source topics: \
              {reason}. But {obstacle}. The state is unchanged. {}",
-            advice::rebuild_partially(&format!(
+            self.connection.cluster.front_end().rebuild_partially(&format!(
                 "Run the previous topology, set state.rebuild=partial to rebuild from the \
                  remaining records, run `wellhead streams reset {application}`, or use another \
                  application.id"
@@ -621,7 +624,7 @@ impl Deployer<'_> {
             if repeats && edited {
                 let text = format!(
                     "{topic} holds rows of the previous topology that this one cannot process. {}",
-                    advice::start_over(&format!(
+                    self.connection.cluster.front_end().start_over(&format!(
                         "Run one process of the previous topology until it has caught up, or run \
                          `wellhead streams reset {application}`"
                     ))

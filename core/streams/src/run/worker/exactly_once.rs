@@ -13,7 +13,6 @@ use crate::run::transactions::is_group_error;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartitionOffset};
-use wellhead_streams_engine::advice;
 use wellhead_streams_engine::engine::OutputBatch;
 
 /// Processing waits for a commit once it has buffered this much output.
@@ -114,7 +113,7 @@ impl Worker {
         if r.transaction.failures >= FAILURES_MAX {
             let text = format!(
                 "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. {}",
-                advice::choose(
+                self.cluster.front_end().choose(
                     "If they time out, raise transaction.timeout.ms",
                     "Check the owner's quotas and the load of the nodes"
                 )

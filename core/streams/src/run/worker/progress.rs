@@ -133,7 +133,9 @@ impl Worker {
             warnings.insert(text, None);
         }
         let oversized = self.settings.dead_letters.skipped.oversized.as_ref();
-        warnings.extend(oversized.and_then(|records| Some((records.warning()?, None))));
+        warnings.extend(
+            oversized.and_then(|records| Some((records.warning(&self.cluster.front_end())?, None))),
+        );
         self.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
     }
 

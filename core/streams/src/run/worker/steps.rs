@@ -90,9 +90,9 @@ impl Worker {
             return Ok(());
         }
         let what = format!("the output of one step, about {} KiB,", work.bytes >> 10);
-        let e = timeout.exceeded_by(&what);
+        let e = timeout.exceeded_by(&what, &self.cluster.front_end());
         Err(match work.largest.filter(|largest| largest.bytes > work.bytes / 2) {
-            Some(largest) => with_exclusion_advice(&e, &largest.record),
+            Some(largest) => with_exclusion_advice(&e, &largest.record, &self.cluster.front_end()),
             None => e,
         })
     }

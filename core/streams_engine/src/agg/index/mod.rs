@@ -72,6 +72,7 @@ impl JournalIndex {
     /// Adds the segments that a journal's index lacks.
     pub fn catch_up(&mut self, head: JournalHead, read: &ReadSegment<'_>) -> Result<()> {
         let ((journal, column), store) = (head.id, self.store.clone());
+        let front_end = self.budget.front_end().clone();
         self.invalidate(SegmentKey { journal, column, index: head.segments })?;
         let summary = self.summary(journal)?.unwrap_or_else(|| {
             self.last_multiset += 1;
@@ -82,7 +83,7 @@ impl JournalIndex {
         for index in group.summary.segments..head.segments {
             let segment = read(SegmentKey { journal, column, index })?.ok_or_else(lost_segment);
             let replayed = segment.and_then(|segment| replay(&mut group, &segment, is_blind));
-            replayed.map_err(|e| restore_error(&store, &group.function.name, e))?;
+            replayed.map_err(|e| restore_error(&store, &group.function.name, e, &front_end))?;
         }
         if is_blind {
             group.summarize()?;

@@ -67,8 +67,9 @@ impl JournaledAccumulator {
                 references.get_mut(slot)
             {
                 let mut journals = self.journals.lock();
-                self.replay(*slot, &journals.all[&reference.id], reference.segments)
-                    .map_err(|e| restore_error(&journals.store, &self.column.name, e))?;
+                self.replay(*slot, &journals.all[&reference.id], reference.segments).map_err(
+                    |e| restore_error(&journals.store, &self.column.name, e, &journals.front_end),
+                )?;
                 journals.open(reference.id).awaits_replay = false;
                 reference.tail = JournalTail::Loaded;
             }

@@ -7,7 +7,6 @@
 
 use super::layout::Pageable;
 use super::pager::Pager;
-use crate::advice;
 use crate::chunk::{Chunk, Op};
 use crate::dead_letters::key_excerpt;
 use crate::engine::RowRejector;
@@ -125,7 +124,7 @@ impl Admission {
              selective keys or shorter windows",
             key_excerpt(row.schema.key_fields(), row.key_columns())?,
             limit_bytes(pager) >> 10,
-            advice::choose("state.max.bytes", "the query's option memory")
+            pager.tier.budget().front_end().choose("state.max.bytes", "the query's option memory")
         );
         let e = Error::over_budget(Budget::Key, text);
         let Some(rejector) = &self.rejector else { return Err(e) };

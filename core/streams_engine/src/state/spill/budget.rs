@@ -30,7 +30,7 @@
 
 use super::disk::DiskBudget;
 use super::file::{SpillFile, SpillTable};
-use crate::advice;
+use crate::advice::FrontEnd;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -83,6 +83,10 @@ impl MemoryBudget {
             has_backlog: AtomicBool::new(false),
             thread_shift: AtomicU32::new(0),
         })
+    }
+
+    pub(crate) fn front_end(&self) -> &FrontEnd {
+        self.file.front_end()
     }
 
     /// How much an operator may load or add before the budget is checked again.
@@ -143,7 +147,7 @@ impl MemoryBudget {
             return Ok(());
         }
         let remedy = if self.can_spill { "lower poll.records" } else { "set state.dir" };
-        let budget = advice::choose(&format!("budget, {remedy}"), "query's option memory");
+        let budget = self.front_end().choose(&format!("budget, {remedy}"), "query's option memory");
         let text = format!(
             "the rows that wait for {topic} exceed the memory budget ({self:?}). Raise the \
              {budget}, or use more selective keys or shorter windows"

@@ -1,6 +1,6 @@
 //! The disk budget of a spill file (`state.disk.max.bytes`).
 
-use crate::advice;
+use crate::advice::FrontEnd;
 use std::sync::Arc;
 use wellhead_base::error::Budget;
 use wellhead_base::{Error, Result};
@@ -26,13 +26,16 @@ pub enum DiskWrite {
 pub struct DiskBudget {
     pub max_bytes: Option<u64>,
     pub guard: Option<Arc<dyn DiskGuard>>,
+    /// It decides which settings the errors of this budget and of the memory budget name.
+    pub front_end: FrontEnd,
 }
 
 impl DiskBudget {
     /// Checks that a file of `len` bytes may grow by `bytes`.
     pub fn check_growth(&self, len: u64, bytes: u64) -> Result<()> {
         if let Some(max_bytes) = self.max_bytes.filter(|max_bytes| len + bytes > *max_bytes) {
-            let limit = advice::choose("state.disk.max.bytes", "the query's option disk or memory");
+            let limit =
+                self.front_end.choose("state.disk.max.bytes", "the query's option disk or memory");
             let text = format!(
                 "spilled state and output exceed the disk budget of {max_bytes} bytes. Raise \
                  {limit}, or use more selective keys or shorter windows"

@@ -8,7 +8,7 @@
 
 use super::disk::DiskBudget;
 use super::{Change, MemoryBudget, OnEntry};
-use crate::advice;
+use crate::advice::FrontEnd;
 use crate::state::lsm::{ExtentChain, ExtentFile, LsmSnapshot, LsmTree, compare};
 use crate::state::rows::{self, Rows};
 use parking_lot::Mutex;
@@ -60,6 +60,10 @@ impl SpillFile {
         Arc::new(SpillFile { dir, budget_bytes, disk, has_large_buffer, state, failure })
     }
 
+    pub fn front_end(&self) -> &FrontEnd {
+        &self.disk.front_end
+    }
+
     /// Larger flushes make fewer runs, so each key is merged less often.
     pub fn enlarge_buffer(&self, large: bool) {
         self.has_large_buffer.store(large, Relaxed);
@@ -95,14 +99,14 @@ impl SpillFile {
             _ if damaged => format!("the spill file in {dir} is damaged: {e}. Check the disk"),
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => format!(
                 "cannot spill state to {dir}: the disk is full. {}",
-                advice::check_disk(
+                self.front_end().check_disk(
                     "Free some space, move state.dir or raise state.max.bytes; the committed \
                      state is intact"
                 )
             ),
             _ => format!(
                 "cannot spill state to {dir}: {e}. {}",
-                advice::check_disk("Check state.dir")
+                self.front_end().check_disk("Check state.dir")
             ),
         };
         self.failure.get_or_init(|| (Error::new(Code::FS, text), damaged)).0.clone()
