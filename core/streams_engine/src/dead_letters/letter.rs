@@ -1,14 +1,13 @@
 //! A dead letter and its JSON form.
 
-use super::{SkipList, content_name};
-use crate::chunk::{Chunk, Origin};
+use super::{RecordPosition, SkipList, content_name, digest};
+use crate::chunk::Chunk;
 use crate::format::{Format, from_base64};
 use crate::types::Field;
 use arrow_array::ArrayRef;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::ProducerRecord;
 
@@ -17,40 +16,6 @@ const PLACEHOLDER: &[u8; 16] = b"\xffwellhead-error\x01";
 /// A reason may quote a value of any size.
 const REASON_CHARS_MAX: usize = 600;
 const KEY_EXCERPT_BYTES: usize = 60;
-
-/// A record of a source. Its `Display` form is its name in a [`SkipList`].
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RecordPosition {
-    pub topic: Arc<str>,
-    pub partition: i32,
-    pub offset: i64,
-}
-
-impl RecordPosition {
-    pub fn parse(name: &str) -> Option<RecordPosition> {
-        let (partition, offset) = name.split_once('@')?;
-        let (topic, partition) = partition.rsplit_once('-')?;
-        let (partition, offset) = (partition.parse().ok()?, offset.parse().ok()?);
-        Some(RecordPosition { topic: topic.into(), partition, offset })
-    }
-
-    pub fn of(origin: Option<&Origin>, row: usize) -> Option<RecordPosition> {
-        let Origin { topic, partition, offsets } = origin?;
-        let offset = *offsets.get(row)?;
-        Some(RecordPosition { topic: topic.clone(), partition: *partition, offset })
-    }
-
-    /// Marks an error whose message names this record.
-    pub fn locate(&self, e: Error) -> Error {
-        e.at(self.topic.clone(), self.partition, self.offset)
-    }
-}
-
-impl std::fmt::Display for RecordPosition {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}-{}@{}", self.topic, self.partition, self.offset)
-    }
-}
 
 /// Bytes are in base64. docs/guides/dead-letters.md describes the fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -205,10 +170,4 @@ pub fn key_excerpt(fields: &[Field], columns: &[ArrayRef]) -> Result<String> {
     Format::Json.encoder(fields)?.encode(columns, &mut json, &mut ends)?;
     let key = ends.first().map_or(&b"{}"[..], |end| &json[..(*end).min(3 * KEY_EXCERPT_BYTES)]);
     Ok(String::from_utf8_lossy(key).into_owned())
-}
-
-/// A collision-resistant name for some bytes: 128 bits of their SHA-256.
-pub fn digest(bytes: &[u8]) -> String {
-    let hash = ring::digest::digest(&ring::digest::SHA256, bytes);
-    format!("{:032x}", u128::from_be_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes")))
 }

@@ -3,12 +3,16 @@
 
 mod exclusions;
 mod letter;
+mod policy;
+mod position;
 mod sink_rules;
 mod skip_list;
 #[cfg(test)]
 mod tests;
 
 pub use exclusions::{EXCLUSION_PREFIX, OversizedRecords, with_exclusion_advice};
-pub use letter::{DeadLetter, RecordPosition, digest, key_excerpt};
+pub use letter::{DeadLetter, key_excerpt};
+pub use policy::RejectionPolicy;
+pub use position::RecordPosition;
 pub use sink_rules::{SinkRules, TopicLimits};
-pub use skip_list::{SkipList, content_name};
+pub use skip_list::{SkipList, content_name, digest};

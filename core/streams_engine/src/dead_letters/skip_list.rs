@@ -10,7 +10,7 @@
 //! that fails in a join, the query restarts once, and then also names the record that completed the
 //! pair.
 
-use super::{OversizedRecords, digest};
+use super::OversizedRecords;
 use crate::advice::FrontEnd;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -66,4 +66,10 @@ pub fn content_name(scope: &str, content: &[u8]) -> String {
         }
     }
     if content.len() > NAME_EXCERPT_BYTES { format!("{name}~{}", digest(content)) } else { name }
+}
+
+/// A collision-resistant name for some bytes: 128 bits of their SHA-256.
+pub fn digest(bytes: &[u8]) -> String {
+    let hash = ring::digest::digest(&ring::digest::SHA256, bytes);
+    format!("{:032x}", u128::from_be_bytes(*hash.as_ref().first_chunk().expect("it has 32 bytes")))
 }

@@ -6,7 +6,7 @@
 //! This is needed in a table, an UNNEST and an aggregate's argument. After 100 records beyond the
 //! budget, the log and `SHOW QUERIES` warn that it is too small.
 
-use super::timing::{op, waits};
+use super::event_time::timing::{op, waits};
 use super::{Engine, ExecutionPlan};
 use crate::advice;
 use crate::dead_letters::{RecordPosition, with_exclusion_advice};

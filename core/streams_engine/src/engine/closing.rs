@@ -5,10 +5,9 @@
 //! until the hold is back at its place, so the same rows are late as without slices.
 
 use super::emission::EmissionKind;
-use super::inbox::NEVER;
-use super::task::Task;
-use super::timing::op;
-use super::{Engine, TaskId};
+use super::event_time::NEVER;
+use super::event_time::timing::op;
+use super::{Engine, Task, TaskId};
 use crate::ops::slice_results;
 use crate::plan::{NodeOp, Window};
 use wellhead_base::Result;

@@ -1,8 +1,7 @@
 //! Which plans give the results of one process when several share their tasks.
 
-use super::hold_plan::HoldPlan;
-use super::lookups::Lookup;
-use super::timing::Timing;
+use super::event_time::timing::Timing;
+use super::event_time::{HoldPlan, Lookup};
 use crate::plan::Checked;
 
 /// Why the results could depend on the timing of the processes, and what to write instead.

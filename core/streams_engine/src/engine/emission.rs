@@ -11,9 +11,9 @@
 //! Release 0.3 ignores the number of emitted results, so no call is suspended while that release
 //! may take the task over.
 
-use super::task::{CHANGE_BYTES, Task, TaskContext};
-use super::timing::{op, waits};
-use super::{Engine, ExecutionPlan, TaskId};
+use super::event_time::timing::{op, waits};
+use super::task::{CHANGE_BYTES, TaskContext};
+use super::{Engine, ExecutionPlan, Task, TaskId};
 use crate::chunk::Chunk;
 use crate::ops::slice_results;
 use crate::plan::{Emit, NodeOp};

@@ -3,7 +3,7 @@
 //! All of its input goes to partition 0, so that task emits the row and stores it like any group.
 //! It waits until the backlog is processed, so that a count of existing rows does not begin at 0.
 
-use super::inbox::NEVER;
+use super::event_time::NEVER;
 use super::{Engine, TaskId};
 use crate::plan::{NodeKind, NodeOp, Rules};
 use wellhead_base::Result;

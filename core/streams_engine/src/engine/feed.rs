@@ -1,9 +1,10 @@
 //! Decodes fetched records, and queues their rows or applies them to a global table.
 
-use super::future_timestamps::FutureBound;
-use super::inbox::{NEVER, QueueId, QueueItem};
+use super::event_time::NEVER;
+use super::inbox::{QueueId, QueueItem};
 use super::queued_rows::max_time;
-use super::{DecodedBatch, Engine, InputBatch, TaskId, task};
+use super::task::record_unreadable;
+use super::{DecodedBatch, Engine, InputBatch, TaskId};
 use crate::dropped::DropReason;
 use crate::ops::{self, Materialize, NO_KEY, SkippedRows};
 use crate::plan::{Kind, NodeKind};
@@ -57,29 +58,6 @@ impl Engine {
         self.queue_decoded(id, node, topic, batch, input)?;
         self.update_run_queues(id);
         Ok(true)
-    }
-
-    /// The earliest event time of a source that would make a row of the present late. None if no
-    /// operator drops its late rows.
-    pub(super) fn present_deadline(&self, source: usize) -> Option<i64> {
-        let clocks = self.shared.timing.clocks.values().filter(|c| c.sources.contains(&source));
-        clocks.flat_map(|c| &c.drops_late_rows).map(|l| l.deadline(self.now_ms)).min()
-    }
-
-    fn future_bound(&self, source: usize) -> Option<FutureBound> {
-        let skewed_time = self.sources[&source].skewed_time.unwrap_or(NEVER);
-        Some(FutureBound {
-            now_ms: self.now_ms,
-            ahead_ms: self.shared.timestamp_ahead_ms?,
-            deadline: self.present_deadline(source).unwrap_or(NEVER),
-            latest: self.clocks[self.shared.timing.nodes[source].clock].latest.max(skewed_time),
-        })
-    }
-
-    /// The bound of a source whose future timestamps would make other rows late.
-    pub(super) fn outlier_bound(&self, source: usize) -> Option<FutureBound> {
-        let is_stream = self.shared.plan.nodes[source].shape == Kind::Stream;
-        self.future_bound(source).filter(|bound| is_stream && bound.deadline != NEVER)
     }
 
     fn queue_decoded(
@@ -161,7 +139,7 @@ impl Engine {
         let reader = self.global_readers.get_mut(&node).expect("global sources have a reader");
         let read = reader.read(topic, partition, input)?;
         if !read.dead_letters.is_empty() {
-            task::record_unreadable(
+            record_unreadable(
                 &mut self.dropped_records,
                 topic,
                 &read.dead_letters,

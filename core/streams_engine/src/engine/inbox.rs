@@ -8,9 +8,9 @@
 //! Rows are never reordered within a queue. So the table of a temporal join must be written in time
 //! order across keys, or a second key's January follows the first key's December.
 
-use super::holds::SenderHold;
+use super::event_time::timing::Timing;
+use super::event_time::{NEVER, SenderHold};
 use super::queued_rows::QueuedRows;
-use super::timing::Timing;
 use crate::chunk::{Chunk, Origin};
 use crate::plan::Kind;
 use std::cmp::Reverse;
@@ -18,7 +18,6 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-pub(super) const NEVER: i64 = i64::MIN;
 /// The most rows of one merge.
 const MERGED_ROWS_MAX: usize = 1 << 16;
 /// Many runs that are shorter than this on average are copied into one chunk.

@@ -1,12 +1,11 @@
 //! Sources decode records into chunks, and sinks encode chunks into records.
 
-use super::RejectionPolicy;
-use super::future_timestamps::FutureBound;
+use super::event_time::FutureBound;
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
-use crate::dead_letters::{DeadLetter, RecordPosition};
+use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
 use crate::dropped::DroppedRecords;
 use crate::format::Encoder;
 use crate::headers::{self, Headers};

@@ -1,7 +1,7 @@
 //! Copartitioning: which sources and repartitions must put equal keys into the same partition, and
 //! which bytes of a key they hash.
 
-use super::timing::DisjointSets;
+use super::event_time::timing::DisjointSets;
 use crate::format::{Encoder, Format, NULL_KEY, encode_null_key};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Rules};
 use crate::types::Field;

@@ -2,9 +2,10 @@
 //! ones. Their `KeyVersions` are empty after a restart. That matters only to a record that
 //! is no newer than the table, so the caller reads the source again when the first one arrives.
 
+use super::event_time::Checkpoint;
+use super::event_time::timing::{is_repartition, op};
 use super::io::SourceReader;
-use super::timing::{is_repartition, op};
-use super::{Checkpoint, Engine, ExecutionPlan, InputBatch};
+use super::{Engine, ExecutionPlan, InputBatch};
 use crate::chunk::Chunk;
 use crate::ops::{AppliedRecords, KeyVersions, SharedKeyVersions, SourcePosition};
 use crate::plan::{Kind, NodeKind, NodeOp, Rules};

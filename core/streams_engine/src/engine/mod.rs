@@ -8,39 +8,26 @@
 //! docs/guides/event-time.md explains the watermarks.
 
 mod blame;
-mod boundary;
-mod checkpoint;
-mod clock_skew;
 mod closing;
-mod disorder;
 mod distribution;
 mod emission;
 mod empty_aggregates;
-mod exchange;
-mod exchange_state;
+mod event_time;
 mod failed_row;
 mod failed_values;
 mod feed;
 mod fork_join;
-mod future_timestamps;
-mod hold_plan;
-mod holds;
 mod inbox;
 mod interactive_query;
 mod io;
-mod join_audit;
 mod keying;
 #[cfg(test)]
 mod lateness_tests;
-mod liveness;
-mod lookups;
 mod merged_tables;
 mod outputs;
 mod parallel;
 #[cfg(test)]
 mod parallel_tests;
-mod processing_time;
-mod progress;
 mod pushdown;
 mod queued_rows;
 mod reconcile;
@@ -48,34 +35,32 @@ mod rejections;
 mod repartition;
 mod schedule;
 mod slicing;
-mod source_progress;
 mod standby;
 mod task;
 mod task_id;
 #[cfg(test)]
 mod tests;
-mod timing;
-mod watermark;
 
+pub use crate::dead_letters::RejectionPolicy;
 pub use blame::RecordCost;
-pub use boundary::{SinkWatermark, SourceDemand, WriterProgress};
-pub use checkpoint::Checkpoint;
 pub use distribution::timing_dependence;
+pub use event_time::timing::upstream_subtopologies;
+pub use event_time::{
+    Checkpoint, LookupTopics, NO_HOLD, ReadRecords, SinkWatermark, SourceDemand, Warnings,
+    WriterProgress, joined_tables,
+};
 #[cfg(any(test, feature = "test-util"))]
 pub use fork_join::SPAWNED;
 pub use fork_join::STACK_BYTES;
 #[doc(hidden)]
 pub use fork_join::ThreadAllowance;
-pub use holds::NO_HOLD;
-pub use io::InputBatch;
-pub use join_audit::{ReadRecords, Warnings, joined_tables};
+pub use io::{DecodedBatch, InputBatch, SourceReader};
 pub use keying::{KeyEncoding, KeyGroup, key_groups};
-pub use lookups::LookupTopics;
 pub use outputs::{OutputBatch, Outputs};
+pub use rejections::{RebuildRejections, RowRejector};
 pub use repartition::{MARKER, partition_of};
 pub use slicing::StepLimit;
 pub use task_id::TaskId;
-pub use timing::upstream_subtopologies;
 
 use crate::advice::FrontEnd;
 use crate::chunk::Chunk;
@@ -87,23 +72,18 @@ use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
-use boundary::SourceState;
+use event_time::timing::Timing;
+use event_time::{HoldPlan, HybridClock, Lookup, NEVER, SourceState};
 use failed_values::FailurePolicy;
-use hold_plan::HoldPlan;
-use inbox::{NEVER, QueueId};
-pub use io::{DecodedBatch, SourceReader};
-use lookups::Lookup;
-use progress::HybridClock;
+use inbox::QueueId;
 use queued_rows::QueuedRows;
 use rejections::Rejections;
-pub use rejections::{RebuildRejections, RejectionPolicy, RowRejector};
 use repartition::Repartition;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use task::{ClockState, Task};
-use timing::Timing;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits::LimitScope;
 use wellhead_record::partitioner::Partitioner;

@@ -18,8 +18,8 @@
 
 use super::fork_join::{self, ThreadAllowance, ThreadLease};
 use super::io::{DecodedBatch, SourceReader};
-use super::task::{Task, TaskContext};
-use super::{Engine, ExecutionPlan, TaskId};
+use super::task::TaskContext;
+use super::{Engine, ExecutionPlan, Task, TaskId};
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::sync::Arc;

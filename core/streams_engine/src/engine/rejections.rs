@@ -3,12 +3,13 @@
 //! A record is rejected when it is fetched, which may be long before earlier records have been
 //! processed. It is held until then: a restart would fetch and reject it again.
 
+use super::event_time::NEVER;
 use super::failed_values::FailurePolicy;
-use super::inbox::{NEVER, QueueId, QueueItem};
+use super::inbox::{QueueId, QueueItem};
 use super::io::{DecodedBatch, SinkWriter};
 use super::{Engine, ExecutionPlan, InputBatch, OutputBatch};
 use crate::chunk::Chunk;
-use crate::dead_letters::{DeadLetter, RecordPosition, SkipList};
+use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
 use crate::dropped::{DropReason, DroppedRecords};
 use crate::format::Format;
 use crate::ops::{self, Cx, Operator, SkippedRows};
@@ -25,18 +26,6 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::ProducerRecord;
 use wellhead_expr::failures::FailureScope;
-
-#[derive(Clone, Debug, Default)]
-pub struct RejectionPolicy {
-    pub skipped: Arc<SkipList>,
-    /// The caller stores dead letters. Otherwise a row beyond the memory budget is an error, and so
-    /// is a record that does not fit an inferred schema.
-    pub has_queue: bool,
-    /// Every undecodable record becomes a dead letter, and not only a skipped one.
-    pub keeps_unreadable: bool,
-    /// So does a record from the future. A program may lack the ACLs to store it.
-    pub keeps_future: bool,
-}
 
 #[derive(Default)]
 pub struct Rejected {

@@ -2,8 +2,7 @@
 //! docs/internals/state-format.md.
 
 use super::EngineOptions;
-use super::holds::Hold;
-use super::inbox::NEVER;
+use super::event_time::{Hold, NEVER};
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
 use crate::advice::FrontEnd;

@@ -5,11 +5,11 @@
 //! frontier of the partitions that have unread records. Everything before it is merged and
 //! processed at once.
 
-use super::inbox::{DequeueMode, NEVER, ProcessingBound, QueueId, UNBOUNDED};
-use super::processing_time::REMOTE_TICK_MS;
-use super::task::{Task, TaskContext};
-use super::timing::Component;
-use super::{Engine, RepartitionMode, TaskId};
+use super::event_time::timing::Component;
+use super::event_time::{NEVER, REMOTE_TICK_MS};
+use super::inbox::{DequeueMode, ProcessingBound, QueueId, UNBOUNDED};
+use super::task::TaskContext;
+use super::{Engine, RepartitionMode, Task, TaskId};
 use crate::search_steps::record;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
@@ -46,6 +46,21 @@ impl Engine {
         for component in &shared.timing.components {
             while self.pass(component, force)? {
                 self.progressed = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Processes the rows that were repartitioned in memory, and no others.
+    pub(super) fn process_repartitioned(&mut self) -> Result<()> {
+        let mut progressed = true;
+        while std::mem::take(&mut progressed) {
+            for id in self.queued.clone() {
+                if self.with_task(id, |task, env| task.run(env, DequeueMode::Volatile))? {
+                    self.needs_flush.insert(id);
+                    progressed = true;
+                }
+                self.update_run_queues(id);
             }
         }
         Ok(())

@@ -8,13 +8,14 @@
 //! need not emit the same rows in the same order. Such output waits in the spill file.
 
 use super::blame::RecordCost;
-use super::inbox::{InputQueue, NEVER, QueueId, QueueItem};
+use super::event_time::NEVER;
+use super::inbox::{InputQueue, QueueId, QueueItem};
 use super::outputs::StepCost;
 use super::queued_rows::QueuedRows;
 use super::{Engine, RepartitionMode, TaskId};
 use crate::chunk::{Chunk, Op};
 use crate::dead_letters::RecordPosition;
-use crate::plan::{Checked, NodeKind, NodeOp};
+use crate::plan::{NodeKind, NodeOp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -408,14 +409,4 @@ fn fans_out(kind: &NodeKind) -> bool {
                     | NodeOp::Rank(_)
             )
     )
-}
-
-/// About how many entries of a node's store one row changes.
-pub(super) fn entries_per_row(plan: &Checked, at: usize) -> usize {
-    let node = &plan.nodes[at];
-    let grid = match &node.kind {
-        NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.and_then(|w| w.grid()),
-        _ => None,
-    };
-    grid.map_or(node.store.is_some().into(), |(size_ms, step_ms)| (size_ms / step_ms) as usize)
 }

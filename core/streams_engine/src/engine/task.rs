@@ -7,24 +7,23 @@
 use super::ExecutionPlan;
 use super::blame::StepDeadline;
 use super::emission::{Emission, EmissionKind};
-use super::exchange_state::{OutboundRows, RepartitionSender, UncommittedRows};
+use super::event_time::{
+    FutureBound, NEVER, OperatorHold, OutboundRows, RepartitionSender, SourceProgress,
+    UncommittedRows,
+};
 use super::failed_row::OperatorCall;
 use super::failed_values::{ArgumentGuard, FailurePolicy};
-use super::future_timestamps::FutureBound;
-use super::holds::OperatorHold;
-use super::inbox::{Inbox, NEVER, QueueId};
+use super::inbox::{Inbox, QueueId};
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
 use super::rejections::{GuardedOperator, RowRejector};
-use super::slicing::entries_per_row;
-use super::source_progress::SourceProgress;
 use super::task_id::TaskId;
 use crate::chunk::Chunk;
 use crate::dead_letters::key_excerpt;
 use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
-use crate::plan::{NodeKind, NodeOp, Rules, StoreSpec};
+use crate::plan::{Checked, NodeKind, NodeOp, Rules, StoreSpec};
 use crate::state::spill::{chunk_bytes, next_rows, value_bytes};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
@@ -582,4 +581,14 @@ impl Task {
         }
         n
     }
+}
+
+/// About how many entries of a node's store one row changes.
+fn entries_per_row(plan: &Checked, at: usize) -> usize {
+    let node = &plan.nodes[at];
+    let grid = match &node.kind {
+        NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.and_then(|w| w.grid()),
+        _ => None,
+    };
+    grid.map_or(node.store.is_some().into(), |(size_ms, step_ms)| (size_ms / step_ms) as usize)
 }

@@ -15,99 +15,18 @@
 //! one commit, an additional marker has its lowest value, so that the delayed rows are not late.
 
 use super::boundary::SourceState;
-use super::emission::Emission;
 use super::exchange_state::RepartitionSender;
+use super::hold::{Hold, NEVER, NO_HOLD, OperatorHold};
 use super::hold_plan::TimeInputs;
-use super::inbox::{DequeueMode, InputQueue, NEVER, QueueId};
-use super::queued_rows::{QueuedRows, max_time};
-use super::task::{Task, TaskContext};
 use super::timing::stream_join;
-use super::{Engine, ExecutionPlan, RepartitionMode, TaskId};
+use crate::engine::emission::Emission;
+use crate::engine::inbox::{InputQueue, QueueId};
+use crate::engine::queued_rows::{QueuedRows, max_time};
+use crate::engine::task::TaskContext;
+use crate::engine::{Engine, ExecutionPlan, RepartitionMode, Task, TaskId};
 use crate::plan::Kind;
 use std::collections::VecDeque;
 use wellhead_base::Result;
-
-pub const NO_HOLD: i64 = i64::MAX;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Hold {
-    /// The watermark of upstream applications and operators.
-    pub upstream: i64,
-    /// The lowest event time of the partitions that are not idle.
-    pub live: i64,
-    /// `live` holds nothing below this time.
-    pub released: i64,
-}
-
-impl Default for Hold {
-    fn default() -> Hold {
-        Hold { upstream: NO_HOLD, live: NO_HOLD, released: NEVER }
-    }
-}
-
-impl Hold {
-    pub fn time(self) -> i64 {
-        self.upstream.min(self.live.max(self.released))
-    }
-
-    fn and(self, other: Hold) -> Hold {
-        Hold {
-            upstream: self.upstream.min(other.upstream),
-            live: self.live.min(other.live),
-            released: self.released.max(other.released),
-        }
-    }
-}
-
-/// The hold on one operator of a task.
-pub(super) struct OperatorHold {
-    pub time: i64,
-    /// The stream time that the operator would have without the hold, if that is later.
-    pub deferred: Option<i64>,
-    /// Its stream time, while `deferred` is set.
-    pub reached: i64,
-    /// Of a temporal join of SQL: the grace period that would have covered all its input.
-    pub disorder_ms: i64,
-}
-
-impl OperatorHold {
-    pub const NONE: OperatorHold =
-        OperatorHold { time: NO_HOLD, deferred: None, reached: NEVER, disorder_ms: 0 };
-}
-
-/// The holds in the markers of one sender. A hold falls at once, but rises only when the rows
-/// before its marker are processed.
-#[derive(Default)]
-pub(super) struct SenderHold {
-    current: Hold,
-    /// With their positions in the repartition topic.
-    pending: VecDeque<(i64, Hold)>,
-}
-
-impl SenderHold {
-    /// Holds event time until the next marker is processed.
-    pub fn await_marker(&mut self) {
-        self.current.upstream = NEVER;
-    }
-
-    pub fn push(&mut self, position: i64, hold: Hold) {
-        if self.current.upstream == NO_HOLD && hold.upstream != NO_HOLD {
-            self.current.upstream = NEVER;
-        }
-        self.pending.push_back((position, hold));
-    }
-
-    fn advance(&mut self, first_waiting: i64) {
-        while let Some(&(_, hold)) = self.pending.front().filter(|(at, _)| *at < first_waiting) {
-            self.current = hold;
-            self.pending.pop_front();
-        }
-    }
-
-    fn get(&self) -> Hold {
-        self.pending.iter().fold(self.current, |all, (_, hold)| all.and(*hold))
-    }
-}
 
 impl InputQueue {
     /// Rows from the topic may still wait when the process has begun to repartition in memory.
@@ -119,7 +38,7 @@ impl InputQueue {
 
 impl Task {
     /// Limits a stream time to the operator's hold, and remembers the rest for later.
-    pub(super) fn held_time(&mut self, node: usize, time: i64) -> i64 {
+    pub(in crate::engine) fn held_time(&mut self, node: usize, time: i64) -> i64 {
         let Some(hold) = self.holds.get_mut(&node).filter(|hold| hold.time < time) else {
             return time;
         };
@@ -128,7 +47,7 @@ impl Task {
     }
 
     /// Like `held_time`, for rows that an operator receives on one input.
-    pub(super) fn hold_rows(
+    pub(in crate::engine) fn hold_rows(
         &mut self,
         shared: &ExecutionPlan,
         (node, input): (usize, usize),
@@ -145,7 +64,7 @@ impl Task {
     }
 
     /// Returns whether the operator has to advance.
-    pub(super) fn set_hold(&mut self, node: usize, time: i64) -> bool {
+    pub(in crate::engine) fn set_hold(&mut self, node: usize, time: i64) -> bool {
         let limit = self.emissions.get(&node).map_or(NO_HOLD, Emission::hold);
         let time = time.min(limit);
         let operator = self.operators.get_mut(&node).expect("it is in the task's subtopology");
@@ -157,7 +76,11 @@ impl Task {
         hold.deferred.is_some_and(|d| d.min(time) > hold.reached || time > before && d > before)
     }
 
-    pub(super) fn advance_to_hold(&mut self, env: &mut TaskContext<'_>, node: usize) -> Result<()> {
+    pub(in crate::engine) fn advance_to_hold(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+    ) -> Result<()> {
         let OperatorHold { time, deferred, .. } = self.holds[&node];
         self.with_operator(env, node, |op, cx| {
             op.advance(deferred.unwrap_or(NEVER).min(time), cx)
@@ -168,7 +91,7 @@ impl Task {
     }
 
     /// The event time up to which a source partition is processed.
-    pub(super) fn processed_time(&self, shared: &ExecutionPlan, source: usize) -> i64 {
+    pub(in crate::engine) fn processed_time(&self, shared: &ExecutionPlan, source: usize) -> i64 {
         let max_time = self.sources[&source].max_time;
         self.first_waiting_rows(shared, source).map_or(max_time, |r| max_time.min(r.first_time()))
     }
@@ -180,7 +103,7 @@ impl Task {
         partition.backlog_end.is_none_or(|end| waiting.unwrap_or(partition.next_offset) < end)
     }
 
-    pub(super) fn first_waiting_rows(
+    pub(in crate::engine) fn first_waiting_rows(
         &self,
         shared: &ExecutionPlan,
         source: usize,
@@ -199,7 +122,7 @@ impl Engine {
 
     /// Recomputes all holds, and advances the operators whose hold has risen. Returns whether
     /// there were any.
-    pub(super) fn update_holds(&mut self) -> Result<bool> {
+    pub(in crate::engine) fn update_holds(&mut self) -> Result<bool> {
         let (shared, mut has_advanced) = (self.shared.clone(), false);
         self.advance_sender_holds();
         self.update_skew_holds();
@@ -233,7 +156,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn lower_holds(&mut self) -> Result<()> {
+    pub(in crate::engine) fn lower_holds(&mut self) -> Result<()> {
         for (&node, inputs) in &self.shared.clone().holds.operators {
             self.update_operator(node, inputs, false)?;
         }
@@ -241,7 +164,7 @@ impl Engine {
     }
 
     /// Whether a hold on this operator may reach a timed operator in another process.
-    pub(super) fn holds_other_processes(&self, node: usize) -> bool {
+    pub(in crate::engine) fn holds_other_processes(&self, node: usize) -> bool {
         self.may_have_peers && self.shared.holds.group(node).is_some_and(|g| g.repartitions_buffers)
     }
 
@@ -274,7 +197,7 @@ impl Engine {
 
     /// A source whose disorder exceeds a grace period, if buffered rows of its group cross
     /// processes. A live hold in another process would then decide which rows are late.
-    pub(super) fn source_without_live_hold(&self, node: usize) -> Option<usize> {
+    pub(in crate::engine) fn source_without_live_hold(&self, node: usize) -> Option<usize> {
         let is_remote = self.repartition_mode != RepartitionMode::Local;
         let group =
             self.shared.holds.group(node).filter(|g| is_remote && g.repartitions_buffers)?;
@@ -283,26 +206,11 @@ impl Engine {
     }
 
     /// Whether a sender of a repartition may still emit rows that are behind its watermark.
-    pub(super) fn has_held_sender(&self, task: &Task, repartition: usize) -> bool {
+    pub(in crate::engine) fn has_held_sender(&self, task: &Task, repartition: usize) -> bool {
         let inputs = self.shared.holds.repartitions.get(&repartition);
         let mut holds = task.inbox.queues_of(repartition).map(|(_, queue)| queue.sender_hold());
         inputs.is_some_and(|inputs| !inputs.buffers.is_empty())
             && (holds.any(|hold| hold.upstream != NO_HOLD) || self.delays_results())
-    }
-
-    /// Processes the rows that were repartitioned in memory, and no others.
-    pub(super) fn process_repartitioned(&mut self) -> Result<()> {
-        let mut progressed = true;
-        while std::mem::take(&mut progressed) {
-            for id in self.queued.clone() {
-                if self.with_task(id, |task, env| task.run(env, DequeueMode::Volatile))? {
-                    self.needs_flush.insert(id);
-                    progressed = true;
-                }
-                self.update_run_queues(id);
-            }
-        }
-        Ok(())
     }
 
     fn advance_sender_holds(&mut self) {
@@ -316,7 +224,12 @@ impl Engine {
     }
 
     /// The hold on a node by the inputs of one task, or of all tasks.
-    pub(super) fn hold_of(&self, node: usize, inputs: &TimeInputs, only: Option<TaskId>) -> Hold {
+    pub(in crate::engine) fn hold_of(
+        &self,
+        node: usize,
+        inputs: &TimeInputs,
+        only: Option<TaskId>,
+    ) -> Hold {
         let shared = &self.shared;
         let tasks = |of: usize| {
             self.tasks.range(only.map_or(shared.tasks_of(of), |id| id..=id)).map(|(_, task)| task)
@@ -358,7 +271,7 @@ impl Engine {
     }
 
     /// The lowest processed event time of the partitions that have unprocessed records.
-    pub(super) fn backlog_time(&self, sources: &[usize]) -> Option<i64> {
+    pub(in crate::engine) fn backlog_time(&self, sources: &[usize]) -> Option<i64> {
         let shared = &*self.shared;
         let times = sources.iter().flat_map(|&at| {
             let tasks = self.tasks.range(shared.tasks_of(at)).filter(move |(_, task)| {
@@ -371,7 +284,7 @@ impl Engine {
     }
 
     /// The lowest stream time of the operators that a source partition feeds and that are held.
-    pub(super) fn held_stream_time(&self, source: usize, task: TaskId) -> Option<i64> {
+    pub(in crate::engine) fn held_stream_time(&self, source: usize, task: TaskId) -> Option<i64> {
         let operators = self.shared.holds.operators.iter();
         let fed = operators.filter(|(_, inputs)| inputs.sources.contains(&source));
         let holds = fed.flat_map(|(node, inputs)| {

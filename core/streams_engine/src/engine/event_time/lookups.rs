@@ -7,10 +7,12 @@
 //! The unprocessed backlog of a table that SQL looks up is held in memory, or on disk beyond
 //! `state.max.bytes`.
 
-use super::inbox::{NEVER, QueueId};
+use super::hold::NEVER;
+use super::hold_plan::time_ancestors;
 use super::timing::{is_repartition, op, stream_join, waits};
-use super::{Engine, InputBatch, RepartitionMode};
 use crate::chunk::Chunk;
+use crate::engine::inbox::QueueId;
+use crate::engine::{Engine, InputBatch, RepartitionMode};
 use crate::ops::{Lookahead, LookupInputs, SharedLookahead};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Rules};
 use crate::state::spill::MemoryBudget;
@@ -20,7 +22,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// A stream-table join without a grace period.
-pub(super) struct Lookup {
+pub(in crate::engine) struct Lookup {
     pub join: usize,
     /// The sources and repartitions of the stream.
     streams: Vec<usize>,
@@ -55,7 +57,7 @@ impl Lookup {
         let input = |at: usize| plan.nodes[at].inputs[0].node;
         let source = |at| if let Some(NodeOp::Source(s)) = op(plan, at) { Some(s) } else { None };
         let right = plan.nodes[join].inputs[1].node;
-        let mut streams = Vec::from_iter(super::hold_plan::time_ancestors(plan, vec![input(join)]));
+        let mut streams = Vec::from_iter(time_ancestors(plan, vec![input(join)]));
         streams.retain(|at| source(*at).is_some() || is_repartition(plan, *at));
         let mut tables = Vec::from_iter(plan.ancestors([right]));
         tables.retain(|at| source(*at).is_some() && plan.nodes[*at].shape != Kind::Stream);
@@ -135,7 +137,7 @@ impl Engine {
     }
 
     /// Such a source must not be paused, because its stream waits for it.
-    pub(super) fn is_read_ahead(&self, source: usize) -> bool {
+    pub(in crate::engine) fn is_read_ahead(&self, source: usize) -> bool {
         !self.shared.replays && self.aligned_lookups().any(|l| l.tables.contains(&source))
     }
 
@@ -148,7 +150,7 @@ impl Engine {
         self.preview_rows(node, &batch.rows)
     }
 
-    pub(super) fn preview_rows(&self, source: usize, rows: &Chunk) -> Result<()> {
+    pub(in crate::engine) fn preview_rows(&self, source: usize, rows: &Chunk) -> Result<()> {
         self.previewing(source).try_for_each(|lookup| {
             let mut lookahead = lookup.lookahead.lock();
             lookahead.inputs = self.lookup_inputs(lookup);
@@ -165,7 +167,12 @@ impl Engine {
     }
 
     /// Call it before the rows are queued.
-    pub(super) fn note_stream_records(&self, source: usize, rows: &Chunk, of: &InputBatch<'_>) {
+    pub(in crate::engine) fn note_stream_records(
+        &self,
+        source: usize,
+        rows: &Chunk,
+        of: &InputBatch<'_>,
+    ) {
         for lookup in self.shared.lookups.iter().filter(|l| l.streams.contains(&source)) {
             let mut lookahead = lookup.lookahead.lock();
             lookahead.inputs = self.lookup_inputs(lookup);
@@ -179,14 +186,14 @@ impl Engine {
     }
 
     /// The rows of a table that were read after this stamp are deferred.
-    pub(super) fn undeferred_stamp(&self, table: usize) -> i64 {
+    pub(in crate::engine) fn undeferred_stamp(&self, table: usize) -> i64 {
         let streams = self.previewing(table).flat_map(|lookup| &lookup.streams);
         let sources = streams.filter_map(|at| self.sources.get(at));
         sources.map(|source| source.writers.complete).fold(i64::MAX, i64::min)
     }
 
     /// The stamp of the last table row that waits for the writers of a stream.
-    pub(super) fn last_deferred_stamp(&self, stream: usize) -> i64 {
+    pub(in crate::engine) fn last_deferred_stamp(&self, stream: usize) -> i64 {
         let lookups = self.shared.lookups.iter().filter(|l| l.streams.contains(&stream));
         let partitions = lookups.flat_map(|lookup| &lookup.tables).flat_map(|table| {
             self.tasks.range(self.shared.tasks_of(*table)).filter_map(|(_, t)| t.sources.get(table))
@@ -194,7 +201,7 @@ impl Engine {
         partitions.filter_map(|p| p.deferred.back()).map(|item| item.read_at).fold(NEVER, i64::max)
     }
 
-    pub(super) fn queue_deferred_rows(&mut self) {
+    pub(in crate::engine) fn queue_deferred_rows(&mut self) {
         let shared = self.shared.clone();
         for &table in shared.lookups.iter().flat_map(|lookup| &lookup.tables) {
             let (stamp, mut queued) = (self.undeferred_stamp(table), Vec::new());

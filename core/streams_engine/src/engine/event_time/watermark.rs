@@ -12,22 +12,27 @@
 //! A stream that reaches one join or window by two paths is processed one timestamp at a time,
 //! which is much slower. So are rows that are out of order beyond the grace period.
 
-use super::ExecutionPlan;
-use super::inbox::{DequeueMode, NEVER, Step};
-use super::queued_rows::max_time;
-use super::task::{Task, TaskContext};
+use super::hold::NEVER;
 use super::timing::WatermarkListener;
 use crate::chunk::Chunk;
+use crate::engine::ExecutionPlan;
+use crate::engine::inbox::{DequeueMode, Step};
+use crate::engine::queued_rows::max_time;
+use crate::engine::task::{Task, TaskContext};
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::Result;
 
 impl Task {
-    pub(super) fn watermark(&self, domain: usize) -> i64 {
+    pub(in crate::engine) fn watermark(&self, domain: usize) -> i64 {
         self.watermarks.get(&domain).copied().unwrap_or(NEVER)
     }
 
     /// Processes what `mode` allows, and all volatile rows. Returns whether there was anything.
-    pub(super) fn run(&mut self, env: &mut TaskContext<'_>, mode: DequeueMode) -> Result<bool> {
+    pub(in crate::engine) fn run(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        mode: DequeueMode,
+    ) -> Result<bool> {
         let shared = env.shared;
         let unordered = |node: usize| {
             !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node)
@@ -86,7 +91,7 @@ impl Task {
         Ok(any)
     }
 
-    pub(super) fn advance_without_rows(
+    pub(in crate::engine) fn advance_without_rows(
         &mut self,
         env: &mut TaskContext<'_>,
         domain: usize,
@@ -120,7 +125,11 @@ impl Task {
     }
 
     /// The watermark of a store whose own time stays behind it while the task is idle.
-    pub(super) fn idle_watermark(&self, shared: &ExecutionPlan, store: &str) -> Option<i64> {
+    pub(in crate::engine) fn idle_watermark(
+        &self,
+        shared: &ExecutionPlan,
+        store: &str,
+    ) -> Option<i64> {
         let has_store =
             |at: &&usize| shared.plan.nodes[**at].store.as_ref().is_some_and(|s| s.name == store);
         let node = self.idle_limits.keys().find(has_store)?;
@@ -132,7 +141,7 @@ impl Task {
     ///
     /// Operators learn the watermark between chunks. So the chunk is cut before each row that is
     /// late: it is then late for every batch size, and behind every filter and repartition.
-    pub(super) fn emit_timed(
+    pub(in crate::engine) fn emit_timed(
         &mut self,
         env: &mut TaskContext<'_>,
         at: usize,
@@ -193,7 +202,7 @@ impl Task {
         self.advance_domain(env, domain, time)
     }
 
-    pub(super) fn advance_domain(
+    pub(in crate::engine) fn advance_domain(
         &mut self,
         env: &mut TaskContext<'_>,
         domain: usize,

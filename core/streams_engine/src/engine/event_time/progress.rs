@@ -5,17 +5,18 @@
 //! source partitions whenever a stamp is requested. A partition is *complete* for that stamp once
 //! it is processed up to the probed end.
 
-use super::inbox::{NEVER, QueueId, QueueItem};
+use super::hold::NEVER;
 use super::source_progress::SourceProgress;
-use super::task::{ClockState, Task};
-use super::{Engine, TaskId};
+use crate::engine::inbox::{QueueId, QueueItem};
+use crate::engine::task::ClockState;
+use crate::engine::{Engine, Task, TaskId};
 
 /// A caught-up partition follows the others' event time after this silence, unless its source sets
 /// `idle_after`. The delay lets a producer write to partitions one after another.
-pub(super) const IDLE_AFTER_MS: i64 = 5_000;
+pub(in crate::engine) const IDLE_AFTER_MS: i64 = 5_000;
 
 #[derive(Default)]
-pub(super) struct HybridClock {
+pub(in crate::engine) struct HybridClock {
     pub requested: i64,
     probed: i64,
     latest: i64,
@@ -39,7 +40,7 @@ impl HybridClock {
 
 impl Task {
     /// The stamp up to which the chosen inputs are processed.
-    pub(super) fn complete(&self, chosen: impl Fn(usize) -> bool) -> i64 {
+    pub(in crate::engine) fn complete(&self, chosen: impl Fn(usize) -> bool) -> i64 {
         let inputs = self.inbox.queues.iter().filter(|(port, q)| {
             chosen(port.node) && (q.remote || self.sources.contains_key(&port.node))
         });

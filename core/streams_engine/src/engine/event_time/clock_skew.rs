@@ -10,11 +10,10 @@
 //! A row that was ahead of the wall clock, but no longer is when it is read, is recognized only if
 //! its time column is up to a day ahead of its record timestamp.
 
-use super::holds::NO_HOLD;
-use super::inbox::NEVER;
-use super::queued_rows::max_time;
-use super::{Engine, InputBatch, TaskId};
+use super::hold::{NEVER, NO_HOLD};
 use crate::chunk::Chunk;
+use crate::engine::queued_rows::max_time;
+use crate::engine::{Engine, InputBatch, TaskId};
 use wellhead_expr::calendar::DAY_MS;
 
 /// A row may advance event time this far beyond the wall clock. It is the default of a broker's
@@ -26,7 +25,7 @@ const HOLD_STEP_MS: i64 = 60_000;
 impl Engine {
     /// None if no row counts as skewed. A raised `max.timestamp.ahead.ms` announces larger jumps.
     /// A lowered one counts where it rejects no row, so that it protects the readers of the sinks.
-    pub(super) fn skew_tolerance_ms(&self, source: usize) -> Option<i64> {
+    pub(in crate::engine) fn skew_tolerance_ms(&self, source: usize) -> Option<i64> {
         Some(match self.shared.timestamp_ahead_ms? {
             ms if ms > DAY_MS => ms,
             _ if self.shared.timing.nodes[source].timed => CLOCK_SKEW_MAX_MS,
@@ -48,7 +47,7 @@ impl Engine {
     }
 
     /// Notes the skewed rows of a batch. If there are any, returns the times of the others.
-    pub(super) fn note_skewed_rows(
+    pub(in crate::engine) fn note_skewed_rows(
         &mut self,
         (id, node): (TaskId, usize),
         (rows, batch_max): (&Chunk, i64),
@@ -106,7 +105,7 @@ impl Engine {
     }
 
     /// Like `note_skewed_rows`, for a dead letter. Raising the bound for it makes no row late.
-    pub(super) fn note_replayed_row(
+    pub(in crate::engine) fn note_replayed_row(
         &mut self,
         at: (TaskId, usize),
         row: &Chunk,
@@ -126,7 +125,7 @@ impl Engine {
     }
 
     /// The event time that a source would have without its skewed rows, if it has any.
-    pub(super) fn unskewed_time(&self, source: usize) -> Option<i64> {
+    pub(in crate::engine) fn unskewed_time(&self, source: usize) -> Option<i64> {
         self.sources[&source].skewed_time?;
         let latest = self.latest_time(self.shared.holds.group(source)?);
         // A row that none follows may have been written to close the windows of past data.
@@ -138,7 +137,7 @@ impl Engine {
     }
 
     /// A skewed row delays its partition in the merge, so unprocessed rows lower the hold too.
-    pub(super) fn update_skew_holds(&mut self) {
+    pub(in crate::engine) fn update_skew_holds(&mut self) {
         let shared = self.shared.clone();
         for group in shared.holds.groups.values() {
             for node in &group.sources {
@@ -153,7 +152,11 @@ impl Engine {
     }
 }
 
-pub(super) fn record_timestamp(rows: &Chunk, row: usize, input: &InputBatch<'_>) -> Option<i64> {
+pub(in crate::engine) fn record_timestamp(
+    rows: &Chunk,
+    row: usize,
+    input: &InputBatch<'_>,
+) -> Option<i64> {
     let offset = rows.origin.as_ref()?.offsets.get(row)?;
     input.times.get(input.offsets.binary_search(offset).ok()?).copied()
 }

@@ -14,16 +14,15 @@
 //! 200,000 rows ahead of the others is throttled to one step every 5 seconds.
 
 use super::exchange_state::{OutboundRows, RepartitionSender};
-use super::holds::{Hold, NO_HOLD};
-use super::inbox::{NEVER, QueueId, QueueItem};
-use super::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
-use super::task::Task;
-use super::{Engine, ExecutionPlan, InputBatch, RepartitionMode, TaskId};
+use super::hold::{Hold, NEVER, NO_HOLD};
 use crate::chunk::Chunk;
+use crate::engine::inbox::{QueueId, QueueItem};
+use crate::engine::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
+use crate::engine::{Engine, ExecutionPlan, InputBatch, RepartitionMode, Task, TaskId};
 use wellhead_base::Result;
 
 /// The sender of rows that an earlier release wrote.
-pub(super) const LEGACY_SENDER: i32 = -1;
+pub(in crate::engine) const LEGACY_SENDER: i32 = -1;
 /// The requested stamp of rows with `QueueItem::resumes`. As a request it has no effect.
 const RESUMES: i64 = NEVER + 1;
 /// A sender pauses when this many of its rows wait for slower senders.
@@ -90,7 +89,7 @@ impl Engine {
     }
 
     /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
-    pub(super) fn deliver(&mut self, from: TaskId) -> Result<()> {
+    pub(in crate::engine) fn deliver(&mut self, from: TaskId) -> Result<()> {
         let shared = self.shared.clone();
         let task = self.task(from)?;
         let read_at = task.read_at;
@@ -133,7 +132,7 @@ impl Engine {
     }
 
     /// Queues records from a repartition topic.
-    pub(super) fn receive(
+    pub(in crate::engine) fn receive(
         &mut self,
         id: TaskId,
         node: usize,
@@ -186,7 +185,7 @@ impl Engine {
     }
 
     /// Whether a task is so far ahead of other senders that it should pause.
-    pub(super) fn is_throttled(&mut self, id: TaskId) -> bool {
+    pub(in crate::engine) fn is_throttled(&mut self, id: TaskId) -> bool {
         let (mut rows, now_ms) = (0, self.now_ms);
         let Ok(mut senders) = self.task(id).map(|t| std::mem::take(&mut t.senders)) else {
             return false;

@@ -5,7 +5,7 @@
 //! with two or more different times, all in the future, is taken as it is. The test driver has no
 //! real clock and no such bounds.
 
-use super::inbox::NEVER;
+use super::hold::NEVER;
 use crate::advice::FrontEnd;
 use crate::dropped::format_duration;
 

@@ -1,8 +1,7 @@
 //! The read position of a source partition, relative to the end offsets that `progress` probes.
 
-use super::holds::NO_HOLD;
-use super::inbox::{NEVER, QueueItem};
-use super::join_audit::ReadRecords;
+use super::hold::{NEVER, NO_HOLD};
+use crate::engine::inbox::QueueItem;
 use std::collections::VecDeque;
 
 /// The most probes that a partition remembers.
@@ -18,7 +17,16 @@ struct EndOffsetProbe {
     read_at: Option<i64>,
 }
 
-pub(super) struct SourceProgress {
+/// How many records a range of a table's partition had when it was first read. Offsets alone cannot
+/// tell compaction from transaction markers.
+#[derive(Clone, Copy, Default)]
+pub struct ReadRecords {
+    pub start: i64,
+    pub end: i64,
+    pub count: i64,
+}
+
+pub(in crate::engine) struct SourceProgress {
     pub next_offset: i64,
     unreached: VecDeque<EndOffsetProbe>,
     pub fed_ms: Option<i64>,

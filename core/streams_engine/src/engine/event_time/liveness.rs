@@ -9,12 +9,11 @@
 //! makes it late.
 
 use super::disorder::disorder_ms;
+use super::hold::{NEVER, NO_HOLD};
 use super::hold_plan::SourceGroup;
-use super::holds::NO_HOLD;
-use super::inbox::NEVER;
 use super::progress::IDLE_AFTER_MS;
 use super::timing::{op, waits};
-use super::{DecodedBatch, Engine, TaskId};
+use crate::engine::{DecodedBatch, Engine, TaskId};
 use crate::plan::NodeOp;
 
 /// How often the watermark of a sink follows the wall clock under `idle_after`.
@@ -22,7 +21,7 @@ const IDLE_TICK_MS: i64 = 1_000;
 
 impl Engine {
     /// Notes the event times of a batch before it is queued. `latest` is the greatest of them.
-    pub(super) fn observe_batch(
+    pub(in crate::engine) fn observe_batch(
         &mut self,
         (id, node): (TaskId, usize),
         batch: &DecodedBatch,
@@ -56,7 +55,7 @@ impl Engine {
     }
 
     /// Another process has live records for the group of a node.
-    pub(super) fn observe_live_peer(&mut self, node: usize) {
+    pub(in crate::engine) fn observe_live_peer(&mut self, node: usize) {
         let (shared, now_ms) = (self.shared.clone(), self.now_ms);
         for at in shared.holds.group(node).iter().flat_map(|group| &group.sources) {
             let source = self.sources.get_mut(at).expect("the node is a source");
@@ -82,7 +81,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn idle_delay_ms(&self, source: usize) -> i64 {
+    pub(in crate::engine) fn idle_delay_ms(&self, source: usize) -> i64 {
         self.idle_after_ms(source).unwrap_or(IDLE_AFTER_MS)
     }
 
@@ -96,7 +95,7 @@ impl Engine {
     }
 
     /// The greatest event time of a group's rows, or that their writers have announced.
-    pub(super) fn latest_time(&self, group: &SourceGroup) -> i64 {
+    pub(in crate::engine) fn latest_time(&self, group: &SourceGroup) -> i64 {
         let of_clock = |at: usize| self.clocks[self.shared.timing.nodes[at].clock].latest;
         let times = group.sources.iter().map(|at| self.sources[at].max_time.max(of_clock(*at)));
         times.fold(NEVER, i64::max)
@@ -120,7 +119,7 @@ impl Engine {
     }
 
     /// Applies `idle_after` to the watermarks of sinks. Call it after a probe.
-    pub(super) fn advance_idle_times(&mut self, now_ms: i64) {
+    pub(in crate::engine) fn advance_idle_times(&mut self, now_ms: i64) {
         for group in self.shared.holds.groups.values() {
             let due = self.next_idle_tick(group).filter(|(at_ms, _)| *at_ms <= now_ms);
             let Some(time) = due.map(|(at_ms, time)| time.saturating_add(now_ms - at_ms)) else {
@@ -133,7 +132,7 @@ impl Engine {
     }
 
     /// Call it after a probe.
-    pub(super) fn mark_idle_partitions(&mut self, now_ms: i64) {
+    pub(in crate::engine) fn mark_idle_partitions(&mut self, now_ms: i64) {
         for &source in self.sources.keys() {
             let idle_at_ms = now_ms.saturating_add(self.idle_delay_ms(source));
             for (_, task) in self.tasks.range_mut(self.shared.tasks_of(source)) {

@@ -1,10 +1,12 @@
 //! The metadata of a committed offset: entries of the form `name=1,2,3`, separated by spaces.
 
 use super::exchange::LEGACY_SENDER;
-use super::inbox::{NEVER, QueueId, QueueItem};
-use super::repartition::{CommitId, ROWS_PER_RECORD};
-use super::task::Task;
-use super::{Engine, ReadRecords, RepartitionMode, short_name};
+use super::hold::NEVER;
+use super::source_progress::ReadRecords;
+use crate::engine::inbox::{QueueId, QueueItem};
+use crate::engine::repartition::{CommitId, ROWS_PER_RECORD};
+use crate::engine::task::Task;
+use crate::engine::{Engine, RepartitionMode, short_name};
 use crate::ops::AuditSummary;
 use crate::plan::CheckedNode;
 use std::collections::BTreeMap;
@@ -118,7 +120,7 @@ impl Checkpoint {
         self.get(LATE).is_some()
     }
 
-    pub(super) fn applied_records(&self) -> &[i64] {
+    pub(in crate::engine) fn applied_records(&self) -> &[i64] {
         self.list(VERSIONS)
     }
 

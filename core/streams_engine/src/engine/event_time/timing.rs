@@ -5,13 +5,14 @@
 //! repartitions connect. Both are identified by their lowest node. The table side of a lookup has
 //! its own clock, and so has the output of an operator that may reorder or restamp rows.
 
+use crate::engine::short_name;
 use crate::plan::properties::{Lifetime, WindowBound, lifetime, ranks_by_arrival};
 use crate::plan::{Checked, Emit, How, Kind, NodeKind, NodeOp, Over, Rank, UnboundedJoin, Window};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
 /// Disjoint sets, each identified by its lowest member.
-pub(super) struct DisjointSets(Vec<usize>);
+pub(in crate::engine) struct DisjointSets(Vec<usize>);
 
 impl DisjointSets {
     pub fn new(len: usize) -> DisjointSets {
@@ -30,7 +31,7 @@ impl DisjointSets {
 
 /// When an operator begins to treat a row as late.
 #[derive(Clone, Copy)]
-pub(super) struct Lateness {
+pub(in crate::engine) struct Lateness {
     size: i64,
     advance: i64,
     pub grace: i64,
@@ -51,7 +52,7 @@ impl Lateness {
 }
 
 /// An operator whose time is its domain's watermark, and not only that of the rows that reach it.
-pub(super) struct WatermarkListener {
+pub(in crate::engine) struct WatermarkListener {
     pub node: usize,
     /// It emits when time passes.
     pub waits: bool,
@@ -63,7 +64,7 @@ pub(super) struct WatermarkListener {
 }
 
 #[derive(Default)]
-pub(super) struct WatermarkDomain {
+pub(in crate::engine) struct WatermarkDomain {
     pub listeners: Vec<WatermarkListener>,
     /// The domains that repartition into it.
     pub upstream: Vec<usize>,
@@ -72,7 +73,7 @@ pub(super) struct WatermarkDomain {
 }
 
 #[derive(Default)]
-pub(super) struct EventClock {
+pub(in crate::engine) struct EventClock {
     /// Identifies it in commits. Unrelated edits of the topology keep it.
     pub name: String,
     pub sources: BTreeSet<usize>,
@@ -87,7 +88,7 @@ pub(super) struct EventClock {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct NodeTiming {
+pub(in crate::engine) struct NodeTiming {
     pub domain: usize,
     pub clock: usize,
     /// Something downstream needs the watermark of its output.
@@ -112,7 +113,7 @@ pub(super) struct NodeTiming {
 }
 
 /// Subtopologies that repartitions connect.
-pub(super) struct Component {
+pub(in crate::engine) struct Component {
     /// Upstream first.
     pub subtopologies: Vec<usize>,
     /// It has a repartition behind which the order of rows matters.
@@ -123,35 +124,35 @@ pub(super) struct Component {
 pub(crate) struct Timing {
     /// The plan with each grace period extended by the lag of the operator's input.
     pub plan: Checked,
-    pub(super) nodes: Vec<NodeTiming>,
-    pub(super) domains: BTreeMap<usize, WatermarkDomain>,
-    pub(super) clocks: BTreeMap<usize, EventClock>,
-    pub(super) components: Vec<Component>,
+    pub(in crate::engine) nodes: Vec<NodeTiming>,
+    pub(in crate::engine) domains: BTreeMap<usize, WatermarkDomain>,
+    pub(in crate::engine) clocks: BTreeMap<usize, EventClock>,
+    pub(in crate::engine) components: Vec<Component>,
     /// Per subtopology: results here or downstream depend on the order of rows.
-    pub(super) ordered: Vec<bool>,
+    pub(in crate::engine) ordered: Vec<bool>,
     /// Per subtopology: its rows wait for other partitions, whose end offsets must be current.
-    pub(super) probed: Vec<bool>,
+    pub(in crate::engine) probed: Vec<bool>,
     /// An expression may read `_topic`, `_partition` or `_offset`, or a lookup the offsets.
-    pub(super) reads_origin: bool,
+    pub(in crate::engine) reads_origin: bool,
 }
 
-pub(super) fn is_repartition(plan: &Checked, at: usize) -> bool {
+pub(in crate::engine) fn is_repartition(plan: &Checked, at: usize) -> bool {
     matches!(plan.nodes[at].kind, NodeKind::Move { .. })
 }
 
-pub(super) fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
+pub(in crate::engine) fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
     if let NodeKind::Plan(op) = &plan.nodes[at].kind { Some(op) } else { None }
 }
 
 /// The shape of the right side, if the node joins a stream.
-pub(super) fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
+pub(in crate::engine) fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
     let n = &plan.nodes[at];
     (matches!(op(plan, at), Some(NodeOp::Join(_))) && n.shape == Kind::Stream)
         .then(|| plan.nodes[n.inputs[1].node].shape)
 }
 
 /// The inputs that give the node its event time.
-pub(super) fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
+pub(in crate::engine) fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
     let lookup = stream_join(plan, at).is_some_and(|right| right != Kind::Stream);
     plan.nodes[at].inputs.iter().take(if lookup { 1 } else { usize::MAX }).map(|e| e.node)
 }
@@ -170,7 +171,7 @@ fn closes_windows(plan: &Checked, at: usize) -> bool {
 }
 
 /// None for an operator without event time; otherwise whether it emits when time passes.
-pub(super) fn waits(plan: &Checked, at: usize) -> Option<bool> {
+pub(in crate::engine) fn waits(plan: &Checked, at: usize) -> Option<bool> {
     match (op(plan, at)?, stream_join(plan, at)) {
         (NodeOp::Aggregate(a), _) => a.window.map(|_| closes_windows(plan, at)),
         (NodeOp::Rank(rank), _) if rank.emit_final => Some(true),
@@ -469,7 +470,7 @@ impl Timing {
             parts.extend(op(plan, *id).map(|op| op.word().to_owned()));
             let text = parts.join(",");
             let nth = seen.entry(text.clone()).and_modify(|n| *n += 1).or_default();
-            clock.name = super::short_name(&format!("{text},{nth}"));
+            clock.name = short_name(&format!("{text},{nth}"));
         }
     }
 

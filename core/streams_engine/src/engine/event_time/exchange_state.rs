@@ -1,14 +1,14 @@
 //! A task's state as a sender and as a receiver in the `exchange` protocol.
 
-use super::holds::{Hold, NO_HOLD};
-use super::inbox::QueueItem;
-use super::queued_rows::QueuedRows;
-use super::repartition::{CommitId, RepartitionHeader};
+use super::hold::{Hold, NO_HOLD};
+use crate::engine::inbox::QueueItem;
+use crate::engine::queued_rows::QueuedRows;
+use crate::engine::repartition::{CommitId, RepartitionHeader};
 use std::collections::VecDeque;
 
 /// One task's side of a repartition that it writes.
 #[derive(Default)]
-pub(super) struct RepartitionSender {
+pub(in crate::engine) struct RepartitionSender {
     /// The last commit that was attempted.
     pub commit: CommitId,
     /// The rows that it has written since then.
@@ -51,13 +51,13 @@ impl RepartitionSender {
 
 /// Rows of one sender that have no marker yet.
 #[derive(Default)]
-pub(super) struct UncommittedRows {
+pub(in crate::engine) struct UncommittedRows {
     pub epoch: i64,
     pub items: Vec<(CommitId, QueueItem)>,
 }
 
 /// Rows on their way to one partition of a repartition.
-pub(super) struct OutboundRows {
+pub(in crate::engine) struct OutboundRows {
     pub node: usize,
     pub partition: i32,
     pub rows: QueuedRows,

@@ -1,6 +1,6 @@
 //! Which sources hold back the watermark of each operator, repartition and sink. See `holds`.
 
-use super::inbox::NEVER;
+use super::hold::NEVER;
 use super::timing::{
     DisjointSets, Lateness, Timing, is_repartition, op, stream_join, time_inputs, waits,
 };
@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes from which one node takes its event time.
 #[derive(Default)]
-pub(super) struct TimeInputs {
+pub(in crate::engine) struct TimeInputs {
     pub sources: Vec<usize>,
     /// Those whose late rows no earlier operator drops.
     pub unsorted_sources: BTreeSet<usize>,
@@ -64,7 +64,7 @@ impl TimeInputs {
 
 /// Sources whose rows meet in an operator or a sink.
 #[derive(Default)]
-pub(super) struct SourceGroup {
+pub(in crate::engine) struct SourceGroup {
     pub sources: Vec<usize>,
     /// Of all operators.
     pub lateness: Vec<Lateness>,
@@ -77,7 +77,7 @@ pub(super) struct SourceGroup {
 }
 
 #[derive(Default)]
-pub(super) struct HoldPlan {
+pub(in crate::engine) struct HoldPlan {
     /// Each by node.
     pub operators: BTreeMap<usize, TimeInputs>,
     pub repartitions: BTreeMap<usize, TimeInputs>,
@@ -147,7 +147,7 @@ impl SourceGroup {
 }
 
 /// These nodes, and those from which they take their event time.
-pub(super) fn time_ancestors(plan: &Checked, mut open: Vec<usize>) -> BTreeSet<usize> {
+pub(in crate::engine) fn time_ancestors(plan: &Checked, mut open: Vec<usize>) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     while let Some(at) = open.pop() {
         let has_own_time = matches!(
@@ -175,7 +175,7 @@ fn reach_ms(plan: &Checked, at: usize) -> i64 {
 }
 
 /// The lowest timestamp of the rows that a buffering operator can still emit at `watermark`.
-pub(super) fn output_watermark(plan: &Checked, at: usize, watermark: i64) -> i64 {
+pub(in crate::engine) fn output_watermark(plan: &Checked, at: usize, watermark: i64) -> i64 {
     let lag_ms = match op(plan, at) {
         Some(NodeOp::Aggregate(a)) => match a.window {
             Some(Window::Sliding { size_ms: span } | Window::Session { gap_ms: span }) => {

@@ -16,15 +16,16 @@
 
 use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;
-use super::task::Task;
+use super::join_audit::Warnings;
 use super::timing::op;
-use super::{Engine, ExecutionPlan, Warnings};
+use crate::engine::task::Task;
+use crate::engine::{Engine, ExecutionPlan};
 use crate::plan::{NodeOp, Rules};
 use std::collections::BTreeSet;
 
 /// How far a row is behind the greatest time before it, at most. That begins at `watermark`, and
 /// rows raise it up to `hold`.
-pub(super) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i64) -> i64 {
+pub(in crate::engine) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i64) -> i64 {
     let mut disorder_ms = 0;
     for &time in times {
         watermark = watermark.max(time.min(hold));
@@ -38,7 +39,7 @@ pub(super) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i64) -> i64 {
 /// A row's *skew* is its event time minus its record timestamp. At their origin, two rows were out
 /// of order by at most the disorder of their timestamps plus the difference of their skews.
 #[derive(Default)]
-pub(super) struct ColumnDisorder {
+pub(in crate::engine) struct ColumnDisorder {
     skews_ms: Option<(i64, i64)>,
     /// Within the source's own partitions.
     observed_ms: i64,
@@ -74,7 +75,7 @@ impl ColumnDisorder {
 
 impl Task {
     /// Call it before a temporal join receives rows on one input.
-    pub(super) fn measure_join_disorder(
+    pub(in crate::engine) fn measure_join_disorder(
         &mut self,
         shared: &ExecutionPlan,
         (join, input): (usize, usize),
@@ -95,7 +96,7 @@ impl Task {
 
 impl Engine {
     /// See `SinkWatermark::disorder_ms`.
-    pub(super) fn sink_disorder_ms(&self, inputs: &TimeInputs) -> i64 {
+    pub(in crate::engine) fn sink_disorder_ms(&self, inputs: &TimeInputs) -> i64 {
         let of = |at: &usize| self.sources[at].disorder_ms.max(self.origin_disorder_ms(*at));
         inputs.unsorted_sources.iter().map(of).fold(0, i64::max)
     }
@@ -114,7 +115,7 @@ impl Engine {
     }
 
     /// Whether the task's operators have a warning in `disorder_warnings`.
-    pub(super) fn exceeds_grace(&self, task: &Task) -> bool {
+    pub(in crate::engine) fn exceeds_grace(&self, task: &Task) -> bool {
         self.uncovered_inputs(task).next().is_some()
     }
 

@@ -1,19 +1,19 @@
 //! Processing time: rows are stamped with the wall clock, and their watermark follows it.
 
-use super::inbox::NEVER;
-use super::task::{Task, TaskContext};
+use super::hold::NEVER;
 use crate::chunk::Chunk;
+use crate::engine::task::{Task, TaskContext};
 use crate::plan::{NodeKind, NodeOp};
 use arrow_array::TimestampMillisecondArray;
 use std::sync::Arc;
 use wellhead_base::Result;
 
 /// How often the watermark advances if it has to reach other processes, which takes a commit.
-pub(super) const REMOTE_TICK_MS: i64 = 100;
+pub(in crate::engine) const REMOTE_TICK_MS: i64 = 100;
 
 impl Task {
     /// Runs a `ProcessingTime` node.
-    pub(super) fn stamp(
+    pub(in crate::engine) fn stamp(
         &mut self,
         env: &mut TaskContext<'_>,
         at: usize,
@@ -39,7 +39,7 @@ impl Task {
     }
 
     /// Closes the processing-time windows that have ended at `now_ms`.
-    pub(super) fn follow_wall_clock(
+    pub(in crate::engine) fn follow_wall_clock(
         &mut self,
         env: &mut TaskContext<'_>,
         now_ms: i64,

@@ -3,26 +3,17 @@
 use super::hold_plan::time_ancestors;
 use super::lookups::Lookup;
 use super::timing::stream_join;
-use super::{Engine, RepartitionMode, TaskId};
 use crate::chunk::Chunk;
+use crate::engine::{Engine, RepartitionMode, TaskId};
 use crate::plan::{Checked, Kind, Rules};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each text with a figure that may change.
 pub type Warnings = BTreeMap<String, Option<String>>;
 
-/// How many records a range of a table's partition had when it was first read. Offsets alone cannot
-/// tell compaction from transaction markers.
-#[derive(Clone, Copy, Default)]
-pub struct ReadRecords {
-    pub start: i64,
-    pub end: i64,
-    pub count: i64,
-}
-
 /// What is known of the history of a source in `joined_tables`.
 #[derive(Default)]
-pub(super) struct JoinedTable {
+pub(in crate::engine) struct JoinedTable {
     /// The nodes before its joins, except those that ask for processing time.
     streams: BTreeSet<usize>,
     /// Its backlog has offsets without records, which may have held versions up to this time.
@@ -60,12 +51,12 @@ pub fn joined_tables(plan: &Checked) -> BTreeSet<usize> {
 }
 
 impl Engine {
-    pub(super) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
+    pub(in crate::engine) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
         self.shared.lookups.iter().filter(move |l| l.is_sql && l.tables.contains(&table))
     }
 
     /// Counts the records of a joined table, except those that are read a second time.
-    pub(super) fn audit_table_records(
+    pub(in crate::engine) fn audit_table_records(
         &mut self,
         id: TaskId,
         source: usize,
@@ -86,7 +77,7 @@ impl Engine {
     }
 
     /// Notes the event times and the offsets of a batch. Call it before `audit_table_records`.
-    pub(super) fn audit_backlog(
+    pub(in crate::engine) fn audit_backlog(
         &mut self,
         id: TaskId,
         node: usize,
@@ -112,7 +103,12 @@ impl Engine {
     }
 
     /// A backlog that ends without a record may have had a tombstone of any time there.
-    pub(super) fn audit_skipped_offsets(&mut self, topic: &str, partition: i32, position: i64) {
+    pub(in crate::engine) fn audit_skipped_offsets(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        position: i64,
+    ) {
         let Some(&node) = self.node_by_topic.get(topic) else { return };
         let task = self.tasks.get(&self.shared.task_of(node, partition));
         let next = task.and_then(|task| task.sources.get(&node)?.unread_backlog());
@@ -124,14 +120,14 @@ impl Engine {
     }
 
     /// See `JoinedTable::lacks_versions`.
-    pub(super) fn lacks_versions(&self, table: &JoinedTable) -> bool {
+    pub(in crate::engine) fn lacks_versions(&self, table: &JoinedTable) -> bool {
         let mut times =
             table.streams.iter().filter_map(|at| self.sources.get(at)?.backlog_min_time);
         table.lacks_versions || times.any(|time| Some(time) < table.compacted_until)
     }
 
     /// See `JoinedTable::is_unaudited`.
-    pub(super) fn is_unaudited(&self, table: usize) -> bool {
+    pub(in crate::engine) fn is_unaudited(&self, table: usize) -> bool {
         let is_remote = self.repartition_mode != RepartitionMode::Local;
         self.sources[&table].joined.as_ref().is_some_and(|table| table.is_unaudited)
             || is_remote && self.audited_lookups(table).any(|lookup| lookup.repartitions_table)

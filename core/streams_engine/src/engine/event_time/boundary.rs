@@ -3,14 +3,13 @@
 
 use super::clock_skew::record_timestamp;
 use super::disorder::ColumnDisorder;
+use super::hold::{NEVER, NO_HOLD};
 use super::hold_plan::{TimeInputs, output_watermark};
-use super::holds::NO_HOLD;
-use super::inbox::NEVER;
 use super::join_audit::JoinedTable;
 use super::progress::IDLE_AFTER_MS;
 use super::timing::op;
-use super::{Engine, InputBatch};
 use crate::chunk::Chunk;
+use crate::engine::{Engine, InputBatch};
 use crate::plan::{Checked, Kind, NodeOp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -80,7 +79,7 @@ pub struct SinkWatermark {
 }
 
 /// The state of a source across its partitions.
-pub(super) struct SourceState {
+pub(in crate::engine) struct SourceState {
     pub writers: WriterProgress,
     /// The most writers that it has had. The claims of one that is dropped are deleted with it.
     pub writers_max: i64,
@@ -225,7 +224,7 @@ impl Engine {
     }
 
     /// The greatest event time of the operators and sinks that a source can hold back.
-    pub(super) fn awaited_time(&self, source: usize) -> i64 {
+    pub(in crate::engine) fn awaited_time(&self, source: usize) -> i64 {
         let nodes = self.shared.holds.operators.iter().chain(&self.shared.holds.sinks);
         let fed = nodes.filter(|(_, inputs)| inputs.all_sources().any(|s| s == source));
         let times = fed.map(|(node, inputs)| match self.unheld_time(*node, inputs) {
