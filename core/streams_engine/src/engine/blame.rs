@@ -52,7 +52,7 @@ impl Engine {
 
     /// The costliest record that was processed alone since the last call.
     pub fn take_largest_record(&mut self) -> Option<RecordCost> {
-        self.slicer.largest.take()
+        self.slicer.take_largest_record()
     }
 
     /// Runs `process`, whose only input is `record`, if that is given.
@@ -71,7 +71,7 @@ impl Engine {
             ));
         }
         let cost = record.map(|record| RecordCost { bytes, record });
-        self.slicer.largest = self.slicer.largest.take().max(cost);
+        self.slicer.note_record(cost);
         Ok(())
     }
 

@@ -27,19 +27,42 @@ impl Engine {
         self.tasks.values().any(Task::has_overdue_results)
     }
 
+    /// Recomputes all holds, and advances the operators whose hold has risen. Returns whether
+    /// there were any.
+    pub(super) fn update_holds(&mut self) -> Result<bool> {
+        self.time.begin_hold_update(&mut self.tasks);
+        let mut has_advanced = self.tasks.has_emissions();
+        if has_advanced {
+            self.continue_emissions()?;
+        }
+
+        for &node in self.shared.clone().holds.operators.keys() {
+            let may_rise = !self.tasks.emits_from(node);
+            let risen = self.time.update_hold(&mut self.tasks, node, may_rise);
+            if !risen.is_empty() {
+                self.tasks.note_progress();
+                self.raise_holds(node, &risen)?;
+                has_advanced = true;
+            }
+        }
+
+        self.time.finish_hold_update(&mut self.tasks);
+        Ok(has_advanced)
+    }
+
     /// Advances an operator of these tasks towards their new holds, as far as the step allows.
-    pub(super) fn raise_holds(&mut self, node: usize, holds: &[(TaskId, i64)]) -> Result<()> {
+    fn raise_holds(&mut self, node: usize, holds: &[(TaskId, i64)]) -> Result<()> {
         loop {
             // Each operator gets one slice per step, so that none starves those behind it.
-            let is_over = self.slicer.closed.contains(&node) && self.used_share() >= 1.0;
+            let is_over = self.slicer.has_closed(node) && self.used_share() >= 1.0;
             let mut stop = None;
             for &(id, hold) in holds {
-                let deferred = self.tasks[&id].holds[&node].deferred.unwrap_or(NEVER);
+                let deferred = self.tasks[&id].time.hold(node).deferred.unwrap_or(NEVER);
                 let until = deferred.min(hold).min(stop.unwrap_or(hold));
                 stop = self.slice_end(id, node, until, is_over)?.or(stop);
             }
             let Some(stop) = stop else { return self.advance_tasks(node, holds, None) };
-            self.slicer.closed.insert(node);
+            self.slicer.note_closing(node);
             let may_suspend = self.outputs.may_suspend && self.shared.emission_kind(node).is_some();
             if is_over || may_suspend {
                 self.advance_tasks(node, holds, Some(stop.saturating_sub(1)))?;
@@ -47,10 +70,10 @@ impl Engine {
             if !is_over && may_suspend {
                 self.emit_large_deadline(node, holds, stop)?;
             }
-            if is_over || self.emits_from(node) {
-                return holds
-                    .iter()
-                    .try_for_each(|(id, _)| self.task(*id).map(|task| task.is_closing = true));
+            if is_over || self.tasks.emits_from(node) {
+                return holds.iter().try_for_each(|(id, _)| {
+                    self.tasks.assigned(*id).map(|task| task.is_closing = true)
+                });
             }
             self.advance_tasks(node, holds, Some(stop))?;
         }
@@ -63,14 +86,14 @@ impl Engine {
         bound: Option<i64>,
     ) -> Result<()> {
         for &(id, hold) in holds {
-            self.task(id)?.set_hold(node, hold.min(bound.unwrap_or(hold)));
+            self.tasks.assigned(id)?.set_hold(node, hold.min(bound.unwrap_or(hold)));
         }
         if bound.is_some() {
-            self.lower_holds()?;
+            self.time.lower_holds(&mut self.tasks);
         }
         for &(id, _) in holds {
             self.with_task(id, |task, env| task.advance_to_hold(env, node))?;
-            self.needs_flush.insert(id);
+            self.tasks.request_flush(id);
         }
         self.process_repartitioned()
     }
@@ -85,7 +108,7 @@ impl Engine {
     ) -> Result<()> {
         let (mut passing, mut is_large) = (Vec::new(), false);
         for &(id, limit) in holds {
-            let hold = &self.tasks[&id].holds[&node];
+            let hold = self.tasks[&id].time.hold(node);
             if hold.reached < deadline && hold.deferred.min(Some(limit)) >= Some(deadline) {
                 is_large |= self.closing_time(id, node, slice_results(), deadline)?.is_some();
                 passing.push(id);
@@ -109,7 +132,7 @@ impl Engine {
         for (&node, inputs) in &shared.holds.operators {
             let has_deadlines =
                 shared.emission_kind(node).is_some_and(|kind| kind != EmissionKind::Timers);
-            if !has_deadlines || !inputs.is_exact || self.holds_other_processes(node) {
+            if !has_deadlines || !inputs.is_exact || self.time.holds_other_processes(node) {
                 continue;
             }
             let has_fixed_windows = match op(&shared.plan, node) {
@@ -118,8 +141,8 @@ impl Engine {
             };
             let steady = if has_fixed_windows { 0 } else { RESULTS_PER_ROW_MAX * rows };
             let latest = latest(self);
-            for id in self.tasks_in(shared.plan.nodes[node].subtopology) {
-                let until = latest.min(self.tasks[&id].holds[&node].time);
+            for id in self.tasks.ids_in(shared.plan.nodes[node].subtopology) {
+                let until = latest.min(self.tasks[&id].time.hold(node).time);
                 let deadline = self.closing_time(id, node, slice_results() + steady, until)?;
                 found.extend(deadline.map(|deadline| (node, id, deadline)));
             }
@@ -133,18 +156,21 @@ impl Engine {
         let (shared, mut is_held) = (self.shared.clone(), false);
         for &node in shared.holds.operators.keys() {
             // Such a hold lets timing decide which rows are late, which only a failure justifies.
-            if self.holds_other_processes(node) && !is_minimal {
+            if self.time.holds_other_processes(node) && !is_minimal {
                 continue;
             }
-            for id in self.tasks_in(shared.plan.nodes[node].subtopology) {
-                let until = time.min(self.tasks[&id].holds[&node].time);
+            for id in self.tasks.ids_in(shared.plan.nodes[node].subtopology) {
+                let until = time.min(self.tasks[&id].time.hold(node).time);
                 if let Some(stop) = self.slice_end(id, node, until, false)? {
-                    self.task(id)?.set_hold(node, stop.saturating_sub(1));
+                    self.tasks.assigned(id)?.set_hold(node, stop.saturating_sub(1));
                     is_held = true;
                 }
             }
         }
-        if is_held { self.lower_holds().map(|()| true) } else { Ok(false) }
+        if is_held {
+            self.time.lower_holds(&mut self.tasks);
+        }
+        Ok(is_held)
     }
 
     /// The time by which a slice of results is due, or with `first` any result.
@@ -167,7 +193,7 @@ impl Engine {
         results: usize,
         until: i64,
     ) -> Result<Option<i64>> {
-        let operator = self.task(id)?.operators.get_mut(&node);
+        let operator = self.tasks.assigned(id)?.operators.get_mut(&node);
         operator.map_or(Ok(None), |operator| operator.closing_time(results, until))
     }
 }

@@ -153,24 +153,15 @@ impl Engine {
         self.tasks.values().flat_map(|task| task.emissions.values()).any(|e| e.deadline.is_some())
     }
 
-    pub(super) fn has_emissions(&self) -> bool {
-        self.emits_from(0)
-    }
-
-    /// Whether this node or a later one has an emission.
-    pub(super) fn emits_from(&self, node: usize) -> bool {
-        self.tasks.values().any(|task| task.emissions.keys().any(|at| *at >= node))
-    }
-
     /// The operator's stream time must be just before the deadline.
     pub(super) fn begin_emission(&mut self, id: TaskId, node: usize, deadline: i64) -> Result<()> {
         let kind = self.shared.emission_kind(node).expect("its calls can be suspended");
         if kind == EmissionKind::Buffer {
             // A commit may precede the first slice, and the store's time then is the deadline.
-            let store = self.task(id)?.operators.get_mut(&node).and_then(|op| op.store());
+            let store = self.tasks.assigned(id)?.operators.get_mut(&node).and_then(|op| op.store());
             store.expect("a buffer is a store").set_time(deadline);
         }
-        self.task(id)?.emissions.insert(node, Emission::new(kind, Some(deadline), 0));
+        self.tasks.assigned(id)?.emissions.insert(node, Emission::new(kind, Some(deadline), 0));
         Ok(())
     }
 
@@ -179,11 +170,11 @@ impl Engine {
     pub(super) fn continue_emissions(&mut self) -> Result<()> {
         let last = |task: &Task| Some((*task.emissions.last_key_value()?.0, task.id));
         while let Some((node, id)) = self.tasks.values().filter_map(last).max()
-            && (self.slicer.closed.insert(node) || self.used_share() < 1.0)
+            && (self.slicer.note_closing(node) || self.used_share() < 1.0)
         {
             self.with_task(id, |task, env| task.emit_slice(env, node))?;
-            self.needs_flush.insert(id);
-            self.progressed = true;
+            self.tasks.request_flush(id);
+            self.tasks.note_progress();
             self.process_repartitioned()?;
         }
         Ok(())
@@ -212,20 +203,13 @@ impl Engine {
             EmissionKind::Timers => None,
         });
         let emission = Emission::new(kind, deadline, emitted.max(0) as usize);
-        self.task(id)?.emissions.insert(node, emission);
-        self.lower_holds()
-    }
-
-    /// Drops the tasks whose memory is ahead of their commit because of an emission.
-    pub(super) fn close_emitting_tasks(&mut self) {
-        let emitting = self.tasks.values().filter(|task| !task.emissions.is_empty());
-        for id in emitting.map(|task| task.id).collect::<Vec<_>>() {
-            self.close(id);
-        }
+        self.tasks.assigned(id)?.emissions.insert(node, emission);
+        self.time.lower_holds(&mut self.tasks);
+        Ok(())
     }
 
     fn emission_of(&self, id: TaskId, store: &str) -> Option<&Emission> {
-        self.tasks.get(&id)?.emissions.get(&self.node_of_store(store)?)
+        self.tasks.get(id)?.emissions.get(&self.node_of_store(store)?)
     }
 
     fn node_of_store(&self, store: &str) -> Option<usize> {

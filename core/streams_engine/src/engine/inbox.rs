@@ -58,7 +58,7 @@ pub(super) struct QueueItem {
     pub position: Option<i64>,
     /// No committed offset would bring it back, so it is processed before the next commit.
     pub volatile: bool,
-    /// See `Task::is_resuming`.
+    /// See `TaskTime::is_resuming`.
     pub resumes: bool,
 }
 

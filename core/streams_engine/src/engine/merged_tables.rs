@@ -10,6 +10,7 @@ use crate::chunk::Chunk;
 use crate::ops::{AppliedRecords, KeyVersions, SharedKeyVersions, SourcePosition};
 use crate::plan::{Kind, NodeKind, NodeOp, Rules};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -69,63 +70,33 @@ impl ExecutionPlan {
     }
 }
 
-impl Engine {
-    /// Gives the rows of a merged table their positions.
-    pub(super) fn with_positions(
-        &mut self,
-        source: usize,
-        rows: Chunk,
-        of: &InputBatch<'_>,
-    ) -> Chunk {
-        let table = self.shared.merged_tables.iter().find(|table| table.source == source);
-        // An earlier release would pass the header on to its sinks.
-        if table.is_none_or(|table| self.has_earlier_peers && table.input != source) {
-            return rows;
-        }
-        let rows = SourcePosition::attach(rows, of.offsets, of.times);
-        self.check_key_versions(source, &rows);
-        rows
-    }
+/// The merged tables whose queued rows need versions that are not loaded.
+#[derive(Default)]
+pub(super) struct TablesToLoad {
+    topics: BTreeSet<String>,
+}
 
+impl TablesToLoad {
     /// Notes whether the rows of a source or a repartition need versions that are not loaded.
-    pub(super) fn check_key_versions(&mut self, node: usize, rows: &Chunk) {
-        let mut tables = self.shared.merged_tables.iter();
+    pub fn check(&mut self, shared: &ExecutionPlan, node: usize, rows: &Chunk) {
+        let mut tables = shared.merged_tables.iter();
         let Some(table) = tables.find(|t| [t.source, t.input].contains(&node)) else { return };
         let bound = |v: &SharedKeyVersions| Some(v.lock().unloaded.as_ref()?.max_timestamp_ms);
         let Some(bound) = table.versions.iter().filter_map(bound).max() else { return };
         let mut positions = (0..rows.len()).filter_map(|i| SourcePosition::of(rows, i));
         if positions.any(|position| position.version.timestamp_ms <= bound) {
-            self.tables_to_load.insert(self.topic_by_node[&table.source].clone());
+            self.topics.insert(shared.topic_by_node[&table.source].clone());
         }
     }
 
-    pub(super) fn clear_key_versions(&mut self) {
-        let repartitioned = self.shared.merged_tables.iter().filter(|t| t.input != t.source);
+    pub fn clear(&mut self, shared: &ExecutionPlan) {
+        let repartitioned = shared.merged_tables.iter().filter(|t| t.input != t.source);
         repartitioned.flat_map(|table| &table.versions).for_each(|v| v.lock().clear());
-        self.tables_to_load.clear();
+        self.topics.clear();
     }
 
-    /// Call it for each input partition of a task that has committed.
-    pub fn resume_key_versions(&self, topic: &str, partition: i32, from: &Checkpoint) {
-        let node = self.node_by_topic.get(topic);
-        let Some(shared) = node.and_then(|at| self.shared.key_versions(*at, partition)) else {
-            return;
-        };
-        let mut versions = shared.lock();
-        let bound = |nth: usize| from.applied_records().get(nth).copied().unwrap_or(i64::MAX);
-        let end_offsets = (1..=versions.applied.end_offsets.len()).map(bound).collect();
-        versions.applied = AppliedRecords { max_timestamp_ms: bound(0), end_offsets };
-        versions.unloaded = Some(versions.applied.clone());
-    }
-
-    /// A topic that needs `load_key_versions` before the next step.
-    pub fn table_to_load(&self) -> Option<String> {
-        self.tables_to_load.first().cloned()
-    }
-
-    /// `read` passes the records before the committed offsets to its argument.
-    pub fn load_key_versions(&mut self, topic: &str, read: &ReadTopic<'_>) -> Result<()> {
-        let (shared, node) = (&self.shared, self.node_of(topic)?);
+    fn load(&mut self, shared: &ExecutionPlan, topic: &str, read: &ReadTopic<'_>) -> Result<()> {
+        let node = shared.node_of(topic)?;
         let table = shared.merged_tables.iter().find(|table| table.source == node);
         let (Some(table), Some(NodeOp::Source(source))) = (table, op(&shared.plan, node)) else {
             unreachable!("{topic} is a merged table")
@@ -148,8 +119,50 @@ impl Engine {
                 versions.applied.max_timestamp_ms = max_timestamp_ms;
             }
         }
-        self.tables_to_load.remove(topic);
+        self.topics.remove(topic);
         Ok(())
+    }
+}
+
+impl Engine {
+    /// Gives the rows of a merged table their positions.
+    pub(super) fn with_positions(
+        &mut self,
+        source: usize,
+        rows: Chunk,
+        of: &InputBatch<'_>,
+    ) -> Chunk {
+        let table = self.shared.merged_tables.iter().find(|table| table.source == source);
+        // An earlier release would pass the header on to its sinks.
+        if table.is_none_or(|table| self.time.has_earlier_peers() && table.input != source) {
+            return rows;
+        }
+        let rows = SourcePosition::attach(rows, of.offsets, of.times);
+        self.tables_to_load.check(&self.shared, source, &rows);
+        rows
+    }
+
+    /// Call it for each input partition of a task that has committed.
+    pub fn resume_key_versions(&self, topic: &str, partition: i32, from: &Checkpoint) {
+        let node = self.shared.node_by_topic.get(topic);
+        let Some(shared) = node.and_then(|at| self.shared.key_versions(*at, partition)) else {
+            return;
+        };
+        let mut versions = shared.lock();
+        let bound = |nth: usize| from.applied_records().get(nth).copied().unwrap_or(i64::MAX);
+        let end_offsets = (1..=versions.applied.end_offsets.len()).map(bound).collect();
+        versions.applied = AppliedRecords { max_timestamp_ms: bound(0), end_offsets };
+        versions.unloaded = Some(versions.applied.clone());
+    }
+
+    /// A topic that needs `load_key_versions` before the next step.
+    pub fn table_to_load(&self) -> Option<String> {
+        self.tables_to_load.topics.first().cloned()
+    }
+
+    /// `read` passes the records before the committed offsets to its argument.
+    pub fn load_key_versions(&mut self, topic: &str, read: &ReadTopic<'_>) -> Result<()> {
+        self.tables_to_load.load(&self.shared, topic, read)
     }
 }
 

@@ -5,7 +5,21 @@
 //!
 //! A caller feeds records, calls `step` and takes the outputs. At a commit it drains the state
 //! changes: every record before `first_waiting` is then reflected in the state and the outputs.
-//! docs/guides/event-time.md explains the watermarks.
+//!
+//! [`Engine`] only coordinates its parts, each of which owns its state:
+//!
+//! | part | state |
+//! |---|---|
+//! | `ExecutionPlan` | what `planning` derives from the plan; all tasks share it |
+//! | `TaskSet` | the tasks with their operators, stores and input queues; which of them have work |
+//! | `EventTime` | watermarks, holds, idleness, and the progress of other processes |
+//! | `GlobalTables` | the tables of which every process has all partitions |
+//! | `Slicer`, `Threads` | how much one step may do, and on how many threads |
+//! | `Outputs` | the records that wait for the producer |
+//! | `SideOutputs`, `TablesToLoad`, `EmptyAggregates` | work that waits for a later step |
+//!
+//! A record passes `feed`, waits in an `inbox`, is chosen by `schedule`, runs through the operators
+//! of its `task`, and leaves through `outputs`.
 
 mod blame;
 mod closing;
@@ -17,6 +31,7 @@ mod failed_row;
 mod failed_values;
 mod feed;
 mod fork_join;
+mod global_tables;
 mod inbox;
 mod interactive_query;
 mod io;
@@ -28,18 +43,22 @@ mod outputs;
 mod parallel;
 #[cfg(test)]
 mod parallel_tests;
+mod planning;
 mod pushdown;
 mod queued_rows;
 mod reconcile;
 mod rejections;
 mod repartition;
 mod schedule;
+mod side_outputs;
 mod slicing;
 mod standby;
 mod task;
 mod task_id;
+mod task_set;
 #[cfg(test)]
 mod tests;
+mod time_api;
 
 pub use crate::dead_letters::RejectionPolicy;
 pub use blame::RecordCost;
@@ -68,22 +87,28 @@ use crate::dropped::DroppedRecords;
 use crate::keys::Keys;
 use crate::limits::PAST_RESULTS_MAX;
 use crate::ops::{Counters, Functions};
-use crate::plan::{self, Checked, Kind, NodeKind, NodeOp, StoreSpec};
+use crate::plan::{Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
+use empty_aggregates::EmptyAggregates;
 use event_time::timing::Timing;
-use event_time::{HoldPlan, HybridClock, Lookup, NEVER, SourceState};
+use event_time::{EventTime, HoldPlan, Lookup};
 use failed_values::FailurePolicy;
-use inbox::QueueId;
+use global_tables::GlobalTables;
+use merged_tables::{MergedTable, TablesToLoad};
+use parallel::Threads;
 use queued_rows::QueuedRows;
 use rejections::Rejections;
 use repartition::Repartition;
+use side_outputs::SideOutputs;
+use slicing::Slicer;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::RangeInclusive;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use task::{ClockState, Task};
+use task::Task;
+use task_set::TaskSet;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits::LimitScope;
 use wellhead_record::partitioner::Partitioner;
@@ -172,10 +197,13 @@ pub(crate) struct ExecutionPlan {
     failure_policies: Vec<FailurePolicy>,
     pub stores_without_null_group: BTreeSet<String>,
     pub repartitions: BTreeMap<usize, Repartition>,
+    /// Source and repartition topics.
+    node_by_topic: HashMap<String, usize>,
+    topic_by_node: HashMap<usize, String>,
     pub timing: Timing,
     holds: HoldPlan,
     lookups: Vec<Lookup>,
-    merged_tables: Vec<merged_tables::MergedTable>,
+    merged_tables: Vec<MergedTable>,
     /// The partitions of each source topic.
     pub source_partitions: BTreeMap<String, i32>,
     pub timestamp_ahead_ms: Option<i64>,
@@ -227,6 +255,22 @@ impl ExecutionPlan {
     fn tasks_of(&self, node: usize) -> RangeInclusive<TaskId> {
         TaskId::all(self.plan.nodes[node].subtopology)
     }
+
+    fn node_of(&self, topic: &str) -> Result<usize> {
+        self.node_by_topic.get(topic).copied().ok_or_else(|| {
+            Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}"))
+        })
+    }
+
+    fn is_global(&self, node: usize) -> bool {
+        self.plan.nodes[node].shape == Kind::Global
+    }
+
+    /// See `Engine::task_of`.
+    fn reader_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
+        let node = *self.node_by_topic.get(topic)?;
+        (!self.is_global(node)).then(|| self.task_of(node, partition))
+    }
 }
 
 /// Receives a change of a task's store: the key, and the value or None for a tombstone.
@@ -235,50 +279,15 @@ pub type OnTaskChange<'a> = dyn FnMut(TaskId, &StoreSpec, &[u8], Option<&[u8]>) 
 /// The tasks of one process, with their state and input queues.
 pub struct Engine {
     shared: Arc<ExecutionPlan>,
-    repartition_mode: RepartitionMode,
-    threads: usize,
-    thread_allowance: Option<Arc<ThreadAllowance>>,
-    tasks: BTreeMap<TaskId, Task>,
-    globals: HashMap<usize, TableStore>,
-    global_readers: HashMap<usize, SourceReader>,
-    /// See `table_to_load`.
-    tables_to_load: BTreeSet<String>,
-    /// Source and repartition topics.
-    node_by_topic: HashMap<String, usize>,
-    topic_by_node: HashMap<usize, String>,
+    tasks: TaskSet,
+    time: EventTime,
+    globals: GlobalTables,
+    slicer: Slicer,
+    threads: Threads,
     outputs: Outputs,
-    /// Undecodable records with their task and source: see `release_side_outputs`.
-    side_outputs: Vec<(TaskId, usize, Chunk)>,
-    slicer: slicing::Slicer,
-    /// Tasks with queued input, and tasks with a source partition that has unread records.
-    queued: BTreeSet<TaskId>,
-    lagging: BTreeSet<TaskId>,
-    stamps: HybridClock,
-    /// By node.
-    sources: BTreeMap<usize, SourceState>,
-    /// By group of sources: see `Hold::released`.
-    released_times: Vec<i64>,
-    /// By clock.
-    clocks: Vec<ClockState>,
-    /// By domain: the greatest watermark of any task, and the one that all tasks were given.
-    max_watermarks: Vec<i64>,
-    broadcast_watermarks: Vec<i64>,
-    now_ms: i64,
-    suspended: bool,
-    may_have_peers: bool,
-    has_earlier_peers: bool,
-    /// See `Checkpoint::had_late_rows`.
-    had_late_rows: bool,
-    /// Rows were processed since `take_progress`.
-    progressed: bool,
-    /// Sources whose event time was reported to lie in the future.
-    in_future: BTreeSet<usize>,
-    /// Tasks that have processed rows since their last flush.
-    needs_flush: BTreeSet<TaskId>,
-    /// The aggregates without groups that may not have emitted a row yet.
-    empty_aggregates: BTreeSet<usize>,
-    /// Records dropped by global tables and by closed tasks.
-    dropped_records: DroppedRecords,
+    side_outputs: SideOutputs,
+    tables_to_load: TablesToLoad,
+    empty_aggregates: EmptyAggregates,
 }
 
 impl Engine {
@@ -290,121 +299,18 @@ impl Engine {
         counts: &BTreeMap<String, i32>,
         repartition_mode: RepartitionMode,
     ) -> Result<Engine> {
-        let partitions = plan.partitions(counts)?;
-        let mut readers: Vec<[Vec<(usize, usize)>; 2]> = vec![Default::default(); plan.nodes.len()];
-        for (at, n) in plan.nodes.iter().enumerate() {
-            for (input, e) in n.inputs.iter().enumerate() {
-                readers[e.node][e.port].push((at, input));
-            }
-        }
-        joins_first(&plan, &mut readers);
-        let before = needs_old_values(&plan, &readers);
-        let mut node_by_topic = HashMap::new();
-        let mut repartitions = BTreeMap::new();
-        for group in key_groups(&plan) {
-            for at in group.repartitions {
-                let n = &plan.nodes[at];
-                repartitions.insert(
-                    at,
-                    Repartition::new(n, &group.encoding, &options, partitions[n.subtopology])?,
-                );
-            }
-        }
-        let mut global_readers = HashMap::new();
-        for (at, n) in plan.nodes.iter().enumerate() {
-            match &n.kind {
-                NodeKind::Plan(NodeOp::Source(s)) => {
-                    node_by_topic.insert(s.topic.clone(), at);
-                    if n.shape == Kind::Global {
-                        let mut reader = SourceReader::new(s, &n.schema)?;
-                        reader.policy = options.rejections.clone();
-                        global_readers.insert(at, reader.with_dates(plan.date_columns(at)));
-                    }
-                }
-                NodeKind::Move { topic, .. } => {
-                    node_by_topic.insert(options.repartition_topic(topic), at);
-                }
-                _ => {}
-            }
-        }
-        let (mut timing, nodes) = (Timing::new(&plan, &partitions), plan.nodes.len());
-        let lookups = Lookup::all(&plan, options.budget.as_ref());
-        timing.reads_origin |= lookups.iter().any(|lookup| lookup.uses_record_timestamps);
-        let has_timers = |s: &plan::Subtopology| {
-            s.nodes.iter().any(|n| {
-                matches!(
-                    plan.nodes[*n].kind,
-                    NodeKind::Plan(
-                        NodeOp::Process { .. } | NodeOp::ProcessingTime { column: None }
-                    )
-                )
-            })
-        };
-        let timers = plan.subtopologies.iter().map(has_timers).collect();
-        let closed_results_max = partitions
-            .iter()
-            .map(|n| options.closed_results_max.div_ceil((*n).max(1) as usize))
-            .collect();
-        // Each operator of a chain holds its output while the next one runs.
-        let longest = plan.subtopologies.iter().map(|s| s.nodes.len()).fold(1, usize::max);
-        let step_bytes =
-            options.budget.as_ref().map_or(usize::MAX, |b| b.step_bytes() / longest.div_ceil(8));
-        let mut shared = ExecutionPlan {
-            failure_policies: (0..nodes).map(|at| FailurePolicy::of(&plan, at)).collect(),
-            plan,
-            functions,
-            partitions,
-            readers,
-            needs_old_values: before,
-            stores_without_null_group: options.stores_without_null_group,
-            repartitions,
-            holds: HoldPlan::new(&timing),
-            lookups,
-            merged_tables: Vec::new(),
-            timing,
-            source_partitions: counts.clone(),
-            timestamp_ahead_ms: options.timestamp_ahead_ms,
-            rejections: Rejections::new(options.rejections, options.replays),
-            has_timers: timers,
-            cancelled: OnceLock::new(),
-            budget: options.budget.clone(),
-            step_bytes,
-            replays: options.replays,
-            closed_results_max,
-        };
-        shared.merged_tables = merged_tables::MergedTable::all(&shared);
+        let shared = Arc::new(ExecutionPlan::new(plan, functions, options, counts)?);
         Ok(Engine {
-            sources: SourceState::all(&shared.plan),
-            released_times: vec![NEVER; nodes],
-            shared: Arc::new(shared),
-            repartition_mode,
-            threads: 1,
-            thread_allowance: None,
-            tasks: BTreeMap::new(),
-            globals: HashMap::new(),
-            global_readers,
-            tables_to_load: BTreeSet::new(),
-            topic_by_node: node_by_topic.iter().map(|(topic, at)| (*at, topic.clone())).collect(),
-            node_by_topic,
-            outputs: Outputs::new(options.budget),
-            side_outputs: Vec::new(),
-            slicer: slicing::Slicer::default(),
-            queued: BTreeSet::new(),
-            lagging: BTreeSet::new(),
-            stamps: HybridClock::default(),
-            clocks: vec![ClockState { latest: NEVER, active_ms: 0 }; nodes],
-            max_watermarks: vec![NEVER; nodes],
-            broadcast_watermarks: vec![NEVER; nodes],
-            now_ms: 0,
-            suspended: false,
-            may_have_peers: false,
-            has_earlier_peers: false,
-            had_late_rows: false,
-            progressed: false,
-            in_future: BTreeSet::new(),
-            needs_flush: BTreeSet::new(),
-            empty_aggregates: BTreeSet::new(),
-            dropped_records: DroppedRecords::default(),
+            tasks: TaskSet::default(),
+            time: EventTime::new(shared.clone(), repartition_mode),
+            globals: GlobalTables::new(&shared)?,
+            slicer: Slicer::default(),
+            threads: Threads::ONE,
+            outputs: Outputs::new(shared.budget.clone()),
+            side_outputs: SideOutputs::default(),
+            tables_to_load: TablesToLoad::default(),
+            empty_aggregates: EmptyAggregates::default(),
+            shared,
         })
     }
 
@@ -428,12 +334,9 @@ impl Engine {
 
     /// Creates a task with empty state. It must be restored before it is fed.
     pub fn open(&mut self, id: TaskId) -> Result<()> {
-        if !self.tasks.contains_key(&id) {
-            let t = Task::new(id, &self.shared)?;
-            self.tasks.insert(id, t);
-            // Restored windows and timers may already be due.
-            self.needs_flush.insert(id);
-            self.expect_empty_rows(id);
+        if !self.has_task(id) {
+            self.tasks.insert(Task::new(id, &self.shared)?);
+            self.empty_aggregates.register(&self.shared.plan, id);
         }
         Ok(())
     }
@@ -447,87 +350,32 @@ impl Engine {
 
     /// Drops a task with its state.
     pub fn close(&mut self, id: TaskId) {
-        if let Some(t) = self.tasks.remove(&id) {
-            self.update_run_queues(id);
-            self.needs_flush.remove(&id);
-            self.dropped_records.merge(&t.dropped_records);
-        }
+        self.tasks.close(id);
     }
     /// Discards queued rows but keeps the state. Call it directly after a commit: the rows are then
     /// fetched again from the committed offsets.
     pub fn reset_inputs(&mut self) {
-        self.close_emitting_tasks();
-        self.tasks.values_mut().for_each(|task| task.reset_inputs(&self.shared));
+        self.tasks.reset_inputs(&self.shared);
+        self.time.reset_inputs();
         self.shared.rejections.clear();
-        self.side_outputs.clear();
-        self.queued.clear();
-        self.shared.lookups.iter().for_each(|lookup| lookup.lookahead.lock().clear());
-        self.sources.values_mut().for_each(SourceState::reset);
-        self.clear_key_versions();
-        self.released_times.fill(NEVER);
-        self.lagging.clear();
-        self.max_watermarks.fill(NEVER);
-        self.broadcast_watermarks.fill(NEVER);
+        self.side_outputs = SideOutputs::default();
+        self.tables_to_load.clear(&self.shared);
     }
 
     pub fn has_task(&self, id: TaskId) -> bool {
-        self.tasks.contains_key(&id)
+        self.tasks.get(id).is_some()
     }
     pub fn tasks(&self) -> impl Iterator<Item = TaskId> + '_ {
-        self.tasks.keys().copied()
+        self.tasks.values().map(|task| task.id)
     }
     /// The task that reads a partition of a source or repartition topic.
     pub fn task_of(&self, topic: &str, partition: i32) -> Option<TaskId> {
-        let node = *self.node_by_topic.get(topic)?;
-        let n = &self.shared.plan.nodes[node];
-        (n.shape != Kind::Global).then_some(TaskId { subtopology: n.subtopology, partition })
-    }
-    fn node_of(&self, topic: &str) -> Result<usize> {
-        self.node_by_topic.get(topic).copied().ok_or_else(|| {
-            Error::new(Code::UNKNOWN_TOPIC_OR_PART, format!("the plan does not read {topic}"))
-        })
-    }
-    fn task(&mut self, id: TaskId) -> Result<&mut Task> {
-        self.tasks.get_mut(&id).ok_or_else(|| {
-            Error::new(Code::STATE, format!("task {id} is not assigned to this process"))
-        })
-    }
-
-    /// Sets whether a partition has unread records. The task's other inputs then wait for it, so
-    /// that rows are processed in event-time order.
-    pub fn set_has_unread(&mut self, topic: &str, partition: i32, more: bool) -> Result<()> {
-        let node = self.node_of(topic)?;
-        let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
-        if let Some(t) = self.tasks.get_mut(&id) {
-            t.inbox.queue(QueueId::new(&self.shared.timing, node, partition)).has_unread = more;
-            self.update_run_queues(id);
-        }
-        Ok(())
+        self.shared.reader_of(topic, partition)
     }
 
     /// No row waits in any queue, and no result is overdue.
     pub fn is_idle(&self) -> bool {
-        self.queued.is_empty() && !self.is_closing()
-    }
-
-    /// Lets other partitions run up to the time of these records, which are not processed. Returns
-    /// false if none of them can be read.
-    pub fn stop_before(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        input: &InputBatch<'_>,
-    ) -> Result<bool> {
-        let (node, shared) = (self.node_of(topic)?, self.shared.clone());
-        let task = self.task(shared.task_of(node, partition))?;
-        let batch = task.decode(node, topic, input, None)?;
-        let rows = task.accept_decoded(&shared, node, topic, batch);
-        let passed = task.prefilter(&shared, node, rows.clone())?;
-        let first = passed.first().map(QueuedRows::first_time).or(rows.times.first().copied());
-        let queue = task.inbox.queue(QueueId::new(&shared.timing, node, partition));
-        // Rows of the very same time may have been processed before these were written.
-        queue.frontier = queue.frontier.max(first.map_or(NEVER, |time| time.saturating_add(1)));
-        Ok(first.is_some())
+        self.tasks.queued().is_empty() && !self.is_closing()
     }
 
     /// Takes the records to produce, in order.
@@ -546,7 +394,7 @@ impl Engine {
     /// Reports every state change since the last call, for the changelogs.
     pub fn drain(&mut self, each: &mut OnTaskChange<'_>) {
         let shared = self.shared.clone();
-        for (id, task) in &mut self.tasks {
+        for (id, task) in self.tasks.range_mut(..) {
             task.drain(&shared, &mut |spec, key, value| each(*id, spec, key, value));
         }
     }
@@ -564,7 +412,7 @@ impl Engine {
     }
     /// Looks up a store. Call it once per batch, not per entry. A restore calls `set_time` first.
     pub fn store(&mut self, id: TaskId, name: &str) -> Result<&mut dyn Store> {
-        let store = self.tasks.get_mut(&id).and_then(|task| task.store(&self.shared, name));
+        let store = self.tasks.get_mut(id).and_then(|task| task.store(&self.shared, name));
         store.ok_or_else(|| Error::new(Code::STATE, format!("task {id} has no store {name}")))
     }
     /// A store's stream time, for the commit.
@@ -591,7 +439,7 @@ impl Engine {
     }
     /// The partitions whose rows wait for other partitions, and how many. They may be paused.
     pub fn waiting(&self) -> impl Iterator<Item = (&str, i32, usize)> {
-        self.queued.iter().flat_map(move |id| {
+        self.tasks.queued().iter().flat_map(move |id| {
             let (inbox, mut rows) = (&self.tasks[id].inbox, BTreeMap::<usize, usize>::new());
             for (port, queue) in
                 inbox.queues.iter().filter(|(port, _)| !inbox.awaited.contains(&port.node))
@@ -599,9 +447,10 @@ impl Engine {
                 let chunks = queue.items.iter().filter_map(|item| item.rows.as_ref());
                 *rows.entry(port.node).or_default() += chunks.map(QueuedRows::len).sum::<usize>();
             }
-            let rows = rows.into_iter().filter(|(at, rows)| *rows > 0 && !self.is_read_ahead(*at));
+            let rows =
+                rows.into_iter().filter(|(at, rows)| *rows > 0 && !self.time.is_read_ahead(*at));
             rows.filter_map(move |(node, rows)| {
-                Some((self.topic_by_node.get(&node)?.as_str(), id.partition, rows))
+                Some((self.shared.topic_by_node.get(&node)?.as_str(), id.partition, rows))
             })
         })
     }
@@ -639,7 +488,7 @@ impl Engine {
 
     /// Counts rows that never reached the engine.
     pub fn dropped_records_mut(&mut self) -> &mut DroppedRecords {
-        &mut self.dropped_records
+        self.tasks.dropped_records_mut()
     }
 
     /// Visits every entry of a store.
@@ -659,11 +508,11 @@ impl Engine {
         partition: i32,
         input: &InputBatch<'_>,
     ) -> Result<()> {
-        let node = self.node_of(topic)?;
+        let node = self.shared.node_of(topic)?;
         let id = TaskId { subtopology: self.shared.plan.nodes[node].subtopology, partition };
         let shared = self.shared.clone();
         let _limits = shared.apply_limits();
-        self.task(id)?.restore_source(&shared, node, topic, input)
+        self.tasks.assigned(id)?.restore_source(&shared, node, topic, input)
     }
 
     /// The rows of a table in all local tasks, sorted by key. `node` is a node of the unchecked
@@ -699,14 +548,16 @@ impl Engine {
         if n.shape == Kind::Global {
             return interactive_query::query_table(
                 &n.schema,
-                self.globals.get(&at).unwrap_or(&TableStore::default()),
+                self.globals.tables().get(&at).unwrap_or(&TableStore::default()),
                 &range,
             );
         }
         let mut parts = Vec::new();
         let tasks = self.tasks.range_mut(TaskId::all(n.subtopology));
         for (_, t) in tasks.filter(|(id, _)| selected(id.partition)) {
-            parts.push(t.find(&shared, &self.globals, at, &range)?.ok_or_else(not_queryable)?);
+            parts.push(
+                t.find(&shared, self.globals.tables(), at, &range)?.ok_or_else(not_queryable)?,
+            );
         }
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema));
         // Each part is already sorted and limited.
@@ -718,56 +569,12 @@ impl Engine {
     }
     /// The records dropped since the engine was created, including those of closed tasks.
     pub fn dropped_records(&self) -> DroppedRecords {
-        let mut all = self.dropped_records.clone();
-        self.tasks.values().for_each(|t| all.merge(&t.dropped_records));
-        all
+        self.tasks.dropped_records()
     }
     /// The estimated memory usage of all state.
     pub fn state_bytes(&mut self) -> usize {
         let shared = self.shared.clone();
         self.tasks.values_mut().map(|t| t.state_bytes(&shared)).sum::<usize>()
-            + self.globals.values().map(TableStore::bytes).sum::<usize>()
+            + self.globals.tables().values().map(TableStore::bytes).sum::<usize>()
     }
-}
-
-/// Orders each table's readers so that table-table joins come first, the last join foremost.
-///
-/// Such a join reads the other table's current state, and must have seen all of its changes. If a
-/// change went elsewhere first, it could reach the same join through its other input. One join may
-/// feed another, hence the reverse order.
-fn joins_first(plan: &Checked, readers: &mut [[Vec<(usize, usize)>; 2]]) {
-    let looks_up = |reader: usize| {
-        let n = &plan.nodes[reader];
-        matches!(n.kind, NodeKind::Plan(NodeOp::Join(_)))
-            && n.inputs.iter().all(|e| plan.nodes[e.node].shape == Kind::Table)
-    };
-    for (at, ports) in readers.iter_mut().enumerate() {
-        if plan.nodes[at].shape == Kind::Table {
-            // Stable: the others stay in their order.
-            ports[0].sort_by_key(
-                |(reader, _)| if looks_up(*reader) { (0, usize::MAX - reader) } else { (1, 0) },
-            );
-        }
-    }
-}
-
-/// Per node, whether a reader needs the old value of each update. Table aggregates and filters do;
-/// sinks, streams and materialized tables do not.
-fn needs_old_values(plan: &Checked, readers: &[[Vec<(usize, usize)>; 2]]) -> Vec<bool> {
-    let mut out = vec![false; plan.nodes.len()];
-    // Nodes are in topological order, so the reverse order visits readers first.
-    for at in (0..plan.nodes.len()).rev() {
-        out[at] = plan.nodes[at].shape == Kind::Table
-            && readers[at][0].iter().any(|(r, _)| match &plan.nodes[*r].kind {
-                NodeKind::Plan(op) => match op {
-                    NodeOp::Sink(_) | NodeOp::ToStream | NodeOp::Foreach { .. } => false,
-                    NodeOp::Select { .. } => out[*r],
-                    _ => true,
-                },
-                NodeKind::Materialize => false,
-                NodeKind::Move { .. } => true,
-                _ => true,
-            });
-    }
-    out
 }

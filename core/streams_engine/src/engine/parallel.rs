@@ -32,26 +32,41 @@ fn rows_per_thread_min() -> usize {
     crate::test_limits::choose(2048, 2)
 }
 
-impl Engine {
-    /// Sets the maximum number of threads, including the caller's, and where the others come from.
-    pub fn set_threads(&mut self, threads: usize, allowance: Option<Arc<ThreadAllowance>>) {
-        (self.threads, self.thread_allowance) = (threads, allowance);
-    }
+/// The threads that an engine may use.
+pub(super) struct Threads {
+    /// It includes the caller's.
+    max: usize,
+    allowance: Option<Arc<ThreadAllowance>>,
+}
 
-    /// How many threads the next step may use.
-    pub fn threads(&self) -> usize {
-        self.shared.budget.as_ref().map_or(self.threads, |b| self.threads.min(b.threads_max()))
+impl Threads {
+    pub const ONE: Threads = Threads { max: 1, allowance: None };
+
+    fn usable(&self, shared: &ExecutionPlan) -> usize {
+        shared.budget.as_ref().map_or(self.max, |budget| self.max.min(budget.threads_max()))
     }
 
     /// Takes as many threads as pay off for jobs with these numbers of rows.
-    fn lease_threads(&self, jobs: impl Iterator<Item = usize>) -> ThreadLease {
-        let mut threads = self.threads();
+    fn lease(&self, shared: &ExecutionPlan, jobs: impl Iterator<Item = usize>) -> ThreadLease {
+        let mut threads = self.usable(shared);
         if threads > 1 {
             let (count, total, largest) =
                 jobs.fold((0, 0, 0), |(n, sum, max), rows| (n + 1, sum + rows, rows.max(max)));
             threads = threads.min(1 + (total - largest) / rows_per_thread_min()).min(count.max(1));
         }
-        ThreadLease::take(threads, self.thread_allowance.as_ref())
+        ThreadLease::take(threads, self.allowance.as_ref())
+    }
+}
+
+impl Engine {
+    /// Sets the maximum number of threads, including the caller's, and where the others come from.
+    pub fn set_threads(&mut self, threads: usize, allowance: Option<Arc<ThreadAllowance>>) {
+        self.threads = Threads { max: threads, allowance };
+    }
+
+    /// How many threads the next step may use.
+    pub fn threads(&self) -> usize {
+        self.threads.usable(&self.shared)
     }
 
     /// Decodes batches in parallel, for `feed_decoded`. Each has a topic, a partition and a row
@@ -63,19 +78,24 @@ impl Engine {
     ) -> Vec<Option<Result<DecodedBatch>>> {
         let mut results: Vec<_> = batches.iter().map(|_| None).collect();
         let mut by_task = BTreeMap::<TaskId, Vec<_>>::new();
-        for (index, result) in results.iter_mut().enumerate().take_while(|_| self.threads > 1) {
+        for (index, result) in results.iter_mut().enumerate().take_while(|_| self.threads.max > 1) {
             let (topic, partition, _) = batches[index];
             if let Some(id) = self.task_of(topic, partition) {
-                by_task.entry(id).or_default().push((index, self.node_by_topic[topic], result));
+                by_task.entry(id).or_default().push((
+                    index,
+                    self.shared.node_by_topic[topic],
+                    result,
+                ));
             }
         }
         let rows = by_task.values().map(|own| own.iter().map(|(i, ..)| batches[*i].2).sum());
-        let lease = self.lease_threads(rows);
+        let lease = self.threads.lease(&self.shared, rows);
         if lease.threads > 1 {
             // A budget can end an UNNEST between two steps, from where it cannot start again.
             let filters =
                 self.shared.budget.is_none() || self.feed_records_max(false) == usize::MAX;
-            let jobs = self.tasks.iter_mut().filter_map(|(id, t)| Some((t, by_task.remove(id)?)));
+            let jobs =
+                self.tasks.range_mut(..).filter_map(|(id, t)| Some((t, by_task.remove(id)?)));
             self.shared.rejections.is_speculating.store(true, Relaxed);
             self.shared.fork(lease, jobs.collect(), |(task, own)| {
                 for (index, node, result) in own {
@@ -105,8 +125,9 @@ impl Engine {
         act: impl Fn(&mut Task, &mut TaskContext<'_>) -> Result<T> + Sync,
         mut finish: impl FnMut(&mut Engine, TaskId, T),
     ) -> Result<()> {
-        let lease = Some(self.lease_threads(ids.iter().map(|id| rows(&self.tasks[id]))))
-            .filter(|lease| lease.threads > 1 && self.is_independent(&self.tasks[&ids[0]]));
+        let lease =
+            Some(self.threads.lease(&self.shared, ids.iter().map(|id| rows(&self.tasks[id]))))
+                .filter(|lease| lease.threads > 1 && self.is_independent(&self.tasks[&ids[0]]));
         let Some(lease) = lease else {
             for &id in ids {
                 let result = self.with_task(id, &act)?;
@@ -116,33 +137,26 @@ impl Engine {
         };
         let tasks = self.tasks.range_mut(TaskId::all(ids[0].subtopology));
         let tasks = tasks.filter(|(id, _)| ids.binary_search(id).is_ok()).collect();
+        let globals = self.globals.tables();
         let results = self.shared.fork(lease, tasks, |(_, task)| {
-            // A task only raises the clocks and watermarks; it does not depend on them.
-            let (mut outputs, mut clocks, mut reached) =
-                (self.outputs.fork(), self.clocks.clone(), self.max_watermarks.clone());
+            let (mut outputs, mut maxima) = (self.outputs.fork(), self.time.maxima().clone());
             let mut env = TaskContext {
                 shared: &self.shared,
-                globals: &self.globals,
+                globals,
                 outputs: &mut outputs,
-                clocks: &mut clocks,
-                reached: &mut reached,
-                now_ms: self.now_ms,
+                maxima: &mut maxima,
+                now_ms: self.time.now_ms(),
             };
             let result = act(task, &mut env);
             outputs.make_room(0);
-            (result, outputs, clocks, reached)
+            (result, outputs, maxima)
         });
-        for (&id, (result, outputs, clocks, reached)) in ids.iter().zip(results) {
+        for (&id, (result, outputs, maxima)) in ids.iter().zip(results) {
             self.outputs.append(outputs);
             let result = result?;
             self.check_state()?;
-            for (clock, raised) in self.clocks.iter_mut().zip(clocks) {
-                clock.latest = clock.latest.max(raised.latest);
-            }
-            for (watermark, raised) in self.max_watermarks.iter_mut().zip(reached) {
-                *watermark = raised.max(*watermark);
-            }
-            self.deliver(id)?;
+            self.time.maxima_mut().merge(&maxima);
+            self.time.deliver(&mut self.tasks, &mut self.outputs, id)?;
             finish(self, id, result);
         }
         Ok(())
@@ -155,7 +169,7 @@ impl Engine {
         let (nodes, own) = (&self.shared.plan.nodes, task.id.subtopology);
         let mut lookups = self.shared.lookups.iter().filter(|l| nodes[l.join].subtopology == own);
         !task.calls_user_functions
-            && task.senders.keys().all(|node| nodes[*node].subtopology != own)
+            && task.time.written_repartitions().all(|node| nodes[node].subtopology != own)
             && (self.shared.budget.is_none() || lookups.all(|l| l.lookahead.lock().is_empty()))
     }
 }

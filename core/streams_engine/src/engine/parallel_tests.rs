@@ -105,8 +105,7 @@ fn compare_with_one_thread(budget_bytes: Option<usize>) {
                     changes.insert((id, store.name.clone(), key.to_vec()), value.map(Vec::from));
                 });
                 let table = topology.table.map(|node| engine.view(node).unwrap().columns);
-                let clocks: Vec<_> = engine.clocks.iter().map(|clock| clock.latest).collect();
-                let time = (engine.watermarks(), clocks, engine.max_watermarks.clone());
+                let time = (engine.watermarks(), engine.time.maxima().clone());
                 let outputs = format!("{:?}", (engine.take_outputs(), engine.dropped_records()));
                 (outputs, changes, table, time, engine.counters())
             });

@@ -25,8 +25,8 @@ impl Engine {
         input: &InputBatch<'_>,
         keys: &mut SortedStore,
     ) -> Result<()> {
-        let node = self.node_of(topic)?;
-        let rows = self.task(id)?.decode(node, topic, input, None)?.rows;
+        let node = self.shared.node_of(topic)?;
+        let rows = self.tasks.assigned(id)?.decode(node, topic, input, None)?.rows;
         let encoded = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
         encoded.iter().try_for_each(|key| keys.apply(key, Some(&[])))
     }
@@ -43,7 +43,7 @@ impl Engine {
         now_ms: i64,
     ) -> Result<usize> {
         let mut kept = 0;
-        let node = self.node_of(topic)?;
+        let node = self.shared.node_of(topic)?;
         let (table, _) = self.shared.readers[node][0][0];
         self.each_page(id, table, &mut |engine, rows| {
             let encoded = TableCodec::new(&rows.schema).keys(rows.key_columns(), rows.len());
@@ -57,7 +57,8 @@ impl Engine {
                 return Ok(());
             }
             let (ops, offsets) = (vec![Op::Delete; rows.len()], vec![offset; rows.len()].into());
-            let mut batch = engine.task(id)?.decode(node, topic, &InputBatch::default(), None)?;
+            let mut batch =
+                engine.tasks.assigned(id)?.decode(node, topic, &InputBatch::default(), None)?;
             batch.rows = rows.with_ops(Some(ops.into()));
             batch.rows.origin =
                 Some(Arc::new(Origin { topic: topic.into(), partition: id.partition, offsets }));
@@ -100,8 +101,8 @@ impl Engine {
         let shared = self.shared.clone();
         let limit = if shared.budget.is_some() { BUDGET_PAGE_ROWS } else { PAGE_ROWS };
         let mut page = Keys::all().limit(limit).bind(&shared.plan.nodes[table].schema)?;
-        while let Some(task) = self.tasks.get_mut(&id)
-            && let Some(rows) = task.find(&shared, &self.globals, table, &page)?
+        while let Some(task) = self.tasks.get_mut(id)
+            && let Some(rows) = task.find(&shared, self.globals.tables(), table, &page)?
         {
             each(self, &rows)?;
             if rows.len() < limit {

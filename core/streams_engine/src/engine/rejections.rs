@@ -3,9 +3,7 @@
 //! A record is rejected when it is fetched, which may be long before earlier records have been
 //! processed. It is held until then: a restart would fetch and reject it again.
 
-use super::event_time::NEVER;
 use super::failed_values::FailurePolicy;
-use super::inbox::{QueueId, QueueItem};
 use super::io::{DecodedBatch, SinkWriter};
 use super::{Engine, ExecutionPlan, InputBatch, OutputBatch};
 use crate::chunk::Chunk;
@@ -308,29 +306,6 @@ impl Engine {
         held.is_some_and(|held| held.lock().records.remove(at).is_some())
     }
 
-    /// Queues the rows of `dead_letters()` that the next commit covers. Returns whether there were
-    /// any.
-    pub(super) fn release_side_outputs(&mut self) -> bool {
-        let (shared, mut is_released) = (self.shared.clone(), false);
-        for (id, node, dead) in std::mem::take(&mut self.side_outputs) {
-            let first = self.first_waiting(&self.topic_by_node[&node], id.partition);
-            let offsets = dead.columns[5].as_primitive::<Int64Type>().values();
-            let (due, rest) =
-                dead.split_at(offsets.partition_point(|o| first.is_none_or(|f| *o < f)));
-            self.side_outputs.extend((!rest.is_empty()).then_some((id, node, rest)));
-            let Some(task) = self.tasks.get_mut(&id).filter(|_| !due.is_empty()) else { continue };
-            // Dead letters have no event time, so they get a separate queue.
-            for (to, _) in &shared.readers[node][1] {
-                let item = QueueItem::new(Some(shared.queue(due.clone())), NEVER, NEVER);
-                let queue = task.inbox.queue(QueueId::new(&shared.timing, *to, 0));
-                queue.push(QueueItem { volatile: true, ..item });
-            }
-            self.update_run_queues(id);
-            is_released = true;
-        }
-        is_released
-    }
-
     /// Encodes a dead letter's row for a sink. None if that fails, or if its columns have changed.
     pub fn encode_row(&self, topic: &str, json: &str) -> Result<Option<OutputBatch>> {
         for (at, node) in self.plan().nodes.iter().enumerate() {
@@ -357,8 +332,7 @@ impl Engine {
     }
 
     pub fn reset_drops(&mut self, to: DroppedRecords) {
-        self.tasks.values_mut().for_each(|task| task.dropped_records = DroppedRecords::default());
-        self.dropped_records = to;
+        self.tasks.reset_drops(to);
     }
 
     /// Processes one earlier record of a stream, ahead of the queued ones and without moving the
@@ -372,15 +346,15 @@ impl Engine {
         if !self.shared.rejections.policy.skipped.begin_replay(at) {
             return Ok(false);
         }
-        self.now_ms = now_ms;
-        let node = self.node_of(&at.topic)?;
-        let (id, bound) = (self.shared.task_of(node, at.partition), self.outlier_bound(node));
+        self.time.set_wall_clock(now_ms);
+        let node = self.shared.node_of(&at.topic)?;
+        let (id, bound) = (self.shared.task_of(node, at.partition), self.time.outlier_bound(node));
         let bound = bound.map(|mut bound| {
             // Alone, a future record would pass for the start of a topic that lies in the future.
             bound.latest = bound.latest.max(0);
             bound
         });
-        let task = self.task(id)?;
+        let task = self.tasks.assigned(id)?;
         task.readers.values_mut().for_each(|reader| reader.set_replay(true));
         let decoded = task.decode(node, &at.topic, input, bound);
         task.readers.values_mut().for_each(|reader| reader.set_replay(false));
@@ -389,14 +363,14 @@ impl Engine {
             Err(e) if e.code != Code::BAD_MSG => return Err(e),
             _ => return Ok(false),
         };
-        self.note_replayed_row((id, node), &rows, input);
+        self.time.note_replayed_row(&mut self.tasks, (id, node), &rows, input);
         // After a start, no step has set the holds yet.
         self.update_holds()?;
         self.blame(Some(at.clone()), &mut |engine| {
             engine.with_task(id, |task, env| task.forward(env, node, 0, rows.clone()))?;
             engine.process_repartitioned()
         })?;
-        self.needs_flush.insert(id);
+        self.tasks.request_flush(id);
         Ok(true)
     }
 }

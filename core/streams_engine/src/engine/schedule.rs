@@ -18,8 +18,8 @@ impl Engine {
     /// Processes the rows that were fed, emits the results that changed, and fires the wall-clock
     /// timers that are due at `now_ms`. With `force`, rows do not wait for other partitions.
     pub fn step(&mut self, force: bool, now_ms: Option<i64>) -> Result<()> {
-        self.now_ms = now_ms.unwrap_or(self.now_ms);
-        self.queue_deferred_rows();
+        self.time.set_wall_clock(now_ms.unwrap_or(self.time.now_ms()));
+        self.time.queue_deferred_rows(&mut self.tasks);
         self.update_holds()?;
         self.run(force)?;
         self.flush()?;
@@ -32,20 +32,24 @@ impl Engine {
 
     /// Lets rows wait while the end offsets of their sibling partitions are unknown.
     pub fn suspend(&mut self, suspended: bool) {
-        self.suspended = suspended;
+        self.tasks.suspend(suspended);
     }
 
     /// Processes every row that need not wait, up to the step's limit.
     pub fn run(&mut self, force: bool) -> Result<()> {
         self.run_in_slices(force)?;
-        if self.release_side_outputs() { self.run(force) } else { Ok(()) }
+        if self.side_outputs.release(&self.shared, &mut self.tasks) {
+            self.run(force)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn run_queued(&mut self, force: bool) -> Result<()> {
         let shared = self.shared.clone();
         for component in &shared.timing.components {
             while self.pass(component, force)? {
-                self.progressed = true;
+                self.tasks.note_progress();
             }
         }
         Ok(())
@@ -55,12 +59,12 @@ impl Engine {
     pub(super) fn process_repartitioned(&mut self) -> Result<()> {
         let mut progressed = true;
         while std::mem::take(&mut progressed) {
-            for id in self.queued.clone() {
+            for id in self.tasks.queued().clone() {
                 if self.with_task(id, |task, env| task.run(env, DequeueMode::Volatile))? {
-                    self.needs_flush.insert(id);
+                    self.tasks.request_flush(id);
                     progressed = true;
                 }
-                self.update_run_queues(id);
+                self.tasks.update_run_queues(id);
             }
         }
         Ok(())
@@ -68,22 +72,23 @@ impl Engine {
 
     /// Whether anything was processed since the last call.
     pub fn take_progress(&mut self) -> bool {
-        std::mem::take(&mut self.progressed)
+        self.tasks.take_progress()
     }
 
     /// Runs each task that has input once, upstream first. Returns whether any made progress.
     fn pass(&mut self, component: &Component, force: bool) -> Result<bool> {
-        let paced = component.paced && self.repartition_mode != RepartitionMode::Topics;
+        let paced = component.paced && self.time.repartition_mode() != RepartitionMode::Topics;
         let horizon = if paced { self.horizon(component, force) } else { UNBOUNDED };
         let mut progressed = false;
         for &subtopology in &component.subtopologies {
             let ordered = self.shared.timing.ordered[subtopology];
-            let ids: Vec<TaskId> = self.queued.range(TaskId::all(subtopology)).copied().collect();
+            let ids: Vec<TaskId> =
+                self.tasks.queued().range(TaskId::all(subtopology)).copied().collect();
             let mut modes = BTreeMap::new();
             for &id in &ids {
-                let waits = self.repartition_mode == RepartitionMode::Topics
-                    && self.is_throttled(id)
-                    || self.suspended && self.shared.timing.probed[subtopology];
+                let waits = self.time.repartition_mode() == RepartitionMode::Topics
+                    && self.time.is_throttled(&mut self.tasks, id)
+                    || self.tasks.is_suspended() && self.shared.timing.probed[subtopology];
                 let bound = match (waits, ordered) {
                     (true, _) => (NEVER, QueueId::FIRST),
                     (_, true) => horizon,
@@ -99,13 +104,16 @@ impl Engine {
                 |task, env| task.run(env, modes[&task.id]),
                 |engine, id, processed| {
                     if processed {
-                        engine.needs_flush.insert(id);
+                        engine.tasks.request_flush(id);
                         progressed = true;
                     }
-                    engine.update_run_queues(id);
+                    engine.tasks.update_run_queues(id);
                 },
             )?;
-            if paced && self.repartition_mode == RepartitionMode::Local && !self.suspended {
+            if paced
+                && self.time.repartition_mode() == RepartitionMode::Local
+                && !self.tasks.is_suspended()
+            {
                 progressed |= self.propagate_watermarks(subtopology, horizon.0)?;
             }
         }
@@ -115,11 +123,11 @@ impl Engine {
     fn horizon(&self, component: &Component, force: bool) -> ProcessingBound {
         let mut horizon = UNBOUNDED;
         for &s in component.subtopologies.iter().filter(|s| self.shared.timing.ordered[**s]) {
-            for id in self.lagging.range(TaskId::all(s)).filter(|_| !force) {
+            for id in self.tasks.lagging().range(TaskId::all(s)).filter(|_| !force) {
                 horizon = horizon.min(self.tasks[id].inbox.horizon().unwrap_or(UNBOUNDED));
             }
             // Rows that return to their own subtopology must arrive before later ones start.
-            for id in self.queued.range(TaskId::all(s)).take_while(|_| component.cyclic) {
+            for id in self.tasks.queued().range(TaskId::all(s)).take_while(|_| component.cyclic) {
                 let first = self.tasks[id].inbox.first_key().unwrap_or(i64::MAX);
                 horizon = horizon.min((first, QueueId::LAST));
             }
@@ -130,22 +138,14 @@ impl Engine {
     /// Brings upstream watermarks to the tasks that got no rows. Returns whether any advanced.
     fn propagate_watermarks(&mut self, subtopology: usize, horizon: i64) -> Result<bool> {
         let (shared, mut advanced) = (self.shared.clone(), false);
-        for (&domain, spec) in &shared.timing.domains {
-            let clock_id = shared.timing.nodes[domain].clock;
-            let clock = &shared.timing.clocks[&clock_id];
-            let own = if clock.eager { self.clocks[clock_id].latest } else { NEVER };
-            let time = spec
-                .upstream
-                .iter()
-                .map(|d| self.max_watermarks[*d])
-                .fold(own, i64::max)
-                .min(horizon);
-            let here = shared.plan.nodes[domain].subtopology == subtopology;
-            if here && clock.waits && time > self.broadcast_watermarks[domain] {
-                (self.broadcast_watermarks[domain], advanced) = (time, true);
-                for id in self.tasks_in(subtopology) {
+        for &domain in shared.timing.domains.keys() {
+            if shared.plan.nodes[domain].subtopology == subtopology
+                && let Some(time) = self.time.next_broadcast(domain, horizon)
+            {
+                advanced = true;
+                for id in self.tasks.ids_in(subtopology) {
                     self.with_task(id, |task, env| task.advance_without_rows(env, domain, time))?;
-                    self.needs_flush.insert(id);
+                    self.tasks.request_flush(id);
                 }
             }
         }
@@ -155,10 +155,9 @@ impl Engine {
     /// Emits the results that changed since the last flush. Call it when there is no more input.
     pub fn flush(&mut self) -> Result<()> {
         let choose = |engine: &mut Engine, s: usize| {
-            let ids: Vec<TaskId> = engine.needs_flush.range(TaskId::all(s)).copied().collect();
-            engine.needs_flush.retain(|id| id.subtopology != s);
+            let ids = engine.tasks.take_unflushed(s);
             // A processor may have set a timer that is due already.
-            if engine.shared.has_timers[s] { engine.tasks_in(s) } else { ids }
+            if engine.shared.has_timers[s] { engine.tasks.ids_in(s) } else { ids }
         };
         let flush = |task: &mut Task, env: &mut TaskContext<'_>| {
             task.for_each_operator(env, |op, cx| op.round(cx))
@@ -166,7 +165,7 @@ impl Engine {
         self.upstream_first(choose, flush)?;
         // Results may have returned to a task that was already flushed.
         let mut rounds = 0..self.shared.repartitions.len();
-        while self.needs_flush.iter().any(|id| !self.shared.has_timers[id.subtopology])
+        while self.tasks.unflushed().iter().any(|id| !self.shared.has_timers[id.subtopology])
             && rounds.next().is_some()
         {
             self.upstream_first(choose, flush)?;
@@ -180,10 +179,15 @@ impl Engine {
     }
 
     fn fire_timers(&mut self, now_ms: i64) -> Result<()> {
-        let tick_ms =
-            if self.repartition_mode == RepartitionMode::Topics { REMOTE_TICK_MS } else { 1 };
+        let tick_ms = if self.time.repartition_mode() == RepartitionMode::Topics {
+            REMOTE_TICK_MS
+        } else {
+            1
+        };
         self.upstream_first(
-            |engine, s| if engine.shared.has_timers[s] { engine.tasks_in(s) } else { Vec::new() },
+            |engine, s| {
+                if engine.shared.has_timers[s] { engine.tasks.ids_in(s) } else { Vec::new() }
+            },
             |task, env| {
                 task.follow_wall_clock(env, now_ms - now_ms % tick_ms)?;
                 task.for_each_operator(env, |op, cx| op.wall(now_ms, cx))
@@ -193,17 +197,29 @@ impl Engine {
 
     /// Applies the wall clock, for a caller whose partitions have no unread records.
     pub fn tick(&mut self, now_ms: i64) -> Result<()> {
-        self.now_ms = now_ms;
+        self.time.set_wall_clock(now_ms);
         self.fire_timers(now_ms)?;
         let idle = self.has_idle_partitions(now_ms);
         self.advance_idle(now_ms)?;
         if idle { self.flush() } else { Ok(()) }
     }
 
+    /// Raises the watermark of idle partitions to that of the others. With `idle_after` it then
+    /// follows the wall clock while all of them are silent.
+    pub fn advance_idle(&mut self, now_ms: i64) -> Result<()> {
+        self.time.advance_idle_times(&self.tasks, now_ms);
+        self.update_holds()?;
+        for (id, advance) in self.time.take_idle_advances(&self.tasks, now_ms) {
+            self.with_task(id, |task, env| task.advance_while_idle(env, advance))?;
+            self.tasks.update_run_queues(id);
+        }
+        self.run(false)
+    }
+
     /// Raises the event time of every operator to `time`: windows before it close.
     pub fn advance(&mut self, time: i64) -> Result<()> {
         self.upstream_first(
-            |engine, s| engine.tasks_in(s),
+            |engine, s| engine.tasks.ids_in(s),
             |task, env| task.for_each_operator(env, |op, cx| op.advance(time, cx)),
         )
     }
@@ -219,17 +235,13 @@ impl Engine {
             let ids = choose(self, *subtopology);
             self.with_tasks(&ids, Task::pending_results, &act, |_, _, ()| {})?;
             if !ids.is_empty()
-                && self.repartition_mode == RepartitionMode::Local
+                && self.time.repartition_mode() == RepartitionMode::Local
                 && !shared.repartitions.is_empty()
             {
                 self.run(false)?;
             }
         }
         Ok(())
-    }
-
-    pub(super) fn tasks_in(&self, subtopology: usize) -> Vec<TaskId> {
-        self.tasks.range(TaskId::all(subtopology)).map(|(id, _)| *id).collect()
     }
 
     /// Acts on an open task, and delivers the rows that it repartitions.
@@ -242,30 +254,14 @@ impl Engine {
         let _limits = self.shared.apply_limits();
         let mut env = TaskContext {
             shared: &self.shared,
-            globals: &self.globals,
+            globals: self.globals.tables(),
             outputs: &mut self.outputs,
-            clocks: &mut self.clocks,
-            reached: &mut self.max_watermarks,
-            now_ms: self.now_ms,
+            now_ms: self.time.now_ms(),
+            maxima: self.time.maxima_mut(),
         };
-        let result = act(self.tasks.get_mut(&id).expect("the task is open"), &mut env)?;
+        let result = act(self.tasks.get_mut(id).expect("the task is open"), &mut env)?;
         self.check_state()?;
-        self.deliver(id)?;
+        self.time.deliver(&mut self.tasks, &mut self.outputs, id)?;
         Ok(result)
-    }
-
-    /// Updates the sets of tasks that have input, after a task's queues changed.
-    pub(super) fn update_run_queues(&mut self, id: TaskId) {
-        let inbox = self.tasks.get(&id).map(|task| &task.inbox);
-        for (set, member) in [
-            (&mut self.queued, inbox.is_some_and(|inbox| inbox.first_key().is_some())),
-            (&mut self.lagging, inbox.is_some_and(|inbox| inbox.horizon().is_some())),
-        ] {
-            if member {
-                set.insert(id)
-            } else {
-                set.remove(&id)
-            };
-        }
     }
 }

@@ -12,10 +12,12 @@ use super::event_time::NEVER;
 use super::inbox::{InputQueue, QueueId, QueueItem};
 use super::outputs::StepCost;
 use super::queued_rows::QueuedRows;
+use super::task_set::TaskSet;
 use super::{Engine, RepartitionMode, TaskId};
 use crate::chunk::{Chunk, Op};
 use crate::dead_letters::RecordPosition;
 use crate::plan::{NodeKind, NodeOp};
+use crate::state::spill::MemoryBudget;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -49,14 +51,99 @@ pub(super) struct Slicer {
     rows: BTreeMap<usize, usize>,
     has_backlog: bool,
     /// The operators that have closed a slice of windows in this step.
-    pub closed: BTreeSet<usize>,
+    closed: BTreeSet<usize>,
     /// Of this step's records that were processed alone.
-    pub largest: Option<RecordCost>,
+    largest: Option<RecordCost>,
 }
 
 impl Slicer {
     pub fn limit(&self) -> Option<&StepLimit> {
         self.limit.as_ref().map(|(limit, _)| limit)
+    }
+
+    /// Notes that an operator closes a slice of windows. Returns whether it is its first in this
+    /// step.
+    pub fn note_closing(&mut self, node: usize) -> bool {
+        self.closed.insert(node)
+    }
+
+    pub fn has_closed(&self, node: usize) -> bool {
+        self.closed.contains(&node)
+    }
+
+    pub fn note_record(&mut self, cost: Option<RecordCost>) {
+        self.largest = self.largest.take().max(cost);
+    }
+
+    pub fn take_largest_record(&mut self) -> Option<RecordCost> {
+        self.largest.take()
+    }
+
+    fn begin_step(&mut self, limit: Option<StepLimit>) {
+        let now_ms = limit.as_ref().map(|limit| limit.clock.mono_ms());
+        (self.limit, self.has_backlog) = (limit.zip(now_ms), false);
+        self.closed.clear();
+    }
+
+    fn used_share(&self, cost: StepCost, budget: Option<&MemoryBudget>) -> f64 {
+        let Some((limit, started_ms)) = &self.limit else { return 0.0 };
+        let queued_max = budget.map_or(QUEUED_BYTES_MAX, |budget| 2 * budget.step_bytes());
+        let time = (limit.clock.mono_ms() - started_ms) as f64 / STEP_MS_MAX as f64;
+        let written = cost.write_bytes as f64 / limit.write_bytes.max(1) as f64;
+        time.max(written).max(cost.queued_bytes as f64 / queued_max as f64)
+    }
+
+    /// Leaves one slice in each queue whose rows a committed offset would bring back, or `only` in
+    /// one of them.
+    fn hide_tails(
+        &self,
+        tasks: &mut TaskSet,
+        mode: RepartitionMode,
+        rows_max: usize,
+        only: Option<(TaskId, QueueId)>,
+    ) -> Result<Vec<QueueSlice>> {
+        let mut slices = Vec::new();
+        for id in tasks.queued().clone() {
+            let task = tasks.get_mut(id).expect("a queued task is open");
+            for (&port, queue) in &mut task.inbox.queues {
+                let is_source = task.time.reads_source(port.node);
+                if queue.items.back().is_some_and(|item| !item.volatile)
+                    && (is_source || mode == RepartitionMode::Topics)
+                {
+                    let rows = self.rows.get(&port.node).copied().unwrap_or(1);
+                    let rows = if only.is_none_or(|only| only == (id, port)) { rows } else { 0 };
+                    let tail = queue.hide_tail(rows.min(rows_max), is_source)?;
+                    slices.push(QueueSlice { task: id, queue: port, rows: queue.rows(), tail });
+                }
+            }
+            tasks.update_run_queues(id);
+        }
+        Ok(slices)
+    }
+
+    /// Also sizes the next slice by the rows that were taken from this one.
+    fn restore_tails(
+        &mut self,
+        tasks: &mut TaskSet,
+        cost: &mut StepCost,
+        slices: Vec<QueueSlice>,
+        growth: f64,
+    ) {
+        let mut sizes = BTreeMap::new();
+        for QueueSlice { task, queue: port, rows, tail } in slices {
+            let queue = tasks.get_mut(task).expect("the task is open").inbox.queue(port);
+            let taken = rows.saturating_sub(queue.rows());
+            if taken > 0 {
+                cost.input_rows += taken;
+                let size = sizes.entry(port.node).or_insert(1);
+                *size = ((taken as f64 * growth) as usize).max(*size);
+            }
+            if let Some(tail) = tail {
+                queue.restore_tail(tail);
+                tasks.update_run_queues(task);
+            }
+        }
+        self.rows.extend(sizes);
     }
 }
 
@@ -79,11 +166,9 @@ impl Engine {
     /// Bounds all processing until `end_step`.
     pub fn begin_step(&mut self, limit: Option<StepLimit>) {
         self.outputs.may_suspend =
-            limit.as_ref().is_some_and(|limit| limit.may_suspend) && !self.has_earlier_peers;
-        let now_ms = limit.as_ref().map(|limit| limit.clock.mono_ms());
-        (self.slicer.limit, self.slicer.has_backlog) = (limit.zip(now_ms), false);
+            limit.as_ref().is_some_and(|limit| limit.may_suspend) && !self.time.has_earlier_peers();
+        self.slicer.begin_step(limit);
         self.outputs.cost = StepCost::default();
-        self.slicer.closed.clear();
         self.tasks.values_mut().for_each(|task| task.is_closing = false);
     }
 
@@ -96,7 +181,7 @@ impl Engine {
 
     /// Whether the last step stopped at its limit, and left work for the next.
     pub fn has_backlog(&self) -> bool {
-        self.slicer.has_backlog && !self.queued.is_empty() || self.is_closing()
+        self.slicer.has_backlog && !self.tasks.queued().is_empty() || self.is_closing()
     }
 
     pub fn has_joins(&self) -> bool {
@@ -127,7 +212,13 @@ impl Engine {
             let is_over = used >= 1.0 && rows > 0 || self.is_closing();
             let only =
                 if is_minimal && !is_blocked && !is_over { self.first_queue() } else { None };
-            let mut slices = self.hide_tails(if is_over { 0 } else { rows_max }, only)?;
+            let slice_rows = if is_over { 0 } else { rows_max };
+            let mut slices = self.slicer.hide_tails(
+                &mut self.tasks,
+                self.time.repartition_mode(),
+                slice_rows,
+                only,
+            )?;
             let time = self.deferrable_time(&slices, is_minimal && (is_over || only.is_some()));
             let is_held = match time {
                 Some(time) => self.defer_closings(time, is_minimal)?,
@@ -138,10 +229,8 @@ impl Engine {
             self.blame(record, &mut |engine| engine.run_queued(false))?;
             // The next slice should take half of a step.
             let growth = (0.5 / (self.used_share() - used)).min(GROWTH_MAX);
-            self.restore_tails(
-                slices,
-                if self.has_constant_fan_out() { GROWTH_MAX } else { growth },
-            );
+            let growth = if self.has_constant_fan_out() { GROWTH_MAX } else { growth };
+            self.slicer.restore_tails(&mut self.tasks, &mut self.outputs.cost, slices, growth);
             if is_held {
                 self.update_holds()?;
             }
@@ -155,7 +244,7 @@ impl Engine {
 
     /// The queue with the earliest item.
     fn first_queue(&self) -> Option<(TaskId, QueueId)> {
-        let heads = self.queued.iter().flat_map(|id| {
+        let heads = self.tasks.queued().iter().flat_map(|id| {
             let queues = self.tasks[id].inbox.queues.iter();
             queues.filter_map(|(port, queue)| {
                 Some((queue.items.front().filter(|item| !item.volatile)?.key(), *port, *id))
@@ -166,9 +255,9 @@ impl Engine {
 
     /// None unless the queue is that of a source.
     fn first_record(&self, id: TaskId, port: QueueId) -> Option<RecordPosition> {
-        let task = self.tasks.get(&id).filter(|task| task.sources.contains_key(&port.node))?;
+        let task = self.tasks.get(id).filter(|task| task.time.reads_source(port.node))?;
         let offset = task.inbox.queues[&port].items.front()?.rows.as_ref()?.first_offset()?;
-        let topic = self.topic_by_node[&port.node].as_str().into();
+        let topic = self.shared.topic_by_node[&port.node].as_str().into();
         Some(RecordPosition { topic, partition: id.partition, offset })
     }
 
@@ -206,15 +295,26 @@ impl Engine {
         {
             Some(0) => return Ok(false),
             Some(rows) => {
-                self.restore_tails(std::mem::take(slices), 1.0);
-                *slices = self.hide_tails(rows, only)?;
+                self.slicer.restore_tails(
+                    &mut self.tasks,
+                    &mut self.outputs.cost,
+                    std::mem::take(slices),
+                    1.0,
+                );
+                *slices = self.slicer.hide_tails(
+                    &mut self.tasks,
+                    self.time.repartition_mode(),
+                    rows,
+                    only,
+                )?;
             }
             None => {}
         }
         for (node, id, deadline) in windows {
-            self.task(id)?.set_hold(node, deadline.saturating_sub(1));
+            self.tasks.assigned(id)?.set_hold(node, deadline.saturating_sub(1));
         }
-        self.lower_holds().map(|()| true)
+        self.time.lower_holds(&mut self.tasks);
+        Ok(true)
     }
 
     fn queue_of(&self, slice: &QueueSlice) -> &InputQueue {
@@ -247,57 +347,7 @@ impl Engine {
 
     /// How much of its limit the step has used.
     pub(super) fn used_share(&self) -> f64 {
-        let Some((limit, started_ms)) = &self.slicer.limit else { return 0.0 };
-        let (cost, budget) = (self.outputs.cost, self.shared.budget.as_ref());
-        let queued_max = budget.map_or(QUEUED_BYTES_MAX, |budget| 2 * budget.step_bytes());
-        let time = (limit.clock.mono_ms() - started_ms) as f64 / STEP_MS_MAX as f64;
-        let written = cost.write_bytes as f64 / limit.write_bytes.max(1) as f64;
-        time.max(written).max(cost.queued_bytes as f64 / queued_max as f64)
-    }
-
-    /// Leaves one slice in each queue whose rows a committed offset would bring back, or `only` in
-    /// one of them.
-    fn hide_tails(
-        &mut self,
-        rows_max: usize,
-        only: Option<(TaskId, QueueId)>,
-    ) -> Result<Vec<QueueSlice>> {
-        let mut slices = Vec::new();
-        for id in self.queued.clone() {
-            let task = self.tasks.get_mut(&id).expect("a queued task is open");
-            for (&port, queue) in &mut task.inbox.queues {
-                let is_source = task.sources.contains_key(&port.node);
-                if queue.items.back().is_some_and(|item| !item.volatile)
-                    && (is_source || self.repartition_mode == RepartitionMode::Topics)
-                {
-                    let rows = self.slicer.rows.get(&port.node).copied().unwrap_or(1);
-                    let rows = if only.is_none_or(|only| only == (id, port)) { rows } else { 0 };
-                    let tail = queue.hide_tail(rows.min(rows_max), is_source)?;
-                    slices.push(QueueSlice { task: id, queue: port, rows: queue.rows(), tail });
-                }
-            }
-            self.update_run_queues(id);
-        }
-        Ok(slices)
-    }
-
-    /// Also sizes the next slice by the rows that were taken from this one.
-    fn restore_tails(&mut self, slices: Vec<QueueSlice>, growth: f64) {
-        let mut sizes = BTreeMap::new();
-        for QueueSlice { task, queue: port, rows, tail } in slices {
-            let queue = self.tasks.get_mut(&task).expect("the task is open").inbox.queue(port);
-            let taken = rows.saturating_sub(queue.rows());
-            if taken > 0 {
-                self.outputs.cost.input_rows += taken;
-                let size = sizes.entry(port.node).or_insert(1);
-                *size = ((taken as f64 * growth) as usize).max(*size);
-            }
-            if let Some(tail) = tail {
-                queue.restore_tail(tail);
-                self.update_run_queues(task);
-            }
-        }
-        self.slicer.rows.extend(sizes);
+        self.slicer.used_share(self.outputs.cost, self.shared.budget.as_deref())
     }
 }
 

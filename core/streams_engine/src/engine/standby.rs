@@ -9,7 +9,7 @@ impl Engine {
     /// Windows close and expire without a changelog record, so this repeats those steps. Their
     /// output is discarded, because the active task has emitted it.
     pub fn expire_standby(&mut self, id: TaskId) -> Result<()> {
-        let (plan, task) = (&*self.shared.plan, self.tasks.get_mut(&id).expect("the task is open"));
+        let (plan, task) = (&*self.shared.plan, self.tasks.get_mut(id).expect("the task is open"));
         for (at, operator) in &mut task.operators {
             let expires = plan.nodes[*at].store.as_ref().is_some_and(|s| s.retention_ms.is_some());
             let Some(time) = operator.store().and_then(|s| s.time()).filter(|_| expires) else {
@@ -18,7 +18,7 @@ impl Engine {
             let (mut counters, mut dropped) = Default::default();
             let mut cx = Cx {
                 tables: &mut task.tables,
-                globals: &self.globals,
+                globals: self.globals.tables(),
                 out: Vec::new(),
                 counters: &mut counters,
                 told: &mut dropped,
@@ -33,10 +33,8 @@ impl Engine {
     /// Moves a task with its state out of an engine that has the same plan.
     pub fn adopt(&mut self, from: &mut Engine, id: TaskId) {
         self.close(id);
-        from.needs_flush.remove(&id);
-        self.tasks.insert(id, from.tasks.remove(&id).expect("the task is open"));
-        self.needs_flush.insert(id);
-        self.expect_empty_rows(id);
+        self.tasks.insert(from.tasks.remove(id).expect("the task is open"));
+        self.empty_aggregates.register(&self.shared.plan, id);
     }
 
     /// Runs `act` with the global tables of another engine.
@@ -45,9 +43,9 @@ impl Engine {
         other: &mut Engine,
         act: impl FnOnce(&mut Engine) -> T,
     ) -> T {
-        std::mem::swap(&mut self.globals, &mut other.globals);
+        self.globals.swap_tables(&mut other.globals);
         let result = act(self);
-        std::mem::swap(&mut self.globals, &mut other.globals);
+        self.globals.swap_tables(&mut other.globals);
         result
     }
 }

@@ -7,13 +7,10 @@
 use super::ExecutionPlan;
 use super::blame::StepDeadline;
 use super::emission::{Emission, EmissionKind};
-use super::event_time::{
-    FutureBound, NEVER, OperatorHold, OutboundRows, RepartitionSender, SourceProgress,
-    UncommittedRows,
-};
+use super::event_time::{FutureBound, NEVER, TaskTime, TimeMaxima};
 use super::failed_row::OperatorCall;
 use super::failed_values::{ArgumentGuard, FailurePolicy};
-use super::inbox::{Inbox, QueueId};
+use super::inbox::Inbox;
 use super::io::{DecodedBatch, InputBatch, SinkWriter, SourceReader};
 use super::outputs::Outputs;
 use super::rejections::{GuardedOperator, RowRejector};
@@ -28,28 +25,19 @@ use crate::state::spill::{chunk_bytes, next_rows, value_bytes};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use wellhead_base::btree::CollectBTree;
+use std::collections::{BTreeMap, HashMap};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::limits;
 
 /// What a changelog record takes beside its row.
 pub(super) const CHANGE_BYTES: usize = 32;
 
-/// The greatest event time of a clock in any process, and when its sources last had a record.
-#[derive(Clone, Copy)]
-pub(super) struct ClockState {
-    pub latest: i64,
-    pub active_ms: i64,
-}
-
 /// The parts of the engine that a running task uses.
 pub(super) struct TaskContext<'a> {
     pub shared: &'a ExecutionPlan,
     pub globals: &'a HashMap<usize, TableStore>,
     pub outputs: &'a mut Outputs,
-    pub clocks: &'a mut [ClockState],
-    pub reached: &'a mut [i64],
+    pub maxima: &'a mut TimeMaxima,
     pub now_ms: i64,
 }
 
@@ -80,30 +68,13 @@ pub(super) struct Task {
     guards: BTreeMap<usize, ArgumentGuard>,
     pub(super) tables: HashMap<usize, TableStore>,
     pub inbox: Inbox,
-    /// By node.
-    pub sources: BTreeMap<usize, SourceProgress>,
-    pub senders: BTreeMap<usize, RepartitionSender>,
-    pub holds: BTreeMap<usize, OperatorHold>,
-    pub uncommitted: BTreeMap<QueueId, UncommittedRows>,
-    /// By domain.
-    pub watermarks: BTreeMap<usize, i64>,
-    /// By node, while the task is idle: the time at which its last window closes.
-    pub idle_limits: BTreeMap<usize, i64>,
-    /// The domains whose watermark was taken from other partitions, and no row has reached yet.
-    pub idle_domains: BTreeSet<usize>,
-    /// The current rows are from such a domain, so their watermark must not make them late.
-    pub is_resuming: bool,
+    pub time: TaskTime,
     /// Results are due that the step had no room for. See `closing`.
     pub is_closing: bool,
     /// By node.
     pub emissions: BTreeMap<usize, Emission>,
-    /// The greatest stamp of what was processed.
-    pub read_at: i64,
-    /// When rows were last processed.
-    pub active_ms: i64,
     pub counters: Counters,
     pub dropped_records: DroppedRecords,
-    pub outbox: Vec<OutboundRows>,
     pub calls_user_functions: bool,
 }
 
@@ -117,30 +88,17 @@ impl Task {
             guards: BTreeMap::new(),
             tables: HashMap::new(),
             inbox: Inbox::default(),
-            sources: BTreeMap::new(),
-            senders: BTreeMap::new(),
-            holds: BTreeMap::new(),
-            uncommitted: BTreeMap::new(),
-            watermarks: BTreeMap::new(),
-            idle_limits: BTreeMap::new(),
-            idle_domains: BTreeSet::new(),
-            is_resuming: false,
+            time: TaskTime::new(id, shared),
             is_closing: false,
             emissions: BTreeMap::new(),
-            read_at: NEVER,
-            active_ms: 0,
             counters: Counters::default(),
             dropped_records: DroppedRecords::default(),
-            outbox: Vec::new(),
             calls_user_functions: false,
         };
         let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
             let at = *at;
             let readers = Readers { before: shared.needs_old_values[at], past };
-            if shared.timing.domains.contains_key(&at) {
-                t.watermarks.insert(at, NEVER);
-            }
             let n = &shared.plan.nodes[at];
             let store = n.store.as_ref().map_or("", |store| &store.name);
             match &n.kind {
@@ -214,9 +172,6 @@ impl Task {
                     NodeOp::Map { .. } | NodeOp::Foreach { .. } | NodeOp::Process { .. }
                 )
             );
-        if shared.holds.operators.contains_key(&at) {
-            self.holds.insert(at, OperatorHold::NONE);
-        }
         if let Some(lookup) = shared.lookups.iter().find(|lookup| lookup.join == at) {
             operator.set_lookahead(&lookup.lookahead);
         }
@@ -228,28 +183,8 @@ impl Task {
     /// Discards queued rows and the progress of sources and repartitions.
     pub fn reset_inputs(&mut self, shared: &ExecutionPlan) {
         self.inbox = Inbox::default();
-        self.uncommitted.clear();
-        self.outbox.clear();
-        self.idle_limits.clear();
         self.is_closing = false;
-        for (node, source) in shared.plan.sources() {
-            // Merged topics may differ in their number of partitions.
-            if self.readers.contains_key(&node)
-                && self.id.partition < shared.source_partitions[&source.topic]
-            {
-                self.sources.insert(node, SourceProgress::default());
-                self.inbox.queue(QueueId::new(&shared.timing, node, self.id.partition));
-            }
-        }
-        let here = |node: &&usize| {
-            shared.task_of(shared.plan.nodes[**node].inputs[0].node, self.id.partition) == self.id
-        };
-        self.senders = shared
-            .repartitions
-            .keys()
-            .filter(here)
-            .map(|node| (*node, RepartitionSender::default()))
-            .collect_btree();
+        self.time.reset_inputs(self.id, shared, &mut self.inbox);
     }
 
     /// Decodes records of a source. Those that cannot be read become dead letters.
@@ -376,17 +311,7 @@ impl Task {
                     budget.check_queues(topic)?;
                     env.outputs.cost.queued_bytes += chunk_bytes(&rows);
                 }
-                let watermark = self.watermark(shared.timing.nodes[node].domain);
-                for (partition, part) in shared.repartitions[&reader].split(&rows)? {
-                    let rows = shared.queue(part);
-                    self.outbox.push(OutboundRows {
-                        node: reader,
-                        partition,
-                        rows,
-                        watermark,
-                        resumes: self.is_resuming,
-                    });
-                }
+                self.send(shared, node, reader, &rows)?;
             }
             NodeKind::Plan(NodeOp::ProcessingTime { .. }) => self.stamp(env, reader, rows)?,
             NodeKind::Plan(NodeOp::Sink(_)) => {

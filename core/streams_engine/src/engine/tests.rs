@@ -131,9 +131,7 @@ fn a_successor_announces_the_lowest_hold_of_the_last_commit() {
     let mut sender = half(0, RepartitionMode::Topics);
     sender.take_over(1);
     feed(&mut sender, "a", 0, row(500)).unwrap();
-    for state in sender.tasks.values_mut().flat_map(|task| task.senders.values_mut()) {
-        state.lowest_hold = Some(100);
-    }
+    sender.tasks.values_mut().for_each(|task| task.time.set_lowest_hold(100));
     sender.prepare_commit();
     let metadata = sender.checkpoint("a", 0, 1).to_string();
 

@@ -1,6 +1,7 @@
 //! Event time at the topics between applications: what the engine learns from the writers of its
 //! sources, and what it promises to the readers of its sinks. `run::upstream` carries both.
 
+use super::EventTime;
 use super::clock_skew::record_timestamp;
 use super::disorder::ColumnDisorder;
 use super::hold::{NEVER, NO_HOLD};
@@ -9,7 +10,8 @@ use super::join_audit::JoinedTable;
 use super::progress::IDLE_AFTER_MS;
 use super::timing::op;
 use crate::chunk::Chunk;
-use crate::engine::{Engine, InputBatch};
+use crate::engine::InputBatch;
+use crate::engine::task_set::TaskSet;
 use crate::plan::{Checked, Kind, NodeOp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -79,7 +81,7 @@ pub struct SinkWatermark {
 }
 
 /// The state of a source across its partitions.
-pub(in crate::engine) struct SourceState {
+pub(super) struct SourceState {
     pub writers: WriterProgress,
     /// The most writers that it has had. The claims of one that is dropped are deleted with it.
     pub writers_max: i64,
@@ -180,54 +182,40 @@ impl SourceState {
     }
 }
 
-impl Engine {
-    /// The source topics whose writers matter to an operator or a sink.
-    pub fn followed_topics(&self) -> Vec<String> {
-        let matters = |at: usize| {
-            self.shared.holds.group(at).is_some()
-                || self.shared.lookups.iter().any(|lookup| lookup.reads(at))
-        };
-        let sources = self.shared.plan.sources().filter(|(at, _)| matters(*at));
-        sources.map(|(_, source)| source.topic.clone()).collect()
-    }
-
-    /// Whether an operator's results depend on how far the writers have got.
-    pub fn waits_for_writers(&self) -> bool {
-        !self.shared.holds.operators.is_empty() || !self.shared.lookups.is_empty()
-    }
-
-    pub fn source_demand(&self, topic: &str, now_ms: i64) -> SourceDemand {
-        let (node, mut processed) = (self.node_by_topic[topic], self.next_offsets(topic));
+impl EventTime {
+    pub fn source_demand(&self, tasks: &TaskSet, topic: &str, now_ms: i64) -> SourceDemand {
+        let (node, mut processed) =
+            (self.shared.node_by_topic[topic], self.next_offsets(tasks, topic));
         for (partition, offset) in &mut processed {
-            *offset = self.first_waiting(topic, *partition).unwrap_or(*offset);
+            *offset = self.first_waiting(tasks, topic, *partition).unwrap_or(*offset);
         }
         let source = &self.sources[&node];
         SourceDemand {
             processed,
-            watermark: self.awaited_time(node),
+            watermark: self.awaited_time(tasks, node),
             skew_ms: source.skew_ms(),
-            complete: self.last_deferred_stamp(node),
+            complete: self.last_deferred_stamp(tasks, node),
             is_resuming: source.resumed_ms.is_some_and(|at| (now_ms - at).abs() < IDLE_AFTER_MS),
         }
     }
 
     /// By partition of this process: the offset at which a source is read next.
-    pub fn next_offsets(&self, topic: &str) -> BTreeMap<i32, i64> {
-        let node = self.node_by_topic[topic];
+    pub fn next_offsets(&self, tasks: &TaskSet, topic: &str) -> BTreeMap<i32, i64> {
+        let node = self.shared.node_by_topic[topic];
         let mut offsets = self.sources[&node].next_offsets.clone();
         if self.shared.plan.nodes[node].shape != Kind::Global {
-            for (id, task) in self.tasks.range(self.shared.tasks_of(node)) {
-                offsets.extend(task.sources.get(&node).map(|p| (id.partition, p.next_offset)));
+            for (id, task) in tasks.range(self.shared.tasks_of(node)) {
+                offsets.extend(task.time.sources.get(&node).map(|p| (id.partition, p.next_offset)));
             }
         }
         offsets
     }
 
     /// The greatest event time of the operators and sinks that a source can hold back.
-    pub(in crate::engine) fn awaited_time(&self, source: usize) -> i64 {
+    pub(super) fn awaited_time(&self, tasks: &TaskSet, source: usize) -> i64 {
         let nodes = self.shared.holds.operators.iter().chain(&self.shared.holds.sinks);
         let fed = nodes.filter(|(_, inputs)| inputs.all_sources().any(|s| s == source));
-        let times = fed.map(|(node, inputs)| match self.unheld_time(*node, inputs) {
+        let times = fed.map(|(node, inputs)| match self.unheld_time(tasks, *node, inputs) {
             time @ 0.. if inputs.table_sources.contains(&source) => time.saturating_add(1),
             time => time,
         });
@@ -235,29 +223,34 @@ impl Engine {
     }
 
     /// The event time that a node would have without holds.
-    fn unheld_time(&self, node: usize, inputs: &TimeInputs) -> i64 {
-        let tasks = self.tasks.range(self.shared.tasks_of(node));
-        let deferred = tasks.filter_map(|(_, task)| task.holds.get(&node)?.deferred);
+    fn unheld_time(&self, tasks: &TaskSet, node: usize, inputs: &TimeInputs) -> i64 {
+        let selected = tasks.range(self.shared.tasks_of(node));
+        let deferred = selected.filter_map(|(_, task)| task.time.holds.get(&node)?.deferred);
         let of_source = |source: &usize| {
             let timing = &self.shared.timing.nodes[*source];
-            let of_clock = if timing.timed { self.clocks[timing.clock].latest } else { NEVER };
+            let of_clock =
+                if timing.timed { self.maxima.clocks[timing.clock].latest } else { NEVER };
             let SourceState { max_time, idle_time, .. } = self.sources[source];
-            max_time.max(idle_time).max(of_clock).max(self.max_watermarks[timing.domain])
+            max_time.max(idle_time).max(of_clock).max(self.maxima.watermarks[timing.domain])
         };
         let time = inputs.sources.iter().map(of_source).chain(deferred).fold(NEVER, i64::max);
-        inputs.sources.iter().filter_map(|source| self.unskewed_time(*source)).fold(time, i64::min)
+        inputs
+            .sources
+            .iter()
+            .filter_map(|source| self.unskewed_time(tasks, *source))
+            .fold(time, i64::min)
     }
 
     /// Takes effect in the next step.
     pub fn set_writer_progress(&mut self, topic: &str, progress: WriterProgress) {
-        let node = self.node_by_topic[topic];
+        let node = self.shared.node_by_topic[topic];
         let source = self.sources.get_mut(&node).expect("the topic is a source");
         source.writers_max = source.writers_max.max(progress.count);
         source.disorder_ms = source.disorder_ms.max(progress.disorder_ms);
         let announced = progress.announced.max(source.writers.announced);
         source.writers = WriterProgress { announced, ..progress };
         source.max_time = source.max_time.max(announced);
-        let clock = &mut self.clocks[self.shared.timing.nodes[node].clock];
+        let clock = &mut self.maxima.clocks[self.shared.timing.nodes[node].clock];
         if progress.announced > clock.latest {
             (clock.latest, clock.active_ms) = (progress.announced, self.now_ms);
         }
@@ -273,11 +266,11 @@ impl Engine {
     }
 
     /// By topic. Valid once the outputs so far are written and all repartitions are consumed.
-    pub fn sink_watermarks(&self) -> BTreeMap<String, SinkWatermark> {
+    pub fn sink_watermarks(&self, tasks: &TaskSet) -> BTreeMap<String, SinkWatermark> {
         let mut watermarks = BTreeMap::new();
         for (&node, inputs) in &self.shared.holds.sinks {
             let Some(NodeOp::Sink(sink)) = op(&self.shared.plan, node) else { continue };
-            let own = self.sink_watermark(node, inputs);
+            let own = self.sink_watermark(tasks, node, inputs);
             let all = watermarks.entry(sink.topic.clone()).or_insert(own);
             *all = SinkWatermark {
                 time: all.time.min(own.time),
@@ -290,7 +283,7 @@ impl Engine {
         watermarks
     }
 
-    fn sink_watermark(&self, node: usize, inputs: &TimeInputs) -> SinkWatermark {
+    fn sink_watermark(&self, tasks: &TaskSet, node: usize, inputs: &TimeInputs) -> SinkWatermark {
         if inputs.sources.is_empty() {
             return SinkWatermark {
                 time: NO_HOLD,
@@ -300,21 +293,21 @@ impl Engine {
                 disorder_ms: 0,
             };
         }
-        let (shared, hold) = (&self.shared, self.hold_of(node, inputs, None));
-        let latest = self.unheld_time(node, inputs);
-        let backlog = self.backlog_time(&inputs.sources);
+        let (shared, hold) = (&self.shared, self.hold_of(tasks, node, inputs, None));
+        let latest = self.unheld_time(tasks, node, inputs);
+        let backlog = self.backlog_time(tasks, &inputs.sources);
         let input = hold.time().min(latest).min(backlog.unwrap_or(NO_HOLD));
         let live = hold.live != NO_HOLD || backlog.is_some();
         let (mut time, mut buffered) = (input, hold.upstream < latest);
         for &buffer in &inputs.buffers {
             let domain = shared.timing.nodes[shared.plan.nodes[buffer].inputs[0].node].domain;
-            let tasks = self.tasks.range(shared.tasks_of(buffer));
-            let slowest = tasks.map(|(_, t)| t.watermark(domain)).filter(|t| *t != NEVER).min();
+            let selected = tasks.range(shared.tasks_of(buffer));
+            let slowest = selected.map(|(_, t)| t.watermark(domain)).filter(|t| *t != NEVER).min();
             let watermark = input.min(slowest.unwrap_or(input));
             time = time.min(output_watermark(&shared.timing.plan, buffer, watermark));
             buffered |= slowest.is_some();
         }
-        if self.has_emissions() {
+        if tasks.has_emissions() {
             // No hold covers a processor's suspended timers.
             (time, buffered) = (NEVER, true);
         }

@@ -1,12 +1,14 @@
 //! The metadata of a committed offset: entries of the form `name=1,2,3`, separated by spaces.
 
+use super::EventTime;
 use super::exchange::LEGACY_SENDER;
 use super::hold::NEVER;
 use super::source_progress::ReadRecords;
 use crate::engine::inbox::{QueueId, QueueItem};
 use crate::engine::repartition::{CommitId, ROWS_PER_RECORD};
 use crate::engine::task::Task;
-use crate::engine::{Engine, RepartitionMode, short_name};
+use crate::engine::task_set::TaskSet;
+use crate::engine::{ExecutionPlan, RepartitionMode, short_name};
 use crate::ops::AuditSummary;
 use crate::plan::CheckedNode;
 use std::collections::BTreeMap;
@@ -25,7 +27,7 @@ const PROCESSED: &str = "skip";
 const SEEN: &str = "seen";
 /// Of a source partition: the stream time at which its operators are held, if they are.
 const HOLD: &str = "hold";
-/// Of a repartition: see `Engine::has_held_sender`.
+/// Of a repartition: see `EventTime::has_held_sender`.
 const HELD: &str = "held";
 /// Of a source: `SourceState::writers_max`.
 const WRITERS: &str = "writers";
@@ -120,7 +122,7 @@ impl Checkpoint {
         self.get(LATE).is_some()
     }
 
-    pub(in crate::engine) fn applied_records(&self) -> &[i64] {
+    pub(crate) fn applied_records(&self) -> &[i64] {
         self.list(VERSIONS)
     }
 
@@ -161,65 +163,88 @@ impl fmt::Display for Checkpoint {
     }
 }
 
-impl Engine {
-    /// The offset of the first record of a partition that was fed and is not fully processed.
-    pub fn first_waiting(&self, topic: &str, partition: i32) -> Option<i64> {
-        let node = *self.node_by_topic.get(topic)?;
-        let task = self.tasks.get(&self.shared.task_of(node, partition))?;
-        let queued = task.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
-        if task.sources.contains_key(&node) {
-            return task.first_waiting_rows(&self.shared, node)?.first_offset();
+impl Task {
+    /// See `EventTime::first_waiting`.
+    pub fn first_waiting(&self, shared: &ExecutionPlan, node: usize) -> Option<i64> {
+        let queued = self.inbox.queues_of(node).flat_map(|(_, q)| &q.items);
+        if self.time.sources.contains_key(&node) {
+            return self.first_waiting_rows(shared, node)?.first_offset();
         }
-        let open = task.uncommitted.iter().filter(|(port, _)| port.node == node);
+        let open = self.time.uncommitted.iter().filter(|(port, _)| port.node == node);
         let items = open.flat_map(|(_, open)| &open.items).map(|(_, item)| item).chain(queued);
         Some(items.filter_map(|item| item.position).min()? / ROWS_PER_RECORD as i64)
     }
+}
+
+impl EventTime {
+    /// The offset of the first record of a partition that was fed and is not fully processed.
+    pub fn first_waiting(&self, tasks: &TaskSet, topic: &str, partition: i32) -> Option<i64> {
+        let node = *self.shared.node_by_topic.get(topic)?;
+        let task = tasks.get(self.shared.task_of(node, partition))?;
+        task.first_waiting(&self.shared, node)
+    }
 
     /// What to commit with `offset` of an input partition.
-    pub fn checkpoint(&self, topic: &str, partition: i32, offset: i64) -> Checkpoint {
+    pub fn checkpoint(
+        &self,
+        tasks: &TaskSet,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+    ) -> Checkpoint {
         let (timing, mut out) = (&self.shared.timing, Checkpoint::default());
-        let Some(task) = self.task_of(topic, partition).and_then(|id| self.tasks.get(&id)) else {
+        let Some(task) = self.shared.reader_of(topic, partition).and_then(|id| tasks.get(id))
+        else {
             return out;
         };
-        for (domain, watermark) in &task.watermarks {
+        for (domain, watermark) in &task.time.watermarks {
             let clock = timing.nodes[*domain].clock;
-            let latest = self.clocks[clock].latest;
+            let latest = self.maxima.clocks[clock].latest;
             if latest != NEVER {
                 let name = format!("{WATERMARK}{}", timing.clocks[&clock].name);
                 let entry = out.0.entry(name).or_insert(vec![i64::MAX, latest]);
                 entry[0] = entry[0].min(*watermark).max(-1);
             }
         }
-        for (node, sender) in task.senders.iter().filter(|(_, sender)| sender.commit.epoch > 0) {
+        for (node, sender) in task.time.senders.iter().filter(|(_, sender)| sender.commit.epoch > 0)
+        {
             let name = short_name(&self.shared.repartitions[node].topic);
             out.0
                 .insert(format!("{SENT}{name}"), vec![sender.commit.epoch, sender.commit.sequence]);
             out = out.with(&format!("{DIP}{name}"), sender.dip);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
-        for (port, queue) in
-            task.inbox.queues_of(self.node_by_topic[topic]).filter(|(_, q)| q.processed > base)
+        for (port, queue) in task
+            .inbox
+            .queues_of(self.shared.node_by_topic[topic])
+            .filter(|(_, q)| q.processed > base)
         {
             let list = out.0.entry(PROCESSED.to_owned()).or_default();
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);
         }
-        let input = self.node_by_topic[topic];
+        let input = self.shared.node_by_topic[topic];
         let applied =
             self.shared.applied_records(input, partition).filter(|_| !self.has_earlier_peers);
         out.0.extend(applied.map(|values| (VERSIONS.to_owned(), values)));
-        out = out.with(HELD, self.has_held_sender(task, input).then_some(1));
+        out = out.with(HELD, self.has_held_sender(tasks, task, input).then_some(1));
         let is_late = self.had_late_rows || task.counters.late > 0 || self.exceeds_grace(task);
-        self.with_holds(out.with(LATE, is_late.then_some(1)), task, input)
+        self.with_holds(tasks, out.with(LATE, is_late.then_some(1)), task, input)
     }
 
-    fn with_holds(&self, mut out: Checkpoint, task: &Task, input: usize) -> Checkpoint {
-        for (node, hold) in &task.holds {
+    fn with_holds(
+        &self,
+        tasks: &TaskSet,
+        mut out: Checkpoint,
+        task: &Task,
+        input: usize,
+    ) -> Checkpoint {
+        for (node, hold) in &task.time.holds {
             let name = |prefix| operator_entry(prefix, &self.shared.plan.nodes[*node]);
             let disorder_ms = Some(hold.disorder_ms).filter(|ms| *ms > 0);
             out = out.with(&name(DEFERRED), hold.deferred).with(&name(JOIN_DISORDER), disorder_ms);
         }
-        let Some(partition) = task.sources.get(&input) else { return out };
+        let Some(partition) = task.time.sources.get(&input) else { return out };
         let waiting = task.inbox.queues_of(input).find_map(|(_, queue)| queue.items.front());
         let seen = partition.max_time.min(waiting.map_or(i64::MAX, QueueItem::key));
         if seen != NEVER || partition.idle_at_ms.is_some() {
@@ -244,7 +269,7 @@ impl Engine {
         let ahead = source.skewed_time.map(|time| vec![time, partition.ends_skewed.into()]);
         out.0.extend(ahead.map(|values| (AHEAD.to_owned(), values)));
         let mut lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
-        out.with(HOLD, self.held_stream_time(input, task.id))
+        out.with(HOLD, self.held_stream_time(tasks, input, task.id))
             .with(WRITERS, Some(self.sources[&input].writers_max).filter(|count| *count > 0))
             .with(DISORDER, Some(source.disorder_ms).filter(|ms| *ms > 0))
             .with(SKEW, source.skew_ms().filter(|_| source.writers_max > 0))
@@ -257,11 +282,18 @@ impl Engine {
         }
     }
 
-    fn resume_holds(&mut self, input: usize, partition: i32, offset: i64, from: &Checkpoint) {
+    fn resume_holds(
+        &mut self,
+        tasks: &mut TaskSet,
+        input: usize,
+        partition: i32,
+        offset: i64,
+        from: &Checkpoint,
+    ) {
         self.resume_writers(input, from);
         self.had_late_rows |= from.had_late_rows();
-        let Some(task) = self.tasks.get_mut(&self.shared.task_of(input, partition)) else { return };
-        for (node, hold) in &mut task.holds {
+        let Some(task) = tasks.get_mut(self.shared.task_of(input, partition)) else { return };
+        for (node, hold) in &mut task.time.holds {
             let get = |prefix| from.get(&operator_entry(prefix, &self.shared.plan.nodes[*node]));
             hold.deferred = hold.deferred.max(get(DEFERRED));
             hold.disorder_ms = hold.disorder_ms.max(get(JOIN_DISORDER).unwrap_or(0));
@@ -276,8 +308,9 @@ impl Engine {
                     .await_marker();
             }
         }
-        task.sources.entry(input).and_modify(|source| source.read = from.read_records(offset));
-        if let (Some(partition), &[seen, is_live]) = (task.sources.get_mut(&input), from.list(SEEN))
+        task.time.sources.entry(input).and_modify(|source| source.read = from.read_records(offset));
+        if let (Some(partition), &[seen, is_live]) =
+            (task.time.sources.get_mut(&input), from.list(SEEN))
         {
             partition.max_time = if seen < 0 { NEVER } else { seen };
             partition.idle_at_ms = (is_live == 1).then_some(i64::MAX);
@@ -286,7 +319,7 @@ impl Engine {
                 .and_modify(|s| s.max_time = s.max_time.max(partition.max_time));
         }
         if let Some((source, partition)) =
-            self.sources.get_mut(&input).zip(task.sources.get_mut(&input))
+            self.sources.get_mut(&input).zip(task.time.sources.get_mut(&input))
         {
             if let Some(table) = &mut source.joined {
                 table.lacks_versions |= from.get(COMPACTED).is_some();
@@ -313,11 +346,17 @@ impl Engine {
 
     /// Keeps a replay from closing the windows that were held open at a commit. Their rows would be
     /// lost, because a replay emits no events.
-    pub fn hold_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
-        let node = self.node_by_topic[topic];
+    pub fn hold_replay(
+        &mut self,
+        tasks: &mut TaskSet,
+        topic: &str,
+        partition: i32,
+        commit: &Checkpoint,
+    ) {
+        let node = self.shared.node_by_topic[topic];
         self.resume_writers(node, commit);
-        let task = self.tasks.get_mut(&self.shared.task_of(node, partition));
-        let Some(source) = task.and_then(|task| task.sources.get_mut(&node)) else { return };
+        let task = tasks.get_mut(self.shared.task_of(node, partition));
+        let Some(source) = task.and_then(|task| task.time.sources.get_mut(&node)) else { return };
         source.replay_hold = commit.get(HOLD).unwrap_or(source.replay_hold);
         if commit.get(AHEAD).is_some() {
             source.skewed_after = commit.get(SEEN).unwrap_or(NEVER);
@@ -327,8 +366,14 @@ impl Engine {
     /// At the end of a replay, lets the next step close the windows that were closed without a row:
     /// by a writer's watermark, a sibling partition or `idle_after`. A refilled source has no
     /// committed watermark, so its writer's counts.
-    pub fn advance_replay(&mut self, topic: &str, partition: i32, commit: &Checkpoint) {
-        let (shared, node) = (self.shared.clone(), self.node_by_topic[topic]);
+    pub fn advance_replay(
+        &mut self,
+        tasks: &mut TaskSet,
+        topic: &str,
+        partition: i32,
+        commit: &Checkpoint,
+    ) {
+        let (shared, node) = (self.shared.clone(), self.shared.node_by_topic[topic]);
         let (id, timing) = (shared.task_of(node, partition), &shared.timing.nodes[node]);
         let Some(clock) = shared.timing.clocks.get(&timing.clock).filter(|c| c.waits) else {
             return;
@@ -338,27 +383,34 @@ impl Engine {
             // The committed watermark may stem from a row that is skewed, or is rejected now.
             let passes_rows = clock.idle_after_ms.is_some() || self.sources[&node].writers_max > 0;
             let wall_ms = if passes_rows { self.now_ms } else { NEVER };
-            committed.min(self.clocks[timing.clock].latest.max(wall_ms))
+            committed.min(self.maxima.clocks[timing.clock].latest.max(wall_ms))
         });
-        if let Some(task) = self.tasks.get_mut(&id)
+        if let Some(task) = tasks.get_mut(id)
             && time > task.watermark(timing.domain).max(0)
         {
             let queue = task.inbox.queue(QueueId::new(&shared.timing, node, partition));
             queue.push(QueueItem::new(None, time, NEVER));
-            self.update_run_queues(id);
+            tasks.update_run_queues(id);
         }
     }
 
     /// Continues an input partition from a committed offset.
-    pub fn resume(&mut self, topic: &str, partition: i32, offset: i64, from: &Checkpoint) {
+    pub fn resume(
+        &mut self,
+        tasks: &mut TaskSet,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+        from: &Checkpoint,
+    ) {
         let shared = self.shared.clone();
-        if let Some(&input) = self.node_by_topic.get(topic) {
-            self.resume_holds(input, partition, offset, from);
+        if let Some(&input) = self.shared.node_by_topic.get(topic) {
+            self.resume_holds(tasks, input, partition, offset, from);
         }
         // An edit may have moved a sender to another task of the same partition number.
         for (node, repartition) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
-            let sender = self.tasks.get_mut(&id).and_then(|task| task.senders.get_mut(node));
+            let sender = tasks.get_mut(id).and_then(|task| task.time.senders.get_mut(node));
             let name = short_name(&repartition.topic);
             if let Some(sender) = sender
                 && let &[epoch, sequence] = from.list(&format!("{SENT}{name}"))
@@ -368,27 +420,27 @@ impl Engine {
                 sender.dip = from.get(&format!("{DIP}{name}"));
             }
         }
-        let Some(task) = self.task_of(topic, partition).and_then(|id| self.tasks.get_mut(&id))
+        let Some(task) = self.shared.reader_of(topic, partition).and_then(|id| tasks.get_mut(id))
         else {
             return;
         };
-        for (domain, watermark) in &mut task.watermarks {
+        for (domain, watermark) in &mut task.time.watermarks {
             let clock = &shared.timing.clocks[&shared.timing.nodes[*domain].clock];
             let committed = from.get(&format!("{WATERMARK}{}", clock.name)).filter(|t| *t >= 0);
             *watermark = committed.unwrap_or(NEVER).max(*watermark);
-            self.max_watermarks[*domain] = self.max_watermarks[*domain].max(*watermark);
+            self.maxima.watermarks[*domain] = self.maxima.watermarks[*domain].max(*watermark);
         }
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
         for (sender, ahead) in (LEGACY_SENDER..).zip(from.list(PROCESSED)) {
-            let port = QueueId::new(&shared.timing, self.node_by_topic[topic], sender);
+            let port = QueueId::new(&shared.timing, self.shared.node_by_topic[topic], sender);
             task.inbox.queue(port).processed = base.saturating_add(*ahead);
         }
     }
 
     /// Learns the greatest event times from a commit of any process.
-    pub fn observe(&mut self, commit: &Checkpoint, now_ms: i64) {
+    pub fn observe(&mut self, tasks: &mut TaskSet, commit: &Checkpoint, now_ms: i64) {
         for (id, clock) in &self.shared.clone().timing.clocks {
-            let state = &mut self.clocks[*id];
+            let state = &mut self.maxima.clocks[*id];
             if let &[_, latest] = commit.list(&format!("{WATERMARK}{}", clock.name))
                 && latest > state.latest
             {
@@ -398,7 +450,7 @@ impl Engine {
                     && matches!(commit.list(SEEN), [_, 1])
                 {
                     self.now_ms = now_ms;
-                    clock.sources.iter().for_each(|source| self.observe_live_peer(*source));
+                    clock.sources.iter().for_each(|source| self.observe_live_peer(tasks, *source));
                 }
             }
         }

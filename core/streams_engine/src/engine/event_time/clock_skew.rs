@@ -10,10 +10,12 @@
 //! A row that was ahead of the wall clock, but no longer is when it is read, is recognized only if
 //! its time column is up to a day ahead of its record timestamp.
 
+use super::EventTime;
 use super::hold::{NEVER, NO_HOLD};
 use crate::chunk::Chunk;
 use crate::engine::queued_rows::max_time;
-use crate::engine::{Engine, InputBatch, TaskId};
+use crate::engine::task_set::TaskSet;
+use crate::engine::{InputBatch, TaskId};
 use wellhead_expr::calendar::DAY_MS;
 
 /// A row may advance event time this far beyond the wall clock. It is the default of a broker's
@@ -22,10 +24,10 @@ const CLOCK_SKEW_MAX_MS: i64 = 3_600_000;
 /// A hold follows the wall clock in steps, because each causes a commit.
 const HOLD_STEP_MS: i64 = 60_000;
 
-impl Engine {
+impl EventTime {
     /// None if no row counts as skewed. A raised `max.timestamp.ahead.ms` announces larger jumps.
     /// A lowered one counts where it rejects no row, so that it protects the readers of the sinks.
-    pub(in crate::engine) fn skew_tolerance_ms(&self, source: usize) -> Option<i64> {
+    pub(super) fn skew_tolerance_ms(&self, source: usize) -> Option<i64> {
         Some(match self.shared.timestamp_ahead_ms? {
             ms if ms > DAY_MS => ms,
             _ if self.shared.timing.nodes[source].timed => CLOCK_SKEW_MAX_MS,
@@ -42,13 +44,16 @@ impl Engine {
     pub fn sources_with_skewed_writers(&self) -> impl Iterator<Item = &String> {
         self.sources.iter().filter_map(|(node, source)| {
             let watermark = Some(source.writers.watermark).filter(|time| *time != NO_HOLD)?;
-            self.outlier_bound(*node)?.may_reject(watermark).then(|| &self.topic_by_node[node])
+            self.outlier_bound(*node)?
+                .may_reject(watermark)
+                .then(|| &self.shared.topic_by_node[node])
         })
     }
 
     /// Notes the skewed rows of a batch. If there are any, returns the times of the others.
-    pub(in crate::engine) fn note_skewed_rows(
+    pub(super) fn note_skewed_rows(
         &mut self,
+        tasks: &mut TaskSet,
         (id, node): (TaskId, usize),
         (rows, batch_max): (&Chunk, i64),
         input: &InputBatch<'_>,
@@ -56,7 +61,7 @@ impl Engine {
     ) -> Option<Vec<i64>> {
         self.shared.holds.group(node).filter(|_| !rows.is_empty())?;
         let (now_ms, deadline) = (self.now_ms, self.present_deadline(node).unwrap_or(NEVER));
-        let partition = self.tasks.get_mut(&id)?.sources.get_mut(&node)?;
+        let partition = tasks.get_mut(id)?.time.sources.get_mut(&node)?;
         let source = self.sources.get_mut(&node)?;
         let mut latest =
             if partition.max_time == NEVER { source.max_time } else { partition.max_time };
@@ -96,7 +101,7 @@ impl Engine {
                 target: "wellhead_streams::engine::clock_skew",
                 "{}-{} has the event time {skewed_time}, which is ahead of the wall clock and \
                  does not advance the watermark. Check the producer's clock and time zone",
-                self.topic_by_node[&node],
+                self.shared.topic_by_node[&node],
                 id.partition
             );
         }
@@ -105,13 +110,14 @@ impl Engine {
     }
 
     /// Like `note_skewed_rows`, for a dead letter. Raising the bound for it makes no row late.
-    pub(in crate::engine) fn note_replayed_row(
+    pub fn note_replayed_row(
         &mut self,
+        tasks: &mut TaskSet,
         at: (TaskId, usize),
         row: &Chunk,
         input: &InputBatch<'_>,
     ) {
-        self.note_skewed_rows(at, (row, max_time(&row.times)), input, CLOCK_SKEW_MAX_MS);
+        self.note_skewed_rows(tasks, at, (row, max_time(&row.times)), input, CLOCK_SKEW_MAX_MS);
     }
 
     /// One for each source whose skewed rows are still ahead of the others.
@@ -119,30 +125,32 @@ impl Engine {
         self.sources.iter().filter(|(_, source)| source.skewed_time.is_some()).map(|(node, _)| {
             format!(
                 "{} has rows from over an hour in the future, which do not advance the watermark",
-                self.topic_by_node[node]
+                self.shared.topic_by_node[node]
             )
         })
     }
 
     /// The event time that a source would have without its skewed rows, if it has any.
-    pub(in crate::engine) fn unskewed_time(&self, source: usize) -> Option<i64> {
+    pub(super) fn unskewed_time(&self, tasks: &TaskSet, source: usize) -> Option<i64> {
         self.sources[&source].skewed_time?;
         let latest = self.latest_time(self.shared.holds.group(source)?);
         // A row that none follows may have been written to close the windows of past data.
-        let mut tasks = self.tasks.range(self.shared.tasks_of(source));
-        let is_last = tasks.any(|(_, t)| t.sources.get(&source).is_some_and(|p| p.ends_skewed));
+        let mut selected = tasks.range(self.shared.tasks_of(source));
+        let is_last =
+            selected.any(|(_, t)| t.time.sources.get(&source).is_some_and(|p| p.ends_skewed));
         let past = self.now_ms - self.now_ms % HOLD_STEP_MS - CLOCK_SKEW_MAX_MS;
         let floor = if is_last && latest != NEVER { past } else { NEVER };
         Some(latest.max(self.sources[&source].idle_time).max(floor))
     }
 
     /// A skewed row delays its partition in the merge, so unprocessed rows lower the hold too.
-    pub(in crate::engine) fn update_skew_holds(&mut self) {
+    pub(super) fn update_skew_holds(&mut self, tasks: &TaskSet) {
         let shared = self.shared.clone();
         for group in shared.holds.groups.values() {
             for node in &group.sources {
-                let hold = self.unskewed_time(*node).map_or(NO_HOLD, |time| {
-                    self.backlog_time(&group.sources).map_or(time, |backlog| backlog.min(time))
+                let hold = self.unskewed_time(tasks, *node).map_or(NO_HOLD, |time| {
+                    self.backlog_time(tasks, &group.sources)
+                        .map_or(time, |backlog| backlog.min(time))
                 });
                 let source = self.sources.get_mut(node).expect("the node is a source");
                 source.skewed_time.take_if(|time| *time <= hold);
@@ -152,11 +160,7 @@ impl Engine {
     }
 }
 
-pub(in crate::engine) fn record_timestamp(
-    rows: &Chunk,
-    row: usize,
-    input: &InputBatch<'_>,
-) -> Option<i64> {
+pub(super) fn record_timestamp(rows: &Chunk, row: usize, input: &InputBatch<'_>) -> Option<i64> {
     let offset = rows.origin.as_ref()?.offsets.get(row)?;
     input.times.get(input.offsets.binary_search(offset).ok()?).copied()
 }

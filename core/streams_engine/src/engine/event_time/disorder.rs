@@ -14,18 +14,20 @@
 //! past data in several partitions. Declare the column as the timestamp of the chain's first
 //! stream.
 
+use super::EventTime;
 use super::boundary::SourceState;
 use super::hold_plan::TimeInputs;
 use super::join_audit::Warnings;
 use super::timing::op;
+use crate::engine::ExecutionPlan;
 use crate::engine::task::Task;
-use crate::engine::{Engine, ExecutionPlan};
+use crate::engine::task_set::TaskSet;
 use crate::plan::{NodeOp, Rules};
 use std::collections::BTreeSet;
 
 /// How far a row is behind the greatest time before it, at most. That begins at `watermark`, and
 /// rows raise it up to `hold`.
-pub(in crate::engine) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i64) -> i64 {
+pub(super) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i64) -> i64 {
     let mut disorder_ms = 0;
     for &time in times {
         watermark = watermark.max(time.min(hold));
@@ -39,7 +41,7 @@ pub(in crate::engine) fn disorder_ms(mut watermark: i64, times: &[i64], hold: i6
 /// A row's *skew* is its event time minus its record timestamp. At their origin, two rows were out
 /// of order by at most the disorder of their timestamps plus the difference of their skews.
 #[derive(Default)]
-pub(in crate::engine) struct ColumnDisorder {
+pub(super) struct ColumnDisorder {
     skews_ms: Option<(i64, i64)>,
     /// Within the source's own partitions.
     observed_ms: i64,
@@ -75,13 +77,13 @@ impl ColumnDisorder {
 
 impl Task {
     /// Call it before a temporal join receives rows on one input.
-    pub(in crate::engine) fn measure_join_disorder(
+    pub(super) fn measure_join_disorder(
         &mut self,
         shared: &ExecutionPlan,
         (join, input): (usize, usize),
         times: &[i64],
     ) {
-        let Some(hold) = self.holds.get_mut(&join) else { return };
+        let Some(hold) = self.time.holds.get_mut(&join) else { return };
         let time = self.operators.get_mut(&join).and_then(|op| op.store()?.time()).unwrap_or(-1);
         let needed_ms = match input {
             0 => disorder_ms(time, times, hold.time),
@@ -94,9 +96,9 @@ impl Task {
     }
 }
 
-impl Engine {
+impl EventTime {
     /// See `SinkWatermark::disorder_ms`.
-    pub(in crate::engine) fn sink_disorder_ms(&self, inputs: &TimeInputs) -> i64 {
+    pub(super) fn sink_disorder_ms(&self, inputs: &TimeInputs) -> i64 {
         let of = |at: &usize| self.sources[at].disorder_ms.max(self.origin_disorder_ms(*at));
         inputs.unsorted_sources.iter().map(of).fold(0, i64::max)
     }
@@ -108,21 +110,20 @@ impl Engine {
             return writers.disorder_ms;
         }
         // One partition keeps the order of each origin, and an aggregate is an origin itself.
-        let partitions = self.shared.source_partitions.get(&self.topic_by_node[&node]);
+        let partitions = self.shared.source_partitions.get(&self.shared.topic_by_node[&node]);
         let is_observable = writers.coalesces || partitions == Some(&1);
         let bound_ms = writers.disorder_ms.saturating_add(column.spread_ms());
         if is_observable { bound_ms.min(column.observed_ms) } else { bound_ms }
     }
 
     /// Whether the task's operators have a warning in `disorder_warnings`.
-    pub(in crate::engine) fn exceeds_grace(&self, task: &Task) -> bool {
+    pub(super) fn exceeds_grace(&self, task: &Task) -> bool {
         self.uncovered_inputs(task).next().is_some()
     }
 
     /// About the operators whose grace period has not covered their input.
-    pub fn disorder_warnings(&self) -> Warnings {
-        let inputs: BTreeSet<_> =
-            self.tasks.values().flat_map(|t| self.uncovered_inputs(t)).collect();
+    pub fn disorder_warnings(&self, tasks: &TaskSet) -> Warnings {
+        let inputs: BTreeSet<_> = tasks.values().flat_map(|t| self.uncovered_inputs(t)).collect();
         let warning = |(source, disorder_ms)| {
             let cause = if self.sources[&source].column_disorder.spread_ms() > 0 {
                 "its time column is not that of its writers, and may be out of order beyond the \
@@ -133,7 +134,7 @@ impl Engine {
             let text = format!(
                 "a window or join over {} may give other rows in another run, because {cause} the \
                  grace period",
-                self.topic_by_node[&source]
+                self.shared.topic_by_node[&source]
             );
             (text, Some(format!("needed: {disorder_ms} ms")))
         };
@@ -142,7 +143,7 @@ impl Engine {
 
     /// The sources whose disorder exceeds the grace period of an operator, each with that disorder.
     fn uncovered_inputs(&self, task: &Task) -> impl Iterator<Item = (usize, i64)> {
-        task.holds.iter().flat_map(move |(node, hold)| {
+        task.time.holds.iter().flat_map(move |(node, hold)| {
             let (shared, inputs) = (&self.shared, &self.shared.holds.operators[node]);
             let has_grace = !matches!(op(&shared.plan, *node), Some(NodeOp::Process { .. }));
             let lateness = shared.timing.nodes[*node].lateness.filter(|_| has_grace);

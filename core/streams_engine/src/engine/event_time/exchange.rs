@@ -13,16 +13,20 @@
 //! Backpressure bounds memory. A partition pauses when 100,000 of its rows wait. A sender that is
 //! 200,000 rows ahead of the others is throttled to one step every 5 seconds.
 
+use super::EventTime;
 use super::exchange_state::{OutboundRows, RepartitionSender};
 use super::hold::{Hold, NEVER, NO_HOLD};
 use crate::chunk::Chunk;
 use crate::engine::inbox::{QueueId, QueueItem};
+use crate::engine::outputs::Outputs;
 use crate::engine::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
-use crate::engine::{Engine, ExecutionPlan, InputBatch, RepartitionMode, Task, TaskId};
+use crate::engine::task::Task;
+use crate::engine::task_set::TaskSet;
+use crate::engine::{ExecutionPlan, InputBatch, RepartitionMode, TaskId};
 use wellhead_base::Result;
 
 /// The sender of rows that an earlier release wrote.
-pub(in crate::engine) const LEGACY_SENDER: i32 = -1;
+pub(super) const LEGACY_SENDER: i32 = -1;
 /// The requested stamp of rows with `QueueItem::resumes`. As a request it has no effect.
 const RESUMES: i64 = NEVER + 1;
 /// A sender pauses when this many of its rows wait for slower senders.
@@ -38,12 +42,12 @@ impl Task {
         node: usize,
         requested: i64,
     ) -> Option<RepartitionHeader> {
-        let (sender, timing) = (&self.senders[&node], &shared.timing);
+        let (sender, timing) = (&self.time.senders[&node], &shared.timing);
         let from = &timing.nodes[shared.plan.nodes[node].inputs[0].node];
         let level = Some(timing.nodes[node].level).filter(|l| *l > 0).unwrap_or(usize::MAX);
         let marker = RepartitionHeader {
             watermark: if timing.nodes[node].timed { self.watermark(from.domain) } else { NEVER },
-            read_at: self.read_at,
+            read_at: self.time.read_at,
             complete: self.complete(|input| timing.nodes[input].level < level),
             requested,
             hold: sender.hold,
@@ -57,15 +61,41 @@ impl Task {
         });
         (changed || sender.uncommitted_rows > 0).then_some(marker)
     }
+
+    /// Divides the rows of `node` among the partitions of a repartition, for `deliver`.
+    pub fn send(
+        &mut self,
+        shared: &ExecutionPlan,
+        node: usize,
+        repartition: usize,
+        rows: &Chunk,
+    ) -> Result<()> {
+        let watermark = self.watermark(shared.timing.nodes[node].domain);
+        for (partition, part) in shared.repartitions[&repartition].split(rows)? {
+            let (rows, resumes) = (shared.queue(part), self.time.is_resuming);
+            self.time.outbox.push(OutboundRows {
+                node: repartition,
+                partition,
+                rows,
+                watermark,
+                resumes,
+            });
+        }
+        Ok(())
+    }
+
+    pub fn has_full_sender(&self) -> bool {
+        self.time.senders.values().any(|sender| sender.uncommitted_rows >= AHEAD_ROWS_MAX / 2)
+    }
 }
 
-impl Engine {
+impl EventTime {
     /// Changes how rows are repartitioned. Every row that was written must be committed.
-    pub fn set_repartition_mode(&mut self, mode: RepartitionMode) {
+    pub fn set_repartition_mode(&mut self, tasks: &mut TaskSet, mode: RepartitionMode) {
         self.repartition_mode = mode;
         let shared = &self.shared;
-        for task in self.tasks.values_mut() {
-            task.uncommitted.clear();
+        for task in tasks.values_mut() {
+            task.time.uncommitted.clear();
             task.inbox.queues.values_mut().for_each(|q| q.remote = false);
             let nodes = &shared.plan.subtopologies[task.id.subtopology].nodes;
             for node in nodes.iter().filter(|n| shared.repartitions.contains_key(n)) {
@@ -84,17 +114,13 @@ impl Engine {
         self.has_earlier_peers = has_earlier_peers;
     }
 
-    pub fn repartition_mode(&self) -> RepartitionMode {
-        self.repartition_mode
-    }
-
     /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
-    pub(in crate::engine) fn deliver(&mut self, from: TaskId) -> Result<()> {
-        let shared = self.shared.clone();
-        let task = self.task(from)?;
-        let read_at = task.read_at;
+    pub fn deliver(&self, tasks: &mut TaskSet, outputs: &mut Outputs, from: TaskId) -> Result<()> {
+        let shared = &self.shared;
+        let task = tasks.assigned(from)?;
+        let read_at = task.time.read_at;
         for OutboundRows { node, partition, rows, watermark, resumes } in
-            std::mem::take(&mut task.outbox)
+            std::mem::take(&mut task.time.outbox)
         {
             if self.repartition_mode == RepartitionMode::Local {
                 let (id, port) = (
@@ -102,22 +128,17 @@ impl Engine {
                     QueueId::new(&shared.timing, node, from.partition),
                 );
                 let item = QueueItem::new(Some(rows), watermark, read_at);
-                self.task(id)?.inbox.queue(port).push(QueueItem {
-                    volatile: true,
-                    resumes,
-                    ..item
-                });
-                self.queued.insert(id);
+                tasks.push_volatile(id, port, QueueItem { resumes, ..item })?;
                 continue;
             }
             let (repartition, mut rest) = (&shared.repartitions[&node], Some(rows));
             while let Some(mut rows) = rest {
                 (rows, rest) = rows.load()?;
                 if self.repartition_mode == RepartitionMode::Legacy {
-                    repartition.write_legacy(partition, rows.loaded(), &mut self.outputs)?;
+                    repartition.write_legacy(partition, rows.loaded(), outputs)?;
                     continue;
                 }
-                let sender = self.task(from)?.senders.entry(node).or_default();
+                let sender = tasks.assigned(from)?.time.senders.entry(node).or_default();
                 sender.uncommitted_rows += rows.len();
                 if shared.timing.nodes[node].timed {
                     sender.ahead.push_back((watermark, read_at, rows.len()));
@@ -125,18 +146,20 @@ impl Engine {
                 let header = RepartitionHeader::new(from.partition, sender.next_commit());
                 let requested = if resumes { RESUMES } else { NEVER };
                 let header = RepartitionHeader { watermark, read_at, requested, ..header };
-                repartition.write(&header, partition, rows.loaded(), &mut self.outputs);
+                repartition.write(&header, partition, rows.loaded(), outputs);
             }
         }
         Ok(())
     }
 
     /// Queues records from a repartition topic.
-    pub(in crate::engine) fn receive(
+    pub fn receive(
         &mut self,
+        tasks: &mut TaskSet,
         id: TaskId,
         node: usize,
         input: &InputBatch<'_>,
+        on_rows: &mut dyn FnMut(&Chunk),
     ) -> Result<()> {
         let shared = self.shared.clone();
         let repartition = &shared.repartitions[&node];
@@ -149,7 +172,7 @@ impl Engine {
             end += values.len();
             let unreadable = |_| repartition.unreadable(input.offsets[start], shared.front_end());
             if is_legacy(values[0]) {
-                let task = self.task(id)?;
+                let task = tasks.assigned(id)?;
                 let queue = task.inbox.queue(QueueId::new(&shared.timing, node, LEGACY_SENDER));
                 let start = (start..end).find(|r| position(*r) >= queue.processed).unwrap_or(end);
                 let rows = repartition
@@ -167,31 +190,32 @@ impl Engine {
                 let (header, rows) =
                     repartition.read(values[0].unwrap_or_default()).map_err(unreadable)?;
                 if let Some(rows) = &rows {
-                    self.check_key_versions(node, rows);
+                    on_rows(rows);
                 }
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
                 let released = &mut self.released_times[shared.holds.group_of[node]];
                 *released = header.hold.released.max(*released);
                 let port = QueueId::new(&shared.timing, node, header.sender);
                 if header.hold.live != NO_HOLD
-                    && header.watermark > self.task(id)?.inbox.queue(port).frontier
+                    && header.watermark > tasks.assigned(id)?.inbox.queue(port).frontier
                 {
-                    self.observe_live_peer(node);
+                    self.observe_live_peer(tasks, node);
                 }
-                self.task(id)?.accept(&shared, port, &header, rows, position(start));
+                tasks.assigned(id)?.accept(&shared, port, &header, rows, position(start));
             }
         }
         Ok(())
     }
 
     /// Whether a task is so far ahead of other senders that it should pause.
-    pub(in crate::engine) fn is_throttled(&mut self, id: TaskId) -> bool {
+    pub fn is_throttled(&self, tasks: &mut TaskSet, id: TaskId) -> bool {
         let (mut rows, now_ms) = (0, self.now_ms);
-        let Ok(mut senders) = self.task(id).map(|t| std::mem::take(&mut t.senders)) else {
+        let Ok(mut senders) = tasks.assigned(id).map(|t| std::mem::take(&mut t.time.senders))
+        else {
             return false;
         };
         for (node, sender) in &mut senders {
-            let receiver = self.tasks.range(self.shared.tasks_of(*node)).next().map(|(_, t)| t);
+            let receiver = tasks.range(self.shared.tasks_of(*node)).next().map(|(_, t)| t);
             let passed = |(watermark, read_at, _): &(i64, i64, usize)| {
                 let mut queues = receiver.iter().flat_map(|task| &task.inbox.queues);
                 let nodes = &self.shared.timing.nodes;
@@ -207,32 +231,34 @@ impl Engine {
             }
             rows = sender.ahead.iter().map(|chunk| chunk.2).sum::<usize>().max(rows);
         }
-        let task = self.tasks.get_mut(&id).expect("it was found above");
-        task.senders = senders;
-        rows > AHEAD_ROWS_MAX && (0..PAUSE_MS_MAX).contains(&now_ms.saturating_sub(task.active_ms))
+        let task = tasks.get_mut(id).expect("it was found above");
+        task.time.senders = senders;
+        rows > AHEAD_ROWS_MAX
+            && (0..PAUSE_MS_MAX).contains(&now_ms.saturating_sub(task.time.active_ms))
     }
 
     /// Repeats the markers of the last commits and starts new epochs. The caller writes the markers
     /// and then commits, before any row is processed.
-    pub fn take_over(&mut self, now_ms: i64) {
+    pub fn take_over(&mut self, tasks: &mut TaskSet, outputs: &mut Outputs, now_ms: i64) {
         let stamp = self.request_progress(now_ms);
         // The hold of the last commit is unknown, and the present one may not cover its rows.
-        let delays_results = self.delays_results();
+        let delays_results = self.delays_results(tasks);
         let is_derived = self.sources.values().any(|source| source.writers_max > 0);
-        for task in self.tasks.values_mut() {
-            task.read_at = stamp;
-            for (node, sender) in &mut task.senders {
+        for task in tasks.values_mut() {
+            task.time.read_at = stamp;
+            for (node, sender) in &mut task.time.senders {
                 let from = &self.shared.timing.nodes[self.shared.plan.nodes[*node].inputs[0].node];
                 let mut hold = Hold::default();
                 if let Some(inputs) = self.shared.holds.repartitions.get(node) {
                     let is_held = is_derived || delays_results && !inputs.buffers.is_empty();
                     hold.upstream = if is_held { NEVER } else { sender.dip.unwrap_or(NO_HOLD) };
-                    hold.released = task.watermarks.get(&from.domain).copied().unwrap_or(NEVER);
+                    hold.released =
+                        task.time.watermarks.get(&from.domain).copied().unwrap_or(NEVER);
                 }
                 if sender.commit.epoch > 0 {
                     let marker = RepartitionHeader::new(task.id.partition, sender.commit);
                     let marker = RepartitionHeader { hold, ..marker };
-                    self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
+                    self.shared.repartitions[node].write_marker(&marker, outputs);
                 }
                 // The clock keeps epochs rising when the group's offsets are replaced.
                 let epoch = sender.commit.epoch.saturating_add(1).max(now_ms);
@@ -246,53 +272,46 @@ impl Engine {
     }
 
     /// Whether other tasks wait for this process to commit.
-    pub fn has_pending_markers(&self) -> bool {
+    pub fn has_pending_markers(&self, tasks: &TaskSet) -> bool {
         let changed = |task: &Task| {
-            task.senders.iter().any(|(node, sender)| {
+            task.time.senders.iter().any(|(node, sender)| {
                 sender.marker_due
                     || task.next_marker(&self.shared, *node, self.stamps.requested).is_some()
             })
         };
-        self.repartition_mode == RepartitionMode::Topics && self.tasks.values().any(changed)
-    }
-
-    /// Whether a sender would soon pause, unless a commit releases its rows.
-    pub fn has_full_sender(&self) -> bool {
-        let mut senders = self.tasks.values().flat_map(|task| task.senders.values());
-        senders.any(|sender| sender.uncommitted_rows >= AHEAD_ROWS_MAX / 2)
+        self.repartition_mode == RepartitionMode::Topics && tasks.values().any(changed)
     }
 
     /// Assigns the rows that were written to the commit that begins now.
-    pub fn prepare_commit(&mut self) {
-        for task in
-            self.tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics)
+    pub fn prepare_commit(&mut self, tasks: &mut TaskSet) {
+        for task in tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics)
         {
-            for node in task.senders.keys().copied().collect::<Vec<_>>() {
+            for node in task.time.senders.keys().copied().collect::<Vec<_>>() {
                 if let Some(marker) = task.next_marker(&self.shared, node, self.stamps.requested) {
-                    task.senders.entry(node).or_default().prepare(marker);
+                    task.time.senders.entry(node).or_default().prepare(marker);
                 }
             }
         }
     }
 
     /// Outputs the markers of a commit that succeeded.
-    pub fn finish_commit(&mut self) {
-        for (node, sender) in self.tasks.values_mut().flat_map(|task| &mut task.senders) {
+    pub fn finish_commit(&mut self, tasks: &mut TaskSet, outputs: &mut Outputs) {
+        for (node, sender) in tasks.values_mut().flat_map(|task| &mut task.time.senders) {
             if let Some(marker) = sender.marker.filter(|_| std::mem::take(&mut sender.marker_due)) {
                 let dip = sender.dip.map(|upstream| Hold { upstream, ..marker.hold });
                 for hold in dip.into_iter().chain([marker.hold]) {
                     let marker = RepartitionHeader { hold, ..marker };
-                    self.shared.repartitions[node].write_marker(&marker, &mut self.outputs);
+                    self.shared.repartitions[node].write_marker(&marker, outputs);
                 }
             }
         }
     }
 
     /// Whether a repartition has no partition in this process, so that requests may not reach it.
-    pub fn misses_requests(&self) -> bool {
-        let unread = |node: &usize| self.tasks.range(self.shared.tasks_of(*node)).next().is_none();
+    pub fn misses_requests(&self, tasks: &TaskSet) -> bool {
+        let unread = |node: &usize| tasks.range(self.shared.tasks_of(*node)).next().is_none();
         self.repartition_mode == RepartitionMode::Topics
-            && !self.tasks.is_empty()
+            && !tasks.is_empty()
             && self.shared.repartitions.keys().any(unread)
     }
 }
@@ -308,7 +327,8 @@ impl Task {
     ) {
         let RepartitionHeader { commit, watermark, read_at, complete, .. } = *header;
         let mut item = QueueItem { complete, ..QueueItem::new(None, watermark, read_at) };
-        let (open, queue) = (self.uncommitted.entry(port).or_default(), self.inbox.queue(port));
+        let (open, queue) =
+            (self.time.uncommitted.entry(port).or_default(), self.inbox.queue(port));
         if commit.epoch < open.epoch {
             return;
         }

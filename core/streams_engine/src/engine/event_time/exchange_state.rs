@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 /// One task's side of a repartition that it writes.
 #[derive(Default)]
-pub(in crate::engine) struct RepartitionSender {
+pub(super) struct RepartitionSender {
     /// The last commit that was attempted.
     pub commit: CommitId,
     /// The rows that it has written since then.
@@ -51,13 +51,13 @@ impl RepartitionSender {
 
 /// Rows of one sender that have no marker yet.
 #[derive(Default)]
-pub(in crate::engine) struct UncommittedRows {
+pub(super) struct UncommittedRows {
     pub epoch: i64,
     pub items: Vec<(CommitId, QueueItem)>,
 }
 
 /// Rows on their way to one partition of a repartition.
-pub(in crate::engine) struct OutboundRows {
+pub(super) struct OutboundRows {
     pub node: usize,
     pub partition: i32,
     pub rows: QueuedRows,

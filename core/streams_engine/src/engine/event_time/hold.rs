@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 /// The time before every event time and every stamp.
-pub(in crate::engine) const NEVER: i64 = i64::MIN;
+pub(crate) const NEVER: i64 = i64::MIN;
 
 pub const NO_HOLD: i64 = i64::MAX;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::engine) struct Hold {
+pub(crate) struct Hold {
     /// The watermark of upstream applications and operators.
     pub upstream: i64,
     /// The lowest event time of the partitions that are not idle.
@@ -38,7 +38,7 @@ impl Hold {
 }
 
 /// The hold on one operator of a task.
-pub(in crate::engine) struct OperatorHold {
+pub(crate) struct OperatorHold {
     pub time: i64,
     /// The stream time that the operator would have without the hold, if that is later.
     pub deferred: Option<i64>,
@@ -56,7 +56,7 @@ impl OperatorHold {
 /// The holds in the markers of one sender. A hold falls at once, but rises only when the rows
 /// before its marker are processed.
 #[derive(Default)]
-pub(in crate::engine) struct SenderHold {
+pub(crate) struct SenderHold {
     current: Hold,
     /// With their positions in the repartition topic.
     pending: VecDeque<(i64, Hold)>,

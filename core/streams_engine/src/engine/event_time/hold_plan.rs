@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes from which one node takes its event time.
 #[derive(Default)]
-pub(in crate::engine) struct TimeInputs {
+pub(crate) struct TimeInputs {
     pub sources: Vec<usize>,
     /// Those whose late rows no earlier operator drops.
     pub unsorted_sources: BTreeSet<usize>,
@@ -64,7 +64,7 @@ impl TimeInputs {
 
 /// Sources whose rows meet in an operator or a sink.
 #[derive(Default)]
-pub(in crate::engine) struct SourceGroup {
+pub(crate) struct SourceGroup {
     pub sources: Vec<usize>,
     /// Of all operators.
     pub lateness: Vec<Lateness>,
@@ -77,7 +77,7 @@ pub(in crate::engine) struct SourceGroup {
 }
 
 #[derive(Default)]
-pub(in crate::engine) struct HoldPlan {
+pub(crate) struct HoldPlan {
     /// Each by node.
     pub operators: BTreeMap<usize, TimeInputs>,
     pub repartitions: BTreeMap<usize, TimeInputs>,
@@ -147,7 +147,7 @@ impl SourceGroup {
 }
 
 /// These nodes, and those from which they take their event time.
-pub(in crate::engine) fn time_ancestors(plan: &Checked, mut open: Vec<usize>) -> BTreeSet<usize> {
+pub(super) fn time_ancestors(plan: &Checked, mut open: Vec<usize>) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     while let Some(at) = open.pop() {
         let has_own_time = matches!(
@@ -175,7 +175,7 @@ fn reach_ms(plan: &Checked, at: usize) -> i64 {
 }
 
 /// The lowest timestamp of the rows that a buffering operator can still emit at `watermark`.
-pub(in crate::engine) fn output_watermark(plan: &Checked, at: usize, watermark: i64) -> i64 {
+pub(super) fn output_watermark(plan: &Checked, at: usize, watermark: i64) -> i64 {
     let lag_ms = match op(plan, at) {
         Some(NodeOp::Aggregate(a)) => match a.window {
             Some(Window::Sliding { size_ms: span } | Window::Session { gap_ms: span }) => {

@@ -1,10 +1,12 @@
 //! Tracks whether the stream-table joins of SQL would give the same rows in a replay.
 
+use super::EventTime;
 use super::hold_plan::time_ancestors;
 use super::lookups::Lookup;
 use super::timing::stream_join;
 use crate::chunk::Chunk;
-use crate::engine::{Engine, RepartitionMode, TaskId};
+use crate::engine::task_set::TaskSet;
+use crate::engine::{RepartitionMode, TaskId};
 use crate::plan::{Checked, Kind, Rules};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +15,7 @@ pub type Warnings = BTreeMap<String, Option<String>>;
 
 /// What is known of the history of a source in `joined_tables`.
 #[derive(Default)]
-pub(in crate::engine) struct JoinedTable {
+pub(super) struct JoinedTable {
     /// The nodes before its joins, except those that ask for processing time.
     streams: BTreeSet<usize>,
     /// Its backlog has offsets without records, which may have held versions up to this time.
@@ -50,21 +52,24 @@ pub fn joined_tables(plan: &Checked) -> BTreeSet<usize> {
     sources.filter(|at| above.contains(at) && plan.nodes[*at].shape == Kind::Table).collect()
 }
 
-impl Engine {
-    pub(in crate::engine) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
+impl EventTime {
+    pub(super) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
         self.shared.lookups.iter().filter(move |l| l.is_sql && l.tables.contains(&table))
     }
 
     /// Counts the records of a joined table, except those that are read a second time.
-    pub(in crate::engine) fn audit_table_records(
+    pub fn audit_table_records(
         &mut self,
+        tasks: &mut TaskSet,
         id: TaskId,
         source: usize,
         rows: &Chunk,
         offsets: &[i64],
     ) {
-        let task = self.tasks.get_mut(&id).filter(|_| self.sources[&source].joined.is_some());
-        let Some(partition) = task.and_then(|task| task.sources.get_mut(&source)) else { return };
+        let task = tasks.get_mut(id).filter(|_| self.sources[&source].joined.is_some());
+        let Some(partition) = task.and_then(|task| task.time.sources.get_mut(&source)) else {
+            return;
+        };
         let (end, read) = (partition.read.end, &mut partition.read);
         let known = |offsets: &[i64]| offsets.partition_point(|offset| *offset < end);
         read.count += (offsets.len() - known(offsets)) as i64;
@@ -77,14 +82,15 @@ impl Engine {
     }
 
     /// Notes the event times and the offsets of a batch. Call it before `audit_table_records`.
-    pub(in crate::engine) fn audit_backlog(
+    pub(super) fn audit_backlog(
         &mut self,
+        tasks: &TaskSet,
         id: TaskId,
         node: usize,
         times: &[i64],
         offsets: &[i64],
     ) {
-        let Some(partition) = self.tasks.get(&id).and_then(|t| t.sources.get(&node)) else {
+        let Some(partition) = tasks.get(id).and_then(|t| t.time.sources.get(&node)) else {
             return;
         };
         if offsets.first() >= partition.backlog_end.as_ref()
@@ -103,15 +109,16 @@ impl Engine {
     }
 
     /// A backlog that ends without a record may have had a tombstone of any time there.
-    pub(in crate::engine) fn audit_skipped_offsets(
+    pub(super) fn audit_skipped_offsets(
         &mut self,
+        tasks: &TaskSet,
         topic: &str,
         partition: i32,
         position: i64,
     ) {
-        let Some(&node) = self.node_by_topic.get(topic) else { return };
-        let task = self.tasks.get(&self.shared.task_of(node, partition));
-        let next = task.and_then(|task| task.sources.get(&node)?.unread_backlog());
+        let Some(&node) = self.shared.node_by_topic.get(topic) else { return };
+        let task = tasks.get(self.shared.task_of(node, partition));
+        let next = task.and_then(|task| task.time.sources.get(&node)?.unread_backlog());
         let Some((source, next)) = self.sources.get_mut(&node).zip(next) else { return };
         let markers = i64::from(source.is_derived());
         if let Some(table) = source.joined.as_mut().filter(|_| position > next + markers) {
@@ -120,14 +127,14 @@ impl Engine {
     }
 
     /// See `JoinedTable::lacks_versions`.
-    pub(in crate::engine) fn lacks_versions(&self, table: &JoinedTable) -> bool {
+    pub(super) fn lacks_versions(&self, table: &JoinedTable) -> bool {
         let mut times =
             table.streams.iter().filter_map(|at| self.sources.get(at)?.backlog_min_time);
         table.lacks_versions || times.any(|time| Some(time) < table.compacted_until)
     }
 
     /// See `JoinedTable::is_unaudited`.
-    pub(in crate::engine) fn is_unaudited(&self, table: usize) -> bool {
+    pub(super) fn is_unaudited(&self, table: usize) -> bool {
         let is_remote = self.repartition_mode != RepartitionMode::Local;
         self.sources[&table].joined.as_ref().is_some_and(|table| table.is_unaudited)
             || is_remote && self.audited_lookups(table).any(|lookup| lookup.repartitions_table)
@@ -147,7 +154,7 @@ impl Engine {
             } else {
                 continue;
             };
-            let topic = lookup.tables.first().and_then(|at| self.topic_by_node.get(at));
+            let topic = lookup.tables.first().and_then(|at| self.shared.topic_by_node.get(at));
             let text = format!(
                 "the lookup in {} may give other rows in another run, because {cause}. Use a \
                  temporal or regular join, or accept that with FOR SYSTEM_TIME AS OF PROCTIME()",
@@ -161,7 +168,7 @@ impl Engine {
                 let text = format!(
                     "compaction may have removed versions of {} that a backlog had to join. Keep \
                      them with min.compaction.lag.ms, or use a regular join",
-                    self.topic_by_node[at]
+                    self.shared.topic_by_node[at]
                 );
                 warnings.insert(text, None);
             }

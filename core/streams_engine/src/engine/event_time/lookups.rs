@@ -7,12 +7,14 @@
 //! The unprocessed backlog of a table that SQL looks up is held in memory, or on disk beyond
 //! `state.max.bytes`.
 
+use super::EventTime;
 use super::hold::NEVER;
 use super::hold_plan::time_ancestors;
 use super::timing::{is_repartition, op, stream_join, waits};
 use crate::chunk::Chunk;
 use crate::engine::inbox::QueueId;
-use crate::engine::{Engine, InputBatch, RepartitionMode};
+use crate::engine::task_set::TaskSet;
+use crate::engine::{InputBatch, RepartitionMode};
 use crate::ops::{Lookahead, LookupInputs, SharedLookahead};
 use crate::plan::{Checked, Kind, NodeKind, NodeOp, Rules};
 use crate::state::spill::MemoryBudget;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// A stream-table join without a grace period.
-pub(in crate::engine) struct Lookup {
+pub(crate) struct Lookup {
     pub join: usize,
     /// The sources and repartitions of the stream.
     streams: Vec<usize>,
@@ -108,7 +110,7 @@ pub struct LookupTopics {
     pub tables: BTreeSet<String>,
 }
 
-impl Engine {
+impl EventTime {
     /// The builder APIs keep Kafka Streams' merge by timestamp, unless an input is derived.
     fn aligned_lookups(&self) -> impl Iterator<Item = &Lookup> {
         self.shared.lookups.iter().filter(|lookup| {
@@ -130,27 +132,22 @@ impl Engine {
     pub fn lookup_topics(&self) -> LookupTopics {
         let mut topics = LookupTopics::default();
         for lookup in self.aligned_lookups().filter(|lookup| !lookup.tables.is_empty()) {
-            topics.streams.extend(lookup.streams.iter().map(|at| self.topic_by_node[at].clone()));
-            topics.tables.extend(lookup.tables.iter().map(|at| self.topic_by_node[at].clone()));
+            topics
+                .streams
+                .extend(lookup.streams.iter().map(|at| self.shared.topic_by_node[at].clone()));
+            topics
+                .tables
+                .extend(lookup.tables.iter().map(|at| self.shared.topic_by_node[at].clone()));
         }
         topics
     }
 
     /// Such a source must not be paused, because its stream waits for it.
-    pub(in crate::engine) fn is_read_ahead(&self, source: usize) -> bool {
+    pub fn is_read_ahead(&self, source: usize) -> bool {
         !self.shared.replays && self.aligned_lookups().any(|l| l.tables.contains(&source))
     }
 
-    /// Shows a table's records to its lookups before a replay, which feeds them again.
-    pub fn preview(&mut self, topic: &str, partition: i32, input: &InputBatch<'_>) -> Result<()> {
-        let node = self.node_of(topic)?;
-        let id = self.shared.task_of(node, partition);
-        let batch = self.task(id)?.decode(node, topic, input, None)?;
-        self.audit_table_records(id, node, &batch.rows, input.offsets);
-        self.preview_rows(node, &batch.rows)
-    }
-
-    pub(in crate::engine) fn preview_rows(&self, source: usize, rows: &Chunk) -> Result<()> {
+    pub fn preview_rows(&self, source: usize, rows: &Chunk) -> Result<()> {
         self.previewing(source).try_for_each(|lookup| {
             let mut lookahead = lookup.lookahead.lock();
             lookahead.inputs = self.lookup_inputs(lookup);
@@ -167,8 +164,9 @@ impl Engine {
     }
 
     /// Call it before the rows are queued.
-    pub(in crate::engine) fn note_stream_records(
+    pub(super) fn note_stream_records(
         &self,
+        tasks: &TaskSet,
         source: usize,
         rows: &Chunk,
         of: &InputBatch<'_>,
@@ -179,40 +177,40 @@ impl Engine {
             let audit = &mut lookahead.audit;
             audit.stream_time = audit.stream_time.max(self.sources[&source].max_time);
             if let Some(origin) = rows.origin.as_ref().filter(|_| lookup.uses_record_timestamps) {
-                let first_waiting = self.first_waiting(&origin.topic, origin.partition);
+                let first_waiting = self.first_waiting(tasks, &origin.topic, origin.partition);
                 lookahead.note_stream_records(origin, (of.offsets, of.times), first_waiting);
             }
         }
     }
 
     /// The rows of a table that were read after this stamp are deferred.
-    pub(in crate::engine) fn undeferred_stamp(&self, table: usize) -> i64 {
+    pub(super) fn undeferred_stamp(&self, table: usize) -> i64 {
         let streams = self.previewing(table).flat_map(|lookup| &lookup.streams);
         let sources = streams.filter_map(|at| self.sources.get(at));
         sources.map(|source| source.writers.complete).fold(i64::MAX, i64::min)
     }
 
     /// The stamp of the last table row that waits for the writers of a stream.
-    pub(in crate::engine) fn last_deferred_stamp(&self, stream: usize) -> i64 {
+    pub(super) fn last_deferred_stamp(&self, tasks: &TaskSet, stream: usize) -> i64 {
         let lookups = self.shared.lookups.iter().filter(|l| l.streams.contains(&stream));
         let partitions = lookups.flat_map(|lookup| &lookup.tables).flat_map(|table| {
-            self.tasks.range(self.shared.tasks_of(*table)).filter_map(|(_, t)| t.sources.get(table))
+            tasks.range(self.shared.tasks_of(*table)).filter_map(|(_, t)| t.time.sources.get(table))
         });
         partitions.filter_map(|p| p.deferred.back()).map(|item| item.read_at).fold(NEVER, i64::max)
     }
 
-    pub(in crate::engine) fn queue_deferred_rows(&mut self) {
+    pub fn queue_deferred_rows(&mut self, tasks: &mut TaskSet) {
         let shared = self.shared.clone();
         for &table in shared.lookups.iter().flat_map(|lookup| &lookup.tables) {
             let (stamp, mut queued) = (self.undeferred_stamp(table), Vec::new());
-            for (id, task) in self.tasks.range_mut(shared.tasks_of(table)) {
-                let Some(partition) = task.sources.get_mut(&table) else { continue };
+            for (id, task) in tasks.range_mut(shared.tasks_of(table)) {
+                let Some(partition) = task.time.sources.get_mut(&table) else { continue };
                 let due = partition.deferred.iter().take_while(|i| i.read_at <= stamp).count();
                 let queue = task.inbox.queue(QueueId::new(&shared.timing, table, id.partition));
                 partition.deferred.drain(..due).for_each(|item| queue.push(item));
                 queued.extend((due > 0).then_some(*id));
             }
-            queued.into_iter().for_each(|id| self.update_run_queues(id));
+            queued.into_iter().for_each(|id| tasks.update_run_queues(id));
         }
     }
 }

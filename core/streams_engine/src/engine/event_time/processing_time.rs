@@ -9,16 +9,11 @@ use std::sync::Arc;
 use wellhead_base::Result;
 
 /// How often the watermark advances if it has to reach other processes, which takes a commit.
-pub(in crate::engine) const REMOTE_TICK_MS: i64 = 100;
+pub(crate) const REMOTE_TICK_MS: i64 = 100;
 
 impl Task {
     /// Runs a `ProcessingTime` node.
-    pub(in crate::engine) fn stamp(
-        &mut self,
-        env: &mut TaskContext<'_>,
-        at: usize,
-        mut rows: Chunk,
-    ) -> Result<()> {
+    pub fn stamp(&mut self, env: &mut TaskContext<'_>, at: usize, mut rows: Chunk) -> Result<()> {
         let (schema, timing) = (&env.shared.plan.nodes[at].schema, &env.shared.timing.nodes[at]);
         let (now_ms, replays) = (env.now_ms, env.shared.replays);
         let times = rows.times.iter().map(|time| if replays { now_ms.min(*time) } else { now_ms });
@@ -39,11 +34,7 @@ impl Task {
     }
 
     /// Closes the processing-time windows that have ended at `now_ms`.
-    pub(in crate::engine) fn follow_wall_clock(
-        &mut self,
-        env: &mut TaskContext<'_>,
-        now_ms: i64,
-    ) -> Result<()> {
+    pub fn follow_wall_clock(&mut self, env: &mut TaskContext<'_>, now_ms: i64) -> Result<()> {
         let (plan, timing) = (&env.shared.plan, &env.shared.timing);
         for &at in &plan.subtopologies[self.id.subtopology].nodes {
             let node = &timing.nodes[at];

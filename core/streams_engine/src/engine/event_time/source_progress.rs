@@ -26,7 +26,7 @@ pub struct ReadRecords {
     pub count: i64,
 }
 
-pub(in crate::engine) struct SourceProgress {
+pub(super) struct SourceProgress {
     pub next_offset: i64,
     unreached: VecDeque<EndOffsetProbe>,
     pub fed_ms: Option<i64>,

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
 /// Disjoint sets, each identified by its lowest member.
-pub(in crate::engine) struct DisjointSets(Vec<usize>);
+pub(crate) struct DisjointSets(Vec<usize>);
 
 impl DisjointSets {
     pub fn new(len: usize) -> DisjointSets {
@@ -31,7 +31,7 @@ impl DisjointSets {
 
 /// When an operator begins to treat a row as late.
 #[derive(Clone, Copy)]
-pub(in crate::engine) struct Lateness {
+pub(crate) struct Lateness {
     size: i64,
     advance: i64,
     pub grace: i64,
@@ -52,7 +52,7 @@ impl Lateness {
 }
 
 /// An operator whose time is its domain's watermark, and not only that of the rows that reach it.
-pub(in crate::engine) struct WatermarkListener {
+pub(crate) struct WatermarkListener {
     pub node: usize,
     /// It emits when time passes.
     pub waits: bool,
@@ -64,7 +64,7 @@ pub(in crate::engine) struct WatermarkListener {
 }
 
 #[derive(Default)]
-pub(in crate::engine) struct WatermarkDomain {
+pub(crate) struct WatermarkDomain {
     pub listeners: Vec<WatermarkListener>,
     /// The domains that repartition into it.
     pub upstream: Vec<usize>,
@@ -73,7 +73,7 @@ pub(in crate::engine) struct WatermarkDomain {
 }
 
 #[derive(Default)]
-pub(in crate::engine) struct EventClock {
+pub(crate) struct EventClock {
     /// Identifies it in commits. Unrelated edits of the topology keep it.
     pub name: String,
     pub sources: BTreeSet<usize>,
@@ -88,7 +88,7 @@ pub(in crate::engine) struct EventClock {
 }
 
 #[derive(Clone, Default)]
-pub(in crate::engine) struct NodeTiming {
+pub(crate) struct NodeTiming {
     pub domain: usize,
     pub clock: usize,
     /// Something downstream needs the watermark of its output.
@@ -113,7 +113,7 @@ pub(in crate::engine) struct NodeTiming {
 }
 
 /// Subtopologies that repartitions connect.
-pub(in crate::engine) struct Component {
+pub(crate) struct Component {
     /// Upstream first.
     pub subtopologies: Vec<usize>,
     /// It has a repartition behind which the order of rows matters.
@@ -124,35 +124,35 @@ pub(in crate::engine) struct Component {
 pub(crate) struct Timing {
     /// The plan with each grace period extended by the lag of the operator's input.
     pub plan: Checked,
-    pub(in crate::engine) nodes: Vec<NodeTiming>,
-    pub(in crate::engine) domains: BTreeMap<usize, WatermarkDomain>,
-    pub(in crate::engine) clocks: BTreeMap<usize, EventClock>,
-    pub(in crate::engine) components: Vec<Component>,
+    pub nodes: Vec<NodeTiming>,
+    pub domains: BTreeMap<usize, WatermarkDomain>,
+    pub clocks: BTreeMap<usize, EventClock>,
+    pub components: Vec<Component>,
     /// Per subtopology: results here or downstream depend on the order of rows.
-    pub(in crate::engine) ordered: Vec<bool>,
+    pub ordered: Vec<bool>,
     /// Per subtopology: its rows wait for other partitions, whose end offsets must be current.
-    pub(in crate::engine) probed: Vec<bool>,
+    pub probed: Vec<bool>,
     /// An expression may read `_topic`, `_partition` or `_offset`, or a lookup the offsets.
-    pub(in crate::engine) reads_origin: bool,
+    pub reads_origin: bool,
 }
 
-pub(in crate::engine) fn is_repartition(plan: &Checked, at: usize) -> bool {
+pub(crate) fn is_repartition(plan: &Checked, at: usize) -> bool {
     matches!(plan.nodes[at].kind, NodeKind::Move { .. })
 }
 
-pub(in crate::engine) fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
+pub(crate) fn op(plan: &Checked, at: usize) -> Option<&NodeOp> {
     if let NodeKind::Plan(op) = &plan.nodes[at].kind { Some(op) } else { None }
 }
 
 /// The shape of the right side, if the node joins a stream.
-pub(in crate::engine) fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
+pub(super) fn stream_join(plan: &Checked, at: usize) -> Option<Kind> {
     let n = &plan.nodes[at];
     (matches!(op(plan, at), Some(NodeOp::Join(_))) && n.shape == Kind::Stream)
         .then(|| plan.nodes[n.inputs[1].node].shape)
 }
 
 /// The inputs that give the node its event time.
-pub(in crate::engine) fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
+pub(super) fn time_inputs(plan: &Checked, at: usize) -> impl Iterator<Item = usize> {
     let lookup = stream_join(plan, at).is_some_and(|right| right != Kind::Stream);
     plan.nodes[at].inputs.iter().take(if lookup { 1 } else { usize::MAX }).map(|e| e.node)
 }
@@ -171,7 +171,7 @@ fn closes_windows(plan: &Checked, at: usize) -> bool {
 }
 
 /// None for an operator without event time; otherwise whether it emits when time passes.
-pub(in crate::engine) fn waits(plan: &Checked, at: usize) -> Option<bool> {
+pub(crate) fn waits(plan: &Checked, at: usize) -> Option<bool> {
     match (op(plan, at)?, stream_join(plan, at)) {
         (NodeOp::Aggregate(a), _) => a.window.map(|_| closes_windows(plan, at)),
         (NodeOp::Rank(rank), _) if rank.emit_final => Some(true),

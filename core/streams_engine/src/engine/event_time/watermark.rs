@@ -23,16 +23,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::Result;
 
 impl Task {
-    pub(in crate::engine) fn watermark(&self, domain: usize) -> i64 {
-        self.watermarks.get(&domain).copied().unwrap_or(NEVER)
+    pub fn watermark(&self, domain: usize) -> i64 {
+        self.time.watermarks.get(&domain).copied().unwrap_or(NEVER)
     }
 
     /// Processes what `mode` allows, and all volatile rows. Returns whether there was anything.
-    pub(in crate::engine) fn run(
-        &mut self,
-        env: &mut TaskContext<'_>,
-        mode: DequeueMode,
-    ) -> Result<bool> {
+    pub fn run(&mut self, env: &mut TaskContext<'_>, mode: DequeueMode) -> Result<bool> {
         let shared = env.shared;
         let unordered = |node: usize| {
             !shared.timing.nodes[node].timed && shared.repartitions.contains_key(&node)
@@ -57,17 +53,17 @@ impl Task {
     fn process(&mut self, env: &mut TaskContext<'_>, steps: Vec<Step>) -> Result<bool> {
         let any = !steps.is_empty();
         for Step { node, rows, watermark, watermarks, resumes, read_at } in steps {
-            self.read_at = self.read_at.max(read_at);
+            self.time.read_at = self.time.read_at.max(read_at);
             let timing = &env.shared.timing.nodes[node];
             let (domain, current) = (timing.domain, self.watermark(timing.domain));
             let Some(rows) = rows else {
-                if watermark > current && self.sources.contains_key(&node) {
-                    self.idle_domains.insert(domain);
+                if watermark > current && self.time.sources.contains_key(&node) {
+                    self.time.idle_domains.insert(domain);
                 }
                 self.advance_without_rows(env, domain, watermark)?;
                 continue;
             };
-            self.active_ms = env.now_ms;
+            self.time.active_ms = env.now_ms;
             for lookup in env.shared.lookups.iter().filter(|l| l.table_input == Some(node)) {
                 let mut lookahead = lookup.lookahead.lock();
                 lookahead.remove(&rows)?;
@@ -77,21 +73,21 @@ impl Task {
                 }
             }
             if rows.times.first().is_some_and(|time| *time >= current) {
-                self.idle_domains.remove(&domain);
+                self.time.idle_domains.remove(&domain);
             }
-            self.is_resuming = resumes || self.idle_domains.contains(&domain);
+            self.time.is_resuming = resumes || self.time.idle_domains.contains(&domain);
             if resumes {
                 self.advance_without_rows(env, domain, watermark)?;
             }
             self.end_idle_limits(env, domain)?;
             let node = *timing.pushed_down.last().unwrap_or(&node);
             self.emit_timed(env, node, rows, watermark, &watermarks)?;
-            self.is_resuming = false;
+            self.time.is_resuming = false;
         }
         Ok(any)
     }
 
-    pub(in crate::engine) fn advance_without_rows(
+    pub fn advance_without_rows(
         &mut self,
         env: &mut TaskContext<'_>,
         domain: usize,
@@ -103,9 +99,12 @@ impl Task {
 
     /// Behind a repartition, a row must be late whether its watermark arrived with it or before it.
     fn end_idle_limits(&mut self, env: &mut TaskContext<'_>, domain: usize) -> Result<()> {
-        self.idle_limits.clear();
+        self.time.idle_limits.clear();
         for listener in env.shared.timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
-            if listener.is_repartitioned && listener.local_windows.is_some() && !self.is_resuming {
+            if listener.is_repartitioned
+                && listener.local_windows.is_some()
+                && !self.time.is_resuming
+            {
                 self.advance_operator(env, listener, self.watermark(domain))?;
             }
         }
@@ -118,22 +117,18 @@ impl Task {
         for listener in shared.timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
             let Some(windows) = listener.local_windows else { continue };
             let time = self.operators.get_mut(&listener.node).and_then(|op| op.store()?.time());
-            let time = time.max(self.holds.get(&listener.node).and_then(|hold| hold.deferred));
+            let time = time.max(self.time.holds.get(&listener.node).and_then(|hold| hold.deferred));
             let limit = time.filter(|t| *t >= 0).map_or(NEVER, |t| windows.last_close(t));
-            self.idle_limits.entry(listener.node).or_insert(limit);
+            self.time.idle_limits.entry(listener.node).or_insert(limit);
         }
     }
 
     /// The watermark of a store whose own time stays behind it while the task is idle.
-    pub(in crate::engine) fn idle_watermark(
-        &self,
-        shared: &ExecutionPlan,
-        store: &str,
-    ) -> Option<i64> {
+    pub fn idle_watermark(&self, shared: &ExecutionPlan, store: &str) -> Option<i64> {
         let has_store =
             |at: &&usize| shared.plan.nodes[**at].store.as_ref().is_some_and(|s| s.name == store);
-        let node = self.idle_limits.keys().find(has_store)?;
-        let hold = self.holds.get(node).map_or(i64::MAX, |hold| hold.time);
+        let node = self.time.idle_limits.keys().find(has_store)?;
+        let hold = self.time.holds.get(node).map_or(i64::MAX, |hold| hold.time);
         Some(self.watermark(shared.timing.nodes[*node].domain).min(hold)).filter(|t| *t != NEVER)
     }
 
@@ -141,7 +136,7 @@ impl Task {
     ///
     /// Operators learn the watermark between chunks. So the chunk is cut before each row that is
     /// late: it is then late for every batch size, and behind every filter and repartition.
-    pub(in crate::engine) fn emit_timed(
+    pub fn emit_timed(
         &mut self,
         env: &mut TaskContext<'_>,
         at: usize,
@@ -175,7 +170,7 @@ impl Task {
             }
         }
         if node.restamps {
-            let clock = &mut env.clocks[node.clock];
+            let clock = &mut env.maxima.clocks[node.clock];
             clock.latest = rows.times.iter().copied().fold(clock.latest, i64::max);
         }
         let rest = if start == 0 { rows } else { rows.slice(start, rows.len() - start) };
@@ -202,21 +197,21 @@ impl Task {
         self.advance_domain(env, domain, time)
     }
 
-    pub(in crate::engine) fn advance_domain(
+    pub(super) fn advance_domain(
         &mut self,
         env: &mut TaskContext<'_>,
         domain: usize,
         time: i64,
     ) -> Result<()> {
-        if self.watermarks.get(&domain).is_none_or(|watermark| time <= *watermark) {
+        if self.time.watermarks.get(&domain).is_none_or(|watermark| time <= *watermark) {
             return Ok(());
         }
         // Rows that this releases are sent with the old watermark, for which they are not late.
         for listener in &env.shared.timing.domains[&domain].listeners {
             self.advance_operator(env, listener, time)?;
         }
-        self.watermarks.insert(domain, time.max(self.watermark(domain)));
-        env.reached[domain] = env.reached[domain].max(time);
+        self.time.watermarks.insert(domain, time.max(self.watermark(domain)));
+        env.maxima.watermarks[domain] = env.maxima.watermarks[domain].max(time);
         Ok(())
     }
 
@@ -226,7 +221,7 @@ impl Task {
         listener: &WatermarkListener,
         time: i64,
     ) -> Result<()> {
-        let limit = self.idle_limits.get(&listener.node).copied().unwrap_or(i64::MAX);
+        let limit = self.time.idle_limits.get(&listener.node).copied().unwrap_or(i64::MAX);
         let time = self.held_time(listener.node, time.saturating_sub(listener.delay).min(limit));
         let store = self.operators.get_mut(&listener.node).and_then(|op| op.store());
         match store.filter(|store| time > NEVER && store.time() < Some(time)) {
