@@ -34,11 +34,8 @@ pub type InputRecord<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, i64);
 /// An output record with its headers.
 pub type RecordWithHeaders = (Record, Vec<(String, Option<Vec<u8>>)>);
 
-#[deprecated(since = "0.3.0", note = "renamed to `InputRecord`")]
-pub type Piped<'a> = InputRecord<'a>;
-
-#[deprecated(since = "0.3.0", note = "renamed to `RecordWithHeaders`")]
-pub type Headed = RecordWithHeaders;
+#[allow(deprecated)]
+pub use crate::compat::deprecated::{Headed, Piped};
 
 /// Runs a plan synchronously, without a broker.
 pub struct TestDriver {
@@ -299,10 +296,6 @@ impl TestDriver {
     /// Counts and examples of the records that were unreadable, late or skipped.
     pub fn dropped_records(&self) -> DroppedRecords {
         self.engine.dropped_records()
-    }
-    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self) -> DroppedRecords {
-        self.dropped_records()
     }
     /// Simulates a restart from the changelogs directly after a commit. If the plan was edited, its
     /// state is migrated. The driver keeps no input, so an edit that needs a rebuild is an error; a

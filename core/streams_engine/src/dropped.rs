@@ -42,10 +42,6 @@ impl DropReason {
     pub fn has_side_output(self) -> bool {
         matches!(self, DropReason::DeadLetter | DropReason::LATE_OUTPUT)
     }
-    #[deprecated(since = "0.3.0", note = "use `has_side_output`")]
-    pub fn is_taken(self) -> bool {
-        self.has_side_output()
-    }
 }
 
 /// The location of one dropped record, as far as it is known, and the cause.

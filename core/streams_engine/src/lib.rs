@@ -7,10 +7,12 @@
 //! - `engine`: tasks, watermarks and the commit barrier.
 //! - `evolve`: state migration after a topology change.
 //! - `dropped`, `dead_letters`: late, unreadable and skipped records.
+//! - `compat`: deprecated names, and the formats of earlier releases.
 //! - `driver`: runs a plan in a test.
 
 pub mod advice;
 pub mod agg;
+mod compat;
 pub mod dead_letters;
 pub mod driver;
 pub mod dropped;

@@ -48,7 +48,7 @@ mod pushdown;
 mod queued_rows;
 mod reconcile;
 mod rejections;
-mod repartition;
+pub(crate) mod repartition;
 mod schedule;
 mod side_outputs;
 mod slicing;

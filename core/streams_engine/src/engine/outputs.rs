@@ -32,7 +32,7 @@ pub struct OutputBatch {
     pub headers: Option<Headers>,
 }
 impl OutputBatch {
-    pub(super) fn new(topic: &Arc<str>, partition: i32) -> OutputBatch {
+    pub(crate) fn new(topic: &Arc<str>, partition: i32) -> OutputBatch {
         OutputBatch {
             topic: topic.clone(),
             partition,

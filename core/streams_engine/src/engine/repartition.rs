@@ -18,8 +18,7 @@ use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::partitioner::Partitioner;
 
-/// The first byte of a record's value: one row, as releases 0.1 and 0.2 write it.
-pub(super) const LEGACY_ROW: u8 = 1;
+/// The first byte of a record's value. `compat::repartition` uses 1.
 const ROWS: u8 = 2;
 pub const MARKER: u8 = 3;
 
@@ -93,16 +92,16 @@ impl RepartitionHeader {
     }
 }
 
-fn take_op(from: &mut &[u8]) -> Result<Op> {
+pub fn take_op(from: &mut &[u8]) -> Result<Op> {
     let ops = [Op::Insert, Op::Delete, Op::Before, Op::After];
     ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::corrupt_row)
 }
 
-fn types_of(schema: &Schema) -> Vec<Type> {
+pub fn types_of(schema: &Schema) -> Vec<Type> {
     schema.fields().iter().map(|f| f.ty.clone()).collect()
 }
 
-pub(super) fn encode_rows(chunk: &Chunk) -> Rows {
+pub fn encode_rows(chunk: &Chunk) -> Rows {
     let mut plain = Rows::default();
     rows::encode(&types_of(&chunk.schema), &chunk.columns, chunk.len(), Layout::Plain, &mut plain);
     plain
@@ -173,8 +172,8 @@ pub fn partition_of(partitioner: Partitioner, key: &[u8], partitions: i32) -> i3
 
 pub(crate) struct Repartition {
     pub topic: Arc<str>,
-    schema: Arc<Schema>,
-    key_columns: usize,
+    pub schema: Arc<Schema>,
+    pub key_columns: usize,
     partitions: i32,
     partitioner: Partitioner,
     encoder: Option<Mutex<Box<dyn Encoder>>>,
@@ -201,7 +200,7 @@ impl Repartition {
     }
 
     /// A key that the format cannot hold is in no source, so it may go to any fixed partition.
-    fn keys(&self, chunk: &Chunk) -> Result<Rows> {
+    pub fn keys(&self, chunk: &Chunk) -> Result<Rows> {
         let Some(encoder) = &self.encoder else {
             return Ok(Rows { ends: vec![0; chunk.len()], ..Rows::default() });
         };
@@ -282,26 +281,6 @@ impl Repartition {
         }
     }
 
-    pub(super) fn write_legacy(
-        &self,
-        partition: i32,
-        part: &Chunk,
-        outputs: &mut Outputs,
-    ) -> Result<()> {
-        let mut batch = OutputBatch::new(&self.topic, partition);
-        batch.keys = self.keys(part)?;
-        batch.null_keys = vec![self.key_columns == 0; part.len()];
-        for (i, row) in encode_rows(part).iter().enumerate() {
-            batch.values.bytes.extend([LEGACY_ROW, part.op(i) as u8]);
-            batch.values.push(row);
-        }
-        batch.null_values = vec![false; part.len()];
-        batch.times = part.times.to_vec();
-        batch.headers.clone_from(&part.headers);
-        outputs.push(batch);
-        Ok(())
-    }
-
     pub(super) fn unreadable(&self, offset: i64, front_end: &FrontEnd) -> Error {
         let text = format!(
             "the record at offset {offset} of {} is corrupt, or another version of the \
@@ -330,16 +309,5 @@ impl Repartition {
             _ => return Err(rows::corrupt_row()),
         };
         Ok((header, rows))
-    }
-
-    pub(super) fn read_legacy(&self, values: &[Option<&[u8]>], times: &[i64]) -> Result<Chunk> {
-        let (mut ops, mut bodies) = (Vec::new(), Vec::new());
-        for value in values {
-            let mut body = value.and_then(|v| v.get(1..)).unwrap_or_default();
-            ops.push(take_op(&mut body)?);
-            bodies.push(Some(body));
-        }
-        let columns = rows::decode(&types_of(&self.schema), bodies, Layout::Plain)?;
-        Ok(Chunk::new(self.schema.clone(), columns, times.to_vec()).with_ops(Some(ops.into())))
     }
 }

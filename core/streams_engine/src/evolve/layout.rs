@@ -17,7 +17,7 @@ pub(super) const ENCODING: u32 = 2;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StoreLayout {
     pub name: String,
-    pub(super) encoding: u32,
+    pub(crate) encoding: u32,
     pub(super) kind: StoreKind,
     /// See [`Lineage`] for this field and the next two.
     pub(super) input: String,
@@ -34,7 +34,7 @@ pub struct StoreLayout {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) right_values: Vec<Column>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) aggregates: Vec<AggregateLayout>,
+    pub(crate) aggregates: Vec<AggregateLayout>,
     /// What the entries depend on that no migration can convert.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) fixed: Vec<String>,
@@ -70,7 +70,7 @@ pub(super) enum StoreKind {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct AggregateLayout {
+pub(crate) struct AggregateLayout {
     pub name: String,
     pub function: String,
     pub origin: String,
@@ -82,17 +82,6 @@ pub(super) struct AggregateLayout {
 /// The layouts of the plan's stores that have a changelog topic of their own.
 pub fn describe(plan: &Checked) -> Vec<StoreLayout> {
     logged_stores(plan).into_iter().map(|(_, layout)| layout).collect()
-}
-
-/// The layouts that releases 1 and 2, which recorded none, used for the same topology.
-pub fn legacy_layouts(plan: &Checked) -> Vec<StoreLayout> {
-    let mut layouts = describe(plan);
-    for layout in &mut layouts {
-        (layout.encoding, layout.null_group) = (1, false);
-        // They ignored ORDER BY inside an aggregate.
-        layout.aggregates.iter_mut().for_each(|a| a.sort_keys.clear());
-    }
-    layouts
 }
 
 /// The stores with a changelog topic, each with its node.
@@ -241,7 +230,7 @@ impl AggregateLayout {
         }
     }
 
-    pub fn format(&self, kind: StoreKind) -> StateFormat<'_> {
+    pub(super) fn format(&self, kind: StoreKind) -> StateFormat<'_> {
         StateFormat {
             function: &self.function,
             argument: self.argument.as_ref(),

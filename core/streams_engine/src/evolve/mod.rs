@@ -17,7 +17,8 @@ pub mod table_sinks;
 #[cfg(test)]
 mod tests;
 
+pub use crate::compat::layouts::legacy_layouts;
 pub use compare::{StoreChange, compare, compare_plans};
-pub use layout::{StoreLayout, describe, legacy_layouts};
+pub use layout::{StoreLayout, describe};
 pub(crate) use lineage::trace;
 pub use migrate::Migration;

@@ -36,6 +36,8 @@ mod window_slots;
 #[cfg(test)]
 mod window_tests;
 
+#[allow(deprecated)]
+pub use crate::compat::deprecated::{Gave, Passed};
 pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub(crate) use join::{AuditSummary, Lookahead, LookupInputs, SharedLookahead};
@@ -55,12 +57,6 @@ use crate::plan::{
 use crate::state::{Store, TableStore};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
-
-#[deprecated(since = "0.3.0", note = "renamed to `ProcessorOutput`")]
-pub type Gave = ProcessorOutput;
-
-#[deprecated(since = "0.3.0", note = "renamed to `SkippedRows`")]
-pub type Passed = SkippedRows;
 
 /// Deprecated name of [`CallReason`]. A re-export keeps `use Why::*` working.
 pub use CallReason as Why;
@@ -190,7 +186,7 @@ pub(crate) fn record_dropped(
 #[doc(hidden)]
 pub struct SkippedRows {
     first: usize,
-    count: usize,
+    pub(crate) count: usize,
 }
 impl SkippedRows {
     pub fn add(&mut self, row: usize) {
@@ -198,10 +194,6 @@ impl SkippedRows {
             self.first = row;
         }
         self.count += 1;
-    }
-    #[deprecated(since = "0.3.0", note = "renamed to `add`")]
-    pub fn over(&mut self, row: usize) {
-        self.add(row);
     }
     /// The rows for which `keep` is false.
     fn not_in(keep: &arrow_array::BooleanArray) -> SkippedRows {

@@ -80,20 +80,6 @@ impl Materialize {
         }
     }
 
-    /// Applies a chunk to the table and counts the skipped rows. Returns the changes with their old
-    /// values.
-    #[deprecated(since = "0.3.0", note = "use `Operator::process`")]
-    pub fn take_in(
-        &self,
-        table: &mut TableStore,
-        chunk: &Chunk,
-        skipped: &mut u64,
-    ) -> Result<Chunk> {
-        let mut passed = SkippedRows::default();
-        let (changes, _) = self.apply(table, chunk, usize::MAX, &mut passed)?;
-        *skipped += passed.count as u64;
-        Ok(changes)
-    }
     /// Stops once the old values exceed `bytes_max`. Also returns the number of applied rows.
     pub(crate) fn apply(
         &self,

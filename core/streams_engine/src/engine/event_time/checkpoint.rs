@@ -1,9 +1,9 @@
 //! The metadata of a committed offset: entries of the form `name=1,2,3`, separated by spaces.
 
 use super::EventTime;
-use super::exchange::LEGACY_SENDER;
 use super::hold::NEVER;
 use super::source_progress::ReadRecords;
+use crate::compat::repartition::LEGACY_SENDER;
 use crate::engine::inbox::{QueueId, QueueItem};
 use crate::engine::repartition::{CommitId, ROWS_PER_RECORD};
 use crate::engine::task::Task;

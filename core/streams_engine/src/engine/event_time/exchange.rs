@@ -17,16 +17,15 @@ use super::EventTime;
 use super::exchange_state::{OutboundRows, RepartitionSender};
 use super::hold::{Hold, NEVER, NO_HOLD};
 use crate::chunk::Chunk;
+use crate::compat::repartition::{LEGACY_SENDER, is_legacy};
 use crate::engine::inbox::{QueueId, QueueItem};
 use crate::engine::outputs::Outputs;
-use crate::engine::repartition::{CommitId, LEGACY_ROW, ROWS_PER_RECORD, RepartitionHeader};
+use crate::engine::repartition::{CommitId, ROWS_PER_RECORD, RepartitionHeader};
 use crate::engine::task::Task;
 use crate::engine::task_set::TaskSet;
 use crate::engine::{ExecutionPlan, InputBatch, RepartitionMode, TaskId};
 use wellhead_base::Result;
 
-/// The sender of rows that an earlier release wrote.
-pub(super) const LEGACY_SENDER: i32 = -1;
 /// The requested stamp of rows with `QueueItem::resumes`. As a request it has no effect.
 const RESUMES: i64 = NEVER + 1;
 /// A sender pauses when this many of its rows wait for slower senders.
@@ -164,8 +163,6 @@ impl EventTime {
         let shared = self.shared.clone();
         let repartition = &shared.repartitions[&node];
         let position = |record: usize| input.offsets[record].saturating_mul(ROWS_PER_RECORD as i64);
-        let is_legacy =
-            |value: Option<&[u8]>| value.is_some_and(|v| v.first() == Some(&LEGACY_ROW));
         let mut end = 0;
         for values in input.values.chunk_by(|a, b| is_legacy(*a) && is_legacy(*b)) {
             let start = end;

@@ -1,0 +1,11 @@
+//! What exists only for earlier releases: their names, and the formats that they wrote.
+//!
+//! Where a current format extends an earlier one, its reader handles both:
+//!
+//! - `agg::distinct` and `agg::percentile` continue the sketches of releases 0.1 and 0.2.
+//! - `Store::set_retained_since` allows for a shorter retention of closed windows.
+//! - `Checkpoint` has a default for each entry that a commit may lack.
+
+pub mod deprecated;
+pub mod layouts;
+pub mod repartition;
