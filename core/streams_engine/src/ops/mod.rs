@@ -15,6 +15,7 @@ pub(crate) mod join;
 #[cfg(test)]
 mod join_tests;
 mod key_versions;
+mod linking;
 pub(crate) mod paging;
 #[cfg(test)]
 mod plan_tests;
@@ -42,10 +43,11 @@ pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub(crate) use join::{AuditSummary, Lookahead, LookupInputs, SharedLookahead};
 pub(crate) use key_versions::{AppliedRecords, KeyVersions, SharedKeyVersions, SourcePosition};
+pub use linking::link;
 pub use process::{Clock, ProcessFn, Processor, State};
 #[doc(hidden)]
 pub use table::{Materialize, TableCodec};
-pub use udf::{catch_panic, link};
+pub use udf::catch_panic;
 
 use crate::advice::FrontEnd;
 use crate::chunk::{Chunk, Op};
