@@ -3,7 +3,7 @@
 //! Each record is fully processed before `pipe` returns. The test controls both clocks.
 
 use crate::chunk::Chunk;
-use crate::dead_letters::{RecordPosition, SinkRules, TopicLimits};
+use crate::dead_letters::{RecordPosition, SinkRules, TopicLimits, count_unwritable};
 use crate::dropped::DroppedRecords;
 use crate::engine::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
@@ -199,7 +199,7 @@ impl TestDriver {
                 return Err(Error::new(Code::BAD_MSG, letter.to_string()));
             }
             tracing::warn!(target: "wellhead_streams::driver", "{letter}");
-            self.engine.dropped_records_mut().add_unwritable(&letter);
+            count_unwritable(self.engine.dropped_records_mut(), &letter);
             record.value = None;
             if !rules.is_table || TopicLimits::DEFAULT.reject(&record, self.wall_ms).is_some() {
                 return Ok(());

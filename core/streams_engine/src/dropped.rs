@@ -4,17 +4,12 @@
 //! The engine, queries and file readers add to it; the command and the bindings display it. An
 //! update scans a few entries once per batch, and each example is formatted only once.
 
-use crate::dead_letters::DeadLetter;
+use crate::compat::dropped::{EXPRESSION, SINK};
 pub(crate) use crate::plan::format_duration;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 use wellhead_base::{Code, Error, Result};
-use wellhead_expr::failures::Failure;
-
-/// Begins the source of an entry that counts values, and is followed by the kind of failure.
-const EXPRESSION: &str = "expression: ";
-/// Begins the source of an entry that counts output, and is followed by the topic.
-const SINK: &str = "sink: ";
+use wellhead_expr::failures::{Failure, FailureKind};
 
 /// The reason that a record was excluded from the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
@@ -69,17 +64,50 @@ pub struct Entry {
     pub first: Example,
 }
 
+/// What the example of an entry is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DropKind {
+    /// An input record, or a row of an operator.
+    Record,
+    /// A record whose event time is null or before 1970.
+    InvalidTime,
+    /// A value that could not be computed.
+    Value(FailureKind),
+    /// A row that a sink does not accept.
+    Output,
+}
+
 /// A report of dropped records. Its JSON form is the list of entries.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Debug, Default, Eq, serde::Serialize)]
 #[serde(transparent)]
 pub struct DroppedRecords {
     entries: Vec<Entry>,
+    /// One for each entry. They are separate because `entries` returns a slice.
+    #[serde(skip)]
+    kinds: Vec<DropKind>,
+}
+
+impl PartialEq for DroppedRecords {
+    fn eq(&self, other: &DroppedRecords) -> bool {
+        self.entries == other.entries
+    }
 }
 
 impl DroppedRecords {
     /// Counts dropped records. `first` is called only for a new combination of source and reason.
     pub fn add(
         &mut self,
+        fate: DropReason,
+        source: &str,
+        count: u64,
+        first: impl FnOnce() -> Example,
+    ) {
+        self.add_kind(DropKind::Record, fate, source, count, first);
+    }
+
+    pub(crate) fn add_kind(
+        &mut self,
+        kind: DropKind,
         fate: DropReason,
         source: &str,
         count: u64,
@@ -92,6 +120,7 @@ impl DroppedRecords {
             Some(e) => e.count += count,
             None => {
                 self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() });
+                self.kinds.push(kind);
             }
         }
     }
@@ -100,42 +129,53 @@ impl DroppedRecords {
     pub fn add_failure(&mut self, Failure { kind, count, example, .. }: &Failure) {
         let first =
             || Example { reason: format!("{example}; {}", kind.advice()), ..Example::default() };
-        self.add(DropReason::Skipped, &format!("{EXPRESSION}{}", kind.name()), *count, first);
+        let source = format!("{EXPRESSION}{}", kind.name());
+        self.add_kind(DropKind::Value(*kind), DropReason::Skipped, &source, *count, first);
     }
 
-    pub fn add_unwritable(&mut self, letter: &DeadLetter) {
-        let source = format!("{SINK}{}", letter.sink.as_deref().unwrap_or_default());
-        let first = || Example { reason: letter.to_string(), ..Example::default() };
-        self.add(DropReason::Skipped, &source, 1, first);
+    /// Counts a row that a sink does not accept.
+    pub(crate) fn add_unwritable(&mut self, topic: &str, reason: &dyn fmt::Display) {
+        let first = || Example { reason: reason.to_string(), ..Example::default() };
+        self.add_kind(DropKind::Output, DropReason::Skipped, &format!("{SINK}{topic}"), 1, first);
     }
 
     /// Takes back one record of a source that could not be read or computed.
     pub(crate) fn retract(&mut self, source: &str) {
         let reasons = [DropReason::Unreadable, DropReason::DeadLetter, DropReason::Skipped];
-        let entries =
-            self.entries.iter_mut().filter(|e| e.source == source && reasons.contains(&e.fate));
-        entries
-            .min_by_key(|e| e.fate == DropReason::Skipped)
-            .into_iter()
-            .for_each(|e| e.count -= 1);
-        self.entries.retain(|entry| entry.count > 0);
+        let entries = self.entries.iter_mut().enumerate();
+        let entries = entries.filter(|(_, e)| e.source == source && reasons.contains(&e.fate));
+        let Some((at, entry)) = entries.min_by_key(|(_, e)| e.fate == DropReason::Skipped) else {
+            return;
+        };
+        entry.count -= 1;
+        if entry.count == 0 {
+            self.entries.remove(at);
+            self.kinds.remove(at);
+        }
     }
 
-    pub fn total(&self) -> u64 {
-        self.entries.iter().map(|entry| entry.count).sum()
+    fn with_kinds(&self) -> impl Iterator<Item = (&Entry, DropKind)> {
+        self.entries.iter().zip(self.kinds.iter().copied())
+    }
+
+    /// The first entry of records that were late, or whose example has no valid event time.
+    #[doc(hidden)]
+    pub fn dropped_by_time(&self) -> Option<&Entry> {
+        let mut all = self.with_kinds();
+        Some(all.find(|(e, kind)| e.fate == DropReason::Late || *kind == DropKind::InvalidTime)?.0)
     }
 
     /// The entry of the scalar subqueries that had several rows.
     #[doc(hidden)]
     pub fn cardinality_violation(&self) -> Option<&Entry> {
-        let kind = wellhead_expr::failures::FailureKind::Cardinality.name();
-        self.entries.iter().find(|e| e.source.strip_prefix(EXPRESSION) == Some(kind))
+        let wanted = DropKind::Value(FailureKind::Cardinality);
+        self.with_kinds().find(|(_, kind)| *kind == wanted).map(|(entry, _)| entry)
     }
 
     /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &DroppedRecords) {
-        for e in &other.entries {
-            self.add(e.fate, &e.source, e.count, || e.first.clone());
+        for (e, kind) in other.with_kinds() {
+            self.add_kind(kind, e.fate, &e.source, e.count, || e.first.clone());
         }
     }
     /// The entries in order of first occurrence.
@@ -151,8 +191,8 @@ impl DroppedRecords {
     }
     /// Fails with `BAD_MSG` if any record was lost. The message lists the losses.
     pub fn strict(&self) -> Result<()> {
-        let lost = DroppedRecords { entries: self.lost().cloned().collect() };
-        if lost.is_empty() { Ok(()) } else { Err(Error::new(Code::BAD_MSG, lost.to_string())) }
+        let lost: Vec<String> = self.lost().map(Entry::to_string).collect();
+        if lost.is_empty() { Ok(()) } else { Err(Error::new(Code::BAD_MSG, lost.join("\n"))) }
     }
     /// The entries whose records did not go to a side output.
     pub fn lost(&self) -> impl Iterator<Item = &Entry> {
@@ -182,37 +222,6 @@ impl fmt::Display for DroppedRecords {
     }
 }
 
-impl fmt::Display for Entry {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(kind) = self.source.strip_prefix(EXPRESSION) {
-            return match self.count {
-                1 => write!(f, "{kind} in 1 value: {}", self.first),
-                n => write!(f, "{kind} in {n} values; the first: {}", self.first),
-            };
-        }
-        if self.source.starts_with(SINK) {
-            return match self.count {
-                1 => write!(f, "1 row became a dead letter: {}", self.first),
-                n => write!(f, "{n} rows became dead letters; the first: {}", self.first),
-            };
-        }
-        let outcome = match self.fate {
-            DropReason::Unreadable => "dropped as invalid",
-            DropReason::DeadLetter => "sent to dead_letters()",
-            DropReason::Late => "dropped as late",
-            DropReason::PartlyLate => "late for some windows",
-            DropReason::LATE_OUTPUT => "sent to late()",
-            DropReason::Skipped => "skipped",
-        };
-        let source = &self.source;
-        match self.count {
-            1 => write!(f, "1 row of {source} was {outcome}: ")?,
-            n => write!(f, "{n} rows of {source} were {outcome}; the first: ")?,
-        }
-        write!(f, "{}", self.first)
-    }
-}
-
 impl fmt::Display for Example {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.partition, self.offset, self.line) {
@@ -227,6 +236,9 @@ impl fmt::Display for Example {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::build::{Builder, Source};
+    use crate::ops::Functions;
+    use crate::{TestDriver, Type};
 
     fn at(offset: i64, reason: &str) -> Example {
         Example {
@@ -272,6 +284,22 @@ mod tests {
         taken.add(DropReason::DeadLetter, "orders", 1, || at(1, "it is no JSON"));
         taken.add(DropReason::Aside, "orders", 1, || at(2, "it is old"));
         assert!(taken.strict().is_ok() && taken.entries().len() == 2);
+    }
+
+    #[test]
+    fn an_invalid_event_time_is_known_by_its_kind_and_not_by_its_text() {
+        let builder = Builder::new();
+        builder.stream(Source::json("in", &[("at", Type::Timestamp)]).time("at")).to("out");
+        let plan = builder.plan().unwrap();
+        for (value, is_by_time) in
+            [("{}", true), (r#"{"at":-1}"#, true), (r#"{"at":"no event time here"}"#, false)]
+        {
+            let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
+            driver.pipe("in", None, Some(value.as_bytes()), 1).unwrap();
+            let report = driver.dropped_records();
+            assert_eq!(report.entries().len(), 1, "{value}");
+            assert_eq!(report.dropped_by_time().is_some(), is_by_time, "{report}");
+        }
     }
 
     #[test]

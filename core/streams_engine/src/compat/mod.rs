@@ -7,5 +7,6 @@
 //! - `Checkpoint` has a default for each entry that a commit may lack.
 
 pub mod deprecated;
+pub mod dropped;
 pub mod layouts;
 pub mod repartition;

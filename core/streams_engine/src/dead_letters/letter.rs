@@ -2,6 +2,7 @@
 
 use super::{RecordPosition, SkipList, content_name, digest};
 use crate::chunk::Chunk;
+use crate::dropped::DroppedRecords;
 use crate::format::{Format, from_base64};
 use crate::types::Field;
 use arrow_array::ArrayRef;
@@ -170,4 +171,9 @@ pub fn key_excerpt(fields: &[Field], columns: &[ArrayRef]) -> Result<String> {
     Format::Json.encoder(fields)?.encode(columns, &mut json, &mut ends)?;
     let key = ends.first().map_or(&b"{}"[..], |end| &json[..(*end).min(3 * KEY_EXCERPT_BYTES)]);
     Ok(String::from_utf8_lossy(key).into_owned())
+}
+
+/// Adds the letter of a row that a sink does not accept to a report.
+pub fn count_unwritable(report: &mut DroppedRecords, letter: &DeadLetter) {
+    report.add_unwritable(letter.sink.as_deref().unwrap_or_default(), letter);
 }

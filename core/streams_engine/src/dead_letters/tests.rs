@@ -1,5 +1,6 @@
 //! Odd records in the test driver.
 
+use super::total_dropped;
 use super::{SkipList, content_name};
 use crate::TestDriver;
 use crate::advice::SKIP_ADVICE;
@@ -34,7 +35,10 @@ fn an_unwritable_row_is_counted_and_its_neighbors_are_written() {
     ] {
         let (query, values) = (format!("CREATE STREAM out {query}"), ["1", "2", odd, "510000"]);
         let mut driver = run(false, &query, "", &values).unwrap();
-        assert_eq!((driver.read_all("out").len(), driver.dropped_records().total()), (3, 1));
+        assert_eq!(
+            (driver.read_all("out").len(), total_dropped(&driver.dropped_records())),
+            (3, 1)
+        );
         let error = run(true, &query, "", &values).err().expect("it is strict");
         for text in [driver.dropped_records().to_string(), error.to_string()] {
             assert!(text.contains("a-0 at offset 2 cannot be written to out: "), "{text}");
@@ -77,7 +81,10 @@ fn the_name_in_a_strict_error_skips_that_failure() {
         let (_, skipped) = error.message().split_once(SKIP_ADVICE).unwrap();
         assert!(skipped.starts_with(name), "{error}");
         let mut driver = run(true, &query, skipped, &values).unwrap();
-        assert_eq!((driver.read_all("out").len(), driver.dropped_records().total()), (rows, 1));
+        assert_eq!(
+            (driver.read_all("out").len(), total_dropped(&driver.dropped_records())),
+            (rows, 1)
+        );
     }
 }
 

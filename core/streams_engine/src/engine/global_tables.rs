@@ -50,7 +50,7 @@ impl GlobalTables {
         let reader = self.readers.get_mut(&source).expect("global sources have a reader");
         let read = reader.read(topic, partition, input)?;
         if !read.dead_letters.is_empty() {
-            record_unreadable(dropped, topic, &read.dead_letters, DropReason::Unreadable);
+            record_unreadable(dropped, topic, &read, DropReason::Unreadable);
         }
         Ok(read.rows)
     }

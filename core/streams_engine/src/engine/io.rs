@@ -6,7 +6,7 @@ use super::outputs::{OutputBatch, Outputs};
 use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
-use crate::dropped::DroppedRecords;
+use crate::dropped::{DropKind, DroppedRecords};
 use crate::format::Encoder;
 use crate::headers::{self, Headers};
 use crate::plan::{self, Checked};
@@ -15,6 +15,7 @@ use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, StringArray};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Result};
 
@@ -42,6 +43,8 @@ impl InputBatch<'_> {
 pub struct DecodedBatch {
     pub rows: Chunk,
     pub dead_letters: Chunk,
+    /// That of the first dead letter.
+    pub(super) drop_kind: DropKind,
     /// The sorted offsets of those that do not fit an inferred schema.
     pub(super) misfits: Vec<i64>,
     /// The sorted offsets of those whose only fault is a timestamp in the future.
@@ -132,7 +135,9 @@ impl SourceReader {
         misfits.sort_unstable();
         let deleted = self.decoder.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
+        let first_undecoded = bad.keys().next().copied();
         let times = self.decoder.event_times(&columns, input.values, input.times, &mut bad)?;
+        let first_untimed = bad.keys().next().copied().filter(|i| Some(*i) != first_undecoded);
         let (last_offset, max_record_time) = (input.offsets.last().copied(), max_time(&times));
         let bound = self.future.filter(|bound| bound.may_reject(max_record_time));
         let mut future = Vec::new();
@@ -165,37 +170,16 @@ impl SourceReader {
                 && !bad.contains_key(i)
         };
         let keyless: Vec<i64> = (0..n).filter(is_keyless).map(|i| input.offsets[i]).collect();
-        if bad.is_empty() && keyless.is_empty() {
-            let dead_letters = Chunk::empty(&self.dead_schema);
-            return Ok(DecodedBatch {
-                rows,
-                dead_letters,
-                misfits,
-                future,
-                keyless,
-                last_offset,
-                max_record_time,
-                prefiltered: None,
-            });
+        if !bad.is_empty() || !keyless.is_empty() {
+            let keep = (0..n).map(|i| Some(!bad.contains_key(&i) && !is_keyless(&i)));
+            rows = rows.filter(&keep.collect::<BooleanArray>())?;
         }
-        let keep: BooleanArray =
-            (0..n).map(|i| Some(!bad.contains_key(&i) && !is_keyless(&i))).collect();
-        let rows = rows.filter(&keep)?;
-        let at = || bad.keys().copied();
-        let columns: Vec<ArrayRef> = vec![
-            Arc::new(at().map(|i| input.keys[i]).collect::<BinaryArray>()),
-            Arc::new(bad.values().map(|w| Some(w.as_str())).collect::<StringArray>()),
-            Arc::new(at().map(|i| input.values[i]).collect::<BinaryArray>()),
-            Arc::new(at().map(|_| Some(&*topic)).collect::<StringArray>()),
-            Arc::new(at().map(|_| i64::from(partition)).collect::<Int64Array>()),
-            Arc::new(at().map(|i| input.offsets[i]).collect::<Int64Array>()),
-        ];
-        let times: Vec<i64> = at().map(|i| input.times[i].max(0)).collect();
-        let headers = input.headers.and_then(|h| h.take(at().map(Some)));
+
+        let is_untimed = first_untimed.is_some_and(|i| bad.keys().next() == Some(&i));
         Ok(DecodedBatch {
             rows,
-            dead_letters: Chunk::new(self.dead_schema.clone(), columns, times)
-                .with_headers(headers),
+            dead_letters: self.dead_letters(&topic, partition, input, &bad),
+            drop_kind: if is_untimed { DropKind::InvalidTime } else { DropKind::Record },
             keyless,
             misfits,
             future,
@@ -203,6 +187,32 @@ impl SourceReader {
             max_record_time,
             prefiltered: None,
         })
+    }
+
+    /// `bad` has the index of each record, and the reason.
+    fn dead_letters(
+        &self,
+        topic: &str,
+        partition: i32,
+        input: &InputBatch<'_>,
+        bad: &BTreeMap<usize, String>,
+    ) -> Chunk {
+        if bad.is_empty() {
+            return Chunk::empty(&self.dead_schema);
+        }
+
+        let at = || bad.keys().copied();
+        let columns: Vec<ArrayRef> = vec![
+            Arc::new(at().map(|i| input.keys[i]).collect::<BinaryArray>()),
+            Arc::new(bad.values().map(|w| Some(w.as_str())).collect::<StringArray>()),
+            Arc::new(at().map(|i| input.values[i]).collect::<BinaryArray>()),
+            Arc::new(at().map(|_| Some(topic)).collect::<StringArray>()),
+            Arc::new(at().map(|_| i64::from(partition)).collect::<Int64Array>()),
+            Arc::new(at().map(|i| input.offsets[i]).collect::<Int64Array>()),
+        ];
+        let times: Vec<i64> = at().map(|i| input.times[i].max(0)).collect();
+        let headers = input.headers.and_then(|h| h.take(at().map(Some)));
+        Chunk::new(self.dead_schema.clone(), columns, times).with_headers(headers)
     }
 }
 

@@ -44,15 +44,16 @@ pub(super) struct TaskContext<'a> {
 /// Receives a change of a store: the key, and the value or None for a tombstone.
 pub(crate) type OnChange<'a> = dyn FnMut(&StoreSpec, &[u8], Option<&[u8]>) + 'a;
 
-/// Counts undecodable records. `dead` has the columns of `plan::dead_letter_fields`.
+/// Counts undecodable records. They have the columns of `plan::dead_letter_fields`.
 pub(super) fn record_unreadable(
     dropped: &mut DroppedRecords,
     topic: &str,
-    dead: &Chunk,
+    read: &DecodedBatch,
     reason: DropReason,
 ) {
+    let dead = &read.dead_letters;
     let number = |column: usize| dead.columns[column].as_primitive::<Int64Type>().value(0);
-    dropped.add(reason, topic, dead.len() as u64, || Example {
+    dropped.add_kind(read.drop_kind, reason, topic, dead.len() as u64, || Example {
         partition: Some(number(4) as i32),
         offset: Some(number(5)),
         reason: dead.columns[1].as_string::<i32>().value(0).to_owned(),
@@ -233,7 +234,7 @@ impl Task {
             record_unreadable(
                 &mut self.dropped_records,
                 topic,
-                &read.dead_letters,
+                &read,
                 if taken { DropReason::DeadLetter } else { DropReason::Unreadable },
             );
             shared.rejections.add_unreadable(topic, self.id.partition, &read);
