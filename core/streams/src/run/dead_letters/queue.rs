@@ -19,7 +19,7 @@ use wellhead_base::Result;
 use wellhead_base::env::Clock;
 use wellhead_client::ProducerRecord;
 use wellhead_streams_engine::dead_letters::{
-    DeadLetter, RecordPosition, SinkRules, TopicLimits, digest,
+    DeadLetter, RecordPosition, SinkRules, TopicLimits, count_unwritable, digest,
 };
 use wellhead_streams_engine::dropped::DroppedRecords;
 use wellhead_streams_engine::state::sorted::SortedStore;
@@ -216,7 +216,7 @@ impl DeadLetterQueue {
         } else if self.sinks[record.topic].is_strict {
             letter.check_skipped(&self.settings.skipped, deletes)?;
         }
-        self.dropped.borrow_mut().add_unwritable(&letter);
+        count_unwritable(&mut self.dropped.borrow_mut(), &letter);
         let (id, version) = (row_id.unwrap_or_default(), self.sink_version(record.topic));
         self.add(
             Entry { id, letter, version, partition: record.partition, ..Entry::default() },

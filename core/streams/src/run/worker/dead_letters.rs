@@ -13,7 +13,7 @@ use crate::run::sink_audit::COMMIT_HEADER;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 use wellhead_client::{ProducerRecord, TopicPartition};
-use wellhead_streams_engine::dead_letters::{DeadLetter, RecordPosition};
+use wellhead_streams_engine::dead_letters::{DeadLetter, RecordPosition, total_dropped};
 use wellhead_streams_engine::dropped::DroppedRecords;
 
 /// A replay commits after this many bytes of letters.
@@ -76,7 +76,7 @@ impl Worker {
         let DropState { committing, committed, at_start, stored, cause, shared, .. } = &mut r.drops;
         committed.clone_from(committing);
         *self.status.dead_letter_counts.lock() = DeadLetterCounts {
-            dropped: committed.total().saturating_sub(*at_start),
+            dropped: total_dropped(committed).saturating_sub(*at_start),
             dropped_at_start: *at_start,
             stored: shared.count.or(Some(*stored)),
             cause: cause.clone(),

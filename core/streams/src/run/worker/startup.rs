@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
+use wellhead_streams_engine::dead_letters::total_dropped;
 use wellhead_streams_engine::engine::Engine;
 use wellhead_streams_plan::{Kind, NodeKind};
 
@@ -140,7 +141,7 @@ impl Worker {
         };
         self.register(&mut running)?;
         self.load_global_tables(&mut running, &counts)?;
-        running.drops.at_start = running.engine.dropped_records().total();
+        running.drops.at_start = total_dropped(&running.engine.dropped_records());
         let topics: BTreeSet<String> =
             running.all_partitions.iter().map(|t| t.topic.to_string()).collect_btree();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
