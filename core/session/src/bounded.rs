@@ -13,7 +13,7 @@ use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
 use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
 use wellhead_streams::arrow::arrow_select::take::take_arrays;
 use wellhead_streams::chunk::kernel;
-use wellhead_streams::dropped::{DropReason, DroppedRecords, Entry};
+use wellhead_streams::dropped::DroppedRecords;
 use wellhead_streams::expr::{Bound, call, col, lit};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::ops::Functions;
@@ -98,12 +98,6 @@ fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
     })
 }
 
-/// DataFusion keeps the rows whose event time is null or before 1970. A report of dropped records
-/// tells them from other unreadable ones only in its text.
-fn is_dropped_by_time(e: &Entry) -> bool {
-    e.fate == DropReason::Late || e.first.reason.contains(" event time ")
-}
-
 enum Input {
     Constants,
     Scan(Box<Query>),
@@ -146,7 +140,8 @@ impl BoundedRows {
                 (rows, query.dropped_records())
             }
         };
-        match self.dropped.entries().iter().find(|e| is_dropped_by_time(e)) {
+        // DataFusion keeps late rows, and those whose event time is null or before 1970.
+        match self.dropped.dropped_by_time() {
             Some(late) => Err(Error::invalid_arg(format!("{late}. This query needs {INSTALL}"))),
             None => Ok(rows.map(|rows| (rows, is_whole))),
         }
