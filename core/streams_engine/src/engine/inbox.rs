@@ -117,6 +117,10 @@ impl Default for InputQueue {
 
 impl InputQueue {
     pub fn push(&mut self, mut item: QueueItem) {
+        debug_assert!(
+            self.items.back().is_none_or(|last| last.key() <= self.frontier),
+            "no queued row is beyond the frontier"
+        );
         self.promised = self.promised.max(item.complete);
         match &item.rows {
             Some(rows) if rows.len() == 0 => return,
@@ -242,6 +246,11 @@ impl Inbox {
         self.queues.iter().filter(move |(port, _)| port.node == node)
     }
 
+    /// Whether `DequeueMode::Volatile` would take anything.
+    pub fn has_volatile_rows(&self) -> bool {
+        self.queues.values().any(|queue| queue.items.back().is_some_and(|item| item.volatile))
+    }
+
     pub fn first_key(&self) -> Option<i64> {
         self.queues.values().filter_map(|q| q.items.front()).map(QueueItem::key).min()
     }
@@ -352,7 +361,7 @@ impl Inbox {
     ) -> Result<Vec<Step>> {
         let (mut parts, mut runs, mut total) = (Vec::<MergePart>::new(), Vec::new(), 0);
         let (mut heads, mut refill) = (BinaryHeap::new(), ports.to_vec());
-        let mut bytes = 0;
+        let (mut bytes, mut last_key) = (0, NEVER);
         while total < MERGED_ROWS_MAX && bytes <= bytes_max {
             for port in refill.drain(..) {
                 let queue = self.queue(port);
@@ -366,9 +375,11 @@ impl Inbox {
                     None => {}
                 }
             }
-            let Some(Reverse((_, at))) = heads.pop().filter(|head| head.0.0 <= bound) else {
+            let Some(Reverse(((key, _), at))) = heads.pop().filter(|head| head.0.0 <= bound) else {
                 break;
             };
+            debug_assert!(key >= last_key, "rows are merged in the order of their watermarks");
+            last_key = key;
             let limit = heads.peek().map_or(bound, |next| bound.min(next.0.0));
             let part = &mut parts[at];
             let times = &part.rows().times[part.used..];

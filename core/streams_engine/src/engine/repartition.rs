@@ -30,7 +30,7 @@ pub(super) const RECORD_BYTES: usize = 64 << 10;
 const ROW_OVERHEAD_BYTES: usize = 20;
 
 /// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CommitId {
     pub epoch: i64,
     pub sequence: i64,

@@ -52,6 +52,10 @@ impl Engine {
                 self.tasks.note_progress();
             }
         }
+        debug_assert!(
+            self.tasks.queued().iter().all(|id| !self.tasks[id].inbox.has_volatile_rows()),
+            "rows without an offset are processed before a commit can follow"
+        );
         Ok(())
     }
 

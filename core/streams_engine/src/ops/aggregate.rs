@@ -381,6 +381,10 @@ impl GroupBy {
         let old_columns = rows::decode(&types, olds.iter().map(|o| o.as_deref()), Layout::Plain)?;
         let (mut row, mut picks, mut ops) = (Vec::new(), Vec::new(), Vec::new());
         for (i, s) in slots.iter().enumerate() {
+            debug_assert!(
+                olds[i].is_none() || window.emitted[*s as usize],
+                "a group retracts only a result that it has emitted"
+            );
             let live = table_rows(s);
             if olds[i].is_some() || (!live && window.emitted[*s as usize]) {
                 row.push(i as u32);

@@ -96,7 +96,7 @@ impl Materialize {
         let mut out_rows: Vec<u32> = Vec::with_capacity(chunk.len() * 2);
         let mut picks: Vec<(usize, usize)> = Vec::with_capacity(chunk.len() * 2);
         let mut ops: Vec<Op> = Vec::with_capacity(chunk.len() * 2);
-        let mut used = chunk.len();
+        let (mut used, len_before) = (chunk.len(), table.len());
         let mut versions = self.versions.as_ref().map(|versions| versions.lock());
         for i in 0..chunk.len() {
             if olds.bytes.len() > bytes_max {
@@ -158,6 +158,11 @@ impl Materialize {
                 }
             }
         }
+        let count = |adds: bool| ops.iter().filter(|op| op.adds() == adds).count();
+        debug_assert!(
+            table.spilled().is_some() || len_before + count(true) == table.len() + count(false),
+            "the multiplicities of a table's changes add up to its rows"
+        );
         let mut key_part = chunk.take(&out_rows)?;
         if let Some(versions) = &mut versions {
             versions.end_batch();

@@ -192,6 +192,10 @@ impl EventTime {
         partition: i32,
         offset: i64,
     ) -> Checkpoint {
+        debug_assert!(
+            self.first_waiting(tasks, topic, partition).is_none_or(|first| offset <= first.max(0)),
+            "the offset {offset} of {topic}-{partition} passes an unprocessed record"
+        );
         let (timing, mut out) = (&self.shared.timing, Checkpoint::default());
         let Some(task) = self.shared.reader_of(topic, partition).and_then(|id| tasks.get(id))
         else {

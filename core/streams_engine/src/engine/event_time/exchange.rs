@@ -281,6 +281,10 @@ impl EventTime {
 
     /// Assigns the rows that were written to the commit that begins now.
     pub fn prepare_commit(&mut self, tasks: &mut TaskSet) {
+        debug_assert!(
+            tasks.values().all(|t| t.inbox.first_key().is_none() || tasks.queued().contains(&t.id)),
+            "the scheduler knows every task whose rows hold an offset back"
+        );
         for task in tasks.values_mut().filter(|_| self.repartition_mode == RepartitionMode::Topics)
         {
             for node in task.time.senders.keys().copied().collect::<Vec<_>>() {

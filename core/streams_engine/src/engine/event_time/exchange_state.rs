@@ -35,6 +35,11 @@ impl RepartitionSender {
     /// Assigns the rows that were written to the commit of this marker. It also covers those of an
     /// earlier commit whose marker is still due.
     pub fn prepare(&mut self, marker: RepartitionHeader) {
+        if let Some(last) = self.marker {
+            debug_assert!(marker.watermark >= last.watermark, "a sender's watermark never falls");
+            debug_assert!(marker.commit >= last.commit, "a sender's commits are ordered");
+        }
+
         let written = self.marker.filter(|_| !self.marker_due);
         let announced =
             written.map_or(NO_HOLD, |last| last.hold.upstream).min(marker.hold.upstream);

@@ -82,6 +82,7 @@ impl Task {
             self.end_idle_limits(env, domain)?;
             let node = *timing.pushed_down.last().unwrap_or(&node);
             self.emit_timed(env, node, rows, watermark, &watermarks)?;
+            debug_assert!(self.watermark(domain) >= current, "a task's watermark never falls");
             self.time.is_resuming = false;
         }
         Ok(any)
@@ -187,6 +188,7 @@ impl Task {
     ) -> Result<()> {
         let timing = &env.shared.timing;
         let domain = timing.nodes[at].domain;
+        debug_assert!(max_time(&rows.times) <= time, "the watermark covers every processed row");
         // What other branches hold back must arrive downstream before these rows make it late.
         for listener in timing.domains.get(&domain).iter().flat_map(|d| &d.listeners) {
             if listener.waits && !timing.nodes[listener.node].ancestors.contains(&at) {
@@ -223,6 +225,10 @@ impl Task {
     ) -> Result<()> {
         let limit = self.time.idle_limits.get(&listener.node).copied().unwrap_or(i64::MAX);
         let time = self.held_time(listener.node, time.saturating_sub(listener.delay).min(limit));
+        debug_assert!(
+            self.time.holds.get(&listener.node).is_none_or(|hold| time <= hold.time),
+            "no watermark advances an operator beyond its hold"
+        );
         let store = self.operators.get_mut(&listener.node).and_then(|op| op.store());
         match store.filter(|store| time > NEVER && store.time() < Some(time)) {
             Some(_) if listener.waits => {

@@ -331,6 +331,7 @@ impl StreamStreamJoin {
                 .get_mut(&s)
                 .expect("a segment outlives its unmatched rows");
             let e = segment.entries[n as usize];
+            debug_assert!(!e.matched && !e.removed, "a row is emitted unmatched at most once");
             out.key.stored(Some(segment.keys.key(e.slot)));
             out.sides[side].stored(Some(segment.row(&e)));
             out.sides[1 - side].stored(None);
