@@ -244,6 +244,39 @@ impl TopN {
         key
     }
 
+    fn keeps_single_rows(&self) -> bool {
+        self.append_only && self.spec.is_single_row() && self.spec.columns.is_empty()
+    }
+
+    /// Reads the result of the partition of row `i`, and sets the timer of a new window.
+    #[inline]
+    fn load_partition(&mut self, partition: &[u8], chunk: &Chunk, i: usize) -> Result<Touched> {
+        let (result, beyond) =
+            if self.tracks_results() { self.result(partition)? } else { (vec![], None) };
+        if result.is_empty() && matches!(self.expiry.lifetime, Lifetime::Window { .. }) {
+            self.store.put(&timed_key(TIMER, self.expiry.time_of(chunk, i), partition), &[]);
+        }
+        let is_single_row = self.keeps_single_rows() && beyond.is_none();
+        Ok(Touched { result, changed_by: None, is_single_row })
+    }
+
+    fn flush_all(
+        &mut self,
+        mut all: Vec<Touched>,
+        partitions: &Rows,
+        chunk: &Chunk,
+        out: &mut ChunkBuilder,
+    ) -> Result<()> {
+        // In the order of the input, so that no result is late downstream.
+        all.sort_unstable_by_key(|touched| touched.changed_by);
+        for touched in &mut all {
+            if let Some(row) = touched.changed_by {
+                self.flush(partitions.get(row), touched, chunk, out)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Brings a partition's result up to date.
     fn flush(
         &mut self,
@@ -365,10 +398,8 @@ impl Operator for TopN {
         bytes_max: usize,
         cx: &mut Cx<'_>,
     ) -> Result<usize> {
-        let keeps_single_rows =
-            self.append_only && self.spec.is_single_row() && self.spec.columns.is_empty();
         // Such rows are emitted one by one, so a longer chunk would only leave the CPU's cache.
-        let is_long = keeps_single_rows && chunk.len() > SINGLE_ROWS_PER_STEP;
+        let is_long = self.keeps_single_rows() && chunk.len() > SINGLE_ROWS_PER_STEP;
         let chunk = if is_long { chunk.slice(0, SINGLE_ROWS_PER_STEP) } else { chunk };
         let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
@@ -400,14 +431,7 @@ impl Operator for TopN {
             }
             let (slot, new) = slots.insert(partition);
             if new {
-                let (result, beyond) =
-                    if self.tracks_results() { self.result(partition)? } else { (vec![], None) };
-                if result.is_empty() && matches!(self.expiry.lifetime, Lifetime::Window { .. }) {
-                    self.store
-                        .put(&timed_key(TIMER, self.expiry.time_of(&chunk, i), partition), &[]);
-                }
-                let is_single_row = keeps_single_rows && beyond.is_none();
-                all.push(Touched { result, changed_by: None, is_single_row });
+                all.push(self.load_partition(partition, &chunk, i)?);
                 loaded_bytes += all[slot as usize].bytes();
             }
             let touched = &mut all[slot as usize];
@@ -445,13 +469,7 @@ impl Operator for TopN {
                 self.flush(partition, touched, &chunk, &mut out)?;
             }
         }
-        // In the order of the input, so that no result is late downstream.
-        all.sort_unstable_by_key(|touched| touched.changed_by);
-        for touched in &mut all {
-            if let Some(row) = touched.changed_by {
-                self.flush(partitions.get(row), touched, &chunk, &mut out)?;
-            }
-        }
+        self.flush_all(all, &partitions, &chunk, &mut out)?;
         cx.skip(&chunk, no_value, NO_VALUE);
         if !deferred.is_empty() {
             self.deferred = Some((chunk.take(&deferred)?, bytes_max));
