@@ -35,8 +35,8 @@ pub mod ops {
     };
     #[doc(hidden)]
     pub use wellhead_streams_engine::{
+        compat::operators::{Cx, Operator, aggregate, build},
         ops::{Materialize, Readers, SkippedRows, TableCodec},
-        released_operators::{Cx, Operator, aggregate, build},
     };
 }
 

@@ -12,7 +12,7 @@
 
 pub mod advice;
 pub mod agg;
-mod compat;
+pub mod compat;
 pub mod dead_letters;
 pub mod driver;
 pub mod dropped;
@@ -20,7 +20,6 @@ pub mod engine;
 pub mod evolve;
 pub mod keys;
 pub mod ops;
-pub mod released_operators;
 mod row_version;
 mod search_steps;
 pub mod state;

@@ -3,7 +3,7 @@
 use crate::chunk::Chunk;
 use crate::driver::{InputRecord, RecordWithHeaders, TestDriver};
 use crate::dropped::{DropReason, DroppedRecords};
-use crate::ops::{Cx, Materialize, ProcessorOutput, SkippedRows};
+use crate::ops::{Materialize, ProcessorOutput, SkippedRows};
 use crate::state::TableStore;
 use wellhead_base::Result;
 
@@ -30,13 +30,6 @@ impl DropReason {
     #[deprecated(since = "0.3.0", note = "use `has_side_output`")]
     pub fn is_taken(self) -> bool {
         self.has_side_output()
-    }
-}
-
-impl Cx<'_> {
-    #[deprecated(since = "0.3.0", note = "renamed to `emit_late`")]
-    pub fn aside(&mut self, chunk: Chunk) {
-        self.emit_late(chunk);
     }
 }
 

@@ -6,7 +6,8 @@
 //! - `Store::set_retained_since` allows for a shorter retention of closed windows.
 //! - `Checkpoint` has a default for each entry that a commit may lack.
 
-pub mod deprecated;
-pub mod dropped;
-pub mod layouts;
-pub mod repartition;
+pub(crate) mod deprecated;
+pub(crate) mod dropped;
+pub(crate) mod layouts;
+pub mod operators;
+pub(crate) mod repartition;
