@@ -308,6 +308,7 @@ impl TestDriver {
         let continued =
             changes.iter().filter(|(_, c)| !matches!(c, StoreChange::Rebuild(_))).count();
         let stores = self.engine.plan().nodes.iter().filter(|n| n.store.is_some()).count();
+
         for (store, change) in &changes {
             let migration = match change {
                 StoreChange::Unchanged => None,
@@ -328,6 +329,7 @@ impl TestDriver {
                     ));
                 }
             };
+
             let from = migration.map_or(store.as_str(), |m| m.from());
             let (old, new) = (self.tasks_of(from), next.tasks_of(store));
             if old.len() != new.len() {
@@ -336,6 +338,7 @@ impl TestDriver {
                     format!("the partition count of store {store} has changed"),
                 ));
             }
+
             for (old, new) in old.into_iter().zip(new) {
                 if let Some(time) = self.engine.store_time(old, from) {
                     next.engine.set_time(
@@ -355,6 +358,7 @@ impl TestDriver {
                 entries.iter().try_for_each(|(k, v)| target.apply(k, Some(v)))?;
             }
         }
+
         self.copy_watermarks(&mut next.engine);
         next.offsets = std::mem::take(&mut self.offsets);
         next.written = std::mem::take(&mut self.written);

@@ -124,6 +124,7 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
     if v.is_null() {
         return Ok(new_null_array(&f.ty.arrow(), 1));
     }
+
     Ok(match &f.ty {
         Type::Bool => Arc::new(BooleanArray::from(vec![v.as_bool().ok_or_else(wrong)?])),
         Type::Int => Arc::new(Int64Array::from(vec![v.as_i64().ok_or_else(wrong)?])),

@@ -58,6 +58,7 @@ impl Topology {
         let (small, large) = ([count("n"), last("v", "v")], [count("n"), collect("v", "v")]);
         let groups = || b.stream(left()).group_by(&["k"]);
         let windows = |window, emit| groups().window(window).grace(size / 4).emit(emit);
+
         let table = |t: Table, exact| {
             t.to("out");
             (Some(t.node()), exact)
@@ -66,6 +67,7 @@ impl Topology {
             s.to("out");
             (None, true)
         };
+
         let (table, exact_output) = match name {
             "table" => table(b.stream(left()).to_table(), true),
             "filter" => table(b.table(left()).filter("g > 'k2'"), true),
@@ -82,6 +84,7 @@ impl Topology {
             "session-journal" => table(windows(session(size), Emit::Changes).agg(&large), false),
             // Its closed windows are not state, so queries differ.
             "sliding" => stream(windows(sliding(size), Emit::Final).agg(&small).to_stream()),
+
             "lookup" => stream(b.stream(left()).join_table(&b.table(right()), How::Left)),
             "global" => {
                 stream(b.stream(left()).join_global(&b.global_table(right()), How::Left, ["g"]))
@@ -96,6 +99,7 @@ impl Topology {
             )),
             "tables" => table(b.table(left()).join(&b.table(right()), How::Outer), true),
             "foreign" => table(b.table(left()).join_on(&b.table(right()), How::Inner, ["g"]), true),
+
             "process" => stream(b.stream(left()).process("timers", &[("n", Type::Int)])),
             "rank" => table(b.stream(left()).rank(&["k"], [desc("v")]).ttl(size).top(2), true),
             "over" => stream(
@@ -116,6 +120,7 @@ impl Topology {
             "long-max" => table(groups().agg(&[max("v", "repeat(v, 30000)")]), false),
             _ => unreachable!("{name}"),
         };
+
         Topology { plan: b.plan().unwrap(), table, exact_output, window_ms }
     }
 

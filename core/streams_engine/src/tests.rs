@@ -244,6 +244,7 @@ fn a_group_retracts_only_emitted_results() {
             .group_by(&["all"])
             .agg(&[count("users"), sum("total", "most")])
             .to("out");
+
         let plan = Arc::new(Checked::of(&b.plan().expect("a plan")).expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 1)]);
         let mut e = Engine::new(
@@ -257,6 +258,7 @@ fn a_group_retracts_only_emitted_results() {
         for subtopology in 0..e.partitions().len() {
             e.open(TaskId { subtopology, partition: 0 }).expect("a task");
         }
+
         let feed = |e: &mut Engine, user: &str, n: i64, at: i64| {
             let value = format!("{{\"user\":\"{user}\",\"n\":{n},\"ts\":{at}}}");
             let input = InputBatch {
@@ -268,6 +270,7 @@ fn a_group_retracts_only_emitted_results() {
             };
             e.feed("clicks", 0, &input, 0).expect("it is fed");
         };
+
         // Each of these is a chunk, and both users are new in this round.
         for (user, n, at) in [("a", 1, 1), ("b", 5, 2), ("a", 3, 3), ("b", 2, 4)] {
             feed(&mut e, user, n, at);
@@ -279,6 +282,7 @@ fn a_group_retracts_only_emitted_results() {
         e.flush().expect("a round");
         e.advance(1_000).expect("windows close");
         e.flush().expect("a round");
+
         let last = e.take_outputs().pop().expect("a result");
         let value =
             String::from_utf8_lossy(last.value(last.len() - 1).expect("a value")).into_owned();
@@ -301,6 +305,7 @@ fn a_table_joined_with_a_derived_table_retracts_its_own_results() {
             .agg(&[count("rows"), sum("a", a), sum("b", b)])
             .to(to);
     };
+
     let derived = t.select([("m", "n * 2")]);
     sums(&t.join(&derived, How::Inner), [("n", "n"), ("m", "m")], "both");
     sums(
@@ -310,6 +315,7 @@ fn a_table_joined_with_a_derived_table_retracts_its_own_results() {
     );
     let first = t.select([("one", "n")]).join(&other, How::Left).select([("one", "one")]);
     sums(&first.join(&t, How::Inner), [("one", "one"), ("n", "n")], "again");
+
     let mut d = driver(&b.plan().expect("a plan"));
     let mut table: BTreeMap<&str, i64> = BTreeMap::new();
     for (i, (k, n)) in [
@@ -330,6 +336,7 @@ fn a_table_joined_with_a_derived_table_retracts_its_own_results() {
             Some(n) => drop(table.insert(k, n)),
             None => drop(table.remove(k)),
         }
+
         let (rows, total) = (table.len(), table.values().sum::<i64>());
         for (to, a, b) in
             [("both", total, total * 2), ("derived", total * 3, total * 2), ("again", total, total)]
@@ -408,6 +415,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
             .emit(Emit::Final)
             .agg(&[count("c")])
             .to("out");
+
         let plan = Arc::new(Checked::of(&b.plan().expect("a plan")).expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 3)]);
         let mut e = Engine::new(
@@ -426,6 +434,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
         for partition in order {
             e.set_has_unread("clicks", partition, true).expect("it is known");
         }
+
         let mut worked_off = 0;
         for partition in order {
             let rows: Vec<(Vec<u8>, i64)> = (0..2_000)
@@ -445,6 +454,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
                 offsets: &offsets,
                 headers: None,
             };
+
             assert_eq!(
                 worked_off, 0,
                 "while another partition is not there yet, none is worked off"
@@ -457,6 +467,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
                     .find(|(t, p, _)| (*t, *p) == ("clicks", partition))
                     .map_or(0, |(_, _, rows)| rows);
         }
+
         assert!(e.is_idle(), "all is worked off");
         e.advance(1_000_000).expect("windows close");
         e.flush().expect("a round");
@@ -531,6 +542,7 @@ fn mistakes_are_found_before_anything_runs() {
         ),
         ("reads no topic", Box::new(|_| {})),
     ];
+
     for (want, make) in cases {
         let b = Builder::new();
         make(&b);

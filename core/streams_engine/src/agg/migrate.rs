@@ -132,6 +132,7 @@ impl<'a> StateConverter<'a> {
             out.extend_from_slice(state);
             return Ok(());
         };
+
         let state = &mut state;
         let mut values = |state: &mut &[u8], head: &[u8], before, after, layout| -> Result<()> {
             let count = take_count(state)?;
@@ -144,6 +145,7 @@ impl<'a> StateConverter<'a> {
             }
             Ok(())
         };
+
         match self.format.widening(to).expect("the migration was planned with widens_to") {
             Widening::Unchanged => {}
             Widening::Values { before, after, layout } => {
@@ -187,6 +189,7 @@ impl<'a> StateConverter<'a> {
                 }
             }
         }
+
         out.extend_from_slice(state);
         Ok(())
     }

@@ -107,6 +107,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ordered::FirstLastOptions { last: family(&a.function) == "last", by_arrival, ignore_nulls };
     let approximate = a.function.starts_with("approx_");
     let fraction = percentile::Fraction::of(a);
+
     Ok(match (family(&a.function), arg) {
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
         ("sum", Some(Type::Int)) => Box::new(sums::SumInteger::<i64>::new(out, None)),
@@ -124,6 +125,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("bool_and" | "bool_or", _) => {
             column(variance::BoolAggregate { and: a.function == "bool_and" })
         }
+
         ("collect" | "string_agg", Some(t)) if sorted => {
             let limit = limit.map_or(usize::MAX, |n| n as usize);
             multiset(t, MultisetOutput::List { limit, separator: separator(a) })
@@ -135,6 +137,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("collect_set", Some(t)) => {
             column(SetAggregate { ty: [t], output: SetOutput::List, ignore_nulls })
         }
+
         ("bit_and", _) => column(bits::BitAggregate::And),
         ("bit_or", _) => column(bits::BitAggregate::Or),
         ("bit_xor", _) => column(bits::BitAggregate::Xor),
@@ -150,6 +153,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             let output = SetOutput::Fold(Box::new(move || accumulator(&plain, &schema, false)));
             column(SetAggregate { ty: [t], output, ignore_nulls: true })
         }
+
         ("min", Some(t)) if table || sorted => multiset(t, MultisetOutput::Least),
         ("max", Some(t)) if table || sorted => multiset(t, MultisetOutput::Greatest),
         ("min" | "max", Some(t)) => basic::min_max(&t, a.function == "max"),
@@ -159,6 +163,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             column(ordered::RetractableFirstLast { ty: [t], choice })
         }
         ("first" | "last", Some(t)) => Box::new(ordered::FirstLast::new(t, choice)),
+
         ("count_distinct", Some(t)) if table => multiset(t, MultisetOutput::DistinctCount),
         ("count_distinct", Some(t)) => {
             let sketch = sketch::ApproxCountDistinct { ty: [t] };
@@ -175,6 +180,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
             Type::Float => column(Percentile::<f64>::new(out, fraction)),
             _ => column(Percentile::<i128>::new(out, fraction)),
         },
+
         ("reduce", Some(t)) => {
             let schema = reduce_schema(&t)?;
             let reduce = a.reduce.as_ref().ok_or_else(|| {

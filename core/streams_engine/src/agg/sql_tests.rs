@@ -73,6 +73,7 @@ fn names_and_modifiers_follow_sql() {
         (Some("bob"), Some(9), 4),
         (None, Some(2), 6),
     ];
+
     for (call, expected) in [
         ("count(*) FILTER (WHERE v > 1)", json!(3)),
         ("count(DISTINCT v % 2) FILTER (WHERE v > 2)", json!(1)),

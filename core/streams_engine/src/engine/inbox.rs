@@ -300,6 +300,7 @@ impl Inbox {
         if mode != DequeueMode::Volatile {
             self.awaited.clear();
         }
+
         loop {
             let queues = self.queues.iter().filter(|(_, q)| counts(q));
             let heads = queues.clone().filter(|(port, _)| level(port) >= lowest_level);
@@ -307,6 +308,7 @@ impl Inbox {
             let Some((own_level, key, first)) = heads.min() else { return Ok(Vec::new()) };
             let queues = queues.filter(|(port, _)| level(port) <= own_level);
             let head = &self.queues[&first].items[0];
+
             let mut bound = match mode {
                 DequeueMode::InOrder(bound) | DequeueMode::Forced(bound) => bound,
                 DequeueMode::Volatile => UNBOUNDED,
@@ -331,6 +333,7 @@ impl Inbox {
                 }
                 bound = bound.min(limit);
             }
+
             let merges = |item: &QueueItem| item.rows.is_some() && item.read_at <= caught_up_at;
             let mut merged = Vec::new();
             for (port, item) in queues.filter_map(|(port, q)| Some((*port, q.items.front()?))) {
@@ -340,6 +343,7 @@ impl Inbox {
                     bound = bound.min((item.key(), port));
                 }
             }
+
             if (key, first) > bound {
                 lowest_level = own_level + 1;
             } else if head.rows.is_none() || merged.len() == 1 && bound == UNBOUNDED {
@@ -362,6 +366,7 @@ impl Inbox {
         let (mut parts, mut runs, mut total) = (Vec::<MergePart>::new(), Vec::new(), 0);
         let (mut heads, mut refill) = (BinaryHeap::new(), ports.to_vec());
         let (mut bytes, mut last_key) = (0, NEVER);
+
         while total < MERGED_ROWS_MAX && bytes <= bytes_max {
             for port in refill.drain(..) {
                 let queue = self.queue(port);
@@ -375,11 +380,13 @@ impl Inbox {
                     None => {}
                 }
             }
+
             let Some(Reverse(((key, _), at))) = heads.pop().filter(|head| head.0.0 <= bound) else {
                 break;
             };
             debug_assert!(key >= last_key, "rows are merged in the order of their watermarks");
             last_key = key;
+
             let limit = heads.peek().map_or(bound, |next| bound.min(next.0.0));
             let part = &mut parts[at];
             let times = &part.rows().times[part.used..];
@@ -396,6 +403,7 @@ impl Inbox {
             part.used += len;
             total += len;
         }
+
         let short = runs.len() > SHORT_RUN && total < runs.len() * SHORT_RUN;
         let steps = if short && ports.len() > 1 && !timing.reads_origin && !self.keeps_origins {
             vec![interleave(&parts, &runs)?]
@@ -407,6 +415,7 @@ impl Inbox {
             };
             runs.iter().map(step).collect()
         };
+
         for part in parts {
             self.queue(part.port).settle(part.item, part.used);
         }

@@ -49,6 +49,7 @@ impl Task {
         if n.shape == Kind::Stream {
             return Ok(None);
         }
+
         let input = |i: usize| n.inputs[i].node;
         match &n.kind {
             NodeKind::Materialize => Ok(Some(query_table(
@@ -105,6 +106,7 @@ impl Task {
             if shared.budget.as_ref().is_some_and(|budget| budget.has_spilled()) {
                 page.limit = PAGE_ROWS;
             }
+
             loop {
                 let Some(mut rows) = self.find(shared, globals, n.inputs[port].node, &page)? else {
                     return Ok(None);
@@ -113,6 +115,7 @@ impl Task {
                 if more {
                     page.skip_page(&rows);
                 }
+
                 // The matched right rows were produced from the left side.
                 if port == 1
                     && let Some(left) = self.tables.get(&n.inputs[0].node)
@@ -122,6 +125,7 @@ impl Task {
                         known.iter().map(|key| Ok(Some(left.lookup(key, &mut None)?.is_none())));
                     rows = rows.filter(&unmatched.collect::<Result<BooleanArray>>()?)?;
                 }
+
                 if let Some(rows) = self.evaluate(shared, globals, at, port, rows)? {
                     let rows = if extends_key { keys.cut(&rows)? } else { rows };
                     found += rows.len();
@@ -132,6 +136,7 @@ impl Task {
                 }
             }
         }
+
         keys.cut(&Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&n.schema))).map(Some)
     }
 

@@ -133,6 +133,7 @@ impl SourceReader {
             misfits.push(input.offsets[i]);
         }
         misfits.sort_unstable();
+
         let deleted = self.decoder.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
         let first_undecoded = bad.keys().next().copied();
@@ -147,10 +148,12 @@ impl SourceReader {
             future.extend((!bad.contains_key(&i)).then(|| input.offsets[i]));
             bad.entry(i).or_insert(reason);
         }
+
         if self.source.strict {
             bad.iter().try_for_each(|(i, reason)| check_skipped(*i, reason))?;
         }
         bad.extend(self.policy.skipped.excluded(topic, partition, input.offsets, self.is_replay));
+
         self.dates.iter().for_each(|at| truncate_to_days(&mut columns[*at]));
         let ops: Option<Arc<[Op]>> = (!deleted.is_empty() || input.values.contains(&None))
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
@@ -163,6 +166,7 @@ impl SourceReader {
             partition,
             offsets: input.offsets.to_vec().into(),
         }));
+
         // An edit that removes a table's key leaves the rows and tombstones of the old keys.
         let is_single_row = self.source.is_single_row();
         let is_keyless = |i: &usize| {

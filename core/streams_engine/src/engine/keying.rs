@@ -108,12 +108,14 @@ pub fn key_groups(plan: &Checked) -> Vec<KeyGroup> {
             _ if node.store.is_some() || keyed.contains(&at) => {}
             _ => continue,
         }
+
         keyed.insert(at);
         for input in inputs.into_iter().filter(|input| plan.nodes[*input].located.is_some()) {
             keyed.insert(input);
             sets.union(at, input);
         }
     }
+
     let (sets, mut groups) = (sets.finish(), BTreeMap::<usize, Vec<usize>>::new());
     keyed.into_iter().for_each(|at| groups.entry(sets[at]).or_default().push(at));
     let group = |nodes: Vec<usize>| {

@@ -88,6 +88,7 @@ impl Engine {
                 ));
             }
         }
+
         let rows = by_task.values().map(|own| own.iter().map(|(i, ..)| batches[*i].2).sum());
         let lease = self.threads.lease(&self.shared, rows);
         if lease.threads > 1 {
@@ -135,6 +136,7 @@ impl Engine {
             }
             return Ok(());
         };
+
         let tasks = self.tasks.range_mut(TaskId::all(ids[0].subtopology));
         let tasks = tasks.filter(|(id, _)| ids.binary_search(id).is_ok()).collect();
         let globals = self.globals.tables();
@@ -151,6 +153,7 @@ impl Engine {
             outputs.make_room(0);
             (result, outputs, maxima)
         });
+
         for (&id, (result, outputs, maxima)) in ids.iter().zip(results) {
             self.outputs.append(outputs);
             let result = result?;

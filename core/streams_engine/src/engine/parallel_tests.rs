@@ -174,6 +174,7 @@ fn large_results_outputs_and_state_stay_within_the_budget_on_four_threads() {
     if !is_isolated() {
         return;
     }
+
     let wide = "repeat(repeat(k, 100), 100)";
     for (query, rounds, rows) in [
         // Each row's intermediate results are near the limit of one.
@@ -189,6 +190,7 @@ fn large_results_outputs_and_state_stay_within_the_budget_on_four_threads() {
             let options = EngineOptions { budget: Some(budget.clone()), ..EngineOptions::new("t") };
             let mut engine = open(&plan, Functions::default(), options, threads);
             let (mut written, mut spawned) = (Vec::new(), Vec::new());
+
             let ((), peak) = peak_during(|| {
                 for round in 0..rounds {
                     spawned.push(poll(&mut engine, "a", &numbered(round * rows, rows)).unwrap());
@@ -207,6 +209,7 @@ fn large_results_outputs_and_state_stay_within_the_budget_on_four_threads() {
             }
             (written, spawned, peak)
         });
+
         assert_eq!(want.len() as i64, rounds * rows * i64::from(PARTITIONS), "{query}");
         assert!(got == want, "{query}");
         eprintln!("{peak} bytes, and {alone} on one thread: {query}");

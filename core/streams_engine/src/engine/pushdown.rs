@@ -36,6 +36,7 @@ impl Task {
             passed.extend((!rows.is_empty()).then(|| shared.queue(rows)));
             return Ok(());
         };
+
         let (mut from, mut rows_max, mut unfinished) = (0, rows.len(), false);
         while from < rows.len() || unfinished {
             let mut cx = Cx {
@@ -49,6 +50,7 @@ impl Task {
             let operator = self.operators.get_mut(node).expect("it is in the source's task");
             let policy = shared.failure_policies[*node];
             let failures = policy.begin();
+
             if unfinished {
                 shared.budget.as_ref().map_or(Ok(()), |budget| budget.check_queues("UNNEST"))?;
             } else {
@@ -60,6 +62,7 @@ impl Task {
                     operator.process_some(0, offered, shared.thread_step_bytes(), &mut cx)?;
                 (from, rows_max) = (from + used, 2 * used);
             }
+
             unfinished = operator.resume(&mut cx)?;
             let call = OperatorCall { node: *node, input: Some(&rows), output: &cx.out };
             policy.finish(failures, shared, call, cx.told)?;

@@ -88,6 +88,7 @@ impl Engine {
             let ordered = self.shared.timing.ordered[subtopology];
             let ids: Vec<TaskId> =
                 self.tasks.queued().range(TaskId::all(subtopology)).copied().collect();
+
             let mut modes = BTreeMap::new();
             for &id in &ids {
                 let waits = self.time.repartition_mode() == RepartitionMode::Topics
@@ -102,6 +103,7 @@ impl Engine {
                     if force { DequeueMode::Forced(bound) } else { DequeueMode::InOrder(bound) };
                 modes.insert(id, mode);
             }
+
             self.with_tasks(
                 &ids,
                 |task| task.inbox.runnable_rows(modes[&task.id]),
@@ -114,6 +116,7 @@ impl Engine {
                     engine.tasks.update_run_queues(id);
                 },
             )?;
+
             if paced
                 && self.time.repartition_mode() == RepartitionMode::Local
                 && !self.tasks.is_suspended()

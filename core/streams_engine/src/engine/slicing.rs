@@ -204,6 +204,7 @@ impl Engine {
         let Some((limit, _)) = self.slicer.limit.as_ref().filter(|_| !force) else {
             return self.blame(None, &mut |engine| engine.run_queued(force));
         };
+
         let (is_minimal, mut is_blocked) = (limit.is_minimal, false);
         let rows_max = self.slice_rows_max(is_minimal);
         loop {
@@ -219,14 +220,17 @@ impl Engine {
                 slice_rows,
                 only,
             )?;
+
             let time = self.deferrable_time(&slices, is_minimal && (is_over || only.is_some()));
             let is_held = match time {
                 Some(time) => self.defer_closings(time, is_minimal)?,
                 None => self.defer_large_windows(&mut slices, only)?,
             };
+
             let has_more = slices.iter().any(|slice| slice.tail.is_some());
             let record = only.and_then(|(id, queue)| self.first_record(id, queue));
             self.blame(record, &mut |engine| engine.run_queued(false))?;
+
             // The next slice should take half of a step.
             let growth = (0.5 / (self.used_share() - used)).min(GROWTH_MAX);
             let growth = if self.has_constant_fan_out() { GROWTH_MAX } else { growth };
@@ -234,6 +238,7 @@ impl Engine {
             if is_held {
                 self.update_holds()?;
             }
+
             is_blocked = self.outputs.cost.input_rows == rows;
             if !has_more || is_blocked && only.is_none() {
                 self.slicer.has_backlog = has_more && is_over;
@@ -281,11 +286,13 @@ impl Engine {
         if slices.is_empty() || !self.outputs.may_suspend {
             return Ok(false);
         }
+
         let rows = slices.iter().map(|slice| slice.rows).sum();
         let windows = self.large_windows(rows, &|engine| {
             slices.iter().map(|slice| engine.queue_of(slice).frontier).fold(NEVER, i64::max)
         })?;
         let Some(deadline) = windows.iter().map(|window| window.2).min() else { return Ok(false) };
+
         let groups = self.shared.holds.groups.values();
         let is_late = |time, watermark| {
             let mut all = groups.clone().flat_map(|group| &group.lateness);
@@ -310,6 +317,7 @@ impl Engine {
             }
             None => {}
         }
+
         for (node, id, deadline) in windows {
             self.tasks.assigned(id)?.set_hold(node, deadline.saturating_sub(1));
         }

@@ -96,6 +96,7 @@ impl Task {
             dropped_records: DroppedRecords::default(),
             calls_user_functions: false,
         };
+
         let past = shared.closed_results_max[id.subtopology];
         for at in &shared.plan.subtopologies[id.subtopology].nodes {
             let at = *at;
@@ -131,6 +132,7 @@ impl Task {
                 }
             }
         }
+
         t.reset_inputs(shared);
         Ok(t)
     }
@@ -153,6 +155,7 @@ impl Task {
             operator.set_front_end(shared.front_end());
             Ok(operator)
         };
+
         let mut operator = build()?;
         if let Some(budget) = &shared.budget
             && operator.store().is_some_and(|own| !own.set_budget(budget, store))
@@ -166,6 +169,7 @@ impl Task {
             }
             operator = Box::new(paged);
         }
+
         self.calls_user_functions |= linked.is_used()
             || matches!(
                 node.kind,
@@ -326,6 +330,7 @@ impl Task {
                         self.finish_emission(env, *join)?;
                     }
                 }
+
                 let entries = entries_per_row(&shared.plan, reader);
                 let columns = rows.columns.iter().take_while(|_| entries > 0);
                 let row_bytes = columns.map(|c| value_bytes(c)).sum::<usize>() / used.max(1);
@@ -342,6 +347,7 @@ impl Task {
                 env.outputs.cost.write_bytes += used * entries * (row_bytes + CHANGE_BYTES);
             }
         }
+
         Ok(used)
     }
 

@@ -151,6 +151,7 @@ fn rows_written_during_a_probe_wait_for_the_other_senders() {
     let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
     let (plan, counts) =
         (Arc::new(Checked::of(&plan).unwrap()), BTreeMap::from([("a".to_owned(), 2)]));
+
     let open = |subtopology: usize, partitions: &[i32]| {
         let (options, mode) = (EngineOptions::new("t"), RepartitionMode::Topics);
         let mut engine =
@@ -161,6 +162,7 @@ fn rows_written_during_a_probe_wait_for_the_other_senders() {
         engine.set_repartition_mode(mode);
         engine
     };
+
     let (mut senders, mut receiver) = ([open(0, &[0]), open(0, &[1])], open(1, &[0, 1]));
     let mut offsets = 0..;
     // (partition, start of the probe, listed end offset, event time of the row that is read next)
@@ -185,6 +187,7 @@ fn rows_written_during_a_probe_wait_for_the_other_senders() {
                 .unwrap();
         }
     }
+
     let results: usize = receiver.take_outputs().iter().map(|batch| batch.times.len()).sum();
     assert_eq!((results, receiver.counters().late), (2, 0));
 }

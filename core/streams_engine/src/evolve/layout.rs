@@ -107,6 +107,7 @@ impl StoreLayout {
         let (key, values) = columns(&inputs[0]);
         let (right_key, right_values) = inputs.get(1).map(columns).unwrap_or_default();
         let (input, own) = (&plan.nodes[inputs[0]], &lineage[at]);
+
         let (mut rows, mut aggregates) = (&own.rows, Vec::new());
         let kind = match &plan.nodes[at].kind {
             NodeKind::Materialize => StoreKind::Table,
@@ -137,6 +138,7 @@ impl StoreLayout {
             }
             other => unreachable!("the store of {other:?} needs a layout"),
         };
+
         let timed_rows = matches!(
             kind,
             StoreKind::StreamJoin { .. } | StoreKind::TemporalJoin | StoreKind::Relational { .. }
@@ -145,6 +147,7 @@ impl StoreLayout {
         let has_rows = timed_rows || matches!(kind, StoreKind::Table | StoreKind::ForeignKeyLeft);
         let stored = |columns: &[Column]| if has_rows { columns.to_vec() } else { Vec::new() };
         let placed_by = inputs[usize::from(kind == StoreKind::ForeignKeyRight)];
+
         Some(StoreLayout {
             name,
             encoding: ENCODING,

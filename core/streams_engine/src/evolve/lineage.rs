@@ -183,6 +183,7 @@ impl Lineage {
                     self.define(name, format!("ordinality({})", self.origin(&unnest.columns[0])));
                 }
             }
+
             // User functions are opaque: their columns are identified by name.
             NodeOp::Map { function, .. } => self.step(format!("map {function}")),
             NodeOp::Process { function, .. } => {
@@ -197,6 +198,7 @@ impl Lineage {
             }
             NodeOp::ToTable => self.rows = format!("table({}; {})", self.rows, self.key(node)),
             NodeOp::Merge => self.merge(inputs),
+
             NodeOp::Rank(rank) => {
                 let options = json(&(rank.function, rank.limit, rank.emit_final));
                 self.partitioned(&format!("rank {options}"), &rank.by, &rank.order, &inputs[0]);
@@ -218,6 +220,7 @@ impl Lineage {
                 self.unbounded_join(node, join, &inputs[0], &inputs[1]);
                 self.join_rules(plan.plan.nodes[node.origin].join_rules.clone(), inputs);
             }
+
             NodeOp::AssignWindows { window } => {
                 self.rows = format!("windows({}; {})", self.rows, json(window));
                 for bound in [WINDOW_START, WINDOW_END] {

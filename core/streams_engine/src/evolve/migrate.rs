@@ -171,6 +171,7 @@ impl<'a> Converter<'a> {
                     None => self.group(kind, &mut v)?,
                 }
             }
+
             StoreKind::StreamJoin { .. } => {
                 if v.byte()? == 2 {
                     v.copy_sized()?; // headers
@@ -194,6 +195,7 @@ impl<'a> Converter<'a> {
                 v.copy_sized()?; // key
                 v.last_row(&self.left)?;
             }
+
             StoreKind::ForeignKeyLeft => {
                 // Time, version and a flag. The version stays, since the right side repeats it.
                 v.copy(17)?;
@@ -207,6 +209,7 @@ impl<'a> Converter<'a> {
                     v.optional_row(&self.right)?;
                 }
             }
+
             StoreKind::Relational { .. } if matches!(key.first(), Some(&(ROW | RIGHT_ROW))) => {
                 let row = StoredRow::decode(std::mem::take(&mut v.from))?;
                 let side = if key[0] == ROW { &self.left } else { &self.right };
@@ -216,6 +219,7 @@ impl<'a> Converter<'a> {
                 v.copy_rest();
             }
         }
+
         if v.from.is_empty() { Ok(Some((key, v.out))) } else { Err(corrupt_row()) }
     }
 

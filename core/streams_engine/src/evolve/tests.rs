@@ -72,6 +72,7 @@ fn aggregates_are_reordered_renamed_dropped_and_widened() {
         "stddev(v)",
         "first(w ORDER BY w DESC)",
     ];
+
     for (kind, window) in [
         ("TABLE", ""),
         ("STREAM", ""),
@@ -98,6 +99,7 @@ fn aggregates_are_reordered_renamed_dropped_and_widened() {
                 .enumerate()
                 .map(|(i, c)| format!("{c} AS new{i}"))
                 .collect();
+
             assert_migrates(
                 &sql(kind, from, &old),
                 &sql(kind, to, &query(&new.join(", "))),

@@ -201,6 +201,7 @@ impl GroupBy {
         let mut from = 0;
         let mut slots: Vec<u32> = Vec::with_capacity(n);
         let mut times: Vec<i64> = Vec::with_capacity(n);
+
         while from < n {
             // `Emit::Every` needs a result per row, so a batch ends where a group repeats.
             slots.clear();
@@ -231,6 +232,7 @@ impl GroupBy {
                 times.push(chunk.times[i]);
                 to += 1;
             }
+
             self.save_old_values(start, &slots)?;
             let window = self.open_window(start)?;
             for (c, arg) in window.columns.iter_mut().zip(args) {
@@ -244,6 +246,7 @@ impl GroupBy {
                 };
                 c.update(&slots, part.as_ref(), &times)?;
             }
+
             window.headers.record(chunk.headers.as_ref(), &slots, (from..to).map(row));
             for (slot, t) in slots.iter().zip(&times) {
                 let i = *slot as usize;
@@ -252,12 +255,14 @@ impl GroupBy {
                 window.dirty.mark(*slot);
                 window.pending.mark(*slot);
             }
+
             if every {
                 let slots = self.open_window(start)?.pending.take();
                 self.emit_results(start, &slots, cx)?;
             }
             from = to;
         }
+
         self.keys = keys;
         Ok(())
     }
@@ -280,11 +285,13 @@ impl GroupBy {
         let args = self.begin(chunk)?;
         let keys = std::mem::take(&mut self.keys);
         let mut skipped = SkippedRows::default();
+
         for i in 0..chunk.len() {
             if self.columns.rules.skips(chunk.key_columns(), i) {
                 skipped.add(i);
                 continue;
             }
+
             let adds = chunk.op(i).adds();
             let window = self.open_window(0)?;
             let (slot, new) = window.keys.insert(keys.get(i));
@@ -292,6 +299,7 @@ impl GroupBy {
                 window.init_slot(slot);
             }
             self.save_old_values(0, &[slot])?;
+
             let window = self.open_window(0)?;
             for (at, (c, arg)) in window.columns.iter_mut().zip(&args).enumerate() {
                 let part = arg.as_ref().map(|a| a.slice(i, 1));
@@ -307,6 +315,7 @@ impl GroupBy {
             window.times[s] = window.times[s].max(chunk.times[i]);
             window.dirty.mark(slot);
             window.pending.mark(slot);
+
             // Do not emit the intermediate state of an update within one group.
             let half =
                 chunk.op(i) == Op::Before && i + 1 < chunk.len() && keys.get(i) == keys.get(i + 1);
@@ -315,6 +324,7 @@ impl GroupBy {
                 self.emit_results(0, &slots, cx)?;
             }
         }
+
         let is_sql = cx.at.0.rules(cx.at.1) == Rules::Standard;
         cx.skip(chunk, skipped, if is_sql { NO_NULL_GROUP } else { NO_KEY });
         self.keys = keys;
@@ -353,6 +363,7 @@ impl GroupBy {
         if slots.is_empty() {
             return Ok(());
         }
+
         let now = self.results(start, window, slots)?;
         if now.headers.is_some() {
             self.open_windows
@@ -361,6 +372,7 @@ impl GroupBy {
                 .headers
                 .clear_slots(slots);
         }
+
         let window = &self.open_windows[&start];
         let keeps_empty = self.keeps_empty_group();
         let table_rows = |s: &u32| keeps_empty || window.rows[*s as usize] > 0;
@@ -375,6 +387,7 @@ impl GroupBy {
             }
             return Ok(());
         }
+
         let types: Vec<Type> = self.schema.value_fields().iter().map(|f| f.ty.clone()).collect();
         let olds: Vec<Option<Vec<u8>>> =
             slots.iter().map(|s| self.old_values.remove(&(start, *s))).collect();
@@ -397,6 +410,7 @@ impl GroupBy {
                 ops.push(if olds[i].is_some() { Op::After } else { Op::Insert });
             }
         }
+
         let wide = now.take(&row)?;
         let mut columns = wide.key_columns().to_vec();
         for (n, o) in now.value_columns().iter().zip(&old_columns) {
@@ -407,6 +421,7 @@ impl GroupBy {
                 .with_ops(Some(ops.into()))
                 .with_headers(wide.headers),
         );
+
         let window = self.open_windows.get_mut(&start).expect("the window is open");
         for s in slots {
             let i = *s as usize;
@@ -555,11 +570,13 @@ impl Operator for GroupBy {
         } else if self.columns.table {
             return self.table_changes(&chunk, &[], cx);
         }
+
         let args = self.begin(&chunk)?;
         if self.spec.window.is_none() {
             let chunk = if self.emit_input_times { add_time_headers(chunk) } else { chunk };
             return self.add_to_window(0, &chunk, &args, None, None, cx);
         }
+
         // Assign rows to windows. Input is mostly in time order, so runs of rows share a pane.
         let mut by_window: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         let (mut late, mut partly): (Vec<u32>, Vec<u32>) = Default::default();
@@ -582,10 +599,12 @@ impl Operator for GroupBy {
                 partly.extend(run);
             }
         }
+
         if !partly.is_empty() {
             cx.partly_late(&chunk.take(&partly)?, self.stream_time);
         }
         emit_late_rows(&chunk, &late, self.stream_time, cx)?;
+
         let lookups: usize = by_window.values().map(Vec::len).sum();
         let mut distinct = (lookups > 2 * chunk.len()).then(|| DistinctKeys::new(&self.keys));
         for (start, rows) in by_window {
@@ -662,6 +681,7 @@ impl Operator for GroupBy {
         let mut one = group.map(<[u8]>::to_vec).unwrap_or_default();
         let mut wanted = Smallest::new(keys);
         let mut key = Vec::new();
+
         for (start, window) in self.all_windows() {
             if let Some(only) = only {
                 one.truncate(group.map_or(0, <[u8]>::len));
@@ -670,6 +690,7 @@ impl Operator for GroupBy {
                     continue;
                 }
             }
+
             let mut offer = |slot: u32| {
                 if window.rows[slot as usize] <= 0 && !self.keeps_empty_group() {
                     return;
@@ -687,12 +708,14 @@ impl Operator for GroupBy {
                 None => window.keys.iter().for_each(&mut offer),
             }
         }
+
         // Results are built per window, then put back into key order.
         let mut by_window: BTreeMap<i64, Vec<(usize, u32)>> = BTreeMap::new();
         let sorted = wanted.sorted();
         for (at, (_, (start, slot))) in sorted.iter().enumerate() {
             by_window.entry(*start).or_default().push((at, *slot));
         }
+
         let (mut parts, mut order) = (Vec::new(), vec![0u32; sorted.len()]);
         let mut n = 0;
         for (start, rows) in by_window {
@@ -705,6 +728,7 @@ impl Operator for GroupBy {
                 n += 1;
             }
         }
+
         let all = Chunk::concat(&parts)?.unwrap_or_else(|| Chunk::empty(&self.schema));
         Ok(Some(if parts.len() < 2 { all } else { all.take(&order)? }))
     }

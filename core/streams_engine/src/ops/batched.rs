@@ -109,10 +109,12 @@ impl BatchedProcessor {
                 Err(invalid(format!("have a column {name} of type {}, not {ty}", c.data_type())))
             }
         };
+
         let key = column("_key", &DataType::Int64)?.as_primitive::<Int64Type>();
         let what = column("what", &DataType::Int64)?.as_primitive::<Int64Type>();
         let value = column("value", &DataType::Binary)?.as_binary::<i32>();
         let time = column("time", &DataType::Int64)?.as_primitive::<Int64Type>();
+
         for i in 0..changes.num_rows() {
             let n = key.value(i);
             let row =
@@ -127,6 +129,7 @@ impl BatchedProcessor {
                     Err(invalid("have a timer without a time".to_owned()))
                 }
             };
+
             match what.value(i) {
                 PUT if value.is_valid(i) => state.put(row, value.value(i)),
                 PUT => return Err(invalid("put a null value".to_owned())),

@@ -36,6 +36,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
         DataType::RunEndEncoded(_, of) => return column(&cast(array, of.data_type())?, ty),
         _ => {}
     }
+
     match ty {
         Type::Json => return json(array),
         _ if ty.is_nested() && Type::of_arrow(from) == Some(Type::String) => {
@@ -56,6 +57,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
         _ if *from == ty.arrow() => return Ok(array.clone()),
         _ => {}
     }
+
     let accepted = match ty {
         Type::Int => from.is_integer() || from.is_floating() || from.is_decimal(),
         Type::Float | Type::Decimal { .. } => from.is_numeric(),
@@ -64,6 +66,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     if !accepted {
         return Err(type_mismatch(from, ty));
     }
+
     let converted = cast(array, &ty.arrow())?;
     let lost = |i: &usize| array.is_valid(*i) && converted.is_null(*i);
     let mut wrong = (converted.null_count() > array.null_count())
@@ -75,6 +78,7 @@ pub(super) fn column(array: &ArrayRef, ty: &Type) -> Result<ArrayRef, String> {
     if let (None, Type::Decimal { .. }) = (wrong, ty) {
         wrong = first_changed_row(array, &converted)?;
     }
+
     match wrong {
         None => Ok(converted),
         Some(row) => {
@@ -271,6 +275,7 @@ impl JsonTree {
             to.extend_from_slice(b"null");
             return;
         }
+
         match self {
             JsonTree::Leaf(ty, a) => format::write_json(ty, a, row, to),
             JsonTree::List(a, items) => {
@@ -284,6 +289,7 @@ impl JsonTree {
                 }
                 to.push(b']');
             }
+
             JsonTree::Struct(_, parts) => {
                 to.push(b'{');
                 for (i, (name, part)) in parts.iter().enumerate() {
@@ -296,6 +302,7 @@ impl JsonTree {
                 }
                 to.push(b'}');
             }
+
             JsonTree::Map(a, keys, values) => {
                 to.push(b'{');
                 let (from, end) = (a.value_offsets()[row], a.value_offsets()[row + 1]);

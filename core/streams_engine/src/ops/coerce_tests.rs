@@ -132,6 +132,7 @@ fn json_is_checked_or_made() {
         texts(&json(good).unwrap()),
         [Some(r#"{"a": [1, "x"]}"#), None, Some("null"), Some(" 5")]
     );
+
     for bad in ["hello", r#""a", "admin": true"#, "", "{\"a\":1", "NaN"] {
         let e = json(arc(StringArray::from(vec!["1", bad]))).unwrap_err();
         assert!(e.contains("in row 1, which is not JSON"), "{e}");
@@ -166,6 +167,7 @@ fn json_is_checked_or_made() {
             Some(r#"{"n\"":null,"m":{},"none":null}"#)
         ]
     );
+
     assert_eq!(
         texts(&json(arc(nested).slice(1, 1)).unwrap()),
         [Some(r#"{"n\"":null,"m":{},"none":null}"#)]

@@ -287,6 +287,7 @@ fn an_aggregate_of_a_foreign_key_join() {
         };
         let a = p.push(NodeOp::Aggregate(a), vec![j]);
         p.push(sink("out"), vec![a]);
+
         let mut d = driver(&p);
         let (mut lefts, mut rights) = (Model::new(), Model::new());
         let mut rng = wellhead_base::env::Rng::seeded(7);
@@ -303,6 +304,7 @@ fn an_aggregate_of_a_foreign_key_join() {
             if step % 50 == 49 {
                 d.restart(&p, Functions::default()).unwrap();
             }
+
             let mut expected = std::collections::BTreeMap::new();
             for fk in lefts.values() {
                 let v = rights.get(fk).cloned();
@@ -311,6 +313,7 @@ fn an_aggregate_of_a_foreign_key_join() {
                     *expected.entry(v).or_insert(0) += 1;
                 }
             }
+
             let view = d.table(a).unwrap();
             use arrow_array::cast::AsArray;
             let (keys, counts) = (
@@ -380,6 +383,7 @@ fn late_rows_of_two_streams() {
     p.push(sink("out"), vec![j]);
     let late = p.push(NodeOp::Late, vec![j]);
     p.push(sink("late"), vec![late]);
+
     let mut d = driver(&p);
     pipe(&mut d, "left", Some("k"), Some("A"), 100);
     pipe(&mut d, "right", Some("other"), Some("b"), 115);
@@ -388,6 +392,7 @@ fn late_rows_of_two_streams() {
     pipe(&mut d, "right", Some("k"), Some("a"), 110);
     // A came out, so nothing meets it any more; a's own window is over behind 115.
     assert_eq!(timed(&d.read_all("out")), []);
+
     // As late as may be, and one later.
     pipe(&mut d, "left", Some("other"), Some("B"), 100);
     assert_eq!(timed(&d.read_all("out")), [("[B, null]".to_owned(), 100)]);
@@ -395,9 +400,11 @@ fn late_rows_of_two_streams() {
     assert_eq!(timed(&d.read_all("out")), []);
     assert_eq!(timed(&d.read_all("late")), [("[C, null]".to_owned(), 99)]);
     assert_eq!(d.counters().late, 1);
+
     // Late itself, but what it meets is open.
     pipe(&mut d, "left", Some("other"), Some("D"), 105);
     assert_eq!(timed(&d.read_all("out")), [("[D, b]".to_owned(), 115)]);
+
     pipe(&mut d, "right", Some("x"), Some("c"), 200);
     d.advance_time(205).unwrap();
     assert_eq!(
@@ -446,6 +453,7 @@ fn rows_that_wait_for_a_table() {
         )
         .0
     };
+
     let plan = j(How::Left);
     for restart in 0..9 {
         let mut d = driver(&plan);
@@ -463,6 +471,7 @@ fn rows_that_wait_for_a_table() {
             ("left", "k", Some("D"), 1, &[("[D, c]", 1)]),
             ("left", "other", Some("E"), 40, &[("[C, null]", 18)]),
         ];
+
         for (n, (topic, key, value, time, expected)) in steps.iter().enumerate() {
             if n == restart {
                 d.restart(&plan, Functions::default()).unwrap();
@@ -475,6 +484,7 @@ fn rows_that_wait_for_a_table() {
         d.advance_time(50).unwrap();
         assert_eq!(timed(&d.read_all("out")), [("[E, null]".to_owned(), 40)]);
     }
+
     let mut d = driver(&j(How::Inner));
     pipe(&mut d, "left", Some("k"), Some("A"), 5);
     d.advance_time(15).unwrap();
@@ -528,6 +538,7 @@ fn a_foreign_key_join_over_partitions() {
             .unwrap();
         d.pipe_batch(topic, p, &[(Some(key.as_bytes()), value.map(str::as_bytes), time)]).unwrap();
     };
+
     let (mut lefts, mut rights) = (Model::new(), Model::new());
     let mut rng = Rng::seeded(11);
     for step in 0..300 {
@@ -541,6 +552,7 @@ fn a_foreign_key_join_over_partitions() {
             set(&mut rights, &key, value);
         }
     }
+
     let mut last = Model::new();
     for r in d.read_all("out") {
         let key = String::from_utf8(r.key.clone().unwrap()).unwrap();

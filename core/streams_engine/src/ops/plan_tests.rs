@@ -60,6 +60,7 @@ fn plan(r: Recipe) -> (Plan, bool) {
     if r.rekey {
         left = left.select_key([("k", "cast(w as string)")]);
     }
+
     let span: Within = within(ms(8)).grace(ms(4));
     let inner_or_left = [How::Inner, How::Left, How::Left][usize::from(r.how)];
     let how = [How::Inner, How::Left, How::Outer][usize::from(r.how)];
@@ -85,6 +86,7 @@ fn plan(r: Recipe) -> (Plan, bool) {
             return (b.plan().unwrap(), exact);
         }
     };
+
     let grouped = rows.group_by(&["k"]);
     let column = match r.function {
         0 => count("n"),
@@ -94,6 +96,7 @@ fn plan(r: Recipe) -> (Plan, bool) {
         4 => count_distinct("n", "w"),
         _ => reduce("n", "v", "acc * 3 + value"),
     };
+
     let windows = [
         build::tumbling(ms(10)),
         build::hop(ms(10), ms(4)),

@@ -80,6 +80,7 @@ fn plan() -> (Plan, Functions) {
         }),
         vec![],
     );
+
     let c = p.push(
         NodeOp::Process {
             function: "counter".to_owned(),
@@ -87,6 +88,7 @@ fn plan() -> (Plan, Functions) {
         },
         vec![s],
     );
+
     let format = Format::Text;
     let columns = Some(vec!["n".to_owned()]);
     p.push(
@@ -100,6 +102,7 @@ fn plan() -> (Plan, Functions) {
         }),
         vec![c],
     );
+
     let mut f = Functions::default();
     f.process.insert("counter".to_owned(), Arc::new(|| Box::new(Counter)));
     (p, f)
@@ -125,6 +128,7 @@ fn state_and_timers_also_over_a_restart() {
         let pipe = |d: &mut TestDriver, k: &str, v: &str, t: i64| {
             d.pipe("in", Some(k.as_bytes()), Some(v.as_bytes()), t).unwrap();
         };
+
         pipe(&mut d, "a", "x", 5);
         step(0, &mut d);
         d.pipe_batch(
@@ -139,15 +143,18 @@ fn state_and_timers_also_over_a_restart() {
         .unwrap();
         assert_eq!(out(&mut d), [row("b", "-1", 7)], "restart {restart}");
         step(1, &mut d);
+
         // a's timer of 15 and b's of 17 are due, in this order.
         pipe(&mut d, "c", "stop", 20);
         assert_eq!(out(&mut d), [row("a", "3", 15), row("b", "1", 17)], "restart {restart}");
         step(2, &mut d);
+
         d.advance_time(29).unwrap();
         assert_eq!(out(&mut d), []);
         d.advance_time(30).unwrap();
         assert_eq!(out(&mut d), [row("c", "0", 30)], "restart {restart}");
         step(3, &mut d);
+
         d.advance_wall(999).unwrap();
         assert_eq!(out(&mut d), []);
         step(4, &mut d);

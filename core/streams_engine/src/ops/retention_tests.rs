@@ -53,6 +53,7 @@ fn closed_windows_are_queryable() {
         }
         // A day behind its end, and no longer.
         assert_eq!(hours(&d.find(table, &Keys::of(["a"])).expect("rows")), [(30, 1)], "{window:?}");
+
         let (p, table) = plan(window);
         let mut d = TestDriver::new(&p, Functions::default()).expect("a driver");
         for at in [0, 1, 2, 20] {
@@ -61,6 +62,7 @@ fn closed_windows_are_queryable() {
                     .expect("it is taken");
             }
         }
+
         let all = [(0, 1), (1, 1), (2, 1), (20, 1)];
         for restarts in 0..2 {
             assert_eq!(hours(&d.find(table, &Keys::of(["a"])).expect("rows")), all, "{window:?}");
@@ -142,6 +144,7 @@ fn oldest_windows_are_evicted_over_capacity() {
             Engine::new(checked, Functions::default(), options, &counts, RepartitionMode::Local)
                 .expect("an engine");
         e.open(TaskId { subtopology: 0, partition: 0 }).expect("a task");
+
         let mut rows = 0;
         for second in 0..100i64 {
             let keys: Vec<Vec<u8>> = (0..10).map(|k| format!("k{k}").into_bytes()).collect();
@@ -163,6 +166,7 @@ fn oldest_windows_are_evicted_over_capacity() {
                 e.drain(&mut |_, _, _, _| {});
             }
         }
+
         let kept = e.view(table).expect("rows");
         // Nothing was committed until then; closed sliding windows are in no changelog, so they
         // need not wait for it.

@@ -304,6 +304,7 @@ impl SessionWindows {
         let events = std::mem::take(&mut self.events);
         let mut results: Vec<WindowResult<'_>> = Vec::with_capacity(events.len());
         let mut emitted = Vec::new();
+
         for e in events {
             match e {
                 SessionEvent::Merged { group, bounds: (start, end), old } => {
@@ -316,6 +317,7 @@ impl SessionWindows {
                         value: ResultValue::Old(old),
                     });
                 }
+
                 SessionEvent::Changed(slot) => {
                     let s = self.sessions[slot as usize];
                     if !s.live {
@@ -360,6 +362,7 @@ impl SessionWindows {
                 }
             }
         }
+
         self.accumulators.emit(&results, cx)?;
         for slot in emitted {
             let s = &mut self.sessions[slot as usize];
@@ -409,6 +412,7 @@ impl Operator for SessionWindows {
         let mut seen = DirtySlots::default();
         let mut late: Vec<u32> = Vec::new();
         let mut overlapping: Vec<u32> = Vec::new();
+
         // The watermark may have advanced since the last chunk.
         self.shut();
         for i in 0..chunk.len() {
@@ -417,6 +421,7 @@ impl Operator for SessionWindows {
                 self.stream_time = time.min(self.hold);
                 self.shut();
             }
+
             overlapping.clear();
             let group = self.groups.find(key);
             if let Some(g) = group {
@@ -436,6 +441,7 @@ impl Operator for SessionWindows {
                 late.push(i as u32);
                 continue;
             }
+
             // With `Emit::Every`, emit a group's result before its next row changes it.
             if self.emit == Emit::Every && group.is_some_and(|g| seen.marked(g)) {
                 self.flush(&mut batch, &args)?;
@@ -446,6 +452,7 @@ impl Operator for SessionWindows {
                 self.flush(&mut batch, &args)?;
                 self.merge(&overlapping)?;
             }
+
             let slot = match overlapping.first() {
                 Some(s) => *s,
                 None => self.open_session(key, time, time),
@@ -463,6 +470,7 @@ impl Operator for SessionWindows {
             batch.rows.push(i as u32);
             batch.times.push(time);
         }
+
         self.flush(&mut batch, &args)?;
         match self.emit {
             Emit::Every => self.emit_results(cx)?,
@@ -549,16 +557,19 @@ impl Store for SessionWindows {
         if let Some(key) = key.strip_prefix(&JOURNAL_PREFIX) {
             return self.accumulators.args.journals.lock().apply(key, value);
         }
+
         let mut key = key;
         let (start, end) = (rows::take_u64(&mut key)? as i64, rows::take_u64(&mut key)? as i64);
         if start > end {
             return Err(rows::corrupt_row());
         }
+
         let group = self.groups.find(key);
         let (open, past) = group.map_or((None, None), |g| {
             let at = self.position(g, start, |slot| self.sessions[slot as usize].end == end);
             (at.map(|at| self.lists[g as usize].open[at]), self.closed_windows.get((g, start, end)))
         });
+
         let Some(value) = value else {
             if let Some(slot) = open {
                 self.unlist(slot);
@@ -568,6 +579,7 @@ impl Store for SessionWindows {
             past.into_iter().for_each(|slot| self.evict(slot));
             return Ok(());
         };
+
         let closed = self.closed(end);
         if closed && (self.expired(end) || end < self.closed_windows.retention.since) {
             return Ok(());
@@ -581,6 +593,7 @@ impl Store for SessionWindows {
             }
             None => self.open_session(key, start, end),
         };
+
         let s = &mut self.sessions[slot as usize];
         s.emitted = Some((start, end));
         s.stored = s.emitted;
@@ -699,6 +712,7 @@ mod tests {
             from_latest: false,
             strict: true,
         };
+
         let from = p.push(NodeOp::Source(source), vec![]);
         let count = (
             "n".to_owned(),
@@ -713,17 +727,20 @@ mod tests {
             emit: Emit::Changes,
         };
         let at = p.push(NodeOp::Aggregate(spec.clone()), vec![from]);
+
         let plan = p.check().expect("a plan");
         let (node, input) = (&plan.nodes[at], &plan.nodes[from].schema);
         let made = || {
             SessionWindows::new(node, &spec, input, Readers::default(), Rules::KafkaStreams)
                 .expect("an operator")
         };
+
         let mut first = made();
         let slot = first.open_session(b"a", 5, 9);
         first.dirty.mark(slot);
         let mut value = Vec::new();
         first.drain(&mut |_, v| value = v.expect("a value").to_vec());
+
         for order in [[9, 30], [30, 9]] {
             let mut state = made();
             for end in order {

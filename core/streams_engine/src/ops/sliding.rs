@@ -496,6 +496,7 @@ impl Store for SlidingWindows {
             }
             self.remove(group, time, seq);
         }
+
         let Some(value) = value else { return Ok(()) };
         self.seq = self.seq.max(seq);
         if self.row_expired(time) {
@@ -507,6 +508,7 @@ impl Store for SlidingWindows {
             self.store_row(group, time, seq, value);
             return Ok(());
         }
+
         // Rows are normally restored in arrival order. Otherwise the affected windows are rebuilt.
         let from = self.left_window_start(time);
         let windows: Vec<(i64, u32)> = self.group_states[group as usize]
@@ -523,12 +525,14 @@ impl Store for SlidingWindows {
             p.time = p.time.max(time);
             p.seq = seq;
         }
+
         let again: Vec<i64> = before.iter().map(|w| w.0).collect();
         for (start, slot) in before {
             self.group_states[group as usize].windows.remove(&start);
             self.starts.remove(&(start, slot));
             self.accumulators.release(slot);
         }
+
         self.store_row(group, time, seq, value);
         let mut starts = [again, self.missing_windows(group, time)].concat();
         starts.sort_unstable();

@@ -23,6 +23,7 @@ pub fn build(
 ) -> Result<Option<Box<dyn Operator>>> {
     let NodeKind::Plan(op) = &node.kind else { return Ok(None) };
     let schema = node.schema.clone();
+
     Ok(Some(match op {
         NodeOp::Filter { when } => Box::new(Filter { when: Bound::new(when, input)? }),
         NodeOp::Select { columns, .. } => {
@@ -59,6 +60,7 @@ pub fn build(
                 unnest.columns.iter().map(|name| input.find(name)).collect::<Result<_>>()?;
             Box::new(Explode { lists, outer: unnest.outer, schema, rest: None })
         }
+
         NodeOp::Map { function, .. } => {
             let f = functions
                 .map
@@ -78,6 +80,7 @@ pub fn build(
                 .ok_or_else(|| unknown_function(function, functions.foreach.keys()))?;
             Box::new(Foreach { name: function.clone(), f })
         }
+
         NodeOp::Merge | NodeOp::DeadLetters | NodeOp::Late | NodeOp::ToTable => {
             Box::new(PassThrough)
         }
@@ -247,6 +250,7 @@ impl Operator for Explode {
         let is_update = |row: usize| {
             chunk.op(row) == Op::Before && row + 1 < chunk.len() && chunk.op(row + 1) == Op::After
         };
+
         let mut next = 0;
         while next < chunk.len() {
             let row = next;
@@ -264,6 +268,7 @@ impl Operator for Explode {
                     rows.resize(positions.len(), of as u32);
                 }
             }
+
             if end < longest {
                 self.rest = Some((chunk.split_at(row).1, end, rows_max));
                 break;
@@ -273,6 +278,7 @@ impl Operator for Explode {
                 rows.push(empty as u32);
             }
         }
+
         let repeated = UInt32Array::from(rows.clone());
         let mut columns: Vec<ArrayRef> = Vec::new();
         for (at, column) in chunk.columns.iter().enumerate() {
@@ -289,12 +295,14 @@ impl Operator for Explode {
             };
             columns.push(taken.map_err(kernel)?);
         }
+
         let is_table = self.schema.key_len() > chunk.schema.key_len();
         if columns.len() < self.schema.len() {
             let ordinality = positions.iter().map(|p| p.map(|p| i64::from(p) + 1));
             let at = if is_table { chunk.schema.key_len() } else { columns.len() };
             columns.insert(at, Arc::new(ordinality.collect::<Int64Array>()));
         }
+
         // Only the metadata is repeated here: a copy of each list per element would be quadratic.
         let mut metadata = chunk.replace(Schema::new(Vec::new(), 0)?, Vec::new()).take(&rows)?;
         if is_table {

@@ -98,6 +98,7 @@ impl Materialize {
         let mut ops: Vec<Op> = Vec::with_capacity(chunk.len() * 2);
         let (mut used, len_before) = (chunk.len(), table.len());
         let mut versions = self.versions.as_ref().map(|versions| versions.lock());
+
         for i in 0..chunk.len() {
             if olds.bytes.len() > bytes_max {
                 used = i;
@@ -111,6 +112,7 @@ impl Materialize {
                 skipped.add(i);
                 continue;
             }
+
             let key = keys.get(i);
             let mut emit = |pick: (usize, usize), op: Op| {
                 out_rows.push(i as u32);
@@ -126,6 +128,7 @@ impl Materialize {
                 olds.push(e.row);
                 olds.len() - 1
             });
+
             let (mut new, mut pick) = ((op != Op::Delete).then(|| values.get(i)), (0, i));
             if let Some(versions) = &mut versions
                 && let Some(position) = SourcePosition::of(chunk, i)
@@ -141,6 +144,7 @@ impl Materialize {
                     }
                 }
             }
+
             let Some(new) = new else {
                 if let Some(old) = old {
                     table.remove(key);
@@ -158,11 +162,13 @@ impl Materialize {
                 }
             }
         }
+
         let count = |adds: bool| ops.iter().filter(|op| op.adds() == adds).count();
         debug_assert!(
             table.spilled().is_some() || len_before + count(true) == table.len() + count(false),
             "the multiplicities of a table's changes add up to its rows"
         );
+
         let mut key_part = chunk.take(&out_rows)?;
         if let Some(versions) = &mut versions {
             versions.end_batch();

@@ -109,6 +109,7 @@ pub(super) fn output_chunk(
             )));
         }
     }
+
     let mut columns: Vec<ArrayRef> = Vec::new();
     for f in schema.key_fields() {
         if batch.column_by_name(&f.name).is_some() || !same {
@@ -120,6 +121,7 @@ pub(super) fn output_chunk(
     for f in &schema.fields()[key..] {
         columns.push(column(batch, &f.name, &f.ty, function)?);
     }
+
     let times = match batch.column_by_name("_timestamp") {
         Some(t) => times(t, function)?,
         None => chunk.times.clone(),

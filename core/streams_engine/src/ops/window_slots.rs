@@ -204,6 +204,7 @@ impl WindowSlots {
         columns.push(Arc::new(TimestampMillisecondArray::from_iter_values(
             results.iter().map(|g| g.end),
         )));
+
         let (mut slots, mut olds, mut picks) =
             (Vec::new(), Vec::new(), Vec::with_capacity(results.len()));
         for g in results {
@@ -218,6 +219,7 @@ impl WindowSlots {
                 }
             }
         }
+
         let now = self.output(&slots)?;
         if olds.is_empty() {
             columns.extend(now);
@@ -227,6 +229,7 @@ impl WindowSlots {
                 columns.push(rows::interleave(&[n, o], &picks)?);
             }
         }
+
         let times: Vec<i64> = results.iter().map(|g| g.time).collect();
         let headers = self.headers.pick(
             results.iter().map(|g| if let ResultValue::Slot(s) = g.value { Some(s) } else { None }),

@@ -31,6 +31,7 @@ fn plan(window: Window, grace_ms: i64, emit: Emit, function: &str) -> (Plan, Nod
         }),
         vec![],
     );
+
     let column = (
         "x".to_owned(),
         Agg {
@@ -48,6 +49,7 @@ fn plan(window: Window, grace_ms: i64, emit: Emit, function: &str) -> (Plan, Nod
         emit,
     };
     let a = p.push(NodeOp::Aggregate(a), vec![s]);
+
     let sink = |topic: &str| {
         NodeOp::Sink(Sink {
             topic: topic.to_owned(),

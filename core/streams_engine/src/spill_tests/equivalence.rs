@@ -55,6 +55,7 @@ fn compare(name: &str, seed: u64) {
     let (topics, mut logs, mut now) = (topology.topics(), Changelogs::new(), 1000);
     let mut spilled = false;
     let context = format!("{name}, seed {seed}");
+
     for step in (0..if seed == 0 { 12 } else { 30 }).rev() {
         let mut records = Vec::new();
         for _ in 0..=rng.below(14) {
@@ -69,6 +70,7 @@ fn compare(name: &str, seed: u64) {
             .iter()
             .map(|(k, v, time)| (Some(k.as_bytes()), v.as_deref().map(str::as_bytes), *time))
             .collect();
+
         let topic = &topics[rng.below(topics.len() as u64) as usize];
         now += if step == 0 { 500 } else { PAST_MS * i64::from(rng.below(25) == 0) };
         let [mut want, mut got] = drivers.each_mut().map(|driver| {
@@ -78,6 +80,7 @@ fn compare(name: &str, seed: u64) {
             }
             driver.read_all("out")
         });
+
         // Only records of different keys at one deadline may change places.
         if name == "streams" {
             let times = |all: &[Record]| all.iter().map(|r| r.timestamp).collect::<Vec<_>>();
@@ -94,6 +97,7 @@ fn compare(name: &str, seed: u64) {
                 drivers.each_mut().map(|d| d.find(table, &keys[step % 3]).expect(&context).columns);
             assert!(got == want, "{context}, step {step}: {:?}", keys[step % 3]);
         }
+
         spilled |= budget.has_spilled();
         let action = rng.below(6);
         if action < 3 {
@@ -105,6 +109,7 @@ fn compare(name: &str, seed: u64) {
             _ => {}
         }
     }
+
     assert_eq!(drivers[1].counters().late, drivers[0].counters().late, "{context}");
     assert!(spilled || seed > 1, "{context}: nothing has spilled");
 }

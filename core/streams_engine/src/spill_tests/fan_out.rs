@@ -55,6 +55,7 @@ fn large_intermediate_results_are_computed_in_steps() {
     if !is_isolated() {
         return;
     }
+
     let cases: &[(&str, Input<'_>)] = &[
         ("STREAM o AS SELECT octet_length(WIDE) + n AS x FROM a", &[("a", 200)]),
         ("TABLE o AS SELECT g, octet_length(max(WIDE)) + count(*) AS x FROM a GROUP BY g", &[("a", 200)]),
@@ -86,6 +87,7 @@ fn large_intermediate_results_are_computed_in_steps() {
         ("STREAM o AS SELECT cardinality(collect(repeat(g, 300))
           OVER (PARTITION BY g ORDER BY _timestamp ROWS 60 PRECEDING)) AS x FROM a", &[("a", 150)]),
     ];
+
     let passes = |query, input| {
         let [(want, unlimited), (got, peak)] =
             [false, true].map(|budget| run(query, input, budget));

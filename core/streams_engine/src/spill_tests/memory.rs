@@ -79,12 +79,14 @@ fn peak_bytes(name: &str, value_bytes: usize) -> usize {
     let (engine, text) = (driver.engine(), "x".repeat(value_bytes));
     // An entry needs at least 100 bytes beside its value.
     let rows = 10 * BUDGET_BYTES / (value_bytes + 100);
+
     let (base, mut peaks) = (ALLOCATED.current_usage(), Vec::new());
     ALLOCATED.reset_peak_usage();
     let mut measure = |phase: &'static str| {
         peaks.push((ALLOCATED.peak_usage() - base, phase));
         ALLOCATED.reset_peak_usage();
     };
+
     let batch_rows = rows.div_ceil(600);
     for (first, topic) in (0..rows).step_by(batch_rows).zip(topics.iter().cycle()) {
         let times: Vec<i64> = (first as i64..).take(batch_rows).collect();
@@ -104,6 +106,7 @@ fn peak_bytes(name: &str, value_bytes: usize) -> usize {
         while engine.next_output().is_some() {}
     }
     measure("process");
+
     engine.drain(&mut |_, _, _, _| {});
     measure("commit");
     restart(engine, dir.path());
@@ -112,6 +115,7 @@ fn peak_bytes(name: &str, value_bytes: usize) -> usize {
         engine.find(table, &Keys::range(["k2"], ["k9"]).limit(5)).unwrap();
     }
     measure("query");
+
     engine.advance(3 * WINDOW_MS).unwrap();
     let emitted: usize = std::iter::from_fn(|| engine.next_output()).map(|batch| batch.len()).sum();
     measure("close");

@@ -194,6 +194,7 @@ impl TypedColumn<'_> {
             out.push(0);
             return;
         }
+
         out.push(1);
         let text = |out: &mut Vec<u8>, t: &[u8]| {
             if layout == Layout::Ordered {
@@ -203,6 +204,7 @@ impl TypedColumn<'_> {
                 out.extend_from_slice(t);
             }
         };
+
         match self {
             TypedColumn::Bool(a) => out.push(u8::from(a.value(row))),
             TypedColumn::Int(a) => {

@@ -86,6 +86,7 @@ pub fn write(
         digest: wellhead_record::Crc32c::new(),
         failed: None,
     };
+
     let head = serde_json::to_vec(header).expect("a header is plain data");
     out.put(MAGIC);
     out.put(&(head.len() as u32).to_be_bytes());
@@ -98,10 +99,12 @@ pub fn write(
         out.put(v);
         count += 1;
     });
+
     out.put(&END.to_be_bytes());
     out.put(&count.to_be_bytes());
     let crc = out.digest.finish();
     out.put(&crc.to_be_bytes());
+
     let synced =
         out.failed.map_or_else(|| out.out.flush().and_then(|()| out.out.get_ref().sync_all()), Err);
     // A partial file would keep a full disk full.

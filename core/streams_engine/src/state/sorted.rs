@@ -194,6 +194,7 @@ mod tests {
             let (mut store, mut rng) = (SortedStore::default(), Rng::seeded(1));
             budget.iter().for_each(|budget| assert!(store.set_budget(budget, "store")));
             let (mut model, mut changelog) = (BTreeMap::new(), BTreeMap::new());
+
             for commit in 0..60 {
                 for _ in 0..[3, 20, 400][rng.below(3) as usize] {
                     let n = rng.below(300);
@@ -215,6 +216,7 @@ mod tests {
                         }
                     }
                 }
+
                 let mut scanned = Vec::new();
                 store.scan(&mut |key, value| scanned.push((key.to_vec(), value.to_vec())));
                 assert!(scanned.into_iter().eq(model.clone()), "before commit {commit}");

@@ -113,10 +113,12 @@ impl JournaledAccumulator {
         let Some(arg) = arg.filter(|_| self.has_indexed_groups) else {
             return self.change_in_memory(slots, arg, times);
         };
+
         let mut by_slot = BTreeMap::<Option<u32>, Vec<u32>>::new();
         for (row, slot) in (0..).zip(slots) {
             by_slot.entry(self.indexed_journal(*slot).map(|_| *slot)).or_default().push(row);
         }
+
         for (indexed, rows) in by_slot {
             let rows = UInt32Array::from(rows);
             let arg = arrow_select::take::take(arg, &rows, None).map_err(kernel)?;

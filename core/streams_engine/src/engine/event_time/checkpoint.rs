@@ -196,11 +196,13 @@ impl EventTime {
             self.first_waiting(tasks, topic, partition).is_none_or(|first| offset <= first.max(0)),
             "the offset {offset} of {topic}-{partition} passes an unprocessed record"
         );
+
         let (timing, mut out) = (&self.shared.timing, Checkpoint::default());
         let Some(task) = self.shared.reader_of(topic, partition).and_then(|id| tasks.get(id))
         else {
             return out;
         };
+
         for (domain, watermark) in &task.time.watermarks {
             let clock = timing.nodes[*domain].clock;
             let latest = self.maxima.clocks[clock].latest;
@@ -210,6 +212,7 @@ impl EventTime {
                 entry[0] = entry[0].min(*watermark).max(-1);
             }
         }
+
         for (node, sender) in task.time.senders.iter().filter(|(_, sender)| sender.commit.epoch > 0)
         {
             let name = short_name(&self.shared.repartitions[node].topic);
@@ -217,6 +220,7 @@ impl EventTime {
                 .insert(format!("{SENT}{name}"), vec![sender.commit.epoch, sender.commit.sequence]);
             out = out.with(&format!("{DIP}{name}"), sender.dip);
         }
+
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
         for (port, queue) in task
             .inbox
@@ -227,6 +231,7 @@ impl EventTime {
             list.resize((port.sender - LEGACY_SENDER) as usize, 0);
             list.push(queue.processed - base);
         }
+
         let input = self.shared.node_by_topic[topic];
         let applied =
             self.shared.applied_records(input, partition).filter(|_| !self.has_earlier_peers);
@@ -248,6 +253,7 @@ impl EventTime {
             let disorder_ms = Some(hold.disorder_ms).filter(|ms| *ms > 0);
             out = out.with(&name(DEFERRED), hold.deferred).with(&name(JOIN_DISORDER), disorder_ms);
         }
+
         let Some(partition) = task.time.sources.get(&input) else { return out };
         let waiting = task.inbox.queues_of(input).find_map(|(_, queue)| queue.items.front());
         let seen = partition.max_time.min(waiting.map_or(i64::MAX, QueueItem::key));
@@ -255,6 +261,7 @@ impl EventTime {
             out.0
                 .insert(SEEN.to_owned(), vec![seen.max(-1), partition.idle_at_ms.is_some().into()]);
         }
+
         if let Some(table) = &self.sources[&input].joined {
             let audits = self.audited_lookups(input).map(|l| l.lookahead.lock().audit.summary);
             let values = audits.reduce(AuditSummary::merge).map(AuditSummary::values);
@@ -268,6 +275,7 @@ impl EventTime {
                 .with(COMPACTED, self.lacks_versions(table).then_some(1))
                 .with(UNAUDITED, self.is_unaudited(input).then_some(1));
         }
+
         let source = &self.sources[&input];
         out.0.extend(source.column_disorder.checkpoint().map(|values| (SKEWS.to_owned(), values)));
         let ahead = source.skewed_time.map(|time| vec![time, partition.ends_skewed.into()]);
@@ -302,6 +310,7 @@ impl EventTime {
             hold.deferred = hold.deferred.max(get(DEFERRED));
             hold.disorder_ms = hold.disorder_ms.max(get(JOIN_DISORDER).unwrap_or(0));
         }
+
         if from.get(HELD).is_some() && self.shared.repartitions.contains_key(&input) {
             let nodes = &self.shared.plan.nodes;
             for sender in 0..self.shared.partitions[nodes[nodes[input].inputs[0].node].subtopology]
@@ -312,6 +321,7 @@ impl EventTime {
                     .await_marker();
             }
         }
+
         task.time.sources.entry(input).and_modify(|source| source.read = from.read_records(offset));
         if let (Some(partition), &[seen, is_live]) =
             (task.time.sources.get_mut(&input), from.list(SEEN))
@@ -322,6 +332,7 @@ impl EventTime {
                 .entry(input)
                 .and_modify(|s| s.max_time = s.max_time.max(partition.max_time));
         }
+
         if let Some((source, partition)) =
             self.sources.get_mut(&input).zip(task.time.sources.get_mut(&input))
         {
@@ -335,6 +346,7 @@ impl EventTime {
             source.skewed_time = source.skewed_time.max(from.get(AHEAD));
             partition.ends_skewed = matches!(from.list(AHEAD), [_, 1]);
         }
+
         // Without the entry, the table may be of any age.
         if let Some(time) = from.get(FIRST_TIME).or((offset > 0).then_some(0)) {
             let lookups = self.shared.lookups.iter().filter(|lookup| lookup.previews(input));
@@ -411,6 +423,7 @@ impl EventTime {
         if let Some(&input) = self.shared.node_by_topic.get(topic) {
             self.resume_holds(tasks, input, partition, offset, from);
         }
+
         // An edit may have moved a sender to another task of the same partition number.
         for (node, repartition) in &shared.repartitions {
             let id = shared.task_of(shared.plan.nodes[*node].inputs[0].node, partition);
@@ -424,6 +437,7 @@ impl EventTime {
                 sender.dip = from.get(&format!("{DIP}{name}"));
             }
         }
+
         let Some(task) = self.shared.reader_of(topic, partition).and_then(|id| tasks.get_mut(id))
         else {
             return;
@@ -434,6 +448,7 @@ impl EventTime {
             *watermark = committed.unwrap_or(NEVER).max(*watermark);
             self.maxima.watermarks[*domain] = self.maxima.watermarks[*domain].max(*watermark);
         }
+
         let base = offset.saturating_mul(ROWS_PER_RECORD as i64);
         for (sender, ahead) in (LEGACY_SENDER..).zip(from.list(PROCESSED)) {
             let port = QueueId::new(&shared.timing, self.shared.node_by_topic[topic], sender);

@@ -70,6 +70,7 @@ impl EventTime {
         if !exceeds(batch_max, latest) {
             return None;
         }
+
         let (mut others, mut skewed_time) = (Vec::new(), NEVER);
         for (row, &time) in rows.times.iter().enumerate() {
             let leaves = |clock_ms| exceeds(time, clock_ms) && !exceeds(latest, clock_ms);
@@ -89,6 +90,7 @@ impl EventTime {
                 others.push(time);
             }
         }
+
         // A topic that begins with several such times lies in the future as a whole.
         let first = source.skewed_time.unwrap_or(skewed_time);
         if skewed_time == NEVER || latest == NEVER && rows.times.iter().any(|t| *t != first) {
@@ -96,6 +98,7 @@ impl EventTime {
             source.skewed_time.take_if(|_| latest == NEVER);
             return None;
         }
+
         if source.skewed_time.is_none() {
             tracing::warn!(
                 target: "wellhead_streams::engine::clock_skew",

@@ -163,6 +163,7 @@ impl EventTime {
         let shared = self.shared.clone();
         let repartition = &shared.repartitions[&node];
         let position = |record: usize| input.offsets[record].saturating_mul(ROWS_PER_RECORD as i64);
+
         let mut end = 0;
         for values in input.values.chunk_by(|a, b| is_legacy(*a) && is_legacy(*b)) {
             let start = end;
@@ -189,6 +190,7 @@ impl EventTime {
                 if let Some(rows) = &rows {
                     on_rows(rows);
                 }
+
                 self.stamps.observe(header.requested.max(header.read_at), header.complete);
                 let released = &mut self.released_times[shared.holds.group_of[node]];
                 *released = header.hold.released.max(*released);
@@ -201,6 +203,7 @@ impl EventTime {
                 tasks.assigned(id)?.accept(&shared, port, &header, rows, position(start));
             }
         }
+
         Ok(())
     }
 

@@ -231,6 +231,7 @@ impl EventTime {
         };
         let released = self.released_times[shared.holds.group_of[node]];
         let mut hold = Hold { released, ..Hold::default() };
+
         for source in inputs.all_sources() {
             // At equal times, a table changes before a stream looks it up.
             let margin = i64::from(inputs.table_sources.contains(&source));
@@ -251,6 +252,7 @@ impl EventTime {
                 }
             }
         }
+
         for source in &inputs.sources {
             hold.upstream = hold.upstream.min(self.sources[source].skew_hold);
         }

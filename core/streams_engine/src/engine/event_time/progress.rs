@@ -170,12 +170,14 @@ impl EventTime {
                         && (q.has_unread || q.items.iter().any(|item| item.rows.is_some()))
                 })
             });
+
             let silence = now_ms.saturating_sub(active_ms);
             let time = match clock.idle_after_ms {
                 _ if latest == NEVER => continue,
                 Some(after) if silence >= after && !busy => latest.saturating_add(silence),
                 _ => latest,
             };
+
             let delay = if clock.eager { 0 } else { clock.idle_after_ms.unwrap_or(IDLE_AFTER_MS) };
             let silent = |since_ms: i64| now_ms.saturating_sub(since_ms) >= delay;
             let domains =
@@ -207,6 +209,7 @@ impl EventTime {
                 }
             }
         }
+
         out
     }
 

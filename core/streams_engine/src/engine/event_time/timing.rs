@@ -292,10 +292,12 @@ fn input_lag(plan: &Checked, nodes: &[NodeTiming], reader: usize) -> i64 {
     if let Some(windows) = state_windows(plan, reader) {
         return windows.producers.iter().map(|at| window_lag(plan, nodes, *at)).fold(0, i64::max);
     }
+
     let (size, advance) = grid(plan, reader);
     let mut lags: Vec<i64> = Vec::new();
     let of_inputs =
         |lags: &[i64], at| time_inputs(plan, at).map(|input| lags[input]).max().unwrap_or(0);
+
     for (at, node) in nodes.iter().enumerate().take(reader) {
         let own = match op(plan, at) {
             // Its rows have the last millisecond of their window.
@@ -550,6 +552,7 @@ impl Timing {
         if let Some(ms) = adjusted.store.as_mut().and_then(|s| s.retention_ms.as_mut()) {
             *ms = ms.saturating_add(lag);
         }
+
         let above: Vec<usize> = self.nodes[at].ancestors.range(..at).copied().collect();
         let (size, advance) = grid(plan, at);
         // An operator that buffers no rows consults the watermark only for its TTL.
@@ -566,6 +569,7 @@ impl Timing {
             self.fix_arrival_order(plan, at);
             return;
         };
+
         self.nodes[at].lateness = Some(lateness);
         above.iter().chain([&at]).for_each(|node| self.mark_forks(plan, *node));
         let (path, merges) = (self.path_to(plan, at), self.merges_senders(plan, partitions, at));
@@ -576,6 +580,7 @@ impl Timing {
                 clock.drops_late_rows.extend(grace.map(|grace| Lateness { size, advance, grace }));
             }
         }
+
         let clock = self.clocks.entry(input.clock).or_default();
         for &node in path.iter().filter(|n| is_repartition(plan, **n)) {
             let from = plan.nodes[node].inputs[0].node;
@@ -589,6 +594,7 @@ impl Timing {
             });
             self.nodes[node].held |= holds && !may_stall;
         }
+
         let needs_watermark = waits || clock.idle_after_ms.is_some();
         if !needs_watermark && !merges {
             clock.waits |= clock.eager;
@@ -602,6 +608,7 @@ impl Timing {
         if grace.is_some() && !sees_every_row {
             clock.lateness.push(lateness);
         }
+
         // The watermark includes discarded rows, so the operator keeps the time of its own rows.
         let is_pushed_down =
             |n: &usize| path.iter().any(|s| self.nodes[*s].pushed_down.contains(n));

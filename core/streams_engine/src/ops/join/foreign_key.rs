@@ -156,6 +156,7 @@ impl Operator for SubscriptionSender {
         let (mut subscriptions, mut skipped) =
             (SubscriptionBatch::default(), SkippedRows::default());
         let mut entry = Vec::new();
+
         for i in 0..chunk.len() {
             let (op, time, key) = (chunk.op(i), chunk.times[i], keys.get(i));
             if op == Op::Before {
@@ -165,6 +166,7 @@ impl Operator for SubscriptionSender {
                 skipped.add(i);
                 continue;
             }
+
             table.enforce_budget()?;
             let bytes = table.lookup(key, &mut None)?.map(|e| e.row.to_vec());
             let old = bytes.as_deref().map(LeftEntry::read).transpose()?;
@@ -172,6 +174,7 @@ impl Operator for SubscriptionSender {
             if op == Op::Delete && old_row.is_none() {
                 continue;
             }
+
             let wanted = old.as_ref().and_then(|o| o.foreign_key);
             let row = (op != Op::Delete).then(|| values.get(i));
             let foreign_key =
@@ -183,6 +186,7 @@ impl Operator for SubscriptionSender {
             LeftEntry { version, had_previous: old_row.is_some(), foreign_key, row, result }
                 .write(&mut entry);
             table.put(key, &entry, time);
+
             let (headers, first) = (chunk.headers_of(i), subscriptions.times.len());
             match foreign_key {
                 // An unsubscribe needs a response only if no new subscription follows.
@@ -197,6 +201,7 @@ impl Operator for SubscriptionSender {
             (first..subscriptions.times.len())
                 .for_each(|at| subscriptions.headers.encode_header(at, headers));
         }
+
         cx.skip(&chunk, skipped, NO_KEY);
         let mut columns = self.foreign_key.decode_keys(subscriptions.key.iter())?;
         columns.push(Arc::new(BinaryArray::from_iter_values(&subscriptions.left)));
@@ -272,6 +277,7 @@ impl SubscriptionReceiver {
         let left = chunk.columns[key].as_binary::<i32>();
         let version = chunk.columns[key + 1].as_primitive::<Int64Type>();
         let wants = chunk.columns[key + 2].as_boolean();
+
         for i in 0..chunk.len() {
             let null = null_key(chunk.key_columns(), i);
             let mut buffer = None;
@@ -285,6 +291,7 @@ impl SubscriptionReceiver {
                     self.subscriptions.remove(&name);
                 }
             }
+
             if version.is_valid(i) {
                 let row = entry.filter(|_| wants.value(i));
                 let time = row.map_or(chunk.times[i], |e| e.time.max(chunk.times[i]));
@@ -405,6 +412,7 @@ impl Operator for ResponseResolver {
             (Vec::new(), NullableRows::default(), NullableRows::default(), Vec::new());
         let mut entry = Vec::new();
         let mut used = chunk.len();
+
         for i in 0..chunk.len() {
             if left.bytes() + right.bytes() > bytes_max {
                 used = i;
@@ -422,6 +430,7 @@ impl Operator for ResponseResolver {
             if stored.version != versions.value(i) {
                 continue;
             }
+
             let response = rights.is_valid(i).then(|| rights.value(i));
             let now = stored.row.filter(|_| self.how.emits(true, response.is_some()));
             let mut emit = |op: Op, l: Option<&[u8]>, r: Option<&[u8]>| {
@@ -448,6 +457,7 @@ impl Operator for ResponseResolver {
                     }
                 }
             }
+
             if stored.row.is_none() {
                 table.remove(keys.get(i));
             } else {
@@ -456,6 +466,7 @@ impl Operator for ResponseResolver {
                 table.put(keys.get(i), &entry, time);
             }
         }
+
         let rows = chunk.take(&key_rows)?;
         let mut columns = rows.key_columns().to_vec();
         columns.extend(self.left.decode_values(left.iter())?);

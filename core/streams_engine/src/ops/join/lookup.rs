@@ -86,6 +86,7 @@ impl Operator for LookupJoin {
             self.audit_changes(&chunk);
             return Ok(used);
         }
+
         let key: Vec<ArrayRef> = match &self.on {
             Some(on) => on.iter().map(|e| e.eval(&chunk)).collect::<Result<_>>()?,
             None => chunk.key_columns().to_vec(),
@@ -97,6 +98,7 @@ impl Operator for LookupJoin {
         let mut found = NullableRows::default();
         let mut kept: Vec<u32> = Vec::with_capacity(chunk.len());
         let (mut skipped, mut no_value) = (SkippedRows::default(), SkippedRows::default());
+
         let lookahead = self.lookahead.as_ref().map(|l| l.lock());
         let lookahead = lookahead.filter(|l| self.audited().is_some() || !l.is_empty());
         let times = lookahead.as_ref().map(|l| l.lookup_times(&chunk)).unwrap_or_default();
@@ -104,6 +106,7 @@ impl Operator for LookupJoin {
         // Without queued versions, tasks run in parallel.
         let lookahead = lookahead.filter(|l| !l.is_empty());
         let mut probes = Vec::with_capacity(times.len());
+
         for i in 0..chunk.len() {
             if found.bytes() > bytes_max {
                 used = i;
@@ -113,6 +116,7 @@ impl Operator for LookupJoin {
                 no_value.add(i);
                 continue;
             }
+
             let null = nullable && self.rules.never_matches(&key, i);
             let mut buffer = None;
             let stored = sides::lookup(table.filter(|_| !null), keys.get(i), &mut buffer)?;
@@ -127,6 +131,7 @@ impl Operator for LookupJoin {
                 }
                 probes.push(probe);
             }
+
             let row = match &version {
                 Version::Applied => stored.map(|entry| entry.row),
                 Version::Deleted => None,
@@ -139,12 +144,14 @@ impl Operator for LookupJoin {
                 skipped.add(i);
             }
         }
+
         drop(lookahead);
         if let Some(lookahead) = self.audited() {
             let audit = &mut lookahead.lock().audit;
             audit.summary.add_lookup_times(&times);
             audit.add_probes(&probes);
         }
+
         let right = self.right.decode_values(found.iter())?;
         cx.skip(&chunk, no_value, NO_VALUE);
         cx.skip_null_keys(&chunk, skipped);

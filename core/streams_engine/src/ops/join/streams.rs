@@ -259,6 +259,7 @@ impl StreamStreamJoin {
             }
         }
         found.sort_unstable();
+
         let (first, mut matched) = self.unfinished.take().unwrap_or(((NEVER, 0), false));
         let mut next = self.unloaded;
         for (t, seq, s, n) in found.iter().skip_while(|(t, seq, ..)| (*t, *seq) < first) {
@@ -283,10 +284,12 @@ impl StreamStreamJoin {
                 self.unmatched.remove(&(self.end(other, *t), *seq));
             }
         }
+
         (self.found, self.unfinished) = (found, next.map(|next| (next, matched)));
         if next.is_some() {
             return false;
         }
+
         matched |= !self.how.emits_unmatched(port);
         self.seq += 1;
         let location = self.put(port, key, value, time, self.seq, matched);
@@ -389,10 +392,12 @@ impl StreamStreamJoin {
         if side > 1 {
             return Err(rows::corrupt_row());
         }
+
         self.seq = self.seq.max(seq);
         if !self.is_retained(time) {
             return Ok(());
         }
+
         let s = time.div_euclid(self.segment_ms);
         let end = self.end(side, time);
         // An updated row occurs several times in the changelog.
@@ -401,6 +406,7 @@ impl StreamStreamJoin {
             segment.entries[n as usize].removed = true;
             self.unmatched.remove(&(end, seq));
         }
+
         if let Some(mut value) = value {
             // An inner join stores all rows as matched, so an edit to an outer join affects only
             // new rows.
@@ -458,6 +464,7 @@ impl Operator for StreamStreamJoin {
         let mut late: Vec<u32> = Vec::new();
         let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
         let mut rows = chunk.len();
+
         for i in 0..chunk.len() {
             if out.matched_bytes > bytes_max {
                 rows = i;
@@ -467,6 +474,7 @@ impl Operator for StreamStreamJoin {
             if time.min(self.hold) > self.stream_time {
                 self.close(time.min(self.hold), usize::MAX, &mut out);
             }
+
             if chunk.op(i) == Op::Delete {
                 no_value.add(i);
             } else if self.rules.never_matches(chunk.key_columns(), i) {
@@ -492,6 +500,7 @@ impl Operator for StreamStreamJoin {
                 self.close(NEVER, usize::MAX, &mut out);
             }
         }
+
         self.expire();
         self.unloaded = None;
         cx.skip_null_keys(&chunk, no_key);

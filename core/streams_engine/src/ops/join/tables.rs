@@ -95,6 +95,7 @@ impl Operator for TableTableJoin {
         let (mut key, mut this, mut other, mut ops, mut times) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
         let (mut used, mut merged) = (0, SkippedRows::default());
+
         for (old, new) in changes(&chunk) {
             if others.bytes() > bytes_max {
                 break;
@@ -110,6 +111,7 @@ impl Operator for TableTableJoin {
                     entry = None;
                 }
             }
+
             let emits = |row: Option<u32>| {
                 let (this, that) = (row.is_some(), entry.is_some());
                 if port == 0 { self.how.emits(this, that) } else { self.how.emits(that, this) }
@@ -130,6 +132,7 @@ impl Operator for TableTableJoin {
                 times.push(time);
             }
         }
+
         cx.skip(&chunk, merged, MERGED_NULL_KEY);
         let mut columns: Vec<ArrayRef> = sides::take_nullable(chunk.key_columns(), &key)?;
         let here = sides::take_nullable(chunk.value_columns(), &this)?;
@@ -142,6 +145,7 @@ impl Operator for TableTableJoin {
             let has = [this[i].is_some(), other[i].is_some_and(|at| others.has(at as usize))];
             [has[port], has[1 - port]]
         });
+
         let headers = chunk
             .headers
             .as_ref()

@@ -206,6 +206,7 @@ impl TemporalJoin {
         let (mut no_key, mut no_value) = (SkippedRows::default(), SkippedRows::default());
         let (table, mut out) = (cx.tables.get(&self.table), JoinOutput::default());
         let mut rows = chunk.len();
+
         for (i, &time) in chunk.times.iter().enumerate() {
             // A row with a null key never matches, but is buffered to keep results in time order.
             let null = self.rules.never_matches(chunk.key_columns(), i);
@@ -216,6 +217,7 @@ impl TemporalJoin {
                 no_key.add(i);
                 continue;
             }
+
             let limits = (usize::MAX, bytes_max);
             if !self.join_due_rows(time.min(self.hold), limits, table, &mut out)?
                 || out.bytes() > bytes_max
@@ -223,6 +225,7 @@ impl TemporalJoin {
                 rows = i;
                 break;
             }
+
             let key = if null { &[][..] } else { keys.get(i) };
             let (row, headers) = (whole.get(i), chunk.headers_of(i).unwrap_or_default());
             if time.saturating_add(self.grace) > self.stream_time {
@@ -233,6 +236,7 @@ impl TemporalJoin {
                 self.buffer.insert((time, self.seq), waiting);
                 continue;
             }
+
             self.unloaded =
                 self.join(key, (row, headers), time, self.horizon(), table, &mut out)?;
             if self.unloaded.is_some() {
@@ -240,6 +244,7 @@ impl TemporalJoin {
                 break;
             }
         }
+
         cx.skip(chunk, no_value, NO_VALUE);
         cx.skip_null_keys(chunk, no_key);
         self.emit_results(out, cx).map(|()| rows)

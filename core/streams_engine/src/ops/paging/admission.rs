@@ -84,11 +84,13 @@ impl Admission {
             self.largest_bytes = pager.operator.group_bytes_max(&self.columns)?;
             pager.added_bytes = 0;
         }
+
         let step_bytes = argument_bytes + rows.len() * self.columns.len().max(1) * VALUE_BYTES;
         pager.added_bytes += step_bytes;
         if self.largest_bytes + pager.added_bytes <= limit {
             return Ok(self.cut(rows, None));
         }
+
         for (row, key) in keys_of(rows).iter().enumerate() {
             let bytes = pager.operator.group_bytes(&self.columns, key, rows.times[row])?;
             if bytes > limit / 2 {
@@ -102,6 +104,7 @@ impl Admission {
             if first > 0 {
                 return Ok(self.cut(rows, Some(first)));
             }
+
             let growth = self.growth_bytes(pager, &rows.slice(0, row + 1))?;
             let fits = bytes == 0 || growth == 0 || bytes + growth <= limit;
             if !fits && bytes > limit / 8 * 7 && !is_table(pager) {

@@ -100,11 +100,13 @@ fn load_for(
     if !resident.insert(group).1 {
         return Ok(0);
     }
+
     let is_prefix = operator.groups_by_key() || is_journal(group);
     // One entry may be as large as the row from which it came.
     let budget = tier.budget();
     let bytes_max = if is_prefix { spec.bytes_max } else { 2 * budget.result_bytes_max() };
     let (mut encoded, mut decoded) = (0, 0);
+
     let mut restore = |at: &[u8], value: &[u8]| {
         let key = changelog_key(at);
         let journals = operator.journals(&key, value)?;
@@ -114,6 +116,7 @@ fn load_for(
             }
             return Ok(());
         }
+
         encoded += key.len() + value.len();
         if encoded > bytes_max {
             let reason = "a single key holds over an eighth of the budget";
@@ -131,6 +134,7 @@ fn load_for(
         }
         operator.load(&key, value)
     };
+
     if is_prefix {
         tier.entries.scan_prefix(group, restore)?;
     } else if let Some(value) = tier.entries.get(group)? {

@@ -82,6 +82,7 @@ impl PagedOperator {
         // An update's two rows stay together.
         let mut end = chunk.len().min(from + fitting);
         end += usize::from(end < chunk.len() && chunk.op(end - 1) == Op::Before);
+
         if let Some(admission) = &mut self.admission {
             let rows = chunk.slice(from, end - from);
             end = from + admission.loadable_rows(&self.pager, &rows);
@@ -89,6 +90,7 @@ impl PagedOperator {
                 return admission.reject(&mut self.pager, &rows, cx);
             }
         }
+
         let mut due = None;
         if self.pager.tier.spilled {
             let now = self.pager.time().unwrap_or(i64::MIN);
@@ -105,6 +107,7 @@ impl PagedOperator {
             }
             end = from + self.load_rows(port, &chunk.slice(from, end - from))?;
         }
+
         let count = self.process_rows(port, &chunk.slice(from, end - from), groups.len(), cx)?;
         due.inspect(|due| self.pager.retire(due));
         (self.pager.changed, self.pager.buffering) = (true, true);

@@ -128,6 +128,7 @@ impl WindowFunctions {
             check_result(OVER, bytes)?;
             columns.push(Column::new(function, &self.input, chunk.len(), runs.len())?);
         }
+
         let (mut encoded, mut history) = (Rows::default(), Rows::default());
         rows::encode(&self.argument_types, &arguments, chunk.len(), Layout::Plain, &mut encoded);
         for (slot, run) in runs.iter().enumerate() {
@@ -139,6 +140,7 @@ impl WindowFunctions {
                 let from = &mut &state[..];
                 columns.iter_mut().try_for_each(|column| column.read(slot, from))?;
             }
+
             let needed = |columns: &[Column<'_>], rows: i64| {
                 columns.iter().map(|column| column.first_needed(slot, rows)).fold(rows, i64::min)
             };
@@ -152,11 +154,13 @@ impl WindowFunctions {
                 store.put(&row_key(&key, n), &value);
             }
         }
+
         let history = rows::decode(&self.argument_types, history.iter().map(Some), Layout::Plain)?;
         let results = columns.iter_mut().enumerate().map(|(i, column)| {
             column.compute(&self.functions[i].1, chunk, [&arguments[i], &history[i]], &mut bytes)
         });
         let results = results.collect::<Result<_>>()?;
+
         for (slot, run) in runs.iter().enumerate() {
             let mut state = Vec::new();
             columns.iter().for_each(|column| column.write(slot, &mut state));
@@ -257,6 +261,7 @@ impl<'a> Column<'a> {
         let run = view.run;
         let total = run.preceding + run.rows.len() as i64;
         let (mut first_peer, mut frame_end) = (run.preceding, run.preceding);
+
         for peers in run.rows.chunk_by(|a, b| keys.is_some_and(|k| k.get(*a) == k.get(*b))) {
             let peers_end = first_peer + peers.len() as i64;
             for (n, &row) in (first_peer..).zip(peers) {
@@ -285,6 +290,7 @@ impl<'a> Column<'a> {
                     _ => unreachable!("the function is incremental"),
                 }
             }
+
             first_peer = peers_end;
         }
         Ok(())

@@ -155,6 +155,7 @@ impl SymmetricJoin {
             }
             return Ok(());
         }
+
         for (change @ Change { row, adds, candidates, .. }, key) in changes.iter().zip(keys.iter())
         {
             let (op, inverse) =
@@ -190,6 +191,7 @@ impl SymmetricJoin {
                 }
                 count += 1;
             }
+
             if let Some(next_candidate) = change.next_candidate.clone() {
                 self.unfinished = Some(UnfinishedChange {
                     key: key.to_vec(),
@@ -212,6 +214,7 @@ impl SymmetricJoin {
                 }
             }
         }
+
         out.take(&self.layout.schema)?.into_iter().for_each(|rows| cx.emit(rows));
         Ok(())
     }
@@ -293,6 +296,7 @@ impl Operator for SymmetricJoin {
         if let Some(change) = self.unfinished.take() {
             return self.continue_change(change, cx).map(|()| true);
         }
+
         let Some((side, input)) = self.input.take() else { return Ok(false) };
         let mut used = input.len().min(STEP_ROWS);
         let chunk = input.slice(0, used);
@@ -306,6 +310,7 @@ impl Operator for SymmetricJoin {
                 && (chunk.op(old), chunk.op(old + 1)) == (Op::Before, Op::After)
                 && (keys.get(old), values.get(old)) == (keys.get(old + 1), values.get(old + 1))
         };
+
         for (i, hash) in entries::hashes(&values).into_iter().enumerate() {
             if self.skips_equal_updates && (changes_nothing(i) || i > 0 && changes_nothing(i - 1)) {
                 continue;
@@ -321,12 +326,14 @@ impl Operator for SymmetricJoin {
                 late.push(i as u32);
                 continue;
             }
+
             entries::set_prefix(&mut key, SIDES[side], keys.get(i));
             if self.layout.sides[side].append_only {
                 key.extend_from_slice(&entries::sortable(time));
             }
             let applied = self.apply(&mut key, &chunk, i, (values.get(i), hash))?;
             let Some(row) = applied else { continue };
+
             let first = found.keys.len();
             let next_candidate =
                 if can_match { self.probe((&key, row), &[], &mut found)? } else { None };
@@ -339,6 +346,7 @@ impl Operator for SymmetricJoin {
                 break;
             }
         }
+
         cx.skip_null_keys(&chunk, no_key);
         if !late.is_empty() {
             cx.late(&chunk.take(&late)?, watermark(&self.store));

@@ -193,6 +193,7 @@ impl OverWindow {
         let sort_keys = self.order.encode(&chunk)?;
         let arrivals = fetch_add(&mut self.store, ARRIVALS, chunk.len() as i64)?;
         let mut late = Vec::new();
+
         for (i, partition) in partitions.iter().enumerate() {
             if ready.state_bytes > self.store.step_bytes() {
                 self.input = Some(chunk.split_at(i).1);
@@ -206,6 +207,7 @@ impl OverWindow {
                     break;
                 }
             }
+
             if row.time > self.due_through() && !self.spec.order.is_empty() {
                 let mut key = timed_key(ROW, row.time, sort_keys.get(i));
                 if self.spec.waits_for_peers() {
@@ -227,6 +229,7 @@ impl OverWindow {
                 self.admit(partition, row, ready)?;
             }
         }
+
         if !late.is_empty() {
             let late = chunk.take(&late)?;
             cx.late(&late, watermark(&self.store));

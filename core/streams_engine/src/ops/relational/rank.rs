@@ -401,6 +401,7 @@ impl Operator for TopN {
         // Such rows are emitted one by one, so a longer chunk would only leave the CPU's cache.
         let is_long = self.keeps_single_rows() && chunk.len() > SINGLE_ROWS_PER_STEP;
         let chunk = if is_long { chunk.slice(0, SINGLE_ROWS_PER_STEP) } else { chunk };
+
         let partitions = self.codec.keys(chunk.key_columns(), chunk.len());
         let values = self.codec.values(chunk.value_columns(), chunk.len());
         let (sort_keys, tie_keys) = (self.order.encode(&chunk)?, self.tie_keys(&chunk)?);
@@ -408,6 +409,7 @@ impl Operator for TopN {
         let (mut out, mut late) = (ChunkBuilder::default(), Vec::new());
         let (mut deferred, mut spare) = (Vec::new(), RankedRow::default());
         let (mut used, mut loaded_bytes, mut no_value) = (chunk.len(), 0, SkippedRows::default());
+
         for (i, partition) in partitions.iter().enumerate() {
             if loaded_bytes > bytes_max && slots.find(partition).is_none() {
                 if self.recomputes_partitions() {
@@ -423,12 +425,14 @@ impl Operator for TopN {
                 no_value.add(i);
                 continue;
             }
+
             let (time, adds) = (chunk.times[i], chunk.op(i).adds());
             self.expiry.advance(&mut self.store, time);
             if self.expiry.is_late(&self.store, &chunk, i) {
                 late.push(i as u32);
                 continue;
             }
+
             let (slot, new) = slots.insert(partition);
             if new {
                 all.push(self.load_partition(partition, &chunk, i)?);
@@ -442,6 +446,7 @@ impl Operator for TopN {
                 entries::remove_partition(&mut self.store, ROW, partition)?;
                 touched.result.clear();
             }
+
             let key = &mut spare.key;
             entries::set_prefix(key, ROW, partition);
             key.extend_from_slice(sort_keys.get(i));
@@ -454,6 +459,7 @@ impl Operator for TopN {
             if matches!(self.ties, TieBreak::Time | TieBreak::Key { unique: false, .. }) {
                 entries::identify(&self.store, key, row.values, adds)?;
             }
+
             if adds && touched.is_single_row {
                 self.replace_single_row(partition, row, &mut spare, &mut touched.result, &mut out)?;
                 continue;
@@ -469,6 +475,7 @@ impl Operator for TopN {
                 self.flush(partition, touched, &chunk, &mut out)?;
             }
         }
+
         self.flush_all(all, &partitions, &chunk, &mut out)?;
         cx.skip(&chunk, no_value, NO_VALUE);
         if !deferred.is_empty() {

@@ -110,6 +110,7 @@ fn compare(
     let changes = plan.then(result, NodeOp::Filter { when: e("true") });
     plan.then(changes, NodeOp::Foreach { function: "apply".to_owned() });
     let plan = Plan::from_json(&plan.to_json()).unwrap();
+
     for spills in [false, true] {
         let (emitted, mut functions) =
             (Arc::new(Mutex::new(BTreeMap::new())), Functions::default());
@@ -121,11 +122,13 @@ fn compare(
                 Ok(())
             }),
         );
+
         let dir = tempfile::tempdir().unwrap();
         let budget = spills.then(|| MemoryBudget::new(2000, Some(dir.path().to_owned())));
         let options = EngineOptions { budget: budget.clone(), ..EngineOptions::new("test") };
         let partitions = ["a", "b"].map(|topic| (topic.to_owned(), 2)).into();
         let mut driver = TestDriver::open(&plan, functions.clone(), &partitions, options).unwrap();
+
         let (mut rng, mut tables) =
             (Rng::seeded(spills.into()), [BTreeMap::new(), BTreeMap::new()]);
         for step in 0..if spills { 16 } else { 50 } {
@@ -138,6 +141,7 @@ fn compare(
             assert_eq!(sorted(emitted.lock().values().cloned().collect()), expected, "step {step}");
             change(&mut driver, &mut tables, &mut rng);
         }
+
         assert!(budget.is_none_or(|budget| budget.has_spilled()));
         assert_eq!(driver.counters().skipped, 0);
     }
@@ -376,6 +380,7 @@ fn general_frames() {
         });
         let mut frame = WindowFrame::between(start, end);
         frame.exclude = exclude;
+
         let framed = |f, of| OverFunction::Framed { agg: agg(f, of), frame: frame.clone() };
         let nth = |n, ignore_nulls| OverFunction::NthValue {
             expr: e("g"),
@@ -390,6 +395,7 @@ fn general_frames() {
             nth(2, false),
             nth(-1, true),
         ];
+
         compare_window_functions(&functions, &|rows, i| {
             let group = |j: usize| rows[..=j].chunk_by(|a, b| a.v == b.v).count() as i64;
             let is_inside = |j: &usize| {

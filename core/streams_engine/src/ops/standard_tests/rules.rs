@@ -106,6 +106,7 @@ fn the_null_key_passes_through_a_topic_in_every_format() {
         message: "K".into(),
         schema_id: Some(1),
     };
+
     for (format, ty, other, null_key) in [
         (Format::Text, Type::String, json!(""), NULL_KEY),
         (Format::Raw, Type::Bytes, json!(""), NULL_KEY),
@@ -126,6 +127,7 @@ fn the_null_key_passes_through_a_topic_in_every_format() {
                 .pipe("a", None, Some(json!({"g": g, "v": 1}).to_string().as_bytes()), 1)
                 .unwrap();
         }
+
         let mut plan = Plan::default();
         let table = plan.source("t", "table", &ty);
         let released::NodeOp::Source(source) = &mut plan.nodes[table].op else { unreachable!() };
@@ -133,6 +135,7 @@ fn the_null_key_passes_through_a_topic_in_every_format() {
         plan.sink(table, None);
         let records = writer.read_all("out");
         assert_eq!(records[0].key.as_deref(), Some(null_key), "{format:?}");
+
         for (plan, rows, skipped) in [(plan.with_released_rules(), 1, 3), (plan, 2, 1)] {
             let mut reader = driver(&plan);
             for record in &records {

@@ -265,6 +265,7 @@ mod tests {
                     let following = model.range(key.clone()..).map(|(key, _)| &key[..]).take(3);
                     assert!(tree.range(&key).map(|(key, ..)| key).take(3).eq(following));
                 }
+
                 let mut drained = Vec::new();
                 tree.drain_dirty(&mut |key, value| drained.push((key.to_vec(), value.to_vec())));
                 let dirty = model.iter_mut().filter(|(_, (_, state))| state.dirty);
@@ -276,6 +277,7 @@ mod tests {
                 assert!(tree.range(&[]).eq(all));
                 assert_eq!(tree.bytes(), memory_bytes(&tree.root));
             }
+
             model.keys().for_each(|key| assert!(tree.remove(key).is_some()));
             assert_eq!((tree.bytes(), tree.range(&[]).next()), (0, None));
         }
