@@ -57,6 +57,10 @@ pub enum Cause {
     InvalidGroupKey,
     /// A format has neither a schema nor a registry.
     MissingSchema,
+    /// The message ends with this many bytes that say how to skip the record.
+    Skippable {
+        remedy_bytes: u32,
+    },
 }
 
 /// A budget of a stream processor.
