@@ -1,12 +1,13 @@
 //! The remedies in errors. A program has properties and commands; a stored query has statements.
 
 use std::sync::Arc;
+use wellhead_base::error::Cause;
+use wellhead_base::{Code, Error};
 
 /// A stored query's status has room for an error of this length, and for one more sentence.
 const STORED_ERROR_CHARS_MAX: usize = 900;
 /// In a program's error, it precedes the name of the record.
 pub const SKIP_ADVICE: &str = ". To skip it, set dead.letter.skip=";
-const STORED_SKIP_ADVICE: &str = ". To skip the record, run SKIP ";
 
 /// How the user controls an application. The default is a program.
 #[derive(Clone, Debug, Default)]
@@ -46,18 +47,42 @@ impl FrontEnd {
     }
 
     /// Adds to a problem how to skip the record with this name.
-    pub(crate) fn skippable(&self, problem: &str, record: &str) -> String {
-        let Some(query) = &self.stored_query else {
-            return format!("{problem}{SKIP_ADVICE}{record}");
+    pub(crate) fn skippable(&self, problem: &str, record: &str) -> Error {
+        let remedy = match &self.stored_query {
+            Some(query) => format!(". To skip the record, run SKIP '{record}' IN {query}"),
+            None => format!("{SKIP_ADVICE}{record}"),
         };
-        shortened(format!("{problem}{STORED_SKIP_ADVICE}'{record}' IN {query}"))
+        let cause = Cause::Skippable { remedy_bytes: remedy.len() as u32 };
+        self.shortened(Error::new(Code::BAD_MSG, format!("{problem}{remedy}")).with_cause(cause))
+    }
+
+    /// Cuts the problem in a stored query's error, so that its status has the whole statement.
+    pub(crate) fn shortened(&self, e: Error) -> Error {
+        if self.stored_query.is_some()
+            && let Some(Cause::Skippable { remedy_bytes }) = e.typed_cause()
+            && let Some(at) = e.message().len().checked_sub(remedy_bytes as usize)
+            && let Some((problem, remedy)) = e.message().split_at_checked(at)
+        {
+            let problem = problem.chars().take(STORED_ERROR_CHARS_MAX.saturating_sub(remedy.len()));
+            return e.reworded(problem.chain(remedy.chars()).collect());
+        }
+        e
     }
 }
 
-/// Cuts the problem in a stored query's error, so that its status has the whole statement.
-pub fn shortened(text: String) -> String {
-    let Some(at) = text.rfind(STORED_SKIP_ADVICE) else { return text };
-    let (problem, remedy) = text.split_at(at);
-    let problem = problem.chars().take(STORED_ERROR_CHARS_MAX.saturating_sub(remedy.len()));
-    problem.chain(remedy.chars()).collect()
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_stored_query_cuts_a_problem_and_it_keeps_the_remedy() {
+        let (problem, stored) = ("é".repeat(1000), FrontEnd::stored_query("my query"));
+        let e = stored.skippable(&problem, "t-0@1");
+        let e = stored.shortened(e.reworded(format!("in a join: {e}")));
+        assert!(e.message().ends_with("é. To skip the record, run SKIP 't-0@1' IN \"my query\""));
+        assert_eq!(e.message().chars().count(), STORED_ERROR_CHARS_MAX);
+
+        let e = FrontEnd::default().skippable(&problem, "t-0@1");
+        assert_eq!(e.message(), format!("{problem}. To skip it, set dead.letter.skip=t-0@1"));
+    }
 }

@@ -133,5 +133,5 @@ impl SkipList {
 pub fn with_exclusion_advice(e: &Error, record: &RecordPosition, front_end: &FrontEnd) -> Error {
     let RecordPosition { topic, partition, offset } = record;
     let problem = format!("{topic}-{partition} at offset {offset}: {}", e.message());
-    e.reworded(front_end.skippable(&problem, &format!("{EXCLUSION_PREFIX}{record}")))
+    e.reworded(front_end.skippable(&problem, &format!("{EXCLUSION_PREFIX}{record}")).to_string())
 }

@@ -14,7 +14,7 @@ use super::OversizedRecords;
 use crate::advice::FrontEnd;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::Result;
 
 const NAME_EXCERPT_BYTES: usize = 60;
 
@@ -49,7 +49,7 @@ impl SkipList {
         if self.contains(name) {
             return Ok(());
         }
-        Err(Error::new(Code::BAD_MSG, self.front_end.skippable(&problem.to_string(), name)))
+        Err(self.front_end.skippable(&problem.to_string(), name))
     }
 }
 

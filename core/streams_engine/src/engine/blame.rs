@@ -8,7 +8,6 @@
 
 use super::event_time::timing::{op, waits};
 use super::{Engine, ExecutionPlan};
-use crate::advice;
 use crate::dead_letters::{RecordPosition, with_exclusion_advice};
 use crate::plan::NodeOp;
 use std::sync::Arc;
@@ -113,7 +112,7 @@ impl Engine {
         }
         if let Some(record @ RecordPosition { topic, partition, offset }) = &record {
             let text = format!("while processing {topic}-{partition} at offset {offset}: {e}");
-            return record.locate(e.reworded(advice::shortened(text)));
+            return record.locate(self.shared.front_end().shortened(e.reworded(text)));
         }
         if let Some(oversized) = &self.shared.rejections.policy.skipped.oversized
             && self.slicer.limit().map_or(!oversized.has_restarted(), |limit| !limit.is_minimal)
