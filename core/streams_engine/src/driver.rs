@@ -2,6 +2,7 @@
 //!
 //! Each record is fully processed before `pipe` returns. The test controls both clocks.
 
+use crate::advice::FrontEnd;
 use crate::chunk::Chunk;
 use crate::dead_letters::{RecordPosition, SinkRules, TopicLimits, count_unwritable};
 use crate::dropped::DroppedRecords;
@@ -352,7 +353,7 @@ impl TestDriver {
                 self.engine.scan(old, from, &mut |k, v| entries.push((k.to_vec(), v.to_vec())))?;
                 if let Some(migration) = migration {
                     entries = migration
-                        .convert(entries.into_iter().collect_btree(), &Default::default())?;
+                        .convert(entries.into_iter().collect_btree(), &FrontEnd::default())?;
                 }
                 let target = next.engine.store(new, store)?;
                 entries.iter().try_for_each(|(k, v)| target.apply(k, Some(v)))?;

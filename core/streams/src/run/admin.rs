@@ -23,6 +23,7 @@ use wellhead_base::btree::CollectBTree;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::joined_tables;
 use wellhead_streams_engine::evolve::edit::reads_history;
 use wellhead_streams_plan::{Checked, released};
@@ -311,7 +312,7 @@ impl Applications {
         let ApplicationResources { mut committed, history, .. } =
             find(self.connection(), application)?;
         let recorded = history?
-            .active(application, &committed, &Default::default())?
+            .active(application, &committed, &FrontEnd::default())?
             .map(|a| a.manifest.state_version);
         let new = StateVersion::parse(state_version).since(&recorded.unwrap_or_default());
         committed.retain(|tp, _| !new.names_source(&tp.topic));
@@ -320,7 +321,7 @@ impl Applications {
 
     fn description(&self, application: &str, found: ApplicationResources) -> Result<Description> {
         let ApplicationResources { committed, history, internal, .. } = found;
-        let active = history?.active(application, &committed, &Default::default())?;
+        let active = history?.active(application, &committed, &FrontEnd::default())?;
         let (mut stores, mut unused_topics) = (Vec::new(), Vec::new());
         if let Some(active) = &active {
             let (options, mut used) =

@@ -2,6 +2,7 @@
 //! had the edit, or the edit is rejected with the store's name.
 
 use super::*;
+use crate::advice::FrontEnd;
 use crate::build::{Builder, Source, Stream, count, within};
 use crate::ops::Functions;
 use crate::plan::Checked;
@@ -252,7 +253,7 @@ fn a_damaged_entry_names_its_store() {
     };
     for len in (0..25).chain(26..40) {
         let e = migration
-            .convert([(vec![0; 12], vec![1; len])].into(), &Default::default())
+            .convert([(vec![0; 12], vec![1; len])].into(), &FrontEnd::default())
             .unwrap_err();
         assert!(e.message().contains(&name), "{e}");
     }
