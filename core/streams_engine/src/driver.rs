@@ -265,7 +265,10 @@ impl TestDriver {
             format!("does not write {topic}; it writes {}", topics.join(", "))
         };
         let Some(suggestion) = nearest(topic, &topics) else {
-            tracing::warn!(target: "wellhead_streams::driver", "reading {topic} never returns a record: the plan {writes}");
+            tracing::warn!(
+                target: "wellhead_streams::driver",
+                "reading {topic} never returns a record: the plan {writes}"
+            );
             return Ok(Vec::new());
         };
         let text = format!("the plan {writes}; did you mean {suggestion}?");
@@ -316,7 +319,10 @@ impl TestDriver {
                 StoreChange::Migrate(migration) => Some(migration),
                 StoreChange::Rebuild(_) if self.offsets.is_empty() => continue,
                 StoreChange::Rebuild(reason) if continued == stores => {
-                    tracing::warn!(target: "wellhead_streams::driver", "store {store} starts empty: {reason}");
+                    tracing::warn!(
+                        target: "wellhead_streams::driver",
+                        "store {store} starts empty: {reason}"
+                    );
                     continue;
                 }
                 StoreChange::Rebuild(reason) => {

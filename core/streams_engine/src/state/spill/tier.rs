@@ -64,7 +64,10 @@ impl ColdTier {
             self.unlogged.push(&block);
         }
         if !self.spilled {
-            tracing::info!(target: "wellhead_streams::state::spill::tier", "store {} spills to disk ({:?})", self.memory.store, self.budget());
+            tracing::info!(
+                target: "wellhead_streams::state::spill::tier",
+                "store {} spills to disk ({:?})", self.memory.store, self.budget()
+            );
             hot.scan(&mut |key, value| write(&mut self.entries, key, Some(value)));
             self.spilled = true;
             self.budget().spilled_stores.fetch_add(1, Relaxed);
