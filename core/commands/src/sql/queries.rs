@@ -59,7 +59,7 @@ impl Running {
             std::mem::replace(&mut last, now) != now
         };
         let outcome =
-            self.app.catch_up_while(held, timeout, &mut || keep_waiting() && has_progressed());
+            self.app.catch_up_with(held, timeout, &mut || keep_waiting() && has_progressed());
         outcome.map_err(|e| {
             let is_interrupted = e.code == Code::TIMED_OUT && !keep_waiting();
             let reason =

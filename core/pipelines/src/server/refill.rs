@@ -182,5 +182,5 @@ pub fn is_behind(node: &Node, object: &Object, app: &App) -> bool {
     };
     object.edit.refill.is_some()
         && node.cached_catalog().live().any(|other| awaits(other))
-        && app.catch_up_while(HeldResults::Ignore, CATCH_UP_TIMEOUT, &mut || false).is_err()
+        && app.catch_up_with(HeldResults::Ignore, CATCH_UP_TIMEOUT, &mut || false).is_err()
 }

@@ -90,7 +90,7 @@ impl Runner {
         let (status, app) = job.unwrap_or_default();
         match (app, status.error) {
             (Some(app), _) => {
-                app.catch_up_while(held, timeout, &mut || false).map_err(|e| try_again(e.message()))
+                app.catch_up_with(held, timeout, &mut || false).map_err(|e| try_again(e.message()))
             }
             // One failure is normal during a failover.
             (None, Some(why)) if status.restarts > 1 => Err(Error::new(Code::STATE, why)),

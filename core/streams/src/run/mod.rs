@@ -655,12 +655,21 @@ impl App {
     /// If all input is then silent for a second, it emits the final results that wait for
     /// partitions to become idle.
     pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        let held = HeldResults::FlushAfter(FLUSH_SILENCE.min(timeout / 2));
-        self.catch_up_while(held, timeout, &mut || false)
+        self.catch_up_while(timeout, &mut || false)
     }
     /// Like `catch_up`, but each time that `timeout` passes, `keep_waiting` may grant another one.
     #[doc(hidden)]
     pub fn catch_up_while(
+        &self,
+        timeout: Duration,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<()> {
+        let held = HeldResults::FlushAfter(FLUSH_SILENCE.min(timeout / 2));
+        self.catch_up_with(held, timeout, keep_waiting)
+    }
+    /// Like `catch_up_while`, with a choice of what becomes of held results.
+    #[doc(hidden)]
+    pub fn catch_up_with(
         &self,
         held: HeldResults,
         timeout: Duration,
