@@ -121,7 +121,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "core/commands",
-        &["sys", "base", "broker", "wellhead", "files", "query", "session", "console"],
+        &["sys", "base", "broker", "client", "wellhead", "files", "query", "session", "console"],
     ),
     ("core/cli", &["wellhead", "commands", "datafusion"]),
     ("ffi", &["base", "wellhead"]),

@@ -1,5 +1,12 @@
+//! Reads that end at given offsets. [`RangeReader`] performs them.
+//!
 //! A `read_committed` scan ends at the last stable offset (LSO), so an open transaction hides all
-//! later records, including committed ones. This check precedes a scan that claims to be complete.
+//! later records, including committed ones. [`await_open_transactions`] precedes a scan that claims
+//! to be complete.
+
+mod ranges;
+
+pub use ranges::{EarlyEof, OffsetRanges, RangeConsumer, RangeReader, partition_of};
 
 use crate::types::TopicPartition;
 use std::time::Duration;

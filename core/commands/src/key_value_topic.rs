@@ -4,7 +4,8 @@ use crate::connect::Cluster;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead::admin::{NewTopic, OffsetSpec};
-use wellhead::{Admin, Code, Consumer, Error, Event, ProducerRecord, Result, TopicPartition};
+use wellhead::{Admin, Code, Consumer, Error, ProducerRecord, Result, TopicPartition};
+use wellhead_client::bounded_read::{EarlyEof, RangeReader};
 
 /// An open transaction of a writer that died delays the start of the others by up to this long.
 pub const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -64,25 +65,13 @@ impl KeyValueTopic {
         ];
         let properties = cluster.properties(&[]);
         let consumer = Consumer::new(properties.iter().map(|(k, v)| (&**k, &**v)).chain(required))?;
-        consumer.assign(&[partition.at(wellhead::OFFSET_BEGINNING)])?;
-        let (mut state, mut position) = (BTreeMap::new(), 0);
-        while position < end {
-            let events = consumer.poll(10_000, 2 * TRANSACTION_TIMEOUT)?;
-            if events.is_empty() {
-                let message = format!("topic {} could not be read to its end", self.topic);
-                return Err(Error::new(Code::TIMED_OUT, message));
-            }
-            for event in events {
-                match event {
-                    Event::Records(set) => {
-                        set.iter().for_each(|r| self.apply(r.key, r.value, &mut state));
-                        position = set.last_offset() + 1;
-                    }
-                    Event::PartitionEof { offset, .. } => position = offset,
-                    Event::Error(e) if e.location().is_some() => return Err(e),
-                    _ => {}
-                }
-            }
+
+        let mut reader = RangeReader::new(consumer, EarlyEof::Wait, 2 * TRANSACTION_TIMEOUT);
+        let mut state = BTreeMap::new();
+        if end > 0 {
+            reader.read([(partition, wellhead::OFFSET_BEGINNING..end)].into(), &mut |set| {
+                set.iter().for_each(|r| self.apply(r.key, r.value, &mut state));
+            })?;
         }
         Ok(state)
     }

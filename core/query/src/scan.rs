@@ -2,13 +2,13 @@
 //! module is independent of the SQL engine; `decode` parses the records.
 
 use crate::warnings::QueryWarnings;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_client::admin::{OffsetSpec, RangeDigest};
-use wellhead_client::bounded_read::await_open_transactions;
-use wellhead_client::{Admin, Consumer, Event, RecordSet, TopicPartition};
+use wellhead_client::bounded_read::{EarlyEof, RangeReader, await_open_transactions};
+use wellhead_client::{Admin, Consumer, RecordSet, TopicPartition};
 use wellhead_streams::arrow::arrow_array::ArrayRef;
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::types::Float64Type;
@@ -28,7 +28,6 @@ const CONSUMER_OVERRIDES: [(&str, &str); 5] = [
 ];
 /// The default prefetch is small, since parsing is slower than fetching.
 const PREFETCH_DEFAULT: (&str, &str) = ("queued.max.messages.kbytes", "16384");
-const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The most records that are decoded in one piece.
 const ROWS_MAX: usize = 16_384;
 
@@ -255,8 +254,7 @@ impl RecordReader {
 /// Reads some partitions of a topic, in the order in which their records come.
 pub struct Reader {
     topic: Arc<Topic>,
-    consumer: Consumer,
-    left: BTreeMap<i32, PartitionRange>,
+    ranges: RangeReader,
     ready: VecDeque<RecordSet>,
 }
 impl Reader {
@@ -264,8 +262,7 @@ impl Reader {
         let consumer = Consumer::new(cluster.properties.iter().cloned())?;
         let mut reader = Reader {
             topic: topic.clone(),
-            consumer,
-            left: BTreeMap::new(),
+            ranges: RangeReader::new(consumer, EarlyEof::Stop, Duration::MAX),
             ready: VecDeque::new(),
         };
         reader.assign(parts)?;
@@ -274,14 +271,14 @@ impl Reader {
     /// Replaces the ranges to read.
     pub(crate) fn assign(&mut self, parts: &[PartitionRange]) -> Result<()> {
         let name: Arc<str> = self.topic.source.topic.as_str().into();
-        let start = |p: &PartitionRange| TopicPartition::new(name.clone(), p.partition).at(p.from);
-        self.left = parts.iter().map(|p| (p.partition, *p)).collect();
+        let range =
+            |p: &PartitionRange| (TopicPartition::new(name.clone(), p.partition), p.from..p.end);
         self.ready.clear();
-        self.consumer.assign(&parts.iter().map(start).collect::<Vec<_>>())
+        self.ranges.assign(parts.iter().map(range).collect())
     }
     /// Distinguishes the end of the ranges from a cancellation.
     pub(crate) fn is_finished(&self) -> bool {
-        self.left.is_empty()
+        self.ranges.is_finished() && self.ready.is_empty()
     }
     /// The next records, or `None` at the end. `keep_waiting` is polled meanwhile, and false
     /// cancels the scan.
@@ -292,53 +289,16 @@ impl Reader {
                     self.ready.push_front(set.slice(ROWS_MAX..set.len()));
                     set = set.slice(0..ROWS_MAX);
                 }
-                let Some(part) = self.left.get(&set.partition).copied() else { continue };
-                let within = set.offsets().partition_point(|o| *o < part.end);
-                if within < set.len() || set.last_offset() + 1 >= part.end {
-                    self.left.remove(&set.partition);
-                    set = set.slice(0..within);
-                }
-                if !set.is_empty() {
-                    return Ok(Some(set));
-                }
-            } else if self.left.is_empty() || !keep_waiting() {
-                return Ok(None);
-            } else {
-                for e in self.consumer.poll(50_000, CANCEL_POLL_INTERVAL)? {
-                    match e {
-                        Event::Records(set) => self.ready.push_back(set),
-                        // Transaction markers and compaction leave offset gaps, so the last offset
-                        // may have no record. Earlier records are in `ready`.
-                        Event::PartitionEof { partition, .. } => self.ended(partition),
-                        // Records that cannot be read are not passed over.
-                        Event::Error(e) if e.fatal || e.code == Code::BAD_MSG => return Err(e),
-                        Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
-                            return Err(e);
-                        }
-                        Event::Error(e) => {
-                            tracing::warn!("{}: {}", self.topic.source.topic, e.message());
-                        }
-                        Event::Assign(_) | Event::Revoke { .. } | Event::Committed { .. } => {}
-                    }
-                }
+                return Ok(Some(set));
             }
-        }
-    }
-    fn ended(&mut self, partition: i32) {
-        let waits = self.ready.iter().any(|s| s.partition == partition);
-        if let Some(p) = self.left.get_mut(&partition)
-            && waits
-        {
-            // No records follow those that are buffered.
-            p.end = self
-                .ready
-                .iter()
-                .filter(|s| s.partition == partition)
-                .map(RecordSet::last_offset)
-                .max()
-                .map_or(p.end, |o| (o + 1).min(p.end));
-        } else {
-            self.left.remove(&partition);
+            if self.ranges.is_finished() || !keep_waiting() {
+                return Ok(None);
+            }
+
+            self.ready.extend(self.ranges.poll(50_000)?);
+            for e in self.ranges.retried_errors() {
+                tracing::warn!("{}: {}", self.topic.source.topic, e.message());
+            }
         }
     }
 }

@@ -16,8 +16,9 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 use wellhead::admin::OffsetSpec;
-use wellhead::{Admin, Consumer, Event, Result, TopicPartition, TopicPartitionOffset};
+use wellhead::{Admin, Consumer, Result, TopicPartition, TopicPartitionOffset};
 use wellhead_base::fnv::{self, Fnv};
+use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
 use wellhead_session::LOAD_PREFIX;
 
 /// Release 2 identified a file by its size and this many bytes at each end.
@@ -221,9 +222,9 @@ impl<'a> CheckpointStore<'a> {
         properties: &[(String, String)],
         sent: &mut DeliveredRecords,
     ) -> Result<()> {
-        let mut open: Vec<_> = (0..positions.len())
+        let open: OffsetRanges = (0..positions.len())
             .filter(|p| positions[*p] < self.ends[*p])
-            .map(|p| TopicPartitionOffset::new(self.topic.as_str(), p as i32, positions[p]))
+            .map(|p| (TopicPartition::new(self.topic.as_str(), p as i32), positions[p]..i64::MAX))
             .collect();
         if open.is_empty() {
             return Ok(());
@@ -236,30 +237,17 @@ impl<'a> CheckpointStore<'a> {
             ("isolation.level", isolation),
         ];
         let pairs = properties.iter().map(|(k, v)| (k.as_str(), v.as_str())).chain(ours);
-        let consumer = Consumer::new(pairs)?;
-        consumer.assign(&open)?;
-        while !open.is_empty() {
-            for event in consumer.poll(10_000, self.timeout)? {
-                match event {
-                    Event::Records(set) => {
-                        positions[set.partition as usize] = set.last_offset() + 1;
-                        for r in set.iter() {
-                            *sent
-                                .0
-                                .entry(key_of(r.key, r.value.unwrap_or_default()))
-                                .or_default() += 1;
-                        }
-                    }
-                    Event::PartitionEof { partition, offset, .. } => {
-                        positions[partition as usize] = offset;
-                        open.retain(|from| from.partition != partition);
-                    }
-                    Event::Error(e) if !e.retriable() => return Err(e),
-                    _ => {}
-                }
+        let mut reader = RangeReader::new(Consumer::new(pairs)?, EarlyEof::Stop, self.timeout);
+
+        reader.read(open, &mut |set| {
+            for r in set.iter() {
+                *sent.0.entry(key_of(r.key, r.value.unwrap_or_default())).or_default() += 1;
             }
+        })?;
+        for (tp, end) in reader.ended() {
+            positions[tp.partition as usize] = *end;
         }
-        consumer.close(self.timeout)
+        reader.consumer().close(self.timeout)
     }
 }
 

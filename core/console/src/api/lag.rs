@@ -8,7 +8,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Result};
-use wellhead_client::{Consumer, Event, TopicPartition, TopicPartitionOffset};
+use wellhead_client::bounded_read::{EarlyEof, RangeReader, partition_of};
+use wellhead_client::{Consumer, TopicPartition, TopicPartitionOffset};
 
 /// How long one request may read records for their timestamps.
 const READ_BUDGET: Duration = Duration::from_secs(2);
@@ -113,35 +114,42 @@ impl Lags {
         consumer: &Consumer,
         mut wanted: BTreeSet<RecordId>,
     ) -> Result<()> {
+        let mut reader = RangeReader::new(consumer.clone(), EarlyEof::Stop, Duration::MAX);
         let (started, mut round) = (Instant::now(), BTreeMap::new());
         while !wanted.is_empty() && started.elapsed() < READ_BUDGET {
             if round.is_empty() {
                 round.extend(wanted.iter().cloned());
-                consumer.assign(&round.iter().map(|(tp, at)| tp.at(*at)).collect::<Vec<_>>())?;
+                reader
+                    .assign(round.iter().map(|(tp, at)| (tp.clone(), *at..i64::MAX)).collect())?;
             }
-            for event in consumer.poll(1, Duration::from_millis(100))? {
-                let (tp, timestamp) = match event {
-                    Event::Records(set) => {
-                        let first = set.timestamps().first().copied();
-                        (TopicPartition::new(set.topic, set.partition), first)
-                    }
-                    Event::PartitionEof { topic, partition, .. } => {
-                        (TopicPartition::new(topic, partition), None)
-                    }
-                    Event::Error(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
-                        request.warn("Time lag needs the Read permission on the topic".to_owned());
-                        let Some(at) = e.location() else { continue };
-                        (TopicPartition::new(at.topic.clone(), at.partition), Some(-1))
-                    }
-                    _ => continue,
-                };
+
+            let mut found = Vec::new();
+            match reader.poll(1) {
+                Ok(sets) => found
+                    .extend(sets.iter().map(|set| (partition_of(set), Some(set.timestamps()[0])))),
+                Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => {
+                    request.warn("Time lag needs the Read permission on the topic".to_owned());
+                    let Some(at) = e.location() else { continue };
+                    found.push((TopicPartition::new(at.topic.clone(), at.partition), Some(-1)));
+                }
+                // The other partitions still get their time lag.
+                Err(e) if e.location().is_some() => {}
+                Err(e) => return Err(e),
+            }
+            if round.len() > reader.remaining().len() {
+                let ended = round.keys().filter(|tp| reader.ended().contains_key(tp));
+                found.extend(ended.map(|tp| (tp.clone(), None)));
+            }
+
+            for (tp, timestamp) in found {
                 if let Some(id) = round.remove_entry(&tp) {
-                    consumer.incremental_unassign(&[tp])?;
+                    reader.finish(&tp)?;
                     wanted.remove(&id);
                     self.timestamps.insert(id, timestamp);
                 }
             }
         }
+
         if !wanted.is_empty() {
             request.warn("The time lag of some partitions could not be read in time".to_owned());
         }

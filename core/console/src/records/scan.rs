@@ -6,13 +6,13 @@ use crate::session::TIMEOUT;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Consumer, Event, RecordSet, TopicPartition};
+use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
+use wellhead_client::{RecordSet, TopicPartition};
 use wellhead_streams::run::selection::KeyLookup;
 
 const POLL_RECORDS: usize = 4_096;
-const POLL_TIMEOUT: Duration = Duration::from_millis(125);
 
 /// Offset ranges by partition.
 pub type Ranges = BTreeMap<i32, Range<i64>>;
@@ -79,7 +79,7 @@ pub trait ScanSink {
 pub struct Scanner<'a> {
     request: &'a Request<'a>,
     scope: &'a Scope,
-    consumer: Consumer,
+    reader: RangeReader,
     /// The record keys to look up, until a partition turns out to have no key index.
     indexed_keys: Option<Vec<Vec<u8>>>,
 }
@@ -96,8 +96,13 @@ impl<'a> Scanner<'a> {
         let mut properties = vec![("isolation.level", isolation)];
         properties.extend(scope.live.then_some(("fetch.wait.max.ms", "500")));
         let consumer = request.session.consumer(&properties)?;
+        let reader = if scope.live {
+            RangeReader::new(consumer, EarlyEof::Wait, Duration::MAX)
+        } else {
+            RangeReader::new(consumer, EarlyEof::Stop, 3 * TIMEOUT)
+        };
         let indexed_keys = keys.filter(|_| !scope.uncommitted && !scope.live);
-        Ok(Scanner { request, scope, consumer, indexed_keys })
+        Ok(Scanner { request, scope, reader, indexed_keys })
     }
 
     pub fn scan(&mut self, mut windows: Ranges, sink: &mut dyn ScanSink) -> Result<()> {
@@ -122,41 +127,35 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    fn read(&self, mut windows: Ranges, sink: &mut dyn ScanSink) -> Result<()> {
-        let Scope { topic, live, .. } = self.scope;
-        let starts = windows.iter().map(|(p, window)| self.scope.tp(*p).at(window.start));
-        self.consumer.assign(&starts.collect::<Vec<_>>())?;
-        let mut progressed = Instant::now();
-        while !windows.is_empty() {
-            self.request.check_active()?;
+    fn read(&mut self, windows: Ranges, sink: &mut dyn ScanSink) -> Result<()> {
+        let Scanner { request, scope, reader, .. } = self;
+        let mut windows: OffsetRanges =
+            windows.into_iter().map(|(p, window)| (scope.tp(p), window)).collect();
+        reader.assign(windows.clone())?;
+        while !reader.is_finished() {
+            request.check_active()?;
+            let mut satisfied = Vec::new();
+            for set in reader.poll(POLL_RECORDS)? {
+                if !satisfied.contains(&set.partition) {
+                    sink.records(&set)?;
+                    satisfied.extend(sink.is_satisfied(set.partition).then_some(set.partition));
+                }
+            }
+            // A user whose credentials were revoked must not wait for the retries.
+            if let Some(e) = reader.retried_errors().iter().find(|e| !is_transient(e)) {
+                return Err(e.clone());
+            }
+
             let mut passed = 0;
-            for event in self.consumer.poll(POLL_RECORDS, POLL_TIMEOUT)? {
-                let (partition, position, records) = match event {
-                    Event::Records(set) => (set.partition, set.last_offset() + 1, Some(set)),
-                    // The last offsets may be transaction markers, or compacted.
-                    Event::PartitionEof { partition, .. } if !live => (partition, i64::MAX, None),
-                    Event::Error(e) if !is_transient(&e) => return Err(e),
-                    _ => continue,
-                };
-                let Some(window) = windows.get_mut(&partition) else { continue };
-                if let Some(set) = records {
-                    let inside = set.offsets().partition_point(|offset| *offset < window.end);
-                    if inside > 0 {
-                        sink.records(&set.slice(0..inside))?;
-                    }
-                }
-                let position = position.clamp(window.start, window.end);
+            windows.retain(|tp, window| {
+                let position = reader
+                    .remaining()
+                    .get(tp)
+                    .map_or(window.end, |rest| rest.start.max(window.start));
                 passed += position - std::mem::replace(&mut window.start, position);
-                if window.is_empty() || sink.is_satisfied(partition) {
-                    windows.remove(&partition);
-                    self.consumer.incremental_unassign(&[self.scope.tp(partition)])?;
-                }
-                progressed = Instant::now();
-            }
-            if !live && progressed.elapsed() > 3 * TIMEOUT {
-                let why = format!("{} partition(s) of {topic} do not respond", windows.len());
-                return Err(Error::new(Code::TIMED_OUT, why));
-            }
+                !window.is_empty() && !satisfied.contains(&tp.partition)
+            });
+            satisfied.into_iter().try_for_each(|p| reader.finish(&scope.tp(p)))?;
             sink.progress(passed)?;
         }
         Ok(())

@@ -10,9 +10,8 @@ use crate::target::{Checkpoint, Environment, conflict};
 use std::ops::Range;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::NewTopic;
-use wellhead_client::{
-    Admin, Consumer, Event, Producer, ProducerRecord, TopicPartition, TopicPartitionOffset,
-};
+use wellhead_client::bounded_read::{EarlyEof, RangeReader};
+use wellhead_client::{Admin, Producer, ProducerRecord, TopicPartition};
 
 /// How many offsets at the end of the topic are searched first.
 const TAIL_OFFSETS: i64 = 64;
@@ -66,34 +65,21 @@ impl OffsetsTopic {
         let (start, end) = consumer.query_watermarks(&partition, REQUEST_TIMEOUT)?;
         let tail = start.max(end - TAIL_OFFSETS);
         self.exists = true;
-        match self.last_in(&consumer, tail..end)? {
-            None => self.last_in(&consumer, start..tail),
+        let mut reader = RangeReader::new(consumer, EarlyEof::Wait, REQUEST_TIMEOUT);
+        match self.last_in(&mut reader, tail..end)? {
+            None => self.last_in(&mut reader, start..tail),
             found => Ok(found),
         }
     }
 
-    fn last_in(&self, consumer: &Consumer, mut offsets: Range<i64>) -> Result<Option<Vec<u8>>> {
-        consumer.unassign()?;
-        consumer.assign(&[TopicPartitionOffset::new(&*self.topic, 0, offsets.start)])?;
+    fn last_in(&self, reader: &mut RangeReader, offsets: Range<i64>) -> Result<Option<Vec<u8>>> {
         let mut last = None;
-        while !offsets.is_empty() {
-            let events = consumer.poll(TAIL_OFFSETS as usize, REQUEST_TIMEOUT)?;
-            if events.is_empty() {
-                return Err(Error::code(Code::TIMED_OUT));
+        reader.read([(TopicPartition::new(&*self.topic, 0), offsets)].into(), &mut |set| {
+            let own = set.iter().filter(|r| r.key == Some(self.key.as_bytes()));
+            if let Some(value) = own.last().and_then(|r| r.value) {
+                last = Some(value.to_vec());
             }
-            for event in events {
-                match event {
-                    Event::Records(set) if !set.is_empty() => {
-                        let own = set.iter().filter(|r| r.key == Some(self.key.as_bytes()));
-                        last = own.last().and_then(|r| r.value).map(<[u8]>::to_vec).or(last);
-                        offsets.start = set.last_offset() + 1;
-                    }
-                    Event::PartitionEof { offset, .. } => offsets.start = offset,
-                    Event::Error(e) if e.fatal || e.location().is_some() => return Err(e),
-                    _ => {}
-                }
-            }
-        }
+        })?;
         Ok(last)
     }
 

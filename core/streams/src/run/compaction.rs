@@ -129,7 +129,7 @@ impl Connection<'_> {
             let records = sets.iter().flat_map(|set| set.iter()).take(2);
             tail.extend(records.map(|r| (r.offset, r.timestamp, r.key.map(<[u8]>::to_vec))));
             if tail.len() >= 2 {
-                reader.finish(tp.clone())?;
+                reader.ranges.finish(tp)?;
             }
         }
         let Some((offset, time, key)) = tail.first() else {

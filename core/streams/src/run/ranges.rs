@@ -1,27 +1,23 @@
 //! Reads bounded offset ranges of several partitions, outside the consumer group.
 
-use super::port::{Cluster, Consumer, TIMEOUT, is_fatal};
+use super::port::{Cluster, Consumer, TIMEOUT};
 use super::shutdown::{ShutdownSignal, stopped};
-use super::transactions::is_permanent;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::env::Clock;
-use wellhead_base::{Code, Error, Result};
 use wellhead_client::admin::OffsetSpec;
+use wellhead_client::bounded_read::{EarlyEof, RangeConsumer, RangeReader};
 use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
 
-pub type OffsetRanges = BTreeMap<TopicPartition, Range<i64>>;
+pub use wellhead_client::bounded_read::{OffsetRanges, partition_of};
 
 pub fn partitions_of(topic: &str, count: i32) -> impl Iterator<Item = TopicPartition> + use<> {
     let topic: Arc<str> = topic.into();
     (0..count).map(move |partition| TopicPartition::new(topic.clone(), partition))
-}
-
-pub fn partition_of(set: &RecordSet) -> TopicPartition {
-    TopicPartition::new(set.topic.clone(), set.partition)
 }
 
 /// A cluster, with the clock and the shutdown signal that bound its waits.
@@ -73,10 +69,15 @@ impl<'a> Connection<'a> {
         Ok(self.cluster.group_offsets(group)?.into_iter().map(|o| (o.tp(), o)).collect_btree())
     }
 
-    pub fn open(self, ranges: OffsetRanges) -> Result<RangeReader<'a>> {
-        let consumer = self.cluster.standalone_consumer()?;
-        let mut reader = RangeReader { connection: self, consumer, remaining: OffsetRanges::new() };
-        reader.restart(ranges).map(|()| reader)
+    pub fn open(self, ranges: OffsetRanges) -> Result<InterruptibleReader<'a>> {
+        let mut reader = self.reader(self.cluster.standalone_consumer()?);
+        reader.assign(ranges)?;
+        Ok(InterruptibleReader { shutdown: self.shutdown, ranges: reader })
+    }
+
+    /// A reader that continues during shutdown.
+    pub fn reader(self, consumer: Box<dyn Consumer>) -> RangeReader<Box<dyn Consumer>> {
+        RangeReader::new(consumer, EarlyEof::Wait, TIMEOUT).with_clock(self.clock.clone())
     }
 
     pub fn read(
@@ -95,61 +96,42 @@ impl<'a> Connection<'a> {
     }
 }
 
-pub struct RangeReader<'a> {
-    connection: Connection<'a>,
-    pub consumer: Box<dyn Consumer>,
-    /// The partitions that are not read to their ends.
-    pub remaining: OffsetRanges,
+/// A `RangeReader` that observes shutdown, and logs the errors that it outlasts.
+pub struct InterruptibleReader<'a> {
+    shutdown: &'a ShutdownSignal,
+    pub ranges: RangeReader<Box<dyn Consumer>>,
 }
 
-impl RangeReader<'_> {
-    pub fn restart(&mut self, ranges: OffsetRanges) -> Result<()> {
-        self.remaining = ranges;
-        self.remaining.retain(|_, range| !range.is_empty());
-        let starts = self.remaining.iter().map(|(tp, range)| tp.at(range.start));
-        self.consumer.assign(&starts.collect::<Vec<_>>())
-    }
-
+impl InterruptibleReader<'_> {
     /// Waits for records or for the end of a range. None after the last.
     pub fn poll(&mut self) -> Result<Option<Vec<RecordSet>>> {
-        let Some(first) = self.remaining.keys().next().cloned() else {
-            return self.consumer.close().map(|()| None);
+        let Some(first) = self.ranges.remaining().keys().next().cloned() else {
+            return self.ranges.consumer().close().map(|()| None);
         };
-        let Connection { clock, shutdown, .. } = self.connection;
-        let (started_ms, open, mut sets) = (clock.mono_ms(), self.remaining.len(), Vec::new());
-        while sets.is_empty() && self.remaining.len() == open {
-            if shutdown.is_requested() {
+        let (open, mut sets) = (self.ranges.remaining().len(), Vec::new());
+        while sets.is_empty() && self.ranges.remaining().len() == open {
+            if self.shutdown.is_requested() {
                 return Err(stopped());
             }
-            if clock.mono_ms() - started_ms > TIMEOUT.as_millis() as i64 {
-                return Err(Error::new(Code::TIMED_OUT, format!("reading {first} timed out")));
-            }
-            for event in self.consumer.poll(50_000, Duration::from_millis(100))? {
-                match event {
-                    Event::Records(set) => {
-                        let Some(range) = self.remaining.get(&partition_of(&set)) else { continue };
-                        let len = set.offsets().partition_point(|offset| *offset < range.end);
-                        if set.last_offset() + 1 >= range.end {
-                            self.finish(partition_of(&set))?;
-                        }
-                        sets.extend((len > 0).then(|| set.slice(0..len)));
-                    }
-                    Event::PartitionEof { topic, partition, offset } => {
-                        let tp = TopicPartition::new(topic, partition);
-                        if self.remaining.get(&tp).is_some_and(|range| offset >= range.end) {
-                            self.finish(tp)?;
-                        }
-                    }
-                    Event::Error(e) if is_fatal(&e) || is_permanent(&e) => return Err(e),
-                    Event::Error(e) => tracing::warn!("while reading {first}: {}", e.message()),
-                    _ => {}
-                }
+            sets = self.ranges.poll(50_000)?;
+            for e in self.ranges.retried_errors() {
+                tracing::warn!("while reading {first}: {}", e.message());
             }
         }
         Ok(Some(sets))
     }
+}
 
-    pub fn finish(&mut self, tp: TopicPartition) -> Result<()> {
-        self.remaining.remove(&tp).map_or(Ok(()), |_| self.consumer.incremental_unassign(&[tp]))
+impl RangeConsumer for Box<dyn Consumer> {
+    fn start(&self, offsets: &[TopicPartitionOffset]) -> Result<()> {
+        self.assign(offsets)
+    }
+
+    fn stop(&self, partition: &TopicPartition) -> Result<()> {
+        self.incremental_unassign(std::slice::from_ref(partition))
+    }
+
+    fn events(&self, records_max: usize, wait: Duration) -> Result<Vec<Event>> {
+        self.poll(records_max, wait)
     }
 }

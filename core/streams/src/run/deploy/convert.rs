@@ -395,7 +395,7 @@ impl Deployer<'_> {
         let mut reader = self.connection.open(if aligns { rest } else { OffsetRanges::new() })?;
         while let Some(sets) = reader.poll()? {
             for set in sets {
-                reader.finish(partition_of(&set))?;
+                reader.ranges.finish(&partition_of(&set))?;
                 next_records.entry(partition_of(&set)).or_insert(set);
             }
         }
@@ -442,7 +442,7 @@ impl Deployer<'_> {
                 })?;
                 engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
             }
-            if reader.remaining.is_empty() && tail_reads.next().is_some() {
+            if reader.ranges.is_finished() && tail_reads.next().is_some() {
                 unverified = self.superseding_tails(&unverified)?;
                 for (tp, tail) in &unverified {
                     offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = tail.end);
@@ -450,9 +450,9 @@ impl Deployer<'_> {
                     next_records.remove(tp);
                     open.insert(tp.clone());
                 }
-                reader.restart(unverified.clone())?;
+                reader.ranges.assign(unverified.clone())?;
             }
-            for tp in open.iter().filter(|tp| !reader.remaining.contains_key(tp)) {
+            for tp in open.iter().filter(|tp| !reader.ranges.remaining().contains_key(tp)) {
                 let stop = next_records.get(tp).map(|set| {
                     with_input_batch(set, set.len(), |input| {
                         engine.stop_before(&tp.topic, tp.partition, input)
@@ -460,13 +460,13 @@ impl Deployer<'_> {
                 });
                 engine.set_has_unread(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
             }
-            open.retain(|tp| reader.remaining.contains_key(tp));
+            open.retain(|tp| reader.ranges.remaining().contains_key(tp));
             upstream.update(self.connection, engine, false);
             step(engine)?;
-            pause_waiting(engine, &*reader.consumer, &open, &mut paused)?;
+            pause_waiting(engine, &**reader.ranges.consumer(), &open, &mut paused)?;
             if paused == open {
                 // All that is left lies beyond the point where the replay stops.
-                paused.iter().try_for_each(|tp| reader.finish(tp.clone()))?;
+                paused.iter().try_for_each(|tp| reader.ranges.finish(tp))?;
             }
         }
         for (tp, range) in unread.iter().filter(|(tp, _)| !paused.contains(*tp)) {

@@ -142,7 +142,7 @@ impl Deployer<'_> {
         for range in ranges.into_iter().filter(|(_, range)| !range.is_empty()) {
             let mut reader = self.connection.open([range].into())?;
             let found = reader.poll()?.is_some_and(|sets| !sets.is_empty());
-            reader.consumer.close()?;
+            reader.ranges.consumer().close()?;
             if found {
                 return Ok(true);
             }

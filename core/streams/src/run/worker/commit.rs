@@ -5,7 +5,6 @@ use crate::run::change_batch::ChangeBatch;
 use crate::run::commit_log::{CommitRecord, HISTORY_LOST};
 use crate::run::fragments::entry_key;
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION};
-use crate::run::port::{TIMEOUT, is_fatal};
 use crate::run::restore::store_checkpoint;
 use crate::run::shutdown::{COMMIT_GRACE, unanswered};
 use crate::run::source_table::SYNCED;
@@ -14,7 +13,7 @@ use crate::run::{sink_ownership, snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Event, TopicPartition, TopicPartitionOffset};
+use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_streams_engine::engine::{Checkpoint, TaskId};
 
 /// How often one commit overwrites a zombie's changelog records before it yields to the group.
@@ -344,35 +343,19 @@ impl Worker {
         for (topic, partition, from, to) in foreign {
             let Some((task, store)) = self.store_of(r, topic, *partition) else { continue };
             // The range may lie behind an open transaction, even that of this process.
-            let (c, known) = (self.cluster.uncommitted_consumer()?, r.repair.len());
-            c.assign(&[TopicPartitionOffset::new(topic.clone(), *partition, *from)])?;
-            let mut next = *from;
-            let started_ms = self.clock.mono_ms();
-            while next < *to {
-                let timeout =
-                    if self.status.shutdown.is_requested() { COMMIT_GRACE } else { TIMEOUT };
-                if self.clock.mono_ms() - started_ms > timeout.as_millis() as i64 {
-                    return Err(Error::new(
-                        Code::TIMED_OUT,
-                        format!("{topic} [{partition}] could not be read at {next}"),
-                    ));
+            let mut reader = self.connection().reader(self.cluster.uncommitted_consumer()?);
+            reader.assign([(TopicPartition::new(topic.clone(), *partition), *from..*to)].into())?;
+            let known = r.repair.len();
+            while !reader.is_finished() {
+                if self.status.shutdown.is_requested() {
+                    reader.set_stall_timeout(COMMIT_GRACE);
                 }
-                for e in c.poll(10_000, super::POLL_TIMEOUT)? {
-                    match e {
-                        Event::Records(set) => {
-                            for x in set.iter().filter(|x| x.offset < *to) {
-                                if let Some(k) = x.key {
-                                    r.repair.push((task, store.clone(), entry_key(k).to_vec()));
-                                }
-                            }
-                            next = set.last_offset() + 1;
-                        }
-                        Event::PartitionEof { offset, .. } => next = offset,
-                        Event::Error(e) if is_fatal(&e) => return Err(e),
-                        _ => {}
-                    }
+                for set in reader.poll(10_000)? {
+                    let keys = set.keys().flatten().map(|key| entry_key(key).to_vec());
+                    r.repair.extend(keys.map(|key| (task, store.clone(), key)));
                 }
             }
+
             // Otherwise the range held only transaction markers.
             if r.repair.len() > known {
                 tracing::warn!(
