@@ -6,6 +6,7 @@ use crate::advice::FrontEnd;
 use crate::chunk::Chunk;
 use crate::dead_letters::{RecordPosition, SinkRules, TopicLimits, count_unwritable};
 use crate::dropped::DroppedRecords;
+use crate::engine::drive::{self, Driver};
 use crate::engine::{Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
 use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
@@ -148,7 +149,7 @@ impl TestDriver {
             headers: headers.as_ref(),
         };
         self.engine.feed(topic, partition, &input, self.wall_ms)?;
-        self.run_until_idle()
+        drive::flush(&mut Collector(self))
     }
     fn check_source_topic(&self, topic: &str) -> Result<()> {
         if self.partition_counts.contains_key(topic) {
@@ -162,19 +163,10 @@ impl TestDriver {
             format!("the plan does not read {topic}; it reads {}{suggestion}", topics.join(", ")),
         ))
     }
-    fn run_until_idle(&mut self) -> Result<()> {
-        self.engine.step(true, None)?;
-        self.collect()
-    }
     /// Lets a test read the row of an aggregate that has had no input.
     fn emit_empty_rows(&mut self) -> Result<()> {
         self.engine.emit_empty_rows()?;
-        self.collect()
-    }
-
-    fn collect(&mut self) -> Result<()> {
-        let batches = self.engine.take_outputs();
-        batches.iter().try_for_each(|b| (0..b.len()).try_for_each(|i| self.write(b, i)))
+        drive::drain(&mut Collector(self))
     }
 
     /// Applies the rules of a topic that an application has created with default settings.
@@ -216,12 +208,12 @@ impl TestDriver {
     pub fn advance_wall(&mut self, ms: i64) -> Result<()> {
         self.wall_ms += ms.max(0);
         self.engine.tick(self.wall_ms)?;
-        self.collect()
+        drive::drain(&mut Collector(self))
     }
     /// Advances event time to at least `time`, which closes windows and fires timers.
     pub fn advance_time(&mut self, time: i64) -> Result<()> {
         self.engine.advance(time)?;
-        self.collect()
+        drive::drain(&mut Collector(self))
     }
     /// The next record that was written to a topic.
     ///
@@ -398,5 +390,20 @@ impl TestDriver {
     pub fn is_table(&self, node: usize) -> bool {
         let plan = self.engine.plan();
         plan.of_plan.get(node).is_some_and(|at| plan.nodes[*at].shape != Kind::Stream)
+    }
+}
+
+/// Keeps the output records for the test to read.
+struct Collector<'a>(&'a mut TestDriver);
+
+impl Driver for Collector<'_> {
+    fn engine(&mut self) -> &mut Engine {
+        &mut self.0.engine
+    }
+
+    fn emit(&mut self, batch: OutputBatch) -> Result<()> {
+        let written = (0..batch.len()).try_for_each(|i| self.0.write(&batch, i));
+        // The next call must not see the rest of a failed one.
+        written.inspect_err(|_| drop(self.0.engine.take_outputs()))
     }
 }

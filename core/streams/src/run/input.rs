@@ -54,6 +54,10 @@ pub(super) fn decode_ahead(
     sets.map(|set| set.and_then(|_| decoded.next()?)).collect()
 }
 
+pub(super) fn feed_set(engine: &mut Engine, set: &RecordSet, now_ms: i64) -> Result<()> {
+    with_input_batch(set, set.len(), |input| engine.feed(&set.topic, set.partition, input, now_ms))
+}
+
 /// Calls `f` with the first `n` records of a set.
 pub(super) fn with_input_batch<R>(
     set: &RecordSet,

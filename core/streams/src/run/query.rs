@@ -12,7 +12,7 @@ use super::record_filter::RecordFilters;
 use super::settings::Settings;
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::upstream::{Upstream, WarningLog};
-use super::{Config, DroppedRecords, input::with_input_batch, topics};
+use super::{Config, DroppedRecords, topics};
 use crate::chunk::{Chunk, Op};
 use crate::format::InputCheck;
 use crate::types::{Schema, Type};
@@ -22,7 +22,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
+use wellhead_client::admin::OffsetSpec;
+use wellhead_client::bounded_read::await_open_transactions;
+use wellhead_client::{Event, TopicPartition};
 use wellhead_expr::limits::{LimitScope, check_result};
+use wellhead_streams_engine::engine::drive::{self, Step};
 use wellhead_streams_engine::engine::{
     Engine, EngineOptions, RepartitionMode, StepLimit, key_groups,
 };
@@ -30,10 +34,6 @@ use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_engine::state::rows::{self, Layout, Rows};
 use wellhead_streams_engine::state::spill::{MemoryBudget, chunk_bytes};
 use wellhead_streams_plan::{Checked, Kind, NodeId, NodeOp, Plan, released};
-
-use wellhead_client::admin::OffsetSpec;
-use wellhead_client::bounded_read::await_open_transactions;
-use wellhead_client::{Event, TopicPartition};
 
 /// The name of the `foreach` function that collects the output.
 const OUTPUT_FUNCTION: &str = "wellhead query";
@@ -309,12 +309,7 @@ impl Query {
             match e {
                 Event::Records(set) => {
                     let tp = TopicPartition::new(set.topic.clone(), set.partition);
-                    let now = self.clock.wall_ms();
-                    with_input_batch(&set, set.len(), |all| {
-                        self.filters.apply(&tp, all, &mut |kept| {
-                            self.engine.feed(&set.topic, set.partition, kept, now)
-                        })
-                    })?;
+                    self.filters.feed(&mut self.engine, &tp, &set, self.clock.wall_ms())?;
                     let next = set.last_offset() + 1;
                     self.engine.set_position(&tp.topic, tp.partition, next);
                     if self.remaining.get(&tp).is_some_and(|end| next >= *end) {
@@ -335,52 +330,51 @@ impl Query {
         if !self.waiting.is_empty() && !self.remaining.keys().any(|t| self.globals.contains(t)) {
             self.consumer.resume(&std::mem::take(&mut self.waiting))?;
         }
+
+        self.process()?;
+        if self.until == Until::Dropped {
+            self.warnings.update(&"", self.upstream.warnings(&self.engine));
+        }
+        Ok(Some(std::mem::take(&mut *self.rows.lock()).chunks))
+    }
+
+    fn process(&mut self) -> Result<()> {
         // The caller can be interrupted only between two calls.
-        let is_sliced = self.engine.has_joins();
-        self.engine.begin_step(is_sliced.then(|| StepLimit {
+        let limit = self.engine.has_joins().then(|| StepLimit {
             clock: self.clock.clone(),
             write_bytes: usize::MAX,
             is_minimal: false,
             may_suspend: false,
-        }));
-        let now = (self.until == Until::Dropped).then(|| self.clock.wall_ms());
-        if let Some(now) =
-            now.filter(|now| self.engine.needs_probe() || self.engine.has_idle_partitions(*now))
-        {
-            let ends = self.cluster.probe(&self.partitions);
-            self.engine.suspend(ends.is_err());
-            match ends {
-                Ok(ends) => {
-                    self.engine.probed(
-                        now,
-                        self.partitions
-                            .iter()
-                            .zip(ends)
-                            .map(|(tp, end)| (&*tp.topic, tp.partition, end)),
-                    );
-                    self.engine.advance_idle(now)?;
-                }
-                Err(e) => tracing::warn!("the query is waiting for end offsets: {}", e.message()),
-            }
-        }
+        });
+        let now_ms = (self.until == Until::Dropped).then(|| self.clock.wall_ms());
+        let advances_idle = now_ms.is_some_and(|now_ms| self.probe(now_ms));
         let is_read = self.until == Until::Now && self.remaining.is_empty();
-        if is_sliced || !is_read {
-            self.engine.step(false, now)?;
+        if limit.is_some() || !is_read {
+            drive::step(&mut self.engine, Step { limit, timeout: None, now_ms, advances_idle })?;
         }
-        self.engine.end_step();
+
         self.ended = is_read && !self.engine.has_backlog();
         if self.ended {
-            self.engine.step(true, now)?;
-            self.upstream.finish(&mut self.engine);
-            self.engine.release_live_holds();
-            self.engine.step(true, now)?;
+            drive::finish(&mut self.engine, &|engine| self.upstream.finish(engine))?;
         }
-        if self.until == Until::Dropped {
-            self.warnings.update(&"", self.upstream.warnings(&self.engine));
+        Ok(())
+    }
+
+    /// Lists the end offsets if the engine needs them. Returns whether it has received them.
+    fn probe(&mut self, now_ms: i64) -> bool {
+        if !self.engine.needs_probe() && !self.engine.has_idle_partitions(now_ms) {
+            return false;
         }
-        // Discard the output of sinks.
-        self.engine.take_outputs();
-        Ok(Some(std::mem::take(&mut *self.rows.lock()).chunks))
+        let ends = self.cluster.probe(&self.partitions);
+        self.engine.suspend(ends.is_err());
+        match &ends {
+            Ok(ends) => {
+                let ends = self.partitions.iter().zip(ends);
+                self.engine.probed(now_ms, ends.map(|(tp, end)| (&*tp.topic, tp.partition, *end)));
+            }
+            Err(e) => tracing::warn!("the query is waiting for end offsets: {}", e.message()),
+        }
+        ends.is_ok()
     }
 
     /// Updates the holds of the sources' writers. Returns the events that need not wait for them.

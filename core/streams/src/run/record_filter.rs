@@ -1,6 +1,7 @@
 //! Predicate pushdown for one-off queries: tests a record's key and position before its value is
 //! parsed. The conditions stay in the plan too.
 
+use super::input::with_input_batch;
 use crate::chunk::{Chunk, Origin};
 use crate::expr::{Bound, Expr, call, col, lit};
 use crate::format::{Decoder, InputCheck, SourceDecoder};
@@ -9,10 +10,10 @@ use arrow_array::cast::AsArray;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use wellhead_base::Result;
-use wellhead_client::TopicPartition;
+use wellhead_client::{RecordSet, TopicPartition};
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::plan::{conjunction, conjuncts, rewrite};
-use wellhead_streams_engine::engine::InputBatch;
+use wellhead_streams_engine::engine::{Engine, InputBatch};
 use wellhead_streams_plan::{Checked, NodeKind, NodeOp, Plan, Source, SourceKind};
 
 /// By topic.
@@ -45,8 +46,21 @@ impl RecordFilters {
         Ok(RecordFilters(filters))
     }
 
+    /// Feeds the records that may pass. `tp` has the topic's name in the plan.
+    pub fn feed(
+        &mut self,
+        engine: &mut Engine,
+        tp: &TopicPartition,
+        set: &RecordSet,
+        now_ms: i64,
+    ) -> Result<()> {
+        with_input_batch(set, set.len(), |all| {
+            self.apply(tp, all, &mut |kept| engine.feed(&tp.topic, tp.partition, kept, now_ms))
+        })
+    }
+
     /// Passes on the records that the query may need.
-    pub fn apply(
+    fn apply(
         &mut self,
         tp: &TopicPartition,
         all: &InputBatch<'_>,

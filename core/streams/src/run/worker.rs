@@ -30,7 +30,7 @@ pub use state::WorkerState;
 use super::commit_log::CommitLog;
 use super::dead_letters::DeadLetterQueue;
 use super::deploy::Deployer;
-use super::input::{decode_ahead, pause_waiting};
+use super::input::decode_ahead;
 use super::lookup::Peers;
 use super::manifest::MisplacedRecord;
 use super::pacing::Pacer;
@@ -40,13 +40,10 @@ use super::ranges::Connection;
 use super::settings::Settings;
 use super::transactions::{is_group_error, is_permanent};
 use super::{Config, SharedStatus, State, StoredWriters, WorkerRequest, topics};
-use audit::AuditState;
 use catch_up::CatchUpWaiter;
 use crossbeam_channel::Receiver;
-use exactly_once::TransactionState;
 use outage::OutageState;
 use phase::Phase;
-use replicas::ReplicaState;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -435,29 +432,6 @@ impl Worker {
             Event::Committed { .. } => {}
         }
         Ok(())
-    }
-
-    /// Processes queued rows and produces the outputs.
-    fn process(&mut self, r: &mut WorkerState) -> Result<()> {
-        if !r.phase.may_process() || r.writer.failure().is_some() {
-            return r.writer.poll();
-        }
-        let now = self.clock.wall_ms();
-        let has_idle_partitions = self.probe(r);
-        self.begin_step(r);
-        if has_idle_partitions {
-            r.engine.advance_idle(now)?;
-        }
-        // A sink's schema registry reports its outage as TRANSPORT.
-        r.engine
-            .step(false, Some(now))
-            .inspect_err(|e| self.outage.is_operator_error.set(e.code != Code::TRANSPORT))?;
-        r.dirty |= r.engine.take_progress();
-        self.update_warnings(r);
-        if !r.phase.must_drain() {
-            pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.input.paused)?;
-        }
-        self.end_step(r)
     }
 
     /// Logs the first dropped record of each kind, and the totals at the end. Records that the

@@ -24,6 +24,7 @@
 mod blame;
 mod closing;
 mod distribution;
+pub mod drive;
 mod emission;
 mod empty_aggregates;
 mod event_time;

@@ -11,7 +11,7 @@ use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, consumed, history_sources, store_node};
 use crate::run::fragments::FragmentAssembler;
-use crate::run::input::{pause_waiting, with_input_batch};
+use crate::run::input::{feed_set, pause_waiting, with_input_batch};
 use crate::run::manifest::{
     CommittedOffsets, FIRST_OFFSET, GENERATION, ManifestEntry, WHOLE_SINK, checkpoint,
 };
@@ -29,7 +29,10 @@ use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
+use wellhead_streams_engine::engine::drive::{self, Driver, Step};
+use wellhead_streams_engine::engine::{
+    Checkpoint, Engine, EngineOptions, OutputBatch, RepartitionMode, TaskId,
+};
 use wellhead_streams_engine::state::Store;
 use wellhead_streams_plan::{Kind, NodeKind, NodeOp, SourceKind};
 
@@ -50,6 +53,60 @@ struct Replay<'a> {
     /// The sink topics whose final rows go to `result`, so that no partial total reaches them.
     tables: BTreeSet<&'a str>,
     result: &'a mut SinkRows,
+}
+
+/// Runs the engine of a replay. It discards the changes of state, since whole stores are written.
+struct ReplayDriver<'a> {
+    deployer: &'a Deployer<'a>,
+    engine: &'a mut Engine,
+    writer: &'a mut RecordWriter,
+    /// The stream sinks that get their events again.
+    events: BTreeSet<&'a str>,
+    tables: BTreeSet<&'a str>,
+    result: &'a mut SinkRows,
+}
+
+impl ReplayDriver<'_> {
+    /// Steps until the engine has no backlog.
+    fn run(&mut self) -> Result<()> {
+        loop {
+            let limit = Some(self.deployer.replay_limit());
+            drive::step(self, Step { limit, ..Step::default() })?;
+            if !self.engine.has_backlog() {
+                return Ok(());
+            }
+            if self.deployer.connection.shutdown.is_requested() {
+                return Err(stopped());
+            }
+        }
+    }
+}
+
+impl Driver for ReplayDriver<'_> {
+    fn engine(&mut self) -> &mut Engine {
+        self.engine
+    }
+
+    fn emit(&mut self, batch: OutputBatch) -> Result<()> {
+        if self.events.contains(&*batch.topic) {
+            self.writer.write(&batch)?;
+        }
+        if self.tables.contains(&*batch.topic) {
+            for i in 0..batch.len() {
+                self.result.put(SinkRow::of(&batch, i))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_processed(&mut self) -> Result<()> {
+        self.engine.drain(&mut |_, _, _, _| {});
+        Ok(())
+    }
+
+    fn on_operator_error(&mut self, error: &Error) {
+        self.deployer.is_operator_error.set(error.code != Code::TRANSPORT);
+    }
 }
 
 impl Deployer<'_> {
@@ -358,11 +415,7 @@ impl Deployer<'_> {
                 .connection
                 .extents(partitions_of(&source.topic, observed.counts[&source.topic]))?;
             if source.kind == SourceKind::Global {
-                self.connection.read(extents, |set| {
-                    with_input_batch(set, set.len(), |input| {
-                        engine.feed(&set.topic, set.partition, input, now_ms)
-                    })
-                })?;
+                self.connection.read(extents, |set| feed_set(engine, set, now_ms))?;
                 continue;
             }
             for (tp, extent) in extents {
@@ -403,50 +456,26 @@ impl Deployer<'_> {
         let events =
             sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
         let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
-        let mut step = |engine: &mut Engine| -> Result<()> {
-            loop {
-                engine.begin_step(Some(self.replay_limit()));
-                engine
-                    .step(false, None)
-                    .inspect_err(|e| self.is_operator_error.set(e.code != Code::TRANSPORT))?;
-                engine.end_step();
-                engine.drain(&mut |_, _, _, _| {});
-                while let Some(batch) = engine.next_output() {
-                    if events.contains(&*batch.topic) {
-                        writer.write(&batch)?;
-                    }
-                    for i in (0..batch.len()).take_while(|_| tables.contains(&*batch.topic)) {
-                        result.put(SinkRow::of(&batch, i))?;
-                    }
-                }
-                if !engine.has_backlog() {
-                    return Ok(());
-                }
-                if self.connection.shutdown.is_requested() {
-                    return Err(stopped());
-                }
-            }
-        };
+        let mut driver = ReplayDriver { deployer: self, engine, writer, events, tables, result };
         let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
         let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();
-        open.iter().try_for_each(|tp| engine.set_has_unread(&tp.topic, tp.partition, true))?;
-        let mut upstream = self.prepare_replay(engine, &ranges, offsets)?;
+        open.iter()
+            .try_for_each(|tp| driver.engine.set_has_unread(&tp.topic, tp.partition, true))?;
+        let mut upstream = self.prepare_replay(driver.engine, &ranges, offsets)?;
         let mut reader = self.connection.open(ranges)?;
         while let Some(sets) = reader.poll()? {
             for set in sets {
                 unread
                     .entry(partition_of(&set))
                     .and_modify(|range| range.start += set.len() as i64);
-                with_input_batch(&set, set.len(), |input| {
-                    engine.feed(&set.topic, set.partition, input, now_ms)
-                })?;
-                engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
+                feed_set(driver.engine, &set, now_ms)?;
+                driver.engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
             }
             if reader.ranges.is_finished() && tail_reads.next().is_some() {
                 unverified = self.superseding_tails(&unverified)?;
                 for (tp, tail) in &unverified {
                     offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = tail.end);
-                    engine.set_has_unread(&tp.topic, tp.partition, true)?;
+                    driver.engine.set_has_unread(&tp.topic, tp.partition, true)?;
                     next_records.remove(tp);
                     open.insert(tp.clone());
                 }
@@ -455,15 +484,19 @@ impl Deployer<'_> {
             for tp in open.iter().filter(|tp| !reader.ranges.remaining().contains_key(tp)) {
                 let stop = next_records.get(tp).map(|set| {
                     with_input_batch(set, set.len(), |input| {
-                        engine.stop_before(&tp.topic, tp.partition, input)
+                        driver.engine.stop_before(&tp.topic, tp.partition, input)
                     })
                 });
-                engine.set_has_unread(&tp.topic, tp.partition, stop.transpose()? == Some(true))?;
+                driver.engine.set_has_unread(
+                    &tp.topic,
+                    tp.partition,
+                    stop.transpose()? == Some(true),
+                )?;
             }
             open.retain(|tp| reader.ranges.remaining().contains_key(tp));
-            upstream.update(self.connection, engine, false);
-            step(engine)?;
-            pause_waiting(engine, &**reader.ranges.consumer(), &open, &mut paused)?;
+            upstream.update(self.connection, driver.engine, false);
+            driver.run()?;
+            pause_waiting(driver.engine, &**reader.ranges.consumer(), &open, &mut paused)?;
             if paused == open {
                 // All that is left lies beyond the point where the replay stops.
                 paused.iter().try_for_each(|tp| reader.ranges.finish(tp))?;
@@ -471,36 +504,40 @@ impl Deployer<'_> {
         }
         for (tp, range) in unread.iter().filter(|(tp, _)| !paused.contains(*tp)) {
             // A writer's claim may end behind a transaction marker.
-            engine.set_replayed(&tp.topic, tp.partition, range.end);
+            driver.engine.set_replayed(&tp.topic, tp.partition, range.end);
         }
-        upstream.announce(self.connection, engine);
+        upstream.announce(self.connection, driver.engine);
         // The replayed commit has closed all windows up to its own hold.
         let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
         if unread.keys().all(is_commit) {
-            upstream.finish(engine);
+            upstream.finish(driver.engine);
         }
-        if engine.end_replay() || upstream.may_lack_writers() {
-            step(engine)?;
+        if driver.engine.end_replay() || upstream.may_lack_writers() {
+            driver.run()?;
         }
-        if engine.is_idle() {
+        if driver.engine.is_idle() {
             for tp in unread.keys() {
-                engine.advance_replay(&tp.topic, tp.partition, &offsets[tp].1);
+                driver.engine.advance_replay(&tp.topic, tp.partition, &offsets[tp].1);
             }
-            if !engine.is_idle() {
-                step(engine)?;
+            if !driver.engine.is_idle() {
+                driver.run()?;
             }
         }
         for (tp, (offset, checkpoint)) in
             offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))
         {
-            if let Some(first) = engine.first_waiting(&tp.topic, tp.partition) {
+            if let Some(first) = driver.engine.first_waiting(&tp.topic, tp.partition) {
                 self.check_repeated_output(
                     plan,
                     "its partitions stopped at different event times",
                 )?;
                 *offset = first;
             }
-            checkpoint.replace_watermarks(engine.checkpoint(&tp.topic, tp.partition, *offset));
+            checkpoint.replace_watermarks(driver.engine.checkpoint(
+                &tp.topic,
+                tp.partition,
+                *offset,
+            ));
         }
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(observed, target, &unread)?;
@@ -520,10 +557,10 @@ impl Deployer<'_> {
                 "{application}: the rebuild may differ from the first run, because {cause}"
             );
         }
-        for entry in engine.dropped_records().lost() {
+        for entry in driver.engine.dropped_records().lost() {
             tracing::warn!("{}: during the rebuild, {entry}", self.config.application);
         }
-        engine.check_state()
+        driver.engine.check_state()
     }
 
     /// Holds event time, and reads tables ahead of their lookups, as the first run has done.

@@ -4,7 +4,6 @@ use super::keys::KeySet;
 use super::reader::{Selection, SelectionReader, list_offsets, partition_ranges, partitions};
 use crate::chunk::Chunk;
 use crate::expr::col;
-use crate::run::input::with_input_batch;
 use crate::run::query::{ResultBuilder, Results, engine, with_output};
 use crate::run::record_filter::{RecordFilters, source_condition};
 use crate::run::settings::Settings;
@@ -21,6 +20,7 @@ use wellhead_client::bounded_read::await_open_transactions;
 use wellhead_client::{Admin, TopicPartition};
 use wellhead_expr::limits::LimitScope;
 use wellhead_streams_engine::engine::Engine;
+use wellhead_streams_engine::engine::drive::{self, Step};
 use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source, released};
 
 /// What a plan reads, by the topics' names in it.
@@ -129,10 +129,10 @@ impl SelectionQuery {
             } else {
                 self.warnings.extend(reader.take_warning());
             }
-            self.engine.step(self.readers.is_empty(), None)?;
             if self.readers.is_empty() {
-                self.engine.release_live_holds();
-                self.engine.step(true, None)?;
+                drive::finish(&mut self.engine, &|_| {})?;
+            } else {
+                drive::step(&mut self.engine, Step::default())?;
             }
             result.add(std::mem::take(&mut *self.results.lock()).chunks)?;
             let is_verified = self.readers.iter().all(|(_, reader)| reader.is_verified());
@@ -159,11 +159,7 @@ impl SelectionQuery {
         let Some((partition, sets, next_offset)) = reader.next_page()? else { return Ok(false) };
         let tp = TopicPartition::new(name, partition);
         for set in sets {
-            with_input_batch(&set, set.len(), |all| {
-                self.filters.apply(&tp, all, &mut |kept| {
-                    self.engine.feed(name, partition, kept, self.now_ms)
-                })
-            })?;
+            self.filters.feed(&mut self.engine, &tp, &set, self.now_ms)?;
         }
         self.engine.set_position(name, partition, next_offset);
         Ok(true)

@@ -64,25 +64,20 @@ impl Worker {
         Ok(())
     }
 
-    /// Produces the engine's outputs, or buffers them while a commit is in flight.
-    pub(super) fn produce(&self, r: &mut WorkerState) -> Result<()> {
-        let share = self.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
-        while let Some(batch) = r.engine.next_output() {
-            if self.settings.fixed_identity && self.status.abandoned.load(Relaxed) {
-                return Err(Error::new(Code::TIMED_OUT, "stopped before its output was written"));
-            }
-            r.dirty = true;
-            let Some(commit) = &mut r.transaction.in_flight else {
-                r.writer.write(&batch)?;
-                continue;
-            };
-            commit.buffered_bytes += batch.memory_bytes();
-            commit.buffered.push(batch);
-            if commit.buffered_bytes >= BUFFERED_BYTES_MAX.min(share) {
-                self.poll_commit(r, true)?;
-            }
+    /// Produces a batch of output, or buffers it while a commit is in flight.
+    pub(super) fn produce(&self, r: &mut WorkerState, batch: OutputBatch) -> Result<()> {
+        if self.settings.fixed_identity && self.status.abandoned.load(Relaxed) {
+            return Err(Error::new(Code::TIMED_OUT, "stopped before its output was written"));
         }
-        self.poll_commit(r, false)
+        r.dirty = true;
+        let Some(commit) = &mut r.transaction.in_flight else { return r.writer.write(&batch) };
+        let share = self.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
+        commit.buffered_bytes += batch.memory_bytes();
+        commit.buffered.push(batch);
+        if commit.buffered_bytes >= BUFFERED_BYTES_MAX.min(share) {
+            self.poll_commit(r, true)?;
+        }
+        Ok(())
     }
 
     /// Handles the result of the commit in flight, if there is one.

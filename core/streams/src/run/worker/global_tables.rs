@@ -4,7 +4,7 @@
 //! a warning after 10 to 20 seconds.
 
 use super::{POLL_TIMEOUT, Worker, WorkerState};
-use crate::run::input::with_input_batch;
+use crate::run::input::feed_set;
 use crate::run::ranges::{partition_of, partitions_of};
 use crate::run::shutdown::stopped;
 use std::collections::BTreeMap;
@@ -72,9 +72,7 @@ impl Worker {
         for event in events {
             let (tp, next) = match event {
                 Event::Records(set) => {
-                    with_input_batch(&set, set.len(), |input| {
-                        r.engine.feed(&set.topic, set.partition, input, self.clock.wall_ms())
-                    })?;
+                    feed_set(&mut r.engine, &set, self.clock.wall_ms())?;
                     (partition_of(&set), set.last_offset() + 1)
                 }
                 Event::PartitionEof { topic, partition, offset } => {

@@ -4,7 +4,7 @@
 use super::growth::GrowthCheck;
 use super::source_tables::TableProgress;
 use super::{Worker, WorkerState};
-use crate::run::input::with_input_batch;
+use crate::run::input::feed_set;
 use crate::run::manifest::{self, MisplacedRecord, checkpoint};
 use crate::run::placement::{PlacementMonitor, STORED_EMPTY_KEY};
 use crate::run::ranges::partition_of;
@@ -174,9 +174,7 @@ impl Worker {
         let feed =
             |batch: Result<_>| r.engine.feed_decoded(&tp.topic, tp.partition, batch?, &input, now);
         if !decoded.map_or(Ok(false), feed)? {
-            with_input_batch(set, set.len(), |input| {
-                r.engine.feed(&set.topic, set.partition, input, now)
-            })?;
+            feed_set(&mut r.engine, set, now)?;
         }
         r.engine.set_position(&tp.topic, tp.partition, next);
         r.input.positions.insert(tp, next);

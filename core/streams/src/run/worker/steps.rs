@@ -1,40 +1,39 @@
 //! Runs the engine in bounded steps, and tells the pacer what they and their commits cost.
 
 use super::{Worker, WorkerState};
+use crate::run::input::pause_waiting;
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::pacing::Work;
 use crate::run::restore::StoreToRestore;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use wellhead_base::{Error, Result};
+use wellhead_base::env::Clock;
+use wellhead_base::{Code, Error, Result};
 use wellhead_streams_engine::dead_letters::with_exclusion_advice;
-use wellhead_streams_engine::engine::{Checkpoint, StepLimit};
+use wellhead_streams_engine::engine::drive::{self, Driver, Step};
+use wellhead_streams_engine::engine::{Checkpoint, Engine, OutputBatch, StepLimit};
 
 /// A step of a stored query may compute for its transaction timeout, but at least this long.
 const STEP_TIMEOUT_MS_MIN: i64 = 900_000;
 
 impl Worker {
-    pub(super) fn begin_step(&self, r: &mut WorkerState) {
-        let room_bytes = self.pacer.room_bytes();
-        let is_bounded = room_bytes.is_some() || self.options.budget.is_some();
-        r.engine.begin_step(is_bounded.then(|| StepLimit {
-            clock: self.clock.clone(),
-            write_bytes: room_bytes.unwrap_or(usize::MAX),
-            is_minimal: self.pacer.is_minimal(),
-            may_suspend:
-                !self.cluster.supervision().is_some_and(|n| n.has_earlier_nodes.load(Relaxed)),
-        }));
-        if self.cluster.supervision().is_some() {
-            let timeout_ms = self.cluster.transaction_timeout().ms().max(STEP_TIMEOUT_MS_MIN);
-            r.engine.time_out_step(self.clock.clone(), timeout_ms);
+    /// Processes queued rows and produces the outputs.
+    pub(super) fn process(&mut self, r: &mut WorkerState) -> Result<()> {
+        if !r.phase.may_process() || r.writer.failure().is_some() {
+            return r.writer.poll();
         }
-    }
 
-    /// Produces the step's outputs.
-    pub(super) fn end_step(&mut self, r: &mut WorkerState) -> Result<()> {
-        let (cost, started_ms) = (r.engine.end_step(), self.clock.mono_ms());
-        self.produce(r)?;
+        let now_ms = Some(self.clock.wall_ms());
+        let advances_idle = self.probe(r);
+        let step =
+            Step { limit: self.step_limit(), timeout: self.step_timeout(), now_ms, advances_idle };
+        let mut driver = LiveDriver { worker: self, state: r, processed_ms: 0 };
+        let cost = drive::step(&mut driver, step)?;
+        let started_ms = driver.processed_ms;
+        self.poll_commit(r, false)?;
         self.write_dead_letters(r)?;
         r.writer.poll()?;
+
         let now_ms = self.clock.mono_ms();
         let (rows, bytes) = (cost.input_rows, cost.write_bytes);
         let (write_ms, largest) = (now_ms - started_ms, r.engine.take_largest_record());
@@ -47,6 +46,25 @@ impl Worker {
             node.has_minimal_steps.store(self.pacer.is_minimal(), Relaxed);
         }
         Ok(())
+    }
+
+    fn step_limit(&self) -> Option<StepLimit> {
+        let room_bytes = self.pacer.room_bytes();
+        let is_bounded = room_bytes.is_some() || self.options.budget.is_some();
+        is_bounded.then(|| StepLimit {
+            clock: self.clock.clone(),
+            write_bytes: room_bytes.unwrap_or(usize::MAX),
+            is_minimal: self.pacer.is_minimal(),
+            may_suspend: !self
+                .cluster
+                .supervision()
+                .is_some_and(|n| n.has_earlier_nodes.load(Relaxed)),
+        })
+    }
+
+    fn step_timeout(&self) -> Option<(Arc<dyn Clock>, i64)> {
+        self.cluster.supervision()?;
+        Some((self.clock.clone(), self.cluster.transaction_timeout().ms().max(STEP_TIMEOUT_MS_MIN)))
     }
 
     pub(super) fn resume_emissions(
@@ -108,5 +126,39 @@ impl Worker {
         self.pacer.discard();
         self.pacer.minimize();
         true
+    }
+}
+
+/// Runs one step of the active tasks.
+struct LiveDriver<'a> {
+    worker: &'a Worker,
+    state: &'a mut WorkerState,
+    /// When the step began to write its outputs.
+    processed_ms: i64,
+}
+
+impl Driver for LiveDriver<'_> {
+    fn engine(&mut self) -> &mut Engine {
+        &mut self.state.engine
+    }
+
+    fn emit(&mut self, batch: OutputBatch) -> Result<()> {
+        self.worker.produce(self.state, batch)
+    }
+
+    fn on_processed(&mut self) -> Result<()> {
+        let r = &mut *self.state;
+        r.dirty |= r.engine.take_progress();
+        self.worker.update_warnings(r);
+        if !r.phase.must_drain() {
+            pause_waiting(&r.engine, &*r.consumer, &r.assigned, &mut r.input.paused)?;
+        }
+        self.processed_ms = self.worker.clock.mono_ms();
+        Ok(())
+    }
+
+    fn on_operator_error(&mut self, error: &Error) {
+        // A sink's schema registry reports its outage as TRANSPORT.
+        self.worker.outage.is_operator_error.set(error.code != Code::TRANSPORT);
     }
 }
