@@ -388,7 +388,7 @@ impl Query {
         let mut passed = upstream.release(connection, engine, &**consumer, &BTreeSet::new())?;
         for event in events {
             upstream.observe(connection, engine, &event)?;
-            passed.extend(upstream.gate.admit(event, &**consumer)?);
+            passed.extend(upstream.admit(event, &**consumer)?);
         }
         let status = upstream.status(engine, clock.wall_ms());
         if std::mem::replace(&mut self.awaited_writer, status) != self.awaited_writer {

@@ -146,7 +146,7 @@ impl Process {
             return Ok(true);
         }
         running.close()?;
-        Ok(self.running.take().is_some_and(|running| running.needs_restart))
+        Ok(self.running.take().is_some_and(|running| running.active.needs_restart))
     }
 }
 
@@ -219,8 +219,8 @@ impl SimApplication {
             inbox,
             SharedStatus::new(signal),
         );
-        worker.snapshot_before_commit = self.kind.snapshot_before_commit;
-        worker.standby_reads_past_commit = self.kind.standby_reads_past_commit;
+        worker.cx.snapshot_before_commit = self.kind.snapshot_before_commit;
+        worker.cx.standby_reads_past_commit = self.kind.standby_reads_past_commit;
         Process { requests, worker, running: None, shutdown, stopping: Cell::new(false) }
     }
 
@@ -366,7 +366,7 @@ impl SimApplication {
             let processes = self.processes.borrow();
             let running = || processes.values().flatten().map(|p| p.running.as_ref());
             let inputs = topics.iter().filter(|(tp, _)| {
-                running().flatten().any(|r| r.engine.task_of(&tp.topic, 0).is_some())
+                running().flatten().any(|r| r.active.engine.task_of(&tp.topic, 0).is_some())
             });
             let behind =
                 |tp: &TopicPartition, end: i64| group.offsets.get(tp).map_or(0, |o| o.offset) < end;
@@ -427,7 +427,7 @@ impl SimApplication {
         let mut out = BTreeMap::new();
         for p in self.processes.borrow_mut().values_mut().flatten() {
             let running = p.running.as_mut().expect("it has started");
-            let rows = running.engine.find(table, &Keys::all()).expect("the table answers");
+            let rows = running.active.engine.find(table, &Keys::all()).expect("the table answers");
             for (k, n) in counts_of(&rows) {
                 assert_eq!(out.insert(k, n), None, "a key is in two tasks");
             }

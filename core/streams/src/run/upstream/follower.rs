@@ -41,7 +41,7 @@ pub struct Upstream {
     is_bounded: bool,
     /// ACLs may hide commit topics from it.
     has_credentials: bool,
-    pub gate: LookupGate,
+    gate: LookupGate,
     /// By application and topic.
     checks: BTreeMap<(String, String), IdleCheck>,
     buffers: BTreeMap<String, RecordBuffer>,
@@ -115,6 +115,11 @@ impl Upstream {
         let now_ms = connection.clock.wall_ms();
         let last_ms = self.fetched_ms.insert(set.topic.clone(), now_ms).unwrap_or(0);
         if now_ms - last_ms >= STARTUP_MS { self.scan(connection, engine) } else { Ok(()) }
+    }
+
+    /// Returns the event, unless it has to wait for the table of a lookup.
+    pub fn admit(&mut self, event: Event, consumer: &dyn Consumer) -> Result<Option<Event>> {
+        self.gate.admit(event, consumer)
     }
 
     /// The commit topics to follow, if they have changed.

@@ -6,10 +6,10 @@
 //!
 //! Processing pauses when 32 MiB of output wait for the next transaction.
 
-use super::outage::is_outage;
-use super::{Worker, WorkerState};
+use super::active_tasks::ActiveTasks;
+use super::context::Context;
 use crate::run::commit_log::CommitRecord;
-use crate::run::transactions::is_group_error;
+use crate::run::writer::RecordWriter;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartitionOffset};
@@ -19,13 +19,11 @@ use wellhead_streams_engine::engine::OutputBatch;
 const BUFFERED_BYTES_MAX: usize = 32 << 20;
 /// The application fails after this many transactions in a row have failed.
 const FAILURES_MAX: u32 = 10;
-/// How long a member whose commit the group rejected waits for a revocation before it rejoins.
-const REVOCATION_WAIT_MS: i64 = 5_000;
 
 #[derive(Default)]
-pub struct TransactionState {
+pub struct Transaction {
     /// The membership under which the current partitions were assigned.
-    pub group: Option<GroupMetadata>,
+    group: Option<GroupMetadata>,
     in_flight: Option<CommitInFlight>,
     failures: u32,
 }
@@ -37,115 +35,91 @@ struct CommitInFlight {
     buffered_bytes: usize,
 }
 
-impl TransactionState {
+/// The offsets of a committed transaction, and the output that has waited for it.
+type Committed = (Vec<TopicPartitionOffset>, Vec<OutputBatch>);
+
+impl Transaction {
     pub fn is_committing(&self) -> bool {
         self.in_flight.is_some()
     }
-}
 
-impl Worker {
+    pub fn set_membership(&mut self, group: Option<GroupMetadata>) {
+        self.group = group;
+    }
+
     /// Starts to commit the flushed records together with `offsets`.
-    pub(super) fn start_transaction_commit(
-        r: &mut WorkerState,
+    pub fn start_commit(
+        &mut self,
+        writer: &mut RecordWriter,
         offsets: Vec<TopicPartitionOffset>,
         record: CommitRecord,
     ) -> Result<()> {
         // The coordinator does not fence a commit without a generation.
-        match r.transaction.group.as_ref().filter(|group| group.generation_id >= 0) {
-            Some(group) => r.writer.start_commit(&offsets, group)?,
-            None => r
-                .writer
+        match self.group.as_ref().filter(|group| group.generation_id >= 0) {
+            Some(group) => writer.start_commit(&offsets, group)?,
+            None => writer
                 .fail(Error::new(Code::UNKNOWN_MEMBER_ID, "the process has lost its partitions"))?,
         }
-        if r.writer.failure().is_none() {
-            r.transaction.in_flight =
+        if writer.failure().is_none() {
+            self.in_flight =
                 Some(CommitInFlight { offsets, record, buffered: Vec::new(), buffered_bytes: 0 });
         }
         Ok(())
     }
 
-    /// Produces a batch of output, or buffers it while a commit is in flight.
-    pub(super) fn produce(&self, r: &mut WorkerState, batch: OutputBatch) -> Result<()> {
-        if self.settings.fixed_identity && self.status.abandoned.load(Relaxed) {
+    /// Produces a batch of output, or buffers it while a commit is in flight. Returns whether the
+    /// buffer is full.
+    pub fn produce(
+        &mut self,
+        cx: &Context,
+        active: &mut ActiveTasks,
+        batch: OutputBatch,
+    ) -> Result<bool> {
+        if cx.settings.fixed_identity && cx.status.abandoned.load(Relaxed) {
             return Err(Error::new(Code::TIMED_OUT, "stopped before its output was written"));
         }
-        r.dirty = true;
-        let Some(commit) = &mut r.transaction.in_flight else { return r.writer.write(&batch) };
-        let share = self.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
+        active.dirty = true;
+        let Some(commit) = &mut self.in_flight else {
+            return active.writer.write(&batch).map(|()| false);
+        };
+        let share = cx.options.budget.as_ref().map_or(usize::MAX, |budget| budget.batch_bytes());
         commit.buffered_bytes += batch.memory_bytes();
         commit.buffered.push(batch);
-        if commit.buffered_bytes >= BUFFERED_BYTES_MAX.min(share) {
-            self.poll_commit(r, true)?;
-        }
-        Ok(())
+        Ok(commit.buffered_bytes >= BUFFERED_BYTES_MAX.min(share))
     }
 
-    /// Handles the result of the commit in flight, if there is one.
-    pub(super) fn poll_commit(&self, r: &mut WorkerState, wait: bool) -> Result<()> {
-        let ended = r.transaction.is_committing() && r.writer.poll_commit(wait)?;
-        let Some(commit) = r.transaction.in_flight.take_if(|_| ended) else { return Ok(()) };
-        if r.writer.failure().is_none() {
-            r.transaction.failures = 0;
-            self.commits.borrow_mut().insert(commit.record);
-            self.record_commit(r, commit.offsets);
-            commit.buffered.iter().try_for_each(|batch| r.writer.write(batch))?;
+    /// Returns the commit in flight once it has succeeded. A failure stays in the writer.
+    pub fn poll(
+        &mut self,
+        cx: &Context,
+        writer: &mut RecordWriter,
+        wait: bool,
+    ) -> Result<Option<Committed>> {
+        if !self.is_committing() || !writer.poll_commit(wait)? {
+            return Ok(None);
         }
-        Ok(())
+        match self.in_flight.take() {
+            Some(commit) if writer.failure().is_none() => {
+                self.failures = 0;
+                cx.commit_log.borrow_mut().insert(commit.record);
+                Ok(Some((commit.offsets, commit.buffered)))
+            }
+            _ => Ok(None),
+        }
     }
 
-    /// Restores the assigned tasks if their transaction has failed.
-    pub(super) fn recover(&mut self, r: &mut WorkerState) -> Result<()> {
-        let Some(e) = r.writer.failure().filter(|_| !r.needs_restart) else { return Ok(()) };
-        self.check_may_recover(r)?;
-        if is_group_error(e) {
-            r.needs_restart = self.clock.mono_ms() - r.commits.committed_ms >= REVOCATION_WAIT_MS;
-            return Ok(());
-        }
-        if is_outage(e) {
-            return Err(e.clone());
-        }
-        r.transaction.failures += 1;
-        if r.transaction.failures >= FAILURES_MAX {
+    /// Fails after too many failures in a row.
+    pub fn count_failure(&mut self, cx: &Context, e: &Error) -> Result<()> {
+        self.failures += 1;
+        if self.failures >= FAILURES_MAX {
             let text = format!(
                 "{FAILURES_MAX} transactions in a row have failed, the last with: {e}. {}",
-                self.cluster.front_end().choose(
+                cx.cluster.front_end().choose(
                     "If they time out, raise transaction.timeout.ms",
                     "Check the owner's quotas and the load of the nodes"
                 )
             );
             return Err(Error::new(e.code, text));
-        }
-        let assigned = r.assigned.clone();
-        self.release_tasks(r, true)?;
-        self.assign(r, assigned)
-    }
-
-    /// Fails if the process has a fixed identity. Call it after a failed transaction or an
-    /// eviction: a successor may be the cause, and a new producer or a rejoin would fence it.
-    /// The rebalance of a sibling causes neither, because it waits for this member's commit.
-    pub(super) fn check_may_recover(&self, r: &WorkerState) -> Result<()> {
-        if !self.settings.fixed_identity {
-            return Ok(());
-        }
-        let fenced = [Code::FENCED, Code::PRODUCER_FENCED, Code::INVALID_PRODUCER_EPOCH];
-        Err(match r.writer.failure().filter(|e| !is_group_error(e) && !fenced.contains(&e.code)) {
-            Some(e) => Error::new(e.code, format!("a transaction failed: {}", e.message())),
-            None => Error::new(
-                Code::FENCED_INSTANCE_ID,
-                "this instance was fenced: another one has its transactional.id, or its session \
-                 or transaction timed out. Start it again unless it was replaced",
-            ),
-        })
-    }
-
-    /// Ends an open or failed transaction by initializing a new producer with the same id. The
-    /// coordinator aborts it, or completes it if its commit has arrived.
-    pub(super) fn abandon_transaction(&self, r: &mut WorkerState) -> Result<()> {
-        self.poll_commit(r, true)?;
-        if r.writer.in_transaction() {
-            r.engine.take_outputs();
-            r.writer.close();
-            r.writer = self.deployer().transactional_writer()?;
         }
         Ok(())
     }

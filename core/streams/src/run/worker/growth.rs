@@ -7,7 +7,8 @@
 //! The margin is 100 ms. The first rows of a new partition can still be late if they come sooner,
 //! if the broker's metadata is stale, or within 10 seconds of a failed check, which is logged.
 
-use super::{Worker, WorkerState};
+use super::context::Context;
+use std::collections::BTreeMap;
 use wellhead_client::Event;
 
 /// How much time may pass without a check: on the clock, and in the records' timestamps.
@@ -23,33 +24,37 @@ pub struct GrowthCheck {
     spanned_ms: u64,
 }
 
-impl Worker {
+impl GrowthCheck {
     /// Whether a source has more partitions than the deployment. Call it before the events are fed.
-    pub(super) fn sources_have_grown(&self, r: &mut WorkerState, events: &[Event]) -> bool {
-        let (counts, now) = (&r.deployment.counts, self.clock.mono_ms());
+    pub fn sources_have_grown(
+        &mut self,
+        cx: &Context,
+        counts: &BTreeMap<String, i32>,
+        events: &[Event],
+    ) -> bool {
+        let now = cx.clock.mono_ms();
         let spans = events.iter().filter_map(|event| {
             let Event::Records(set) = event else { return None };
             let times = counts.contains_key(&*set.topic).then(|| set.timestamps())?;
             Some(times.first()?.abs_diff(*times.last()?))
         });
         let Some(span_ms) = spans.max() else { return false };
-        let check = &mut r.input.growth;
-        check.spanned_ms = check.spanned_ms.saturating_add(span_ms);
+        self.spanned_ms = self.spanned_ms.saturating_add(span_ms);
         let is_recent = |checked_ms: i64| {
             now < checked_ms
-                || now - checked_ms < UNCHECKED_MS_MAX && check.spanned_ms < UNCHECKED_MS_MAX as u64
+                || now - checked_ms < UNCHECKED_MS_MAX && self.spanned_ms < UNCHECKED_MS_MAX as u64
         };
-        if check.checked_ms.is_some_and(is_recent) {
+        if self.checked_ms.is_some_and(is_recent) {
             return false;
         }
         let topics: Vec<&str> = counts.keys().map(String::as_str).collect();
-        let found = self.cluster.partition_counts(&topics);
+        let found = cx.cluster.partition_counts(&topics);
         if let Err(e) = &found {
-            let application = &self.config.application;
+            let application = &cx.config.application;
             tracing::info!("{application}: cannot check its sources for new partitions: {e}");
         }
         let backoff_ms = if found.is_ok() { 0 } else { FAILURE_BACKOFF_MS };
-        *check = GrowthCheck { checked_ms: Some(now + backoff_ms), spanned_ms: 0 };
+        *self = GrowthCheck { checked_ms: Some(now + backoff_ms), spanned_ms: 0 };
         found.iter().flatten().any(|(topic, n)| counts.get(topic).is_some_and(|known| n > known))
     }
 }

@@ -20,25 +20,29 @@ impl Worker {
         changelog: &TopicPartition,
         new: Checkpoint,
     ) -> Checkpoint {
-        let lag = new.get("time").map(|time| self.clock.wall_ms().saturating_sub(time));
-        let least = r.commits.last.get(changelog).and_then(|o| checkpoint(o).get(EVENT_TIME_LAG));
+        let lag = new.get("time").map(|time| self.cx.clock.wall_ms().saturating_sub(time));
+        let least = r.commits.last().get(changelog).and_then(|o| checkpoint(o).get(EVENT_TIME_LAG));
         new.with(EVENT_TIME_LAG, lag.map(|lag| lag.min(least.unwrap_or(lag))))
     }
 
     pub(super) fn renew_open_windows(&mut self, r: &mut WorkerState) -> Result<()> {
-        if self.clock.mono_ms() < r.windows_due_ms || !r.phase.may_process() {
+        if self.cx.clock.mono_ms() < r.windows_due_ms || !r.active.assignment.phase().may_process()
+        {
             return Ok(());
         }
-        r.windows_due_ms = self.clock.mono_ms() + CHECK_INTERVAL_MS;
-        let tasks: Vec<_> = r.engine.tasks().collect();
-        for store in self.stores_to_restore(&r.engine, &r.deployment, &tasks) {
+        r.windows_due_ms = self.cx.clock.mono_ms() + CHECK_INTERVAL_MS;
+        let tasks: Vec<_> = r.active.engine.tasks().collect();
+        for store in
+            self.cx.stores_to_restore(&r.active.engine, r.active.topics.deployment(), &tasks)
+        {
             let tp = store.changelog();
-            let stall_ms = r.commits.last.get(&tp).and_then(|o| stall_ms(o, self.clock.wall_ms()));
+            let stall_ms =
+                r.commits.last().get(&tp).and_then(|o| stall_ms(o, self.cx.clock.wall_ms()));
             // The copy repeats committed values, so it need not fit into a transaction.
             if stall_ms > Some(COMPACTION_LAG_MS / 2) && self.commit(r)?.is_none() {
-                let end = r.writer.end_offset(&tp).unwrap_or(0);
-                r.copy_store(&store, &tp, end)?;
-                r.commits.last.remove(&tp);
+                let end = r.active.writer.end_offset(&tp).unwrap_or(0);
+                r.active.copy_store(&store, &tp, end)?;
+                r.commits.forget(&tp);
             }
         }
         Ok(())

@@ -7,11 +7,13 @@
 //! A running application notices a recreated table sink within 5 minutes, and a deleted changelog
 //! or commit topic at the latest when a write times out.
 
-use super::{Worker, WorkerState};
+use super::active_tasks::ActiveTasks;
+use super::context::Context;
 use crate::run::commit_log::CommitLog;
 use crate::run::{State, snapshot, topics};
 use std::cell::Cell;
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::GroupMetadata;
 
 /// The shortest time between two warnings about one outage.
 const WARNING_INTERVAL_MS: i64 = 30_000;
@@ -19,19 +21,19 @@ const WARNING_INTERVAL_MS: i64 = 30_000;
 const PROPAGATION_MS: i64 = 5_000;
 /// An unknown topic after this time is another incident.
 const INCIDENT_MS: i64 = 60_000;
+/// The application fails after this many rejections without a commit of new input.
+const REJECTIONS_MAX: u32 = 100;
 
 #[derive(Default)]
-pub struct OutageState {
+pub struct Outages {
     /// Until a broker has responded, a wrong address is more likely than an outage.
-    pub has_connected: bool,
+    has_connected: bool,
     /// Likewise, a wrong name is more likely than a deleted source.
-    pub has_started: bool,
-    /// The error came from an operator or a user function, whatever its code.
-    pub is_operator_error: Cell<bool>,
+    has_started: bool,
     /// The id under which this process last had an assignment.
-    pub member_id: Option<String>,
+    member_id: Option<String>,
     /// The sum of the committed source offsets at the last rejection, and the rejections there.
-    pub rejections: (i64, u32),
+    rejections: (i64, u32),
     lacks_source: Cell<bool>,
     /// When a broker first did not know a topic other than the sources.
     unknown_topic_ms: Option<i64>,
@@ -47,105 +49,133 @@ pub fn is_outage(e: &Error) -> bool {
     }
 }
 
-impl Worker {
+impl Outages {
+    pub fn on_connected(&mut self) {
+        self.has_connected = true;
+    }
+
+    pub fn on_started(&mut self) {
+        self.has_started = true;
+    }
+
+    pub fn on_assigned(&mut self, group: Option<&GroupMetadata>) {
+        self.member_id = group.map(|group| group.member_id.clone());
+    }
+
+    pub fn has_started(&self) -> bool {
+        self.has_started
+    }
+
     /// Whether the worker starts again after an error. With a fixed identity its supervisor decides
     /// that, because a start fences any successor.
-    pub fn outlasts(&mut self, e: &Error, running: Option<&mut WorkerState>) -> bool {
-        #[cfg(test)]
-        if crate::run::sim::Bug::OutagesAreFatal.is_planted() {
-            return false;
-        }
-        if self.outlasts_oversized_row(e) || self.outlasts_rejection(e, running.as_deref()) {
-            return true;
-        }
+    pub fn outlasts(&mut self, cx: &Context, e: &Error, running: Option<&mut ActiveTasks>) -> bool {
         let has_run_here = || {
-            self.config
+            cx.config
                 .state_dir
                 .as_ref()
-                .is_some_and(|dir| snapshot::exists(dir, &self.config.application))
+                .is_some_and(|dir| snapshot::exists(dir, &cx.config.application))
         };
-        if !self.outage.has_connected && !has_run_here()
-            || self.outage.is_operator_error.get()
-            || self.settings.fixed_identity
-            || self.status.shutdown.is_requested()
+        if !self.has_connected && !has_run_here()
+            || cx.is_operator_error.get()
+            || cx.settings.fixed_identity
+            || cx.status.shutdown.is_requested()
         {
             return false;
         }
         if e.code == Code::UNKNOWN_TOPIC_OR_PART {
-            if self.awaits_source().unwrap_or_else(|e| is_outage(&e)) {
-                self.report_outage(e);
+            if self.awaits_source(cx).unwrap_or_else(|e| is_outage(&e)) {
+                self.report_outage(cx, e);
                 return true;
             }
-            let restarts = running
-                .is_some_and(|r| r.needs_restart || self.topics_changed(r) != Ok(false))
-                || self.awaits_propagation();
+            let restarts = running.is_some_and(|active| {
+                active.needs_restart || active.topics_changed(cx) != Ok(false)
+            }) || self.awaits_propagation(cx);
             if restarts {
-                tracing::warn!("{} restarts from its last commit: {e}", self.config.application);
+                tracing::warn!("{} restarts from its last commit: {e}", cx.config.application);
             }
             return restarts;
         }
         if is_outage(e) {
-            self.report_outage(e);
+            self.report_outage(cx, e);
         }
         is_outage(e)
     }
 
+    /// Whether the worker restarts because a broker has rejected a record that passed the check.
+    /// `progress` is the sum of the committed source offsets.
+    pub fn outlasts_rejection(&mut self, cx: &Context, e: &Error, progress: i64) -> bool {
+        let adapted = cx.dead_letters.limits.borrow_mut().adapt(cx.connection());
+        if !adapted.unwrap_or_else(|e| is_outage(&e)) {
+            return false;
+        }
+        let (before, count) = self.rejections;
+        self.rejections = (progress, if progress == before { count + 1 } else { 1 });
+        let restarts = self.rejections.1 < REJECTIONS_MAX && !cx.settings.fixed_identity;
+        if restarts {
+            tracing::warn!(
+                target: "wellhead_streams::run::worker::dead_letters",
+                "{} restarts from its last commit: {e}", cx.config.application
+            );
+        }
+        restarts
+    }
+
     /// Whether sources are missing, all of which the application has had before.
-    fn awaits_source(&self) -> Result<bool> {
-        let mut missing: Vec<&String> = self.plan.sources().map(|(_, s)| &s.topic).collect();
-        let existing = topics::existing_among(&*self.cluster, missing.iter().copied())?;
+    fn awaits_source(&self, cx: &Context) -> Result<bool> {
+        let mut missing: Vec<&String> = cx.plan.sources().map(|(_, s)| &s.topic).collect();
+        let existing = topics::existing_among(&*cx.cluster, missing.iter().copied())?;
         missing.retain(|topic| !existing.contains_key(*topic));
         if missing.is_empty() {
             // It may have been created since the last attempt.
-            return Ok(self.outage.lacks_source.take());
+            return Ok(self.lacks_source.take());
         }
-        let committed = CommitLog::load(self.connection(), &self.config.application)?;
+        let committed = CommitLog::load(cx.connection(), &cx.config.application)?;
         let is_known = |topic: &&String| committed.keys().any(|tp| *tp.topic == **topic);
-        self.outage.lacks_source.set(self.outage.has_started || missing.iter().all(is_known));
-        Ok(self.outage.lacks_source.get())
+        self.lacks_source.set(self.has_started || missing.iter().all(is_known));
+        Ok(self.lacks_source.get())
     }
 
     /// Whether the unknown topic may be a new one of the application, which a broker lacks so far.
-    fn awaits_propagation(&mut self) -> bool {
-        let now = self.clock.mono_ms();
-        self.outage.unknown_topic_ms.take_if(|first| now - *first >= INCIDENT_MS);
-        let sources = || self.plan.sources().map(|(_, source)| &source.topic);
-        topics::existing_among(&*self.cluster, sources())
+    fn awaits_propagation(&mut self, cx: &Context) -> bool {
+        let now = cx.clock.mono_ms();
+        self.unknown_topic_ms.take_if(|first| now - *first >= INCIDENT_MS);
+        let sources = || cx.plan.sources().map(|(_, source)| &source.topic);
+        topics::existing_among(&*cx.cluster, sources())
             .is_ok_and(|existing| sources().all(|topic| existing.contains_key(topic)))
-            && now - *self.outage.unknown_topic_ms.get_or_insert(now) < PROPAGATION_MS
+            && now - *self.unknown_topic_ms.get_or_insert(now) < PROPAGATION_MS
     }
 
-    fn report_outage(&mut self, cause: &Error) {
-        let now = self.clock.mono_ms();
-        if self.outage.warned_ms.is_none_or(|ms| now - ms >= WARNING_INTERVAL_MS) {
-            self.outage.warned_ms = Some(now);
+    fn report_outage(&mut self, cx: &Context, cause: &Error) {
+        let now = cx.clock.mono_ms();
+        if self.warned_ms.is_none_or(|ms| now - ms >= WARNING_INTERVAL_MS) {
+            self.warned_ms = Some(now);
             // The producer's advice to repeat its call is meant for the worker.
             let cause = cause.to_string().replace(": call it again to resume", "");
             tracing::warn!(
                 "{} is waiting for the cluster, and will resume from its last commit: {cause}",
-                self.config.application
+                cx.config.application
             );
         }
-        *self.status.outage.lock() = Some(cause.clone());
-        self.status.set(State::Restoring);
-    }
-
-    pub(super) fn end_outage(&mut self) {
-        if self.status.outage.lock().take().is_some() {
-            tracing::info!("{}: the cluster is available again", self.config.application);
-        }
+        *cx.status.outage.lock() = Some(cause.clone());
+        cx.status.set(State::Restoring);
     }
 
     /// A restarted coordinator gives the id that this process has abandoned a new session, and
     /// the next rebalance would wait for its end.
-    pub(super) fn remove_abandoned_member(&mut self) -> Result<()> {
-        if let Some(id) = &self.outage.member_id {
-            match self.cluster.remove_member(&self.config.application, id) {
+    pub fn remove_abandoned_member(&mut self, cx: &Context) -> Result<()> {
+        if let Some(id) = &self.member_id {
+            match cx.cluster.remove_member(&cx.config.application, id) {
                 Err(e) if is_outage(&e) => return Err(e),
                 // Then the session times out as usual.
-                _ => self.outage.member_id = None,
+                _ => self.member_id = None,
             }
         }
         Ok(())
+    }
+}
+
+pub fn end_outage(cx: &Context) {
+    if cx.status.outage.lock().take().is_some() {
+        tracing::info!("{}: the cluster is available again", cx.config.application);
     }
 }

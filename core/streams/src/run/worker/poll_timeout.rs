@@ -1,7 +1,7 @@
 //! How long the worker may sleep while no records arrive.
 
-use super::{POLL_TIMEOUT, Worker, WorkerState, inputs};
-use crate::run::standby::StandbyTasks;
+use super::probe::IDLE_INTERVAL_MS;
+use super::{POLL_TIMEOUT, Worker, WorkerState};
 use std::time::Duration;
 
 /// For a worker that has no timers and no pending work.
@@ -11,27 +11,27 @@ const SOLE_IDLE_POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Worker {
     pub(super) fn poll_timeout(&self, r: &WorkerState) -> Duration {
-        let has_work = r.dirty
-            || r.phase.is_transitional()
-            || r.probe_failed
-            || r.globals.is_some()
-            || r.replicas.tasks.as_ref().is_some_and(StandbyTasks::is_behind)
-            || r.writer.in_transaction()
-            || !r.catch_up_waiters.is_empty()
-            || !r.engine.is_idle()
-            || r.engine.needs_probe()
-            || r.engine.has_pending_markers()
-            || r.engine.has_wall_clock_timers()
-            || self.clock.mono_ms() - r.times.fed_ms < IDLE_POLL_TIMEOUT.as_millis() as i64;
+        let has_work = r.active.dirty
+            || r.active.assignment.phase().is_transitional()
+            || r.event_time.lacks_end_offsets()
+            || r.globals.is_in_use()
+            || r.replicas.is_behind()
+            || r.active.writer.in_transaction()
+            || !r.catch_ups.is_empty()
+            || !r.active.engine.is_idle()
+            || r.active.engine.needs_probe()
+            || r.active.engine.has_pending_markers()
+            || r.active.engine.has_wall_clock_timers()
+            || self.cx.clock.mono_ms() - r.inputs.fed_ms() < IDLE_POLL_TIMEOUT.as_millis() as i64;
         let timeout = if has_work {
             POLL_TIMEOUT
-        } else if r.engine.peer_interval_ms().is_some() || r.replicas.is_in_use() {
-            Duration::from_millis(inputs::IDLE_INTERVAL_MS as u64)
-        } else if self.settings.fixed_identity && r.assigned == r.all_partitions {
+        } else if r.active.engine.peer_interval_ms().is_some() || r.replicas.is_in_use() {
+            Duration::from_millis(IDLE_INTERVAL_MS as u64)
+        } else if self.cx.settings.fixed_identity && r.active.assignment.is_whole() {
             SOLE_IDLE_POLL_TIMEOUT
         } else {
             IDLE_POLL_TIMEOUT
         };
-        timeout.min(self.progress_timeout(r))
+        timeout.min(r.event_time.poll_timeout(&self.cx, &r.active))
     }
 }

@@ -1,5 +1,9 @@
-//! The worker's part in watermarks across topics: it follows the writers of its sources, and
-//! publishes its own progress in its commit records.
+//! The I/O side of event time: it lists the sources' end offsets, follows their writers through
+//! `upstream`, and publishes the sinks' watermarks in commit records.
+//!
+//! **Invariant: a watermark never overtakes its records.** Inwards, a fetched record passes `admit`
+//! before it is fed, and a writer's claim counts only once its end offsets are processed. Outwards,
+//! a watermark is published only with end offsets that cover all earlier output.
 //!
 //! - Each start writes a record before any output, so a reader that sees a row can find its writer.
 //! - Each assignment lists the sinks' end offsets. They cover the output of a predecessor that
@@ -7,121 +11,189 @@
 //! - A writer commits once more when its inputs become idle. It sends no heartbeats, except under
 //!   `idle_after`, where its watermark rises every second.
 
-use super::backlog::BacklogCheck;
-use super::catch_up::AwaitedHold;
-use super::inputs::IDLE_INTERVAL_MS;
-use super::{Worker, WorkerState};
+use super::active_tasks::ActiveTasks;
+use super::context::Context;
+use super::inputs::Inputs;
+use super::probe::{IDLE_INTERVAL_MS, Prober};
 use crate::run::commit_log::{Offsets, Progress};
 use crate::run::manifest::CommittedOffsets;
 use crate::run::port::Consumer;
 use crate::run::ranges::partitions_of;
 use crate::run::upstream::Upstream;
-use crate::run::{sink_ownership, topics};
+use crate::run::{StoredWriters, sink_ownership, topics};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_client::Event;
 use wellhead_streams_engine::engine::SinkWatermark;
-use wellhead_streams_plan::{Kind, NodeKind, NodeOp};
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp};
 
 /// A watermark that advances without any input is committed at most this often.
 const PUBLISH_INTERVAL_MS: i64 = 500;
 
-/// It lasts for one assignment.
-#[derive(Default)]
-pub struct ProgressState {
-    pub upstream: Upstream,
-    pub(super) awaited_hold: Option<AwaitedHold>,
-    pub(super) backlog_check: Option<BacklogCheck>,
+/// All but `prober` lasts for one assignment.
+pub struct EventTime {
+    prober: Prober,
+    upstream: Upstream,
     /// Reads the writers' commit topics.
     logs: Option<Box<dyn Consumer>>,
+    published: Published,
+}
+
+/// What the readers of the sinks have been told.
+#[derive(Default)]
+struct Published {
     /// See `Progress::inherited`.
     inherited: Offsets,
     /// The watermarks of the last commit, and whether the present ones may differ.
-    published: BTreeMap<String, SinkWatermark>,
+    watermarks: BTreeMap<String, SinkWatermark>,
     may_differ: bool,
     compared_ms: i64,
 }
 
-impl Worker {
-    fn has_readers(&self) -> bool {
-        self.commits.borrow().is_writable() && !sink_ownership::sinks(&self.plan).is_empty()
+impl EventTime {
+    pub fn new(now_ms: i64) -> EventTime {
+        EventTime {
+            prober: Prober::new(now_ms),
+            upstream: Upstream::default(),
+            logs: None,
+            published: Published::default(),
+        }
     }
 
     /// Makes the application known to the readers of its sinks, before it writes any row.
-    pub(super) fn register(&self, r: &mut WorkerState) -> Result<()> {
-        let Some(progress) = self.publish_progress(r) else { return Ok(()) };
-        let writer = r.plan_writer.as_mut().unwrap_or(&mut r.writer);
-        self.commits.borrow().register(writer, &r.topic_ids, progress)
+    pub fn register(&mut self, cx: &Context, active: &mut ActiveTasks) -> Result<()> {
+        let Some(progress) = self.publish(cx, active) else { return Ok(()) };
+        let writer = active.plan_writer.as_mut().unwrap_or(&mut active.writer);
+        cx.commit_log.borrow().register(writer, active.topics.ids(), progress)
     }
 
     /// Call it when the assigned partitions have their positions.
-    pub(super) fn start_progress(
-        &self,
-        r: &mut WorkerState,
+    pub fn start(
+        &mut self,
+        cx: &Context,
+        active: &mut ActiveTasks,
         committed: &CommittedOffsets,
+        stored_writers: Option<StoredWriters>,
     ) -> Result<()> {
-        r.progress.upstream = Upstream::new(&r.engine, &self.config, self.stored_writers.clone());
-        r.progress.upstream.scan(self.connection(), &mut r.engine)?;
-        if !self.has_readers() {
+        self.upstream = Upstream::new(&active.engine, &cx.config, stored_writers);
+        self.upstream.scan(cx.connection(), &mut active.engine)?;
+        if !has_readers(cx) {
             return Ok(());
         }
-        let watermarks = r.engine.sink_watermarks();
-        let written = watermarks.keys().chain(&r.repartition_topics);
-        let counts = topics::existing_among(&*self.cluster, written)?;
+        let watermarks = active.engine.sink_watermarks();
+        let written = watermarks.keys().chain(active.assignment.repartition_topics());
+        let counts = topics::existing_among(&*cx.cluster, written)?;
         let partitions: Vec<_> = counts.iter().flat_map(|(t, n)| partitions_of(t, *n)).collect();
-        for (tp, end) in self.end_offsets(&partitions)?.into_iter().filter(|(_, end)| *end > 0) {
-            r.progress.inherited.entry(tp.topic.to_string()).or_default().insert(tp.partition, end);
+        for (tp, end) in cx.end_offsets(&partitions)?.into_iter().filter(|(_, end)| *end > 0) {
+            self.published
+                .inherited
+                .entry(tp.topic.to_string())
+                .or_default()
+                .insert(tp.partition, end);
         }
         // Readers take partitions without any commit for idle.
-        let has_committed = r.assigned.iter().any(|tp| committed.contains_key(tp));
-        r.dirty |= has_committed && !self.commits.borrow().has_published(&r.assigned, &watermarks);
-        r.progress.published = watermarks;
+        let has_committed = active.assignment.iter().any(|tp| committed.contains_key(tp));
+        active.dirty |= has_committed
+            && !cx.commit_log.borrow().has_published(active.assignment.partitions(), &watermarks);
+        self.published.watermarks = watermarks;
         Ok(())
+    }
+
+    pub fn revoke(&mut self) {
+        (self.upstream, self.logs, self.published) = Default::default();
     }
 
     /// Returns the event, unless it waits for the table of a lookup.
-    pub(super) fn admit(&self, r: &mut WorkerState, event: Event) -> Result<Option<Event>> {
-        r.progress.upstream.observe(self.connection(), &mut r.engine, &event)?;
-        if r.phase.must_drain() {
+    pub fn admit(
+        &mut self,
+        cx: &Context,
+        active: &mut ActiveTasks,
+        event: Event,
+    ) -> Result<Option<Event>> {
+        self.upstream.observe(cx.connection(), &mut active.engine, &event)?;
+        if active.assignment.phase().must_drain() {
             // The tables are paused.
             return Ok(Some(event));
         }
-        r.progress.upstream.gate.admit(event, &*r.consumer)
+        self.upstream.admit(event, &*active.consumer)
     }
 
-    /// Applies the writers' new commits, and feeds the records that have waited for them.
-    pub(super) fn follow_writers(&mut self, r: &mut WorkerState) -> Result<()> {
-        if r.needs_restart || r.writer.failure().is_some() {
-            return Ok(());
+    /// Applies the writers' new commits, and returns the events that have waited for them.
+    pub fn follow_writers(
+        &mut self,
+        cx: &Context,
+        active: &mut ActiveTasks,
+        inputs: &Inputs,
+    ) -> Result<Vec<Event>> {
+        if active.needs_restart || active.writer.failure().is_some() {
+            return Ok(Vec::new());
         }
-        let ProgressState { upstream, logs, .. } = &mut r.progress;
+        let EventTime { upstream, logs, .. } = self;
         if let Some(offsets) = upstream.take_assignment() {
             // The old consumer may be in a long fetch.
-            logs.insert(self.cluster.standalone_consumer()?).assign(&offsets)?;
+            logs.insert(cx.cluster.standalone_consumer()?).assign(&offsets)?;
         }
-        upstream.poll(self.connection(), &mut r.engine, logs.as_deref())?;
-        let released =
-            upstream.release(self.connection(), &r.engine, &*r.consumer, &r.input.paused)?;
-        let status = upstream.status(&r.engine, self.clock.wall_ms());
-        if std::mem::replace(&mut *self.status.awaited_writer.lock(), status.clone()) != status {
-            status.inspect(|status| tracing::warn!("{}: {status}", self.config.application));
-            self.status.record_activity();
+        upstream.poll(cx.connection(), &mut active.engine, logs.as_deref())?;
+        let released = upstream.release(
+            cx.connection(),
+            &active.engine,
+            &*active.consumer,
+            inputs.paused(),
+        )?;
+        let status = upstream.status(&active.engine, cx.clock.wall_ms());
+        if std::mem::replace(&mut *cx.status.awaited_writer.lock(), status.clone()) != status {
+            status.inspect(|status| tracing::warn!("{}: {status}", cx.config.application));
+            cx.status.record_activity();
         }
-        for event in released {
-            if !r.needs_restart {
-                self.handle_event(r, event, None)?;
-            }
-        }
+        Ok(released)
+    }
+
+    /// Reads the latest commits of the known writers.
+    pub fn refresh_writers(&mut self, cx: &Context, active: &mut ActiveTasks) -> Result<()> {
+        self.upstream.refresh(cx.connection(), &mut active.engine)
+    }
+
+    /// See [`Prober::probe`].
+    pub fn probe(&mut self, cx: &Context, active: &mut ActiveTasks, inputs: &mut Inputs) -> bool {
+        self.prober.probe(cx, active, inputs)
+    }
+
+    pub fn lacks_end_offsets(&self) -> bool {
+        self.prober.has_failed()
+    }
+
+    /// Whether more results may follow without further input.
+    pub fn holds_results(&self, cx: &Context, active: &ActiveTasks) -> bool {
+        active.engine.may_delay_results()
+            && (active.engine.delays_results() || self.upstream.may_advance(cx.clock.wall_ms()))
+    }
+
+    /// Lets the next step emit the results that wait only for inputs to become idle.
+    pub fn release_holds(&mut self, cx: &Context, active: &mut ActiveTasks) -> Result<()> {
+        self.upstream.catch_up(cx.connection(), &mut active.engine)?;
+        active.engine.release_live_holds();
         Ok(())
     }
 
-    pub(super) fn update_warnings(&self, r: &WorkerState) {
-        let (mut warnings, name) =
-            (r.progress.upstream.warnings(&r.engine), &self.config.application);
-        let recreated = self.plan.sources().filter(|(at, source)| {
-            r.input.lost_histories.iter().any(|tp| *tp.topic == source.topic)
-                && self.feeds_totals(*at)
+    /// Like `release_holds`, but it lists the end offsets first, and passes no writer.
+    pub fn release_live_holds(
+        &mut self,
+        cx: &Context,
+        active: &mut ActiveTasks,
+        inputs: &mut Inputs,
+    ) {
+        active.engine.request_progress(cx.clock.wall_ms());
+        self.probe(cx, active, inputs);
+        if !self.prober.has_failed() {
+            active.engine.release_live_holds();
+        }
+    }
+
+    pub fn update_warnings(&self, cx: &Context, active: &ActiveTasks, inputs: &Inputs) {
+        let (mut warnings, name) = (self.upstream.warnings(&active.engine), &cx.config.application);
+        let recreated = cx.plan.sources().filter(|(at, source)| {
+            inputs.has_lost_history(&source.topic) && feeds_totals(&cx.plan, *at)
         });
         for (_, source) in recreated {
             let text = format!(
@@ -132,101 +204,82 @@ impl Worker {
             );
             warnings.insert(text, None);
         }
-        let oversized = self.settings.dead_letters.skipped.oversized.as_ref();
+        let oversized = cx.settings.dead_letters.skipped.oversized.as_ref();
         warnings.extend(
-            oversized.and_then(|records| Some((records.warning(&self.cluster.front_end())?, None))),
+            oversized.and_then(|records| Some((records.warning(&cx.cluster.front_end())?, None))),
         );
-        self.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
-    }
-
-    /// Whether a source is a stream that an aggregate without windows remembers for ever.
-    fn feeds_totals(&self, source: usize) -> bool {
-        let nodes = &self.plan.nodes;
-        let is_total = |at: &usize| match &nodes[*at].kind {
-            NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.is_none(),
-            _ => false,
-        };
-        nodes[source].shape == Kind::Stream
-            && self.plan.ancestors((0..nodes.len()).filter(is_total)).contains(&source)
-    }
-
-    #[cfg(test)]
-    pub fn timing_warnings(&self) -> Vec<String> {
-        self.status.timing_warnings.lock().lines()
-    }
-
-    /// Emits the results that wait only for inputs to become idle.
-    pub(super) fn release_holds(&mut self, r: &mut WorkerState) -> Result<()> {
-        r.progress.upstream.catch_up(self.connection(), &mut r.engine)?;
-        r.engine.release_live_holds();
-        self.process(r)
+        cx.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
     }
 
     /// Makes the next commit publish watermarks that have changed without any input.
-    pub(super) fn publish_at_next_commit(&self, r: &mut WorkerState) {
-        r.dirty |= self.has_readers() && r.engine.sink_watermarks() != r.progress.published;
-    }
-
-    /// A program that stops may never run again, so it emits what waits only for live inputs.
-    pub(super) fn release_before_stop(&mut self, r: &mut WorkerState) -> Result<()> {
-        if self.settings.fixed_identity || r.needs_restart || !r.engine.delays_results() {
-            return Ok(());
-        }
-        r.engine.request_progress(self.clock.wall_ms());
-        self.probe(r);
-        if !r.probe_failed {
-            r.engine.release_live_holds();
-        }
-        self.process(r)?;
-        while r.engine.is_closing()
-            && r.engine.delays_results()
-            && !r.phase.is_taking_over()
-            && self.commit(r)?.is_none()
-        {
-            self.process(r)?;
-        }
-        Ok(())
+    pub fn publish_at_next_commit(&self, cx: &Context, active: &mut ActiveTasks) {
+        active.dirty |=
+            has_readers(cx) && active.engine.sink_watermarks() != self.published.watermarks;
     }
 
     /// Requests a commit if the watermarks have changed without any input.
-    pub(super) fn check_published(&self, r: &mut WorkerState) {
-        let (now, progress) = (self.clock.mono_ms(), &mut r.progress);
-        progress.may_differ = !progress.published.is_empty() && !r.assigned.is_empty();
-        if !progress.may_differ || r.dirty || now - progress.compared_ms < IDLE_INTERVAL_MS {
+    pub fn check_published(&mut self, cx: &Context, active: &mut ActiveTasks, committed_ms: i64) {
+        let (now, published) = (cx.clock.mono_ms(), &mut self.published);
+        published.may_differ = !published.watermarks.is_empty() && !active.assignment.is_empty();
+        if !published.may_differ || active.dirty || now - published.compared_ms < IDLE_INTERVAL_MS {
             return;
         }
-        progress.compared_ms = now;
-        progress.may_differ = r.engine.sink_watermarks() != progress.published;
-        r.dirty = progress.may_differ && now - r.commits.committed_ms >= PUBLISH_INTERVAL_MS;
+        published.compared_ms = now;
+        published.may_differ = active.engine.sink_watermarks() != published.watermarks;
+        active.dirty = published.may_differ && now - committed_ms >= PUBLISH_INTERVAL_MS;
     }
 
     /// How long the worker may sleep without delaying a watermark.
-    pub(super) fn progress_timeout(&self, r: &WorkerState) -> Duration {
-        let now = self.clock.wall_ms();
-        let due_ms = if r.progress.may_differ { Some(now) } else { r.engine.next_idle_ms() };
+    pub fn poll_timeout(&self, cx: &Context, active: &ActiveTasks) -> Duration {
+        let now = cx.clock.wall_ms();
+        let due_ms =
+            if self.published.may_differ { Some(now) } else { active.engine.next_idle_ms() };
         let wait_ms = due_ms.map_or(i64::MAX, |at| (at - now).max(IDLE_INTERVAL_MS));
-        r.progress.upstream.poll_timeout(now).min(Duration::from_millis(wait_ms as u64))
+        self.upstream.poll_timeout(now).min(Duration::from_millis(wait_ms as u64))
     }
 
     /// The progress for a commit record. None if the application has no sinks.
-    pub(super) fn publish_progress(&self, r: &mut WorkerState) -> Option<Progress> {
-        if !self.has_readers() {
+    pub fn publish(&mut self, cx: &Context, active: &ActiveTasks) -> Option<Progress> {
+        if !has_readers(cx) {
             return None;
         }
-        r.progress.published = r.engine.sink_watermarks();
-        for (tp, _) in r.writer.output_ends() {
-            r.progress.inherited.get_mut(&*tp.topic).and_then(|ends| ends.remove(&tp.partition));
+        self.published.watermarks = active.engine.sink_watermarks();
+        for (tp, _) in active.writer.output_ends() {
+            self.published
+                .inherited
+                .get_mut(&*tp.topic)
+                .and_then(|ends| ends.remove(&tp.partition));
         }
-        let plan = &self.plan;
+        let plan = &cx.plan;
         let sources = plan.sources().filter(|(at, _)| plan.nodes[*at].shape != Kind::Global);
         Some(Progress {
-            query: r.progress.upstream.own_name(),
+            query: self.upstream.own_name(),
             sources: sources.map(|(_, source)| source.topic.clone()).collect(),
-            repartitions: r.repartition_topics.clone(),
-            partitions: r.all_partitions.iter().map(|tp| tp.partition + 1).fold(0, i32::max),
+            repartitions: active.assignment.repartition_topics().clone(),
+            partitions: active
+                .assignment
+                .all_partitions()
+                .iter()
+                .map(|tp| tp.partition + 1)
+                .fold(0, i32::max),
             coalesces: plan.plan.nodes.iter().any(|n| matches!(n.op, NodeOp::Aggregate(_))),
-            sinks: r.progress.published.clone(),
-            inherited: r.progress.inherited.clone(),
+            sinks: self.published.watermarks.clone(),
+            inherited: self.published.inherited.clone(),
         })
     }
+}
+
+fn has_readers(cx: &Context) -> bool {
+    cx.commit_log.borrow().is_writable() && !sink_ownership::sinks(&cx.plan).is_empty()
+}
+
+/// Whether a source is a stream that an aggregate without windows remembers for ever.
+fn feeds_totals(plan: &Checked, source: usize) -> bool {
+    let nodes = &plan.nodes;
+    let is_total = |at: &usize| match &nodes[*at].kind {
+        NodeKind::Plan(NodeOp::Aggregate(aggregate)) => aggregate.window.is_none(),
+        _ => false,
+    };
+    nodes[source].shape == Kind::Stream
+        && plan.ancestors((0..nodes.len()).filter(is_total)).contains(&source)
 }
