@@ -7,14 +7,13 @@ use super::deploy::{
 };
 use super::key_comparison::{self, KEYS_PER_PASS, PASSES_MAX};
 use super::lookup::endpoints_topic;
-use super::manifest::{
-    self, CommittedOffsets, ManifestHistory, StateVersion, TOPIC_SUFFIX, checkpoint,
-};
+use super::manifest::{self, CommittedOffsets, ManifestHistory, checkpoint};
 use super::port::{Cluster, KafkaCluster};
 use super::ranges::{Connection, partitions_of};
+use super::settings::{StateVersion, letter_store_topic};
 use super::shutdown::{ShutdownSignal, ShutdownTrigger, shutdown_channel};
 use super::source_table;
-use super::topics;
+use super::topics::{self, COMMITS_SUFFIX};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -103,8 +102,8 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
         loaded => loaded?,
     };
     committed.retain(|tp, _| internal.get(&*tp.topic).is_some_and(|count| tp.partition < *count));
-    let commit_topic = Some(format!("{application}{}", commit_log::TOPIC_SUFFIX))
-        .filter(|t| internal.contains_key(t));
+    let commit_topic =
+        Some(format!("{application}{}", COMMITS_SUFFIX)).filter(|t| internal.contains_key(t));
     let has_plan = internal.contains_key(&*manifest::partition(application).topic);
     let endpoints = Some(endpoints_topic(application)).filter(|t| internal.contains_key(t));
     let history = if has_plan {
@@ -112,7 +111,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     } else {
         Ok(ManifestHistory::default())
     };
-    let dead_letters = internal.remove_entry(&super::dead_letters::topic_name(application));
+    let dead_letters = internal.remove_entry(&letter_store_topic(application));
     // The name alone proves nothing: `shop-eu-totals-changelog` may belong to `shop-eu`.
     let entries = history.iter().flat_map(|history| history.0.values());
     let mut own: BTreeSet<String> =
@@ -182,7 +181,7 @@ impl Applications {
         let (topics, groups) = (topics::existing(&self.cluster)?, self.cluster.groups()?);
         let mut names: BTreeSet<&str> = groups.iter().map(String::as_str).collect_btree();
         names.retain(|group| topics.keys().any(|topic| internal_name(group, topic).is_some()));
-        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(TOPIC_SUFFIX)));
+        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX)));
         let mut out = Vec::new();
         for name in names {
             let found = find(self.connection(), name)?;

@@ -8,10 +8,10 @@
 //! `queue.buffering.max.kbytes`, `queue.buffering.max.messages` and `batch.size`, and caps
 //! `poll.records`.
 
-use super::dead_letters::RECORD_BYTES_MAX;
 use super::pacing::TransactionTimeout;
 use super::{dead_members, settings, transactional_id};
-use wellhead_base::props::{client::TABLE, find, nearest};
+use wellhead_base::props::client::TABLE;
+use wellhead_base::props::{find, nearest};
 use wellhead_base::{Error, Result};
 use wellhead_record::Codec;
 use wellhead_streams_engine::dead_letters::TopicLimits;
@@ -72,6 +72,9 @@ const TRANSACTION_TIMEOUT_MS: i64 = 10_000;
 const TRANSACTION_TIMEOUT_MAX_MS: i64 = 300_000;
 /// Under a quota, a full queue takes long to send. The writer times out only without progress.
 const NO_DELIVERY_TIMEOUT: (&str, &str) = ("message.timeout.ms", "0");
+
+/// The default of `message.max.bytes`, and the `max.message.bytes` of internal topics.
+pub const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// Whether the properties select exactly-once processing.
 pub fn is_exactly_once(properties: &[(String, String)]) -> Result<bool> {

@@ -12,15 +12,17 @@
 //! and the spacing doubles every 32 copies. Such a reader holds open the windows between two
 //! copies, which span 65,536 records or at most a thirty-second of the topic.
 
+use super::Config;
+use super::commit_metadata::{
+    CONVERTED, committed_sink_ids, consumed, encode_sink_ids, offset_with_metadata,
+};
 use super::fragments::{self, FragmentAssembler, VALUE_BYTES_MAX};
 use super::manifest::{self, CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
 use super::port::TopicInfo;
 use super::ranges::Connection;
 use super::sink_audit::AuditPosition;
-use super::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_metadata};
-use super::topics::{self, TopicIds};
-use super::writer::RecordWriter;
-use super::{Config, deploy};
+use super::topics::{self, COMMITS_SUFFIX, TopicIds};
+use super::writer::{CommitSequence, RecordWriter};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
@@ -28,7 +30,6 @@ use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_client::{ProducerRecord, TopicPartition, TopicPartitionOffset};
 use wellhead_streams_engine::engine::{Checkpoint, EngineOptions, SinkWatermark};
 
-pub const TOPIC_SUFFIX: &str = "-streams-commits";
 /// Readers ignore unknown fields, so it rises only if a field changes its meaning.
 const FORMAT_VERSION: u32 = 1;
 const KEY_PREFIX: &str = "commit-";
@@ -53,14 +54,6 @@ const ID_SCOPE: &str = "scope";
 pub const RECREATED: &str = "recreated";
 /// Records of a deleted topic of the same name were processed. Later commits keep it.
 pub const HISTORY_LOST: &str = "lost";
-
-/// Orders the commits of a partition number across its owners.
-#[derive(Clone, Copy, Default)]
-pub struct CommitSequence {
-    /// The number of the owner's first commit.
-    pub epoch: i64,
-    pub next: i64,
-}
 
 /// The generation and the sequence number of a commit.
 type CommitVersion = (i64, i64);
@@ -196,7 +189,7 @@ impl CommitLog {
     pub fn new(application: &str) -> CommitLog {
         CommitLog {
             application: application.to_owned(),
-            partition: TopicPartition::new(format!("{application}{TOPIC_SUFFIX}"), 0),
+            partition: TopicPartition::new(format!("{application}{COMMITS_SUFFIX}"), 0),
             writable: None,
             ids: TopicIds::new(),
             next_offset: 0,
@@ -303,7 +296,7 @@ impl CommitLog {
             }
         }
         #[cfg(test)]
-        if super::sim::Bug::PositionsByTopicName.is_planted() {
+        if super::planted::Bug::PositionsByTopicName.is_planted() {
             return Ok(committed);
         }
         let names = committed.values().chain(&outdated).map(|o| o.topic.to_string());
@@ -323,12 +316,10 @@ impl CommitLog {
                 && old.get(ID_SCOPE) == Some(self.id_scope(&old))
             {
                 let sinks = encode_sink_ids(&committed_sink_ids([&*offset]));
-                let converted = old.get(deploy::CONVERTED).map(|_| 0);
-                let new =
-                    old.rewound().with(FIRST_OFFSET, Some(0)).with(deploy::CONVERTED, converted);
+                let converted = old.get(CONVERTED).map(|_| 0);
+                let new = old.rewound().with(FIRST_OFFSET, Some(0)).with(CONVERTED, converted);
                 let new = new.with(RECREATED, Some(offset.offset).filter(|old| *old > 0));
-                let new =
-                    new.with(HISTORY_LOST, (!deploy::consumed(offset).is_empty()).then_some(1));
+                let new = new.with(HISTORY_LOST, (!consumed(offset).is_empty()).then_some(1));
                 *offset = offset_with_metadata(tp, 0, &new, sinks.as_deref());
             }
         }
@@ -356,7 +347,7 @@ impl CommitLog {
     fn read(&mut self, connection: Connection<'_>, waits: bool) -> Result<()> {
         self.read_ids(connection)?;
         #[cfg(test)]
-        if super::sim::Bug::CommitsExpire.is_planted() {
+        if super::planted::Bug::CommitsExpire.is_planted() {
             return Ok(());
         }
         let partition = self.id().map(|_| self.partition.clone());
@@ -640,7 +631,7 @@ pub fn lost_positions(
     let input = |partition| {
         let inputs = committed.values().filter(|o| {
             o.partition == partition
-                && (o.topic.ends_with("-repartition") || !deploy::consumed(o).is_empty())
+                && (o.topic.ends_with("-repartition") || !consumed(o).is_empty())
         });
         inputs.map(checkpoint).min_by_key(|input| input.watermark().unwrap_or(i64::MAX))
     };
@@ -655,7 +646,7 @@ pub fn recover_positions(
     changelogs: Vec<TopicPartition>,
 ) -> Result<()> {
     #[cfg(test)]
-    if super::sim::Bug::CommitsExpire.is_planted() {
+    if super::planted::Bug::CommitsExpire.is_planted() {
         return Ok(());
     }
     let lost = lost_positions(committed, changelogs);

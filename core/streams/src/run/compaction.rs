@@ -10,13 +10,19 @@
 //! - A snapshot or standby gives way to the whole changelog.
 
 use super::ranges::{Connection, OffsetRanges};
-use super::source_table::NEVER_SYNCED;
 use std::ops::Range;
 use wellhead_base::{Code, Result};
 use wellhead_client::TopicPartition;
 
 /// Kafka's default for `delete.retention.ms`.
 const DELETE_RETENTION_MS: i64 = 86_400_000;
+
+/// Keeps compaction from replacing a committed value with an uncommitted one before a restart has
+/// repaired it.
+pub const COMPACTION_LAG_MS: i64 = 86_400_000;
+
+/// The table may have missed a deletion.
+pub const NEVER_SYNCED: i64 = -1;
 
 /// The configs that bound what the cleaner has done to a topic.
 #[derive(Clone, Copy)]
@@ -43,7 +49,7 @@ impl CleanupPolicy {
     /// Whether every tombstone that was written in the last `age_ms` is still there.
     pub fn keeps_tombstones(self, age_ms: i64) -> bool {
         #[cfg(test)]
-        if super::sim::Bug::SuffixWithoutProof.is_planted() {
+        if super::planted::Bug::SuffixWithoutProof.is_planted() {
             return true;
         }
         !self.compacts || is_within(age_ms, self.delete_retention_ms)
@@ -61,7 +67,7 @@ impl Connection<'_> {
         match self.cluster.topic_configs(topic) {
             Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => Ok(CleanupPolicy {
                 compacts: true,
-                min_lag_ms: super::topics::COMPACTION_LAG_MS,
+                min_lag_ms: COMPACTION_LAG_MS,
                 delete_retention_ms: DELETE_RETENTION_MS,
                 retention_ms: None,
             }),
@@ -117,7 +123,7 @@ impl Connection<'_> {
         is_changelog: bool,
     ) -> Result<bool> {
         #[cfg(test)]
-        if super::sim::Bug::PrefixWithoutProof.is_planted() {
+        if super::planted::Bug::PrefixWithoutProof.is_planted() {
             return Ok(true);
         }
         if boundary <= extent.start || boundary >= extent.end {

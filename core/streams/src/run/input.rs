@@ -1,7 +1,7 @@
 //! Converts fetched records to engine input, and applies backpressure.
 
 use super::port::Consumer;
-use super::sink_audit::COMMIT_HEADER;
+use super::writer::COMMIT_HEADER;
 use crate::headers::Headers;
 use std::collections::BTreeSet;
 use wellhead_base::Result;

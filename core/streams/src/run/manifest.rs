@@ -5,6 +5,7 @@
 //! Later records amend it with what needs no agreement, each naming the record that it replaces.
 
 use super::ranges::Connection;
+use super::settings::StateVersion;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use wellhead_base::btree::CollectBTree;
@@ -100,26 +101,6 @@ pub struct Manifest {
     pub source_tables: BTreeMap<String, i64>,
     #[serde(default, skip_serializing_if = "StateVersion::is_empty")]
     pub state_version: StateVersion,
-}
-
-/// The words of the property `state.version`. A new one causes a rebuild of all state. One of the
-/// form `TOPIC=VERSION` also says that this source was filled again.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct StateVersion(Vec<String>);
-
-impl StateVersion {
-    pub fn parse(text: &str) -> StateVersion {
-        StateVersion(text.split_whitespace().map(str::to_owned).collect())
-    }
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-    pub fn since(&self, recorded: &StateVersion) -> StateVersion {
-        StateVersion(self.0.iter().filter(|word| !recorded.0.contains(word)).cloned().collect())
-    }
-    pub fn names_source(&self, topic: &str) -> bool {
-        self.0.iter().any(|word| word.split_once('=').is_some_and(|(name, _)| name == topic))
-    }
 }
 
 /// What a table's state may lack, compared with its sink.

@@ -13,6 +13,7 @@ mod assignor;
 mod change_batch;
 mod client_config;
 mod commit_log;
+mod commit_metadata;
 mod compaction;
 mod dead_letters;
 mod dead_members;
@@ -29,6 +30,8 @@ mod lookup;
 mod manifest;
 mod pacing;
 mod placement;
+#[cfg(test)]
+mod planted;
 mod port;
 mod purposes;
 mod query;

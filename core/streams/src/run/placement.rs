@@ -141,7 +141,7 @@ impl KeyReader {
 
     fn is_checked(&self, key: Option<&[u8]>) -> bool {
         #[cfg(test)]
-        if is_blank(key) && super::sim::Bug::BlankKeysAreNotPlaced.is_planted() {
+        if is_blank(key) && super::planted::Bug::BlankKeysAreNotPlaced.is_planted() {
             return false;
         }
         key.map_or(self.checks_missing, |key| self.checks_empty || !key.is_empty())

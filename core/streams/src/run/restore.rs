@@ -290,7 +290,7 @@ impl StateRestorer<'_> {
         let age_ms =
             self.connection.clock.wall_ms().saturating_sub(s.header.current_ms.unwrap_or(0));
         #[cfg(test)]
-        let age_ms = if super::sim::Bug::SnapshotsNeverAge.is_planted() { 0 } else { age_ms };
+        let age_ms = if super::planted::Bug::SnapshotsNeverAge.is_planted() { 0 } else { age_ms };
         if s.header.offset < committed
             && !self.connection.cleanup_policy(&w.topic)?.keeps_tombstones(age_ms)
         {

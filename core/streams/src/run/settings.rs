@@ -2,7 +2,7 @@
 //! They travel in `Config::client`, and no client receives them.
 
 use super::Config;
-use super::manifest::StateVersion;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -145,7 +145,7 @@ impl DeadLetterSettings {
             let text = "dead.letter.replay needs processing.guarantee=exactly_once_v2";
             return Err(Error::invalid_arg(text));
         }
-        let store = super::dead_letters::topic_name(&config.application);
+        let store = letter_store_topic(&config.application);
         let sinks = super::table_sinks::sink_nodes(plan).map(|(_, sink)| &sink.topic);
         let mut used = plan.sources().map(|(_, s)| &s.topic).chain(sinks).chain([&store]);
         match used.find(|topic| Some(*topic) == self.topic.as_ref()) {
@@ -224,4 +224,28 @@ fn number<T: FromStr + PartialOrd + Display>(
         let (min, max) = (range.start(), range.end());
         Error::invalid_arg(format!("{name}={value}: expected an integer from {min} to {max}"))
     })
+}
+
+/// The words of the property `state.version`. A new one causes a rebuild of all state. One of the
+/// form `TOPIC=VERSION` also says that this source was filled again.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct StateVersion(Vec<String>);
+
+impl StateVersion {
+    pub fn parse(text: &str) -> StateVersion {
+        StateVersion(text.split_whitespace().map(str::to_owned).collect())
+    }
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+    pub fn since(&self, recorded: &StateVersion) -> StateVersion {
+        StateVersion(self.0.iter().filter(|word| !recorded.0.contains(word)).cloned().collect())
+    }
+    pub fn names_source(&self, topic: &str) -> bool {
+        self.0.iter().any(|word| word.split_once('=').is_some_and(|(name, _)| name == topic))
+    }
+}
+
+pub fn letter_store_topic(application: &str) -> String {
+    format!("{application}-streams-dead-letters")
 }

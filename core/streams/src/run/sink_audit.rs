@@ -17,7 +17,7 @@
 use super::ranges::{Connection, OffsetRanges, partition_of};
 use super::table_sinks::{evicts_rows, keeps_key, updating_sinks};
 use super::topics::TopicIds;
-use super::writer::RecordWriter;
+use super::writer::{COMMIT_HEADER, RecordWriter};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
@@ -26,10 +26,6 @@ use wellhead_client::{ProducerRecord, RecordRef, TopicPartition};
 use wellhead_streams_engine::engine::{Engine, short_name};
 use wellhead_streams_engine::state::Store;
 use wellhead_streams_plan::Checked;
-
-/// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit. A
-/// reconciliation writes `WRITER.rebuilt=MS`. An empty value only marks the topic as computed.
-pub const COMMIT_HEADER: &str = "wh.commit";
 
 /// How far the sinks are free of one partition number's stale rows.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]

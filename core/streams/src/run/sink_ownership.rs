@@ -6,50 +6,17 @@
 //! may share their sinks.
 
 use super::admin::reset;
-use super::commit_log::{CommitLog, TOPIC_SUFFIX};
+use super::commit_log::CommitLog;
+use super::commit_metadata::committed_sink_ids;
 use super::port::TopicInfo;
 use super::ranges::Connection;
+use super::topics::COMMITS_SUFFIX;
 use super::{Config, ExistingOutput};
 use std::collections::BTreeSet;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::engine::Checkpoint;
+use wellhead_client::TopicPartitionOffset;
 use wellhead_streams_plan::{Checked, NodeOp};
-
-const SINK_IDS_PREFIX: &str = "into=";
-
-/// Encodes the sinks' topic ids for commit metadata.
-pub fn encode_sink_ids(ids: &BTreeSet<String>) -> Option<String> {
-    (!ids.is_empty()).then(|| {
-        format!("{SINK_IDS_PREFIX}{}", ids.iter().map(String::as_str).collect::<Vec<_>>().join(","))
-    })
-}
-/// An offset to commit. The ids come last, because release 0.2 parses them to the end of the text.
-pub fn offset_with_metadata(
-    tp: &TopicPartition,
-    offset: i64,
-    checkpoint: &Checkpoint,
-    mark: Option<&str>,
-) -> TopicPartitionOffset {
-    let text = format!("{checkpoint} {}", mark.unwrap_or_default());
-    TopicPartitionOffset {
-        metadata: Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
-        ..tp.at(offset)
-    }
-}
-
-pub fn committed_sink_ids<'a>(
-    committed: impl IntoIterator<Item = &'a TopicPartitionOffset>,
-) -> BTreeSet<String> {
-    let of =
-        |o: &'a TopicPartitionOffset| Some(o.metadata.as_deref()?.split_once(SINK_IDS_PREFIX)?.1);
-    committed
-        .into_iter()
-        .filter_map(of)
-        .flat_map(|ids| ids.split(',').map(str::to_owned).collect::<Vec<_>>())
-        .collect_btree()
-}
 
 /// The topics that a plan writes.
 pub fn sinks(plan: &Checked) -> BTreeSet<&str> {
@@ -93,7 +60,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
 
     let sinks = sinks(plan);
     let mut existing = cluster.topics(None)?;
-    let recorded = existing.iter().filter_map(|t| t.name.strip_suffix(TOPIC_SUFFIX));
+    let recorded = existing.iter().filter_map(|t| t.name.strip_suffix(COMMITS_SUFFIX));
     let mut applications: BTreeSet<String> = recorded.map(str::to_owned).collect_btree();
     existing.retain(|t| sinks.contains(t.name.as_str()));
     let committed: Vec<_> =
@@ -141,6 +108,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::commit_metadata::encode_sink_ids;
 
     fn topic(id: &str) -> TopicInfo {
         TopicInfo { name: "best".to_owned(), id: id.to_owned(), partitions: 1 }

@@ -18,8 +18,6 @@ pub const NAME_PREFIX: &str = "source.";
 /// In the metadata of the changelog, or of a repartitioned source: the table has every deletion
 /// that was written to the source before this time.
 pub const SYNCED: &str = "synced";
-/// The table may have missed a deletion.
-pub const NEVER_SYNCED: i64 = -1;
 
 #[derive(Clone)]
 pub struct SourceTable {

@@ -4,6 +4,7 @@
 //! Records carry their event time, which may be years old. Default retention would delete those at
 //! once, so the topics that are created here set their own.
 
+use super::compaction::COMPACTION_LAG_MS;
 use super::port::Cluster;
 use super::settings::Settings;
 use super::{Config, history};
@@ -16,12 +17,10 @@ use wellhead_client::admin::NewTopic;
 use wellhead_streams_engine::engine::{Engine, EngineOptions};
 use wellhead_streams_plan::{Checked, NodeKind, NodeOp, SourceKind};
 
-/// Keeps compaction from replacing a committed value with an uncommitted one before a restart has
-/// repaired it.
-pub const COMPACTION_LAG_MS: i64 = 86_400_000;
-
 /// By topic name.
 pub type TopicIds = BTreeMap<String, String>;
+
+pub const COMMITS_SUFFIX: &str = "-streams-commits";
 
 /// Validates a `topic.NAME` property and converts it to a topic config.
 pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
@@ -298,7 +297,7 @@ pub fn commit_topic(config: &Config) -> NewTopic {
         ("delete.retention.ms", "0"),
     ];
     NewTopic {
-        name: format!("{}{}", config.application, super::commit_log::TOPIC_SUFFIX),
+        name: format!("{}{}", config.application, COMMITS_SUFFIX),
         configs: with_overrides(
             config.topics.clone(),
             &compacted.map(|(k, v)| (k.to_owned(), v.to_owned())),

@@ -5,12 +5,10 @@
 //! deployment, because a later commit would cover a lost record. In a transaction it fails only
 //! that transaction: the writer then discards all records, and its owner checks `failure`.
 
-use super::commit_log::CommitSequence;
 use super::dead_letters::DeadLetterQueue;
 use super::fragments::{self, VALUE_BYTES_MAX};
 use super::port::{Producer, TIMEOUT};
 use super::shutdown::{COMMIT_GRACE, ShutdownSignal};
-use super::sink_audit::COMMIT_HEADER;
 use super::transactions::{Transactions, is_group_error, is_permanent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -23,6 +21,18 @@ use wellhead_client::{
 };
 use wellhead_streams_engine::dead_letters::RecordPosition;
 use wellhead_streams_engine::engine::{Engine, OutputBatch, TaskId};
+
+/// Its value is `WRITER.PARTITION.SEQUENCE`, or `WRITER.` if the record needs no audit. A
+/// reconciliation writes `WRITER.rebuilt=MS`. An empty value only marks the topic as computed.
+pub const COMMIT_HEADER: &str = "wh.commit";
+
+/// Orders the commits of a partition number across its owners.
+#[derive(Clone, Copy, Default)]
+pub struct CommitSequence {
+    /// The number of the owner's first commit.
+    pub epoch: i64,
+    pub next: i64,
+}
 
 pub struct RecordWriter {
     producer: Box<dyn Producer>,

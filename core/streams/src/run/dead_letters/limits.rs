@@ -6,7 +6,7 @@
 //! which takes ALTER_CONFIGS.
 
 use crate::run::Config;
-use crate::run::client_config::ClientConfig;
+use crate::run::client_config::{ClientConfig, RECORD_BYTES_MAX};
 use crate::run::ranges::Connection;
 use crate::run::settings::TopicConfigs;
 use std::collections::BTreeMap;
@@ -15,8 +15,6 @@ use wellhead_base::{Code, Result};
 use wellhead_client::DeliveryReport;
 use wellhead_streams_engine::dead_letters::TopicLimits;
 
-/// The default of `message.max.bytes`, and the `max.message.bytes` of internal topics.
-pub const RECORD_BYTES_MAX: usize = 64 << 20;
 /// Kafka's default of `message.timestamp.after.max.ms`.
 const AFTER_MS_DEFAULT: i64 = 3_600_000;
 

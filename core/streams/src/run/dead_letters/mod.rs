@@ -13,9 +13,8 @@ mod limits;
 mod queue;
 mod store;
 
-pub use limits::RECORD_BYTES_MAX;
 pub use queue::{DeadLetterCounts, DeadLetterQueue, ROW_ID_PREFIX};
-pub use store::{Entry, EntryAssembler, LetterStore, source_version, topic_name};
+pub use store::{Entry, EntryAssembler, LetterStore, source_version};
 
 /// Produces records of one topic, without checking them.
 pub type Produce<'a> =

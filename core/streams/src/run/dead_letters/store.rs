@@ -6,6 +6,7 @@
 use super::Produce;
 use crate::run::manifest::Manifest;
 use crate::run::ranges::{Connection, OffsetRanges};
+use crate::run::settings::letter_store_topic;
 use crate::run::{Config, topics};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,10 +22,6 @@ use wellhead_streams_plan::{Checked, SourceKind};
 
 const REMOVAL_BATCH_IDS: usize = if cfg!(test) { 2 } else { 1_000 };
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 512 << 10 };
-
-pub fn topic_name(application: &str) -> String {
-    format!("{application}-streams-dead-letters")
-}
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -85,7 +82,7 @@ impl LetterStore {
         config: &Config,
         stable: bool,
     ) -> Result<OffsetRanges> {
-        let name = topic_name(&config.application);
+        let name = letter_store_topic(&config.application);
         let found = topics::existing_among(connection.cluster, std::iter::once(&name))?;
         connection.list_extents(found.keys().map(|t| TopicPartition::new(&**t, 0)), stable)
     }
@@ -97,7 +94,7 @@ impl LetterStore {
         budget: Option<&Arc<MemoryBudget>>,
         ranges: OffsetRanges,
     ) -> Result<LetterStore> {
-        let topic = topics::dead_letter_store(config, topic_name(&config.application));
+        let topic = topics::dead_letter_store(config, letter_store_topic(&config.application));
         let (mut index, exists) = (SortedStore::default(), !ranges.is_empty());
         budget.inspect(|budget| _ = index.set_budget(budget, "of the dead letters"));
         let mut store = LetterStore {

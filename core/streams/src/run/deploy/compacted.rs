@@ -6,26 +6,19 @@
 //! source needs a repartition, the stores computed from tables alone are rebuilt, and the others
 //! get a warning.
 
-use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed, history_sources};
+use super::target::{ObservedState, TargetState, compacted_reason};
+use super::{Deployer, history_sources};
 use crate::run::commit_log::RECREATED;
+use crate::run::commit_metadata::{CONVERTED, consumed};
+use crate::run::compaction::COMPACTION_LAG_MS;
 use crate::run::manifest::{checkpoint, stall_ms};
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::source_table::{SYNCED, SourceTable};
-use crate::run::topics::COMPACTION_LAG_MS;
 use crate::run::{Rebuild, snapshot};
 use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_streams_plan::SourceKind;
-
-/// In a source's metadata: a conversion has checked or replayed it up to this commit. It is 0 if
-/// the topic was recreated since.
-pub const CONVERTED: &str = "converted";
-
-pub fn compacted_reason(topic: &str) -> String {
-    format!("compaction of {topic} may have passed its committed offset")
-}
 
 impl Deployer<'_> {
     pub(super) fn check_compaction(

@@ -4,12 +4,14 @@
 //! beyond that would be lost. After its last row it advances to the committed watermark, so that
 //! the windows that had closed without a row stay closed.
 
-use super::compacted::CONVERTED;
 use super::joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 use super::reconcile::Reconciler;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed, history_sources, store_node};
+use super::{Deployer, history_sources, store_node};
+use crate::run::commit_metadata::{
+    CONVERTED, committed_sink_ids, consumed, encode_sink_ids, offset_with_metadata,
+};
 use crate::run::fragments::FragmentAssembler;
 use crate::run::input::{feed_set, pause_waiting, with_input_batch};
 use crate::run::manifest::{
@@ -23,7 +25,7 @@ use crate::run::table_sinks::sink_nodes;
 use crate::run::transactions::is_group_error;
 use crate::run::upstream::Upstream;
 use crate::run::writer::RecordWriter;
-use crate::run::{Rebuild, sink_ownership, topics};
+use crate::run::{Rebuild, topics};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
@@ -218,7 +220,7 @@ impl Deployer<'_> {
         writer.untrack_changelogs();
         engine.tasks().collect::<Vec<_>>().into_iter().for_each(|task| engine.close(task));
         let converted = offsets.iter().map(|(tp, (offset, checkpoint))| {
-            (tp.clone(), sink_ownership::offset_with_metadata(tp, *offset, checkpoint, None))
+            (tp.clone(), offset_with_metadata(tp, *offset, checkpoint, None))
         });
         let changes = sinks.changes(&engine, result, &converted.collect_btree())?;
 
@@ -230,9 +232,7 @@ impl Deployer<'_> {
         if self.is_overtaken(&observed.group)? {
             return Ok(false);
         }
-        let mark = sink_ownership::encode_sink_ids(&sink_ownership::committed_sink_ids(
-            observed.committed.values(),
-        ));
+        let mark = encode_sink_ids(&committed_sink_ids(observed.committed.values()));
         let ids =
             topics::ids(cluster, offsets.keys().map(|tp| tp.topic.to_string()).collect_btree())?;
         let mut log = self.commits.borrow_mut();
@@ -240,7 +240,7 @@ impl Deployer<'_> {
         let offsets = offsets.into_iter().map(|(tp, (offset, checkpoint))| {
             let checkpoint = checkpoint.with(GENERATION, Some(generation));
             let checkpoint = log.stamp(checkpoint, sequence, ids.get(&*tp.topic));
-            sink_ownership::offset_with_metadata(&tp, offset, &checkpoint, mark.as_deref())
+            offset_with_metadata(&tp, offset, &checkpoint, mark.as_deref())
         });
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
         let committed = if self.config.is_exactly_once() {

@@ -5,9 +5,10 @@
 
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, history_sources};
+use crate::run::Rebuild;
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::table_sinks::sink_nodes;
-use crate::run::{Rebuild, commit_log};
+use crate::run::topics::COMMITS_SUFFIX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartition;
 use wellhead_streams_engine::advice::FrontEnd;
@@ -23,7 +24,7 @@ impl Deployer<'_> {
         let (application, plan) = (&self.config.application, &target.plan);
         let from_start = observed.committed.is_empty();
         let has_commit_topic =
-            observed.topics.contains_key(&format!("{application}{}", commit_log::TOPIC_SUFFIX));
+            observed.topics.contains_key(&format!("{application}{}", COMMITS_SUFFIX));
         if !observed.group.is_empty() || from_start && has_commit_topic && !observed.was_rolled_back
         {
             return Ok(());

@@ -1,6 +1,6 @@
 //! Checks that a replay would join a stream with the same versions of a table as the first run.
 
-use super::consumed;
+use crate::run::commit_metadata::consumed;
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::ranges::Connection;
 use wellhead_base::Result;

@@ -4,8 +4,9 @@
 //! skipped as `input/...`, or that still does not fit an inferred schema, can be replayed
 //! afterwards.
 
+use super::Deployer;
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed};
+use crate::run::commit_metadata::consumed;
 use crate::run::dead_letters::{Entry, ROW_ID_PREFIX, source_version};
 use crate::run::ranges::OffsetRanges;
 use crate::run::table_sinks::sink_nodes;

@@ -19,11 +19,11 @@ mod sink_diff;
 mod target;
 mod version;
 
-pub use compacted::CONVERTED;
 pub use discover::sample;
 pub use joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 
 use super::commit_log::{CommitLog, HISTORY_LOST};
+use super::commit_metadata::consumed;
 use super::dead_letters::DeadLetterQueue;
 use super::manifest::{
     self, FIRST_OFFSET, Manifest, ManifestEntry, ManifestHistory, MisplacedRecord, NEW_GENERATION,
@@ -82,11 +82,6 @@ pub struct Deployer<'a> {
     pub dead_letters: &'a Rc<DeadLetterQueue>,
     /// Set if an operator or a user function has failed, which no retry corrects.
     pub is_operator_error: &'a Cell<bool>,
-}
-
-/// The offsets of a source partition that the application has processed.
-pub fn consumed(committed: &TopicPartitionOffset) -> Range<i64> {
-    checkpoint(committed).get(FIRST_OFFSET).unwrap_or(0).max(0)..committed.offset
 }
 
 /// Why the records before a committed offset cannot all be read again.
@@ -439,7 +434,7 @@ impl Deployer<'_> {
         observed: &ObservedState,
     ) -> Result<Vec<SourceTable>> {
         #[cfg(test)]
-        if super::sim::Bug::PrefixWithoutProof.is_planted() {
+        if super::planted::Bug::PrefixWithoutProof.is_planted() {
             return Ok(Vec::new());
         }
         let mut tables =

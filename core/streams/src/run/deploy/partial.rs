@@ -2,8 +2,9 @@
 //! and a reconciliation would replace those rows.
 
 use super::target::{ObservedState, TargetState};
-use super::{Deployer, consumed, history_sources, store_node};
+use super::{Deployer, history_sources, store_node};
 use crate::run::Rebuild;
+use crate::run::commit_metadata::consumed;
 use crate::run::manifest::PartialState;
 use crate::run::ranges::partitions_of;
 use crate::run::source_table::SourceTable;

@@ -1,9 +1,9 @@
 //! Compares a result with the contents of its sink topic, and writes the difference.
 
 use crate::run::ranges::{Connection, partitions_of};
-use crate::run::sink_audit::{COMMIT_HEADER, commit_tag};
+use crate::run::sink_audit::commit_tag;
 use crate::run::topics;
-use crate::run::writer::RecordWriter;
+use crate::run::writer::{COMMIT_HEADER, RecordWriter};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_client::ProducerRecord;

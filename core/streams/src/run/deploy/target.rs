@@ -1,10 +1,10 @@
 //! Plans a deployment: how keys are partitioned, and which stores continue, migrate or are rebuilt.
 //! It does no I/O apart from the samples that it requests from its caller.
 
-use super::compacted::compacted_reason;
-use super::{consumed, history_sources, store_node};
+use super::{history_sources, store_node};
 use crate::run::Config;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, version_of};
+use crate::run::commit_metadata::consumed;
 use crate::run::manifest::{
     ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, MisplacedRecord,
     NEW_GENERATION, Partitioning, Placement, WHOLE_SINK, checkpoint,
@@ -571,4 +571,8 @@ impl TargetState {
             || !self.outdated_sinks.is_empty()
             || recorded.options("").generations.keys().any(|name| !new.contains_key(name))
     }
+}
+
+pub fn compacted_reason(topic: &str) -> String {
+    format!("compaction of {topic} may have passed its committed offset")
 }

@@ -13,10 +13,10 @@
 use super::target::ObservedState;
 use super::{Deployer, emits_events, is_joined_table};
 use crate::run::Rebuild;
+use crate::run::commit_metadata::{committed_sink_ids, encode_sink_ids, offset_with_metadata};
 use crate::run::manifest::{FIRST_OFFSET, GENERATION};
 use crate::run::ranges::partitions_of;
 use crate::run::settings::Settings;
-use crate::run::sink_ownership::{committed_sink_ids, encode_sink_ids, offset_with_metadata};
 use wellhead_base::Result;
 use wellhead_streams_engine::engine::{Checkpoint, ReadRecords};
 use wellhead_streams_plan::SourceKind;

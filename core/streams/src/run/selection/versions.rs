@@ -8,7 +8,7 @@
 //! warning. A reconciliation writes backdated records with `rebuilt=TIME` in `wh.commit`, because
 //! the topic mixes two results before that time.
 
-use crate::run::sink_audit::COMMIT_HEADER;
+use crate::run::writer::COMMIT_HEADER;
 use wellhead_client::RecordRef;
 use wellhead_streams_plan::INPUT_TIME_HEADER;
 

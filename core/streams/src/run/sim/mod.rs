@@ -29,6 +29,7 @@ mod statements;
 mod transactions;
 
 use super::lookup::Scope;
+use super::planted::{Bug, PLANTED};
 use super::shutdown::{ShutdownTrigger, shutdown_channel};
 use super::worker::{Worker, WorkerState};
 use super::{Config, SharedStatus, WorkerRequest};
@@ -60,31 +61,6 @@ const UPSTREAM: Id = Id::MAX;
 /// The second topic has records only if the topology reads both.
 const INPUTS: [&str; 2] = ["in", "other"];
 const PARTITIONS: i32 = 3;
-
-/// Faults that the simulation must find when they are planted.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Bug {
-    /// Only the group has the commit, and a missing position means an empty store.
-    CommitsExpire,
-    PositionsByTopicName,
-    BlankKeysAreNotPlaced,
-    /// Tables are restored from their sources, and no prefix of a log is checked.
-    PrefixWithoutProof,
-    /// Tombstones are assumed never to expire.
-    SuffixWithoutProof,
-    SnapshotsNeverAge,
-    SinksAreNotRepaired,
-    OutagesAreFatal,
-    GrowthIsUnnoticed,
-}
-
-thread_local!(static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) });
-
-impl Bug {
-    pub fn is_planted(self) -> bool {
-        PLANTED.get() == Some(self)
-    }
-}
 
 struct Process {
     requests: Sender<WorkerRequest>,

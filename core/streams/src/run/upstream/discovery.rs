@@ -6,10 +6,9 @@
 use super::StoredWriter;
 use super::log_reader::{self, RecordBuffer, log_of};
 use super::writer::{Output, Writer};
-use crate::run::commit_log::TOPIC_SUFFIX;
 use crate::run::port::TopicInfo;
 use crate::run::ranges::Connection;
-use crate::run::topics::TopicIds;
+use crate::run::topics::{COMMITS_SUFFIX, TopicIds};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 
@@ -93,7 +92,7 @@ impl WriterGraph {
     fn outline_programs(&mut self, connection: Connection<'_>, topics: &Topics) -> Result<()> {
         let log_id = |application: &str| topics.get(&*log_of(application).topic).map(|t| &t.id);
         self.outlines.retain(|application, outline| log_id(application) == Some(&outline.log.0));
-        let all = topics.keys().filter_map(|topic| topic.strip_suffix(TOPIC_SUFFIX));
+        let all = topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX));
         let mut programs: Vec<String> = all.map(str::to_owned).collect();
         programs.retain(|program| {
             *program != self.application && self.stored.iter().all(|s| s.application != *program)

@@ -1,9 +1,10 @@
 //! Reads the commit topics of other applications. A topic that is unavailable, deleted or forbidden
 //! is left out, because it must not stop the reader.
 
-use crate::run::commit_log::{CommitRecord, TOPIC_SUFFIX};
+use crate::run::commit_log::CommitRecord;
 use crate::run::fragments::FragmentAssembler;
 use crate::run::ranges::Connection;
+use crate::run::topics::COMMITS_SUFFIX;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -15,11 +16,11 @@ use wellhead_client::{Event, RecordSet, TopicPartition};
 const STALL_MS: i64 = 5_000;
 
 pub fn log_of(application: &str) -> TopicPartition {
-    TopicPartition::new(format!("{application}{TOPIC_SUFFIX}"), 0)
+    TopicPartition::new(format!("{application}{COMMITS_SUFFIX}"), 0)
 }
 
 pub fn application_of(topic: &str) -> &str {
-    topic.strip_suffix(TOPIC_SUFFIX).unwrap_or(topic)
+    topic.strip_suffix(COMMITS_SUFFIX).unwrap_or(topic)
 }
 
 /// The last stable offsets, by application.

@@ -9,7 +9,7 @@
 //! look like compaction. A lookup also warns if several processes repartition its table.
 
 use super::discovery::WriterGraph;
-use crate::run::commit_log::TOPIC_SUFFIX;
+use crate::run::topics::COMMITS_SUFFIX;
 use wellhead_streams_engine::engine::{Engine, Warnings};
 
 /// The current warnings. Each is logged when it appears.
@@ -52,11 +52,11 @@ pub(super) fn collect(
     let may_miss_writer = forbidden.is_some() || has_credentials && !is_stored;
     if let Some(application) = forbidden.filter(|_| !is_stored) {
         causes.push(format!(
-            "{application}, in case it writes a source: allow Read on {application}{TOPIC_SUFFIX}"
+            "{application}, in case it writes a source: allow Read on {application}{COMMITS_SUFFIX}"
         ));
     } else if may_miss_writer && (!warnings.is_empty() || engine.counters().late > 0) {
         causes.push(format!(
-            "a program, in case it writes a source: allow Read on its topic APP{TOPIC_SUFFIX}"
+            "a program, in case it writes a source: allow Read on its topic APP{COMMITS_SUFFIX}"
         ));
     }
     let texts = causes.iter().map(|c| format!("rows may be late without the watermark of {c}"));

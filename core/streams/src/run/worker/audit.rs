@@ -112,7 +112,7 @@ impl Auditor {
             active.dirty |= active.writer.observe_end(tp, *end);
         }
         #[cfg(test)]
-        if crate::run::sim::Bug::SinksAreNotRepaired.is_planted() {
+        if crate::run::planted::Bug::SinksAreNotRepaired.is_planted() {
             return Ok(true);
         }
         if self.sinks.positions.is_empty() {

@@ -2,10 +2,10 @@
 
 use super::{Worker, WorkerState, changelogs};
 use crate::run::commit_log::CommitRecord;
+use crate::run::commit_metadata::offset_with_metadata;
 use crate::run::manifest::GENERATION;
 use crate::run::restore::store_checkpoint;
 use crate::run::shutdown::{COMMIT_GRACE, unanswered};
-use crate::run::sink_ownership;
 use crate::run::transactions::is_group_error;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
@@ -206,7 +206,7 @@ impl Worker {
                     r.active.writer.sequence,
                     r.active.topics.ids().get(&*tp.topic),
                 );
-                sink_ownership::offset_with_metadata(
+                offset_with_metadata(
                     tp,
                     offset,
                     &stamped,

@@ -8,7 +8,7 @@ use super::{Worker, WorkerState};
 use crate::run::dead_letters::{Entry, EntryAssembler};
 use crate::run::input::with_input_batch;
 use crate::run::ranges::OffsetRanges;
-use crate::run::sink_audit::COMMIT_HEADER;
+use crate::run::writer::COMMIT_HEADER;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_client::{ProducerRecord, TopicPartition};

@@ -3,13 +3,14 @@
 //! A topic's id never changes here: after a recreation, the worker deploys again.
 
 use super::context::Context;
+use crate::run::commit_metadata::encode_sink_ids;
 use crate::run::deploy::Deployment;
 use crate::run::manifest::{self, MisplacedRecord};
 use crate::run::placement::PlacementMonitor;
 use crate::run::port::Consumer;
-use crate::run::topics::{self, TopicIds};
+use crate::run::topics::{self, COMMITS_SUFFIX, TopicIds};
 use crate::run::writer::RecordWriter;
-use crate::run::{ExistingOutput, commit_log, sink_ownership};
+use crate::run::{ExistingOutput, sink_ownership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wellhead_base::btree::CollectBTree;
@@ -46,15 +47,13 @@ impl DeployedTopics {
         names.extend(cx.options.changelogs.values().cloned());
         names.extend(sink_ownership::sinks(&cx.plan).into_iter().map(str::to_owned));
         if cx.commit_log.borrow().is_writable() {
-            names.insert(format!("{}{}", cx.config.application, commit_log::TOPIC_SUFFIX));
+            names.insert(format!("{}{}", cx.config.application, COMMITS_SUFFIX));
         }
         let ids = topics::ids(&*cx.cluster, names.clone())?;
         let into = sink_ownership::sinks(&cx.plan)
             .into_iter()
             .filter(|_| cx.config.former != ExistingOutput::Joined);
-        let sink_ids = sink_ownership::encode_sink_ids(
-            &into.filter_map(|t| ids.get(t).cloned()).collect_btree(),
-        );
+        let sink_ids = encode_sink_ids(&into.filter_map(|t| ids.get(t).cloned()).collect_btree());
 
         let now = cx.clock.mono_ms();
         Ok(DeployedTopics {

@@ -2,7 +2,7 @@
 
 use super::active_tasks::ActiveTasks;
 use super::context::Context;
-use crate::run::deploy::consumed;
+use crate::run::commit_metadata::consumed;
 use crate::run::input::with_input_batch;
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::ranges::partitions_of;

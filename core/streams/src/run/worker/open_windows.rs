@@ -4,8 +4,8 @@
 //! allows the difference to grow by a day. At half of that, the store is written again.
 
 use super::{Worker, WorkerState};
+use crate::run::compaction::COMPACTION_LAG_MS;
 use crate::run::manifest::{EVENT_TIME_LAG, checkpoint, stall_ms};
-use crate::run::topics::COMPACTION_LAG_MS;
 use wellhead_base::Result;
 use wellhead_client::TopicPartition;
 use wellhead_streams_engine::engine::Checkpoint;

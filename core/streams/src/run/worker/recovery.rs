@@ -12,7 +12,7 @@ impl Worker {
     /// Whether the worker starts again after an error.
     pub fn outlasts(&mut self, e: &Error, running: Option<&mut WorkerState>) -> bool {
         #[cfg(test)]
-        if crate::run::sim::Bug::OutagesAreFatal.is_planted() {
+        if crate::run::planted::Bug::OutagesAreFatal.is_planted() {
             return false;
         }
         let sources = running.iter().flat_map(|r| {

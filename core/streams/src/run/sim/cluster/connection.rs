@@ -214,7 +214,7 @@ impl Cluster for SimCluster {
         self.list_offsets(partitions, OffsetSpec::Latest, false)
     }
     fn partition_counts(&self, _: &[&str]) -> Result<Vec<(String, i32)>> {
-        let is_stale = crate::run::sim::Bug::GrowthIsUnnoticed.is_planted();
+        let is_stale = crate::run::planted::Bug::GrowthIsUnnoticed.is_planted();
         Ok(counts(&self.world).into_iter().filter(|_| !is_stale).collect())
     }
     fn delete_group(&self, _: &str) -> Result<()> {

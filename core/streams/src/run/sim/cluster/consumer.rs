@@ -4,7 +4,7 @@ use super::{Id, World, counts};
 use crate::run::assignor::StandbyAssignor;
 use crate::run::port::{Consumer, PendingCommit, Waker};
 use crate::run::sim::group::Next;
-use crate::run::sink_audit::COMMIT_HEADER;
+use crate::run::writer::COMMIT_HEADER;
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! A producer of the simulated cluster, whose records may arrive after its process has died.
 
 use super::{Id, SentRecord, SimRecord, World};
-use crate::run::commit_log;
 use crate::run::port::Producer;
-use crate::run::sink_audit::COMMIT_HEADER;
+use crate::run::topics::COMMITS_SUFFIX;
+use crate::run::writer::COMMIT_HEADER;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -68,7 +68,7 @@ impl SimProducer {
             (TopicPartition::new(r.topic, partition), rec, tag.and_then(|h| h.1).map(Vec::from));
         self.pending.borrow_mut().push_back((sent, r.token));
         // The commit of a transaction flushes its commit record.
-        let is_flushed = self.transactional && r.topic.ends_with(commit_log::TOPIC_SUFFIX);
+        let is_flushed = self.transactional && r.topic.ends_with(COMMITS_SUFFIX);
         if is_flushed || self.world.below(4) == 0 {
             self.deliver_one();
         }
