@@ -15,6 +15,7 @@ mod client_config;
 mod commit_log;
 mod commit_metadata;
 mod compaction;
+mod compat;
 mod dead_letters;
 mod dead_members;
 mod deploy;

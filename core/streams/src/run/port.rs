@@ -5,6 +5,7 @@
 
 use super::assignor::StandbyAssignor;
 use super::client_config::{ClientConfig, TRANSACTION_TIMEOUT};
+use super::compat::legacy_group::LegacyGroup;
 use super::dead_members;
 use super::pacing::TransactionTimeout;
 use super::shutdown::{BackgroundCall, COMMIT_GRACE, REQUEST_GRACE, ShutdownSignal, stopped};
@@ -351,11 +352,10 @@ impl Cluster for KafkaCluster {
         }
         let consumer = client::Consumer::new(self.new_client().member(application))?;
         consumer.set_rebalance_events(true);
-        let legacy_group = self.clients.other_group(application).map(|group| LegacyGroup {
-            admin: self.admin.clone(),
-            group: group.to_owned(),
-            topic_prefix: format!("{application}-"),
-        });
+        let legacy_group = self
+            .clients
+            .other_group(application)
+            .map(|group| LegacyGroup::new(self.admin.clone(), group, application));
         Ok(Box::new(InterruptibleConsumer {
             records_max: self.clients.poll_records_max,
             consumer,
@@ -599,39 +599,6 @@ struct InterruptibleConsumer {
     shutdown: ShutdownSignal,
 }
 
-/// The `group.id` to which an earlier release committed, if one was configured. The application
-/// resumes from its offsets.
-#[derive(Clone)]
-struct LegacyGroup {
-    admin: Admin,
-    group: String,
-    topic_prefix: String,
-}
-impl LegacyGroup {
-    /// The group's offsets, if this application committed them. Other consumers may share the
-    /// group, but only the application commits offsets for its changelogs.
-    fn committed(
-        &self,
-        partitions: &[TopicPartition],
-    ) -> Result<Option<Vec<TopicPartitionOffset>>> {
-        let found = self.admin.list_group_offsets(&self.group, Some(partitions), true, TIMEOUT)?;
-        let ours = |o: &TopicPartitionOffset| {
-            o.offset >= 0
-                && o.topic.starts_with(&self.topic_prefix)
-                && o.topic.ends_with("-changelog")
-        };
-        if !found.iter().any(ours) {
-            return Ok(None);
-        }
-        tracing::warn!(
-            "{}: resuming from the offsets of group {}",
-            self.topic_prefix.trim_end_matches('-'),
-            self.group
-        );
-        Ok(Some(found))
-    }
-}
-
 impl Consumer for InterruptibleConsumer {
     fn subscribe(&self, topics: &[&str]) -> Result<()> {
         self.consumer.subscribe(topics)
@@ -683,7 +650,7 @@ impl Consumer for InterruptibleConsumer {
         let request = move || {
             let found = consumer.committed(&partitions, TIMEOUT)?;
             match earlier.filter(|_| found.iter().all(|o| o.offset < 0)) {
-                Some(e) => Ok(e.committed(&partitions)?.unwrap_or(found)),
+                Some(e) => Ok(e.committed(&partitions, TIMEOUT)?.unwrap_or(found)),
                 None => Ok(found),
             }
         };

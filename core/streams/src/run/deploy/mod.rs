@@ -10,13 +10,12 @@ mod attempts;
 mod compacted;
 mod convert;
 mod discover;
-mod expired;
 mod joined_tables;
 mod letters;
 mod partial;
 mod reconcile;
 mod sink_diff;
-mod target;
+pub(super) mod target;
 mod version;
 
 pub use discover::sample;
@@ -99,7 +98,7 @@ pub fn missing_records(
     })
 }
 
-fn store_node(plan: &Checked, name: &str) -> usize {
+pub(super) fn store_node(plan: &Checked, name: &str) -> usize {
     let at = plan.nodes.iter().position(|n| n.store.as_ref().is_some_and(|s| s.name == name));
     at.expect("the store is one of this plan")
 }
@@ -114,7 +113,7 @@ fn emits_events(plan: &Checked, at: usize) -> bool {
 }
 
 /// The sources of which a store needs every record. Of other tables it needs the current rows.
-fn history_sources<'a>(
+pub(super) fn history_sources<'a>(
     plan: &'a Checked,
     store: &str,
 ) -> impl Iterator<Item = &'a Source> + use<'a> {

@@ -4,7 +4,7 @@
 //! The client verifies the server's TLS key by its fingerprint, and authenticates with a token in
 //! its first message. It learns both from the server's [`Credentials`].
 
-use super::legacy::{self, Cipher, Side};
+use crate::run::compat::query_cipher::{self, Cipher, Side};
 use serde::{Deserialize, Serialize};
 use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
@@ -29,7 +29,7 @@ type Secret = [u8; 32];
 pub struct Credentials {
     /// None from release 0.3.0, which also ignores this field, and from builds without TLS.
     tls: Option<TlsCredentials>,
-    /// The key of [`legacy`] connections.
+    /// The key of [`query_cipher`] connections.
     secret: Secret,
 }
 
@@ -98,7 +98,7 @@ impl Channel {
     }
 
     async fn start_legacy(&mut self, secret: &Secret, side: Side) -> Result<()> {
-        let ours = [&legacy::MAGIC[..], &random_secret()?].concat();
+        let ours = [&query_cipher::MAGIC[..], &random_secret()?].concat();
         self.write(&ours).await?;
         let theirs = self.read(ours.len()).await?;
         self.legacy = Some(Cipher::new(secret, side, &ours, &theirs)?);
@@ -120,7 +120,7 @@ impl Channel {
         if len > bytes_max {
             return Err(Error::new(ErrorKind::InvalidData, "the message is too large"));
         }
-        let tag_bytes = self.legacy.as_ref().map_or(0, |_| legacy::TAG_BYTES);
+        let tag_bytes = self.legacy.as_ref().map_or(0, |_| query_cipher::TAG_BYTES);
         let mut message = self.read(len + tag_bytes).await?;
         if let Some(cipher) = &mut self.legacy {
             cipher.open(&mut message)?;

@@ -5,7 +5,6 @@
 //! `server` answers them over the TLS connections of `channel`.
 
 mod channel;
-mod legacy;
 mod peers;
 mod protocol;
 mod router;

@@ -4,19 +4,16 @@ use super::changelogs::ChangelogRepair;
 use super::outage::end_outage;
 use super::phase::Phase;
 use super::{Worker, WorkerState, key_versions};
-use crate::Type;
 use crate::run::State;
-use crate::run::client_config::{HOLD_PROTOCOL_TAG, MARKER_PROTOCOL_TAG};
 use crate::run::commit_log::version_of;
+use crate::run::compat::{empty_keys, members};
 use crate::run::manifest::{CommittedOffsets, OUTDATED, committed_generation};
-use crate::run::placement::STORED_EMPTY_KEY;
 use crate::run::restore::StoreToRestore;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_streams_engine::engine::{RepartitionMode, TaskId};
-use wellhead_streams_engine::keys::Keys;
 
 impl Worker {
     pub(super) fn on_assignment(
@@ -179,7 +176,13 @@ impl Worker {
         committed: &CommittedOffsets,
         is_trimmed: bool,
     ) -> Result<()> {
-        self.check_restored_empty_keys(r)?;
+        let (monitors, assigned) = (r.active.topics.monitors(), r.active.assignment.partitions());
+        let suspect =
+            empty_keys::find_restored(&self.cx.plan, &mut r.active.engine, monitors, assigned)?;
+        if suspect.is_some() {
+            r.active.refresh(&mut self.cx, suspect)?;
+        }
+
         r.inputs.resume(&self.cx, &mut r.active, committed)?;
         key_versions::resume(&r.active, committed);
         Self::resume_emissions(r, stores, committed)?;
@@ -218,38 +221,6 @@ impl Worker {
         r.replicas.accept_assignment(&self.cx, &r.active);
         self.publish_ownership(r);
         self.cx.status.set(State::Running);
-        Ok(())
-    }
-
-    /// Release 0.3 read an empty key in several partitions as several rows of a table. A restored
-    /// copy is a misplaced record, so the stores that have counted it are rebuilt.
-    fn check_restored_empty_keys(&mut self, r: &mut WorkerState) -> Result<()> {
-        let plan = self.cx.plan.clone();
-        for (at, source) in plan.sources() {
-            let (Some(monitor), [key]) =
-                (r.active.topics.monitors().get(&source.topic), &source.key[..])
-            else {
-                continue;
-            };
-            let can_be_empty = matches!(key.ty, Type::String | Type::Bytes);
-            let partitions =
-                r.active.assignment.iter().filter(|tp| can_be_empty && *tp.topic == source.topic);
-            for partition in partitions
-                .map(|tp| tp.partition)
-                .filter(|p| monitor.excludes_empty_key(*p))
-                .collect::<Vec<_>>()
-            {
-                if !r
-                    .active
-                    .engine
-                    .find_in(plan.nodes[at].origin, &Keys::of([""]), |p| p == partition)?
-                    .is_empty()
-                {
-                    let suspect = (source.topic.clone(), partition, STORED_EMPTY_KEY);
-                    return r.active.refresh(&mut self.cx, Some(suspect)).map(drop);
-                }
-            }
-        }
         Ok(())
     }
 
@@ -293,25 +264,15 @@ impl Worker {
             r.active.engine.set_repartition_mode(RepartitionMode::Local);
             return Ok(());
         }
-        let members = if alone {
-            Vec::new()
-        } else {
-            self.cx.cluster.members(&self.cx.config.application)?
-        };
-        r.active
-            .engine
-            .set_has_earlier_peers(members.iter().any(|id| !id.contains(HOLD_PROTOCOL_TAG)));
-        if members.iter().any(|id| !id.contains(MARKER_PROTOCOL_TAG)) {
-            tracing::warn!(
-                "{}: a member runs an earlier release, so watermarks do not cross processes yet",
-                self.cx.config.application
-            );
-            r.active.engine.set_repartition_mode(RepartitionMode::Legacy);
-            return Ok(());
+
+        let application = &self.cx.config.application;
+        let client_ids = if alone { Vec::new() } else { self.cx.cluster.members(application)? };
+        let mode = members::negotiate(&mut r.active.engine, application, &client_ids);
+        r.active.engine.set_repartition_mode(mode);
+        if mode == RepartitionMode::Topics {
+            r.active.engine.take_over(self.cx.clock.wall_ms());
+            r.active.assignment.enter(Phase::TakingOver { drains: alone });
         }
-        r.active.engine.set_repartition_mode(RepartitionMode::Topics);
-        r.active.engine.take_over(self.cx.clock.wall_ms());
-        r.active.assignment.enter(Phase::TakingOver { drains: alone });
         Ok(())
     }
 

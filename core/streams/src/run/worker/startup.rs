@@ -5,7 +5,7 @@ use super::assignment::Assignment;
 use super::deployed_topics::DeployedTopics;
 use super::drops::Drops;
 use super::{Worker, WorkerState};
-use crate::run::commit_log::CommitLog;
+use crate::run::compat::deleted_group;
 use crate::run::writer::RecordWriter;
 use crate::run::{ExistingOutput, Supervision, sink_ownership, topics};
 use std::collections::BTreeSet;
@@ -49,7 +49,7 @@ impl Worker {
             && self.cx.cluster.supervision().is_none()
             && Case::DeletedGroups.is_restored()
         {
-            self.start_over_without_group()?;
+            deleted_group::start_over(self.cx.connection(), &self.cx.config.application)?;
         }
         if self.cx.config.former != ExistingOutput::Joined {
             // A statement that cannot run replaces nothing.
@@ -97,30 +97,5 @@ impl Worker {
             needs_restart: false,
             eager: true,
         }))
-    }
-
-    /// Deletes the commit records if the group is gone, so that nothing restores its offsets.
-    fn start_over_without_group(&self) -> Result<()> {
-        let (connection, application) = (self.cx.connection(), &self.cx.config.application);
-        // The group is read last, because another process may make its first commit meanwhile.
-        let recorded: Vec<_> = CommitLog::load(connection, application)?.into_keys().collect();
-        if recorded.is_empty()
-            || !self.cx.cluster.members(application)?.is_empty()
-            || !self.cx.cluster.group_offsets(application)?.is_empty()
-        {
-            return Ok(());
-        }
-
-        // A process may have died while the markers of its first transaction were being written.
-        self.cx.cluster.await_stable_offsets(application, &recorded)?;
-        if !self.cx.cluster.group_offsets(application)?.is_empty() {
-            return Ok(());
-        }
-
-        tracing::warn!(
-            "{application} starts over, because its group was deleted or has expired and \
-             WELLHEAD_COMPAT is 0.3"
-        );
-        CommitLog::clear(connection, application)
     }
 }

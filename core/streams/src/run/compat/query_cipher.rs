@@ -1,4 +1,4 @@
-//! LEGACY: the encryption of release 0.3.0 (`WHQUERY1`). It has no forward secrecy, and is used
+//! The encryption of release 0.3.0 (`WHQUERY1`). It has no forward secrecy, and is used
 //! only if one side lacks TLS: a process of that release, or a build without the feature `tls`.
 //!
 //! A listener always accepts it. That grants nothing, because its secret is in the same record as

@@ -3,9 +3,9 @@
 //! Earlier releases write no commit records. Where they stopped cannot be recovered, so a start
 //! that would lose state or break exactly-once is rejected, and any other repetition is reported.
 
-use super::target::{ObservedState, TargetState};
-use super::{Deployer, history_sources};
 use crate::run::Rebuild;
+use crate::run::deploy::target::{ObservedState, TargetState};
+use crate::run::deploy::{Deployer, history_sources};
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::table_sinks::sink_nodes;
 use crate::run::topics::COMMITS_SUFFIX;
@@ -16,7 +16,7 @@ use wellhead_streams_plan::properties::is_append_only;
 
 impl Deployer<'_> {
     /// Call it before the commit topic is created, whose absence shows an earlier release.
-    pub(super) fn check_expired_offsets(
+    pub fn check_expired_offsets(
         &self,
         observed: &ObservedState,
         target: &TargetState,
@@ -57,6 +57,7 @@ impl Deployer<'_> {
         }
         if let Some(sink) = repeated {
             tracing::warn!(
+                target: "wellhead_streams::run::deploy::expired",
                 "{application} has no group offsets, and {sink} has records that none of its \
                  commits covers. If it wrote them before its offsets expired, they are repeated"
             );
