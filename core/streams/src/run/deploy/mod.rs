@@ -14,6 +14,7 @@ mod joined_tables;
 mod letters;
 mod partial;
 mod reconcile;
+mod replay;
 mod sink_diff;
 pub(super) mod target;
 mod version;
