@@ -101,6 +101,50 @@ pub(super) fn with_output(plan: &Plan, node: NodeId) -> Result<(Arc<Checked>, Ki
     Ok((Arc::new(plan.check()?), shape, schema))
 }
 
+fn query_config(client: &[(String, String)]) -> Result<Config> {
+    let (own, client): (Vec<_>, Vec<_>) =
+        client.iter().cloned().partition(|(name, _)| name == "max.timestamp.ahead.ms");
+    let id = ("application.id".to_owned(), "query".to_owned());
+    Ok(Config { client, ..Config::from_pairs(own.into_iter().chain([id]))? })
+}
+
+/// All partitions, those of global tables, and those that are read from their ends.
+fn source_partitions(
+    checked: &Checked,
+    counts: &BTreeMap<String, i32>,
+    until: Until,
+) -> (Vec<TopicPartition>, HashSet<TopicPartition>, BTreeSet<TopicPartition>) {
+    let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
+    for (at, s) in checked.sources() {
+        for p in 0..counts[&s.topic] {
+            let tp = TopicPartition::new(s.topic.as_str(), p);
+            if checked.nodes[at].shape == Kind::Global {
+                globals.insert(tp.clone());
+            } else if s.from_latest && until == Until::Dropped {
+                latest.insert(tp.clone());
+            }
+            all.push(tp);
+        }
+    }
+    (all, globals, latest)
+}
+
+fn await_transactions(
+    cluster: &KafkaCluster,
+    checked: &Checked,
+    counts: &BTreeMap<String, i32>,
+    timeout: Duration,
+) -> Result<()> {
+    for (_, s) in checked.sources() {
+        let tps: Vec<_> = partitions_of(&s.topic, counts[&s.topic]).collect();
+        let ends = |committed| cluster.list_offsets(&tps, OffsetSpec::Latest, committed);
+        if let Some(warning) = await_open_transactions(&tps, &ends, s.strict, timeout)? {
+            tracing::warn!("{warning}");
+        }
+    }
+    Ok(())
+}
+
 /// Adds the repartitions that copartitioning needs. Sources that are joined or may have a null
 /// group always get one, which is cheap in memory. Others do if a sampled key has two partitions.
 fn copartitioned(
@@ -192,10 +236,7 @@ impl Query {
     ) -> Result<Query> {
         let plan = &Plan::from(plan);
         let (checked, shape, schema) = with_output(plan, node)?;
-        let (own, client): (Vec<_>, Vec<_>) =
-            client.iter().cloned().partition(|(name, _)| name == "max.timestamp.ahead.ms");
-        let id = ("application.id".to_owned(), "query".to_owned());
-        let config = Config { client, ..Config::from_pairs(own.into_iter().chain([id]))? };
+        let config = query_config(client)?;
         let client = &config.client;
         let (trigger, shutdown) = shutdown_channel();
         let budget_bytes = Settings::parse(client)?.state_max_bytes;
@@ -209,24 +250,9 @@ impl Query {
         let rows: Arc<Mutex<Results>> = Arc::default();
         let mut engine =
             engine(&checked, &counts, rows.clone(), budget_bytes, Some(config.timestamp_ahead_ms))?;
-        let (mut all, mut globals, mut latest) = (Vec::new(), HashSet::new(), BTreeSet::new());
-        for (at, s) in checked.sources() {
-            for p in 0..counts[&s.topic] {
-                let tp = TopicPartition::new(s.topic.as_str(), p);
-                if checked.nodes[at].shape == Kind::Global {
-                    globals.insert(tp.clone());
-                } else if s.from_latest && until == Until::Dropped {
-                    latest.insert(tp.clone());
-                }
-                all.push(tp);
-            }
-        }
-        for (_, s) in checked.sources().filter(|_| until == Until::Now) {
-            let tps: Vec<_> = partitions_of(&s.topic, counts[&s.topic]).collect();
-            let ends = |committed| cluster.list_offsets(&tps, OffsetSpec::Latest, committed);
-            if let Some(warning) = await_open_transactions(&tps, &ends, s.strict, timeout)? {
-                tracing::warn!("{warning}");
-            }
+        let (all, globals, latest) = source_partitions(&checked, &counts, until);
+        if until == Until::Now {
+            await_transactions(&cluster, &checked, &counts, timeout)?;
         }
         let mut remaining = HashMap::new();
         let (extents, mut offsets) = (connection.extents(all.iter().cloned())?, Vec::new());

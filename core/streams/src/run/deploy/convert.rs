@@ -16,10 +16,10 @@ use crate::run::manifest::{
 use crate::run::ranges::{OffsetRanges, partitions_of};
 use crate::run::restore::{restore_error, store_checkpoint};
 use crate::run::source_table::SYNCED;
-use crate::run::topics;
+use crate::run::topics::{self, TopicIds};
 use crate::run::transactions::is_group_error;
 use crate::run::writer::RecordWriter;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
@@ -30,6 +30,9 @@ use wellhead_streams_plan::{NodeKind, NodeOp, SourceKind};
 
 /// How much of a store is converted at a time.
 const MIGRATION_BATCH_BYTES: usize = 32 << 10;
+
+/// Writes a conversion's dead letters and sink rows. Returns the sinks that it has changed.
+type WriteOutput<'a> = dyn Fn(&mut RecordWriter, &TopicIds) -> Result<BTreeSet<String>> + 'a;
 
 impl Deployer<'_> {
     /// Returns false if another process has committed meanwhile. `repeats`: events are emitted
@@ -42,46 +45,12 @@ impl Deployer<'_> {
         generation: i64,
         repeats: bool,
     ) -> Result<bool> {
-        let (cluster, application) = (self.connection.cluster, &self.config.application);
+        let application = &self.config.application;
         self.check_emissions(observed, target)?;
-        let (options, mut functions) = (self.options(&target.manifest), self.functions.clone());
-        if repeats {
-            tracing::warn!("{application}: emitting events again, because some were in transit");
-        } else {
-            functions.foreach.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
-            functions.chunks.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
-        }
-        let plan = Arc::new(target.plan.clone());
-        let mut engine = Engine::new(
-            plan,
-            functions,
-            EngineOptions { replays: true, ..options.clone() },
-            &observed.counts,
-            RepartitionMode::Local,
-        )?;
-        topics::create_missing(cluster, &engine, &options, self.config, true)?;
-        engine.open_all()?;
+        let options = self.options(&target.manifest);
+        let mut engine = self.replay_engine(observed, target, &options, repeats)?;
 
-        // Topics that continue are committed too: release 0.1 may have used another group.
-        let internal = target.manifest.topics(application);
-        let kept =
-            observed.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
-        let mut offsets: Offsets = kept
-            .map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o).converted(false))))
-            .collect_btree();
-        for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
-            let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
-            for (tp, extent) in self.connection.extents(partitions)? {
-                let first = if source.from_latest { extent.end } else { extent.start };
-                let new = (first, Checkpoint::default().with(FIRST_OFFSET, Some(first)));
-                let is_joined = is_joined_table(&target.plan, &source.topic);
-                let old = observed.committed.get(&tp);
-                let old = old.map(|o| (o.offset, checkpoint(o).converted(is_joined)));
-                let (offset, checkpoint) = old.unwrap_or(new);
-                let is_table = source.kind == SourceKind::Table;
-                offsets.insert(tp, (offset, checkpoint.with(CONVERTED, is_table.then_some(1))));
-            }
-        }
+        let mut offsets = self.continued_offsets(observed, target)?;
         let nodes =
             &if repeats { (0..target.plan.nodes.len()).collect_btree() } else { target.replayed() };
         let (sinks, mut result) =
@@ -97,6 +66,7 @@ impl Deployer<'_> {
         if self.was_compacted_during_replay(observed, target)? {
             return Ok(false);
         }
+
         let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
         for (store, topic) in &target.manifest.stores {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
@@ -114,6 +84,7 @@ impl Deployer<'_> {
                 }
             }
         }
+
         for table in self.create_table_changelogs(&target.plan, &target.manifest, observed)? {
             if !target.replayed().contains(&table.node) {
                 let kept = observed
@@ -133,6 +104,7 @@ impl Deployer<'_> {
                 changelogs.insert(tp, checkpoint.with(SYNCED, Some(replayed_ms)));
             }
         }
+
         writer.flush()?;
         for (tp, checkpoint) in changelogs {
             offsets.insert(tp.clone(), (writer.end_offset(&tp).unwrap_or(0), checkpoint));
@@ -144,6 +116,78 @@ impl Deployer<'_> {
         });
         let changes = sinks.changes(&engine, result, &converted.collect_btree())?;
 
+        self.commit_generation(writer, observed, target, generation, offsets, &|writer, ids| {
+            self.update_letters(writer, observed, target, &rejected, ids)?;
+            changes.write(writer)
+        })
+    }
+
+    /// Creates the new generation's topics, and an engine with all of its tasks.
+    fn replay_engine(
+        &self,
+        observed: &ObservedState,
+        target: &TargetState,
+        options: &EngineOptions,
+        repeats: bool,
+    ) -> Result<Engine> {
+        let (application, mut functions) = (&self.config.application, self.functions.clone());
+        if repeats {
+            tracing::warn!("{application}: emitting events again, because some were in transit");
+        } else {
+            functions.foreach.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
+            functions.chunks.values_mut().for_each(|f| *f = Arc::new(|_| Ok(())));
+        }
+
+        let plan = Arc::new(target.plan.clone());
+        let mut engine = Engine::new(
+            plan,
+            functions,
+            EngineOptions { replays: true, ..options.clone() },
+            &observed.counts,
+            RepartitionMode::Local,
+        )?;
+        topics::create_missing(self.connection.cluster, &engine, options, self.config, true)?;
+        engine.open_all()?;
+        Ok(engine)
+    }
+
+    /// The offsets of the sources, and of the internal topics that the new generation keeps.
+    fn continued_offsets(&self, observed: &ObservedState, target: &TargetState) -> Result<Offsets> {
+        // Topics that continue are committed too: release 0.1 may have used another group.
+        let internal = target.manifest.topics(&self.config.application);
+        let kept =
+            observed.committed.iter().filter(|(tp, _)| internal.iter().any(|t| **t == *tp.topic));
+        let mut offsets: Offsets = kept
+            .map(|(tp, o)| (tp.clone(), (o.offset, checkpoint(o).converted(false))))
+            .collect_btree();
+
+        for (_, source) in target.plan.sources().filter(|(_, s)| s.kind != SourceKind::Global) {
+            let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
+            for (tp, extent) in self.connection.extents(partitions)? {
+                let first = if source.from_latest { extent.end } else { extent.start };
+                let new = (first, Checkpoint::default().with(FIRST_OFFSET, Some(first)));
+                let is_joined = is_joined_table(&target.plan, &source.topic);
+                let old = observed.committed.get(&tp);
+                let old = old.map(|o| (o.offset, checkpoint(o).converted(is_joined)));
+                let (offset, checkpoint) = old.unwrap_or(new);
+                let is_table = source.kind == SourceKind::Table;
+                offsets.insert(tp, (offset, checkpoint.with(CONVERTED, is_table.then_some(1))));
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// Returns false if another process has committed or joined meanwhile.
+    fn commit_generation(
+        &self,
+        writer: &mut RecordWriter,
+        observed: &ObservedState,
+        target: &TargetState,
+        generation: i64,
+        offsets: Offsets,
+        write_output: &WriteOutput<'_>,
+    ) -> Result<bool> {
+        let (cluster, application) = (self.connection.cluster, &self.config.application);
         if self.is_overtaken(&observed.group)? {
             return Ok(false);
         }
@@ -152,6 +196,7 @@ impl Deployer<'_> {
         if self.is_overtaken(&observed.group)? {
             return Ok(false);
         }
+
         let mark = encode_sink_ids(&committed_sink_ids(observed.committed.values()));
         let ids =
             topics::ids(cluster, offsets.keys().map(|tp| tp.topic.to_string()).collect_btree())?;
@@ -163,15 +208,14 @@ impl Deployer<'_> {
             offset_with_metadata(&tp, offset, &checkpoint, mark.as_deref())
         });
         let offsets: Vec<TopicPartitionOffset> = offsets.collect();
+
         let committed = if self.config.is_exactly_once() {
             self.transact(&|writer| {
-                self.update_letters(writer, observed, target, &rejected, &ids)?;
-                changes.write(writer)?;
+                write_output(writer, &ids)?;
                 self.commit_transaction(writer, observed, &offsets)
             })
         } else {
-            self.update_letters(writer, observed, target, &rejected, &ids)?;
-            let written = changes.write(writer)?;
+            let written = write_output(writer, &ids)?;
             let committed = cluster.commit_idle(application, &offsets);
             if committed.is_err() && !written.is_empty() {
                 // A member has joined since the check above, and these rows may follow its own.
@@ -181,6 +225,7 @@ impl Deployer<'_> {
             }
             committed.map(|()| true)
         };
+
         if committed == Ok(true) {
             let record = log.new_record(&offsets, &ids, &log.audits(&observed.committed));
             log.append(writer, record)?;

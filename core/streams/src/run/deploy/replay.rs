@@ -21,10 +21,10 @@ use crate::run::writer::RecordWriter;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::TopicPartition;
+use wellhead_client::{RecordSet, TopicPartition};
 use wellhead_streams_engine::engine::drive::{self, Driver, Step};
 use wellhead_streams_engine::engine::{Checkpoint, Engine, OutputBatch};
-use wellhead_streams_plan::{Kind, SourceKind};
+use wellhead_streams_plan::{Checked, Kind, SourceKind};
 
 /// A busy table always has a tail, but each is shorter, and the cleaner spares the active segment.
 const TAIL_READS_MAX: usize = 3;
@@ -42,6 +42,15 @@ pub struct Replay<'a> {
     pub result: &'a mut SinkRows,
 }
 
+/// The offsets of the sources, other than global tables.
+struct ReplayInput {
+    ranges: OffsetRanges,
+    /// What follows the committed offsets.
+    rest: OffsetRanges,
+    /// What was last read of the tables, and the cleaner may have changed during the read.
+    unverified: OffsetRanges,
+}
+
 impl Deployer<'_> {
     /// Processes again what the rebuilt stores were computed from.
     pub(super) fn replay(
@@ -50,126 +59,24 @@ impl Deployer<'_> {
         writer: &mut RecordWriter,
         observed: &ObservedState,
         target: &TargetState,
-        Replay { nodes, repeats, tables, result }: Replay<'_>,
+        replay: Replay<'_>,
         offsets: &mut Offsets,
     ) -> Result<()> {
         let (plan, now_ms) = (&target.plan, self.connection.clock.wall_ms());
-        let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
-        // What was last read of the tables, and the cleaner may have changed during the read.
-        let (mut unverified, mut tail_reads) = (OffsetRanges::new(), 0..TAIL_READS_MAX);
-        for (at, source) in plan.sources().filter(|(at, _)| nodes.contains(at)) {
-            let extents = self
-                .connection
-                .extents(partitions_of(&source.topic, observed.counts[&source.topic]))?;
-            if source.kind == SourceKind::Global {
-                self.connection.read(extents, |set| feed_set(engine, set, now_ms))?;
-                continue;
-            }
-            for (tp, extent) in extents {
-                let mut range = observed.committed.get(&tp).map_or(0..0, consumed);
-                // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
-                let may_advance = source.kind == SourceKind::Table
-                    && !source.from_latest
-                    && target.replaces_all_below(at, &tables);
-                let reads_to_end = may_advance
-                    && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
-                if reads_to_end || target.is_added_table(observed, at) {
-                    range = extent.clone();
-                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
-                }
-                if source.kind == SourceKind::Table && target.rebuilds_table(at) {
-                    offsets
-                        .entry(tp.clone())
-                        .and_modify(|(_, c)| *c = c.clone().with(SYNCED, Some(now_ms)));
-                }
-                rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
-                let range = range.start.max(extent.start)..range.end.min(extent.end);
-                unverified.extend(may_advance.then(|| (tp.clone(), range.clone())));
-                ranges.insert(tp, range);
-            }
-        }
+        let mut input = self.replay_input(engine, observed, target, &replay, offsets, now_ms)?;
         // Several processes commit at different event times. Where no old state fixes the offsets,
         // the replay stops at the earliest of them, so that the slower partitions are not late.
         let aligns = target.manifest.stores.len() == target.rebuilds.len();
-        let mut next_records = BTreeMap::new();
-        let mut reader = self.connection.open(if aligns { rest } else { OffsetRanges::new() })?;
-        while let Some(sets) = reader.poll()? {
-            for set in sets {
-                reader.ranges.finish(&partition_of(&set))?;
-                next_records.entry(partition_of(&set)).or_insert(set);
-            }
-        }
+        let rest = if aligns { std::mem::take(&mut input.rest) } else { OffsetRanges::new() };
+        let next_records = self.first_records(rest)?;
 
+        let Replay { nodes, repeats, tables, result } = replay;
         let events =
             sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
         let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
         let mut driver = ReplayDriver { deployer: self, engine, writer, events, tables, result };
-        let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
-        let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();
-        open.iter()
-            .try_for_each(|tp| driver.engine.set_has_unread(&tp.topic, tp.partition, true))?;
-        let mut upstream = self.prepare_replay(driver.engine, &ranges, offsets)?;
-        let mut reader = self.connection.open(ranges)?;
-        while let Some(sets) = reader.poll()? {
-            for set in sets {
-                unread
-                    .entry(partition_of(&set))
-                    .and_modify(|range| range.start += set.len() as i64);
-                feed_set(driver.engine, &set, now_ms)?;
-                driver.engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
-            }
-            if reader.ranges.is_finished() && tail_reads.next().is_some() {
-                unverified = self.superseding_tails(&unverified)?;
-                for (tp, tail) in &unverified {
-                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = tail.end);
-                    driver.engine.set_has_unread(&tp.topic, tp.partition, true)?;
-                    next_records.remove(tp);
-                    open.insert(tp.clone());
-                }
-                reader.ranges.assign(unverified.clone())?;
-            }
-            for tp in open.iter().filter(|tp| !reader.ranges.remaining().contains_key(tp)) {
-                let stop = next_records.get(tp).map(|set| {
-                    with_input_batch(set, set.len(), |input| {
-                        driver.engine.stop_before(&tp.topic, tp.partition, input)
-                    })
-                });
-                driver.engine.set_has_unread(
-                    &tp.topic,
-                    tp.partition,
-                    stop.transpose()? == Some(true),
-                )?;
-            }
-            open.retain(|tp| reader.ranges.remaining().contains_key(tp));
-            upstream.update(self.connection, driver.engine, false);
-            driver.run()?;
-            pause_waiting(driver.engine, &**reader.ranges.consumer(), &open, &mut paused)?;
-            if paused == open {
-                // All that is left lies beyond the point where the replay stops.
-                paused.iter().try_for_each(|tp| reader.ranges.finish(tp))?;
-            }
-        }
-        for (tp, range) in unread.iter().filter(|(tp, _)| !paused.contains(*tp)) {
-            // A writer's claim may end behind a transaction marker.
-            driver.engine.set_replayed(&tp.topic, tp.partition, range.end);
-        }
-        upstream.announce(self.connection, driver.engine);
-        // The replayed commit has closed all windows up to its own hold.
-        let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
-        if unread.keys().all(is_commit) {
-            upstream.finish(driver.engine);
-        }
-        if driver.engine.end_replay() || upstream.may_lack_writers() {
-            driver.run()?;
-        }
-        if driver.engine.is_idle() {
-            for tp in unread.keys() {
-                driver.engine.advance_replay(&tp.topic, tp.partition, &offsets[tp].1);
-            }
-            if !driver.engine.is_idle() {
-                driver.run()?;
-            }
-        }
+        let (mut unread, paused) = driver.feed(input, next_records, offsets, now_ms)?;
+
         for (tp, (offset, checkpoint)) in
             offsets.iter_mut().filter(|(tp, _)| aligns && unread.contains_key(tp))
         {
@@ -186,25 +93,11 @@ impl Deployer<'_> {
                 *offset,
             ));
         }
+
         unread.retain(|tp, range| !range.is_empty() && !paused.contains(tp));
         self.check_gaps(observed, target, &unread)?;
-        if !nodes.is_empty()
-            && let Some(table) = reordered_table(self.connection, plan, &observed.committed)?
-        {
-            tracing::warn!(
-                target: "wellhead_streams::run::deploy::convert",
-                "{}: the rebuild may have joined rows with other versions of {table} than the \
-                 first run, because they came out of timestamp order",
-                self.config.application
-            );
-        }
-        if let Some(cause) = replay_caveat(plan, &observed.committed).filter(|_| !nodes.is_empty())
-        {
-            let application = &self.config.application;
-            tracing::warn!(
-                target: "wellhead_streams::run::deploy::convert",
-                "{application}: the rebuild may differ from the first run, because {cause}"
-            );
+        if !nodes.is_empty() {
+            self.warn_of_differences(plan, observed)?;
         }
         for entry in driver.engine.dropped_records().lost() {
             tracing::warn!(
@@ -213,6 +106,85 @@ impl Deployer<'_> {
             );
         }
         driver.engine.check_state()
+    }
+
+    /// Loads the global tables, and decides what is read of the other sources.
+    fn replay_input(
+        &self,
+        engine: &mut Engine,
+        observed: &ObservedState,
+        target: &TargetState,
+        replay: &Replay<'_>,
+        offsets: &mut Offsets,
+        now_ms: i64,
+    ) -> Result<ReplayInput> {
+        let (mut ranges, mut rest) = (OffsetRanges::new(), OffsetRanges::new());
+        let mut unverified = OffsetRanges::new();
+        for (at, source) in target.plan.sources().filter(|(at, _)| replay.nodes.contains(at)) {
+            let extents = self
+                .connection
+                .extents(partitions_of(&source.topic, observed.counts[&source.topic]))?;
+            if source.kind == SourceKind::Global {
+                self.connection.read(extents, |set| feed_set(engine, set, now_ms))?;
+                continue;
+            }
+
+            for (tp, extent) in extents {
+                let mut range = observed.committed.get(&tp).map_or(0..0, consumed);
+                // A compacted prefix lacks the rows that were updated later, so it is no snapshot.
+                let may_advance = source.kind == SourceKind::Table
+                    && !source.from_latest
+                    && target.replaces_all_below(at, &replay.tables);
+                let reads_to_end = may_advance
+                    && !self.connection.is_prefix_intact(&tp, extent.clone(), range.end, false)?;
+                if reads_to_end || target.is_added_table(observed, at) {
+                    range = extent.clone();
+                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = extent.end);
+                }
+                if source.kind == SourceKind::Table && target.rebuilds_table(at) {
+                    offsets
+                        .entry(tp.clone())
+                        .and_modify(|(_, c)| *c = c.clone().with(SYNCED, Some(now_ms)));
+                }
+
+                rest.insert(tp.clone(), offsets[&tp].0.max(extent.start)..extent.end);
+                let range = range.start.max(extent.start)..range.end.min(extent.end);
+                unverified.extend(may_advance.then(|| (tp.clone(), range.clone())));
+                ranges.insert(tp, range);
+            }
+        }
+        Ok(ReplayInput { ranges, rest, unverified })
+    }
+
+    fn first_records(&self, ranges: OffsetRanges) -> Result<BTreeMap<TopicPartition, RecordSet>> {
+        let mut first = BTreeMap::new();
+        let mut reader = self.connection.open(ranges)?;
+        while let Some(sets) = reader.poll()? {
+            for set in sets {
+                reader.ranges.finish(&partition_of(&set))?;
+                first.entry(partition_of(&set)).or_insert(set);
+            }
+        }
+        Ok(first)
+    }
+
+    fn warn_of_differences(&self, plan: &Checked, observed: &ObservedState) -> Result<()> {
+        if let Some(table) = reordered_table(self.connection, plan, &observed.committed)? {
+            tracing::warn!(
+                target: "wellhead_streams::run::deploy::convert",
+                "{}: the rebuild may have joined rows with other versions of {table} than the \
+                 first run, because they came out of timestamp order",
+                self.config.application
+            );
+        }
+        if let Some(cause) = replay_caveat(plan, &observed.committed) {
+            let application = &self.config.application;
+            tracing::warn!(
+                target: "wellhead_streams::run::deploy::convert",
+                "{application}: the rebuild may differ from the first run, because {cause}"
+            );
+        }
+        Ok(())
     }
 
     /// Holds event time, and reads tables ahead of their lookups, as the first run has done.
@@ -288,6 +260,100 @@ struct ReplayDriver<'a> {
 }
 
 impl ReplayDriver<'_> {
+    /// Processes the input, but nothing later than `next_records`. Returns the ranges less the
+    /// number of their records, and the partitions that have stopped before their ends.
+    fn feed(
+        &mut self,
+        input: ReplayInput,
+        mut next_records: BTreeMap<TopicPartition, RecordSet>,
+        offsets: &mut Offsets,
+        now_ms: i64,
+    ) -> Result<(OffsetRanges, BTreeSet<TopicPartition>)> {
+        let ReplayInput { ranges, mut unverified, .. } = input;
+        let mut tail_reads = 0..TAIL_READS_MAX;
+        let (mut paused, mut unread) = (BTreeSet::new(), ranges.clone());
+        let mut open: BTreeSet<TopicPartition> = ranges.keys().cloned().collect_btree();
+        open.iter().try_for_each(|tp| self.engine.set_has_unread(&tp.topic, tp.partition, true))?;
+        let mut upstream = self.deployer.prepare_replay(self.engine, &ranges, offsets)?;
+        let mut reader = self.deployer.connection.open(ranges)?;
+
+        while let Some(sets) = reader.poll()? {
+            for set in sets {
+                unread
+                    .entry(partition_of(&set))
+                    .and_modify(|range| range.start += set.len() as i64);
+                feed_set(self.engine, &set, now_ms)?;
+                self.engine.set_replayed(&set.topic, set.partition, set.last_offset() + 1);
+            }
+
+            if reader.ranges.is_finished() && tail_reads.next().is_some() {
+                unverified = self.deployer.superseding_tails(&unverified)?;
+                for (tp, tail) in &unverified {
+                    offsets.entry(tp.clone()).and_modify(|(offset, _)| *offset = tail.end);
+                    self.engine.set_has_unread(&tp.topic, tp.partition, true)?;
+                    next_records.remove(tp);
+                    open.insert(tp.clone());
+                }
+                reader.ranges.assign(unverified.clone())?;
+            }
+            for tp in open.iter().filter(|tp| !reader.ranges.remaining().contains_key(tp)) {
+                let stop = next_records.get(tp).map(|set| {
+                    with_input_batch(set, set.len(), |input| {
+                        self.engine.stop_before(&tp.topic, tp.partition, input)
+                    })
+                });
+                self.engine.set_has_unread(
+                    &tp.topic,
+                    tp.partition,
+                    stop.transpose()? == Some(true),
+                )?;
+            }
+            open.retain(|tp| reader.ranges.remaining().contains_key(tp));
+
+            upstream.update(self.deployer.connection, self.engine, false);
+            self.run()?;
+            pause_waiting(self.engine, &**reader.ranges.consumer(), &open, &mut paused)?;
+            if paused == open {
+                // All that is left lies beyond the point where the replay stops.
+                paused.iter().try_for_each(|tp| reader.ranges.finish(tp))?;
+            }
+        }
+
+        for (tp, range) in unread.iter().filter(|(tp, _)| !paused.contains(*tp)) {
+            // A writer's claim may end behind a transaction marker.
+            self.engine.set_replayed(&tp.topic, tp.partition, range.end);
+        }
+        self.close_windows(&mut upstream, &unread, offsets)?;
+        Ok((unread, paused))
+    }
+
+    /// Advances event time as far as the replayed commit had.
+    fn close_windows(
+        &mut self,
+        upstream: &mut Upstream,
+        replayed: &OffsetRanges,
+        offsets: &Offsets,
+    ) -> Result<()> {
+        upstream.announce(self.deployer.connection, self.engine);
+        // The replayed commit has closed all windows up to its own hold.
+        let is_commit = |tp| offsets[tp].1.get(GENERATION).is_some();
+        if replayed.keys().all(is_commit) {
+            upstream.finish(self.engine);
+        }
+        if self.engine.end_replay() || upstream.may_lack_writers() {
+            self.run()?;
+        }
+        if self.engine.is_idle() {
+            for tp in replayed.keys() {
+                self.engine.advance_replay(&tp.topic, tp.partition, &offsets[tp].1);
+            }
+            if !self.engine.is_idle() {
+                self.run()?;
+            }
+        }
+        Ok(())
+    }
+
     /// Steps until the engine has no backlog.
     fn run(&mut self) -> Result<()> {
         loop {
