@@ -47,6 +47,8 @@ pub struct RecordWriter {
     phase: TransactionPhase,
     /// The markers of the last commit may not be written yet.
     markers_pending: bool,
+    /// A record was sent since the last flush.
+    has_unflushed: bool,
     pub sequence: CommitSequence,
     /// See `sink_audit::writer_ids`. Empty if output is not tagged.
     writer_ids: BTreeMap<String, String>,
@@ -107,6 +109,7 @@ impl RecordWriter {
             transactions: None,
             phase: TransactionPhase::Idle,
             markers_pending: false,
+            has_unflushed: false,
             sequence: CommitSequence::default(),
             exclusive_tables: BTreeSet::new(),
             writer_ids: BTreeMap::new(),
@@ -152,6 +155,7 @@ impl RecordWriter {
         if self.transactions.is_some() && !self.begin()? {
             return Ok(());
         }
+        self.has_unflushed = true;
         self.enqueue(records).or_else(|e| self.fail(e))
     }
     fn enqueue(&mut self, mut records: &[ProducerRecord<'_>]) -> Result<()> {
@@ -382,7 +386,13 @@ impl RecordWriter {
         if self.failure().is_some() {
             return Ok(());
         }
-        self.await_acknowledgements().or_else(|e| self.fail(e))
+        self.await_acknowledgements().or_else(|e| self.fail(e))?;
+        self.has_unflushed = false;
+        Ok(())
+    }
+    /// Whether the end offsets cover every record that can still be committed.
+    pub fn is_flushed(&self) -> bool {
+        !self.has_unflushed || self.failure().is_some()
     }
     /// Waits up to `wait` for acknowledgements. Returns whether `flush` would not block.
     pub fn try_flush(&self, wait: Duration) -> bool {

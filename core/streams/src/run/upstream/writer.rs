@@ -67,7 +67,7 @@ pub struct Claim {
 pub struct Output {
     claims: VecDeque<Claim>,
     /// The last claim that the reader has reached, as a record timestamp.
-    pub claimed: Option<i64>,
+    claimed: Option<i64>,
     /// The result of a barrier, in the reader's event time, with its stamp.
     pub caught_up: Option<(Claim, i64)>,
     /// The last of those that the reader has reached.
@@ -218,7 +218,9 @@ impl Output {
     /// Applies the claims whose records are processed. Returns the watermark in event time.
     pub fn advance(&mut self, demand: &SourceDemand) -> i64 {
         while self.claims.front().is_some_and(|claim| claim.is_reached(demand)) {
-            self.claimed = self.claims.pop_front().map(|claim| claim.time);
+            let time = self.claims.pop_front().map(|claim| claim.time);
+            debug_assert!(self.claimed < time, "a writer's watermark goes back to {time:?}");
+            self.claimed = time;
         }
         if let Some((claim, stamp)) = self.caught_up.take_if(|(c, _)| c.is_reached(demand)) {
             self.idle_time = self.idle_time.max(Some(claim.time));

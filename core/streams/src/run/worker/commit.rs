@@ -198,6 +198,9 @@ impl Worker {
 
     /// The input positions and changelog end offsets, with their metadata.
     fn offsets_to_commit(&self, r: &mut WorkerState) -> Vec<TopicPartitionOffset> {
+        debug_assert!(r.active.writer.is_flushed(), "offsets are committed before their output");
+        debug_assert!(r.repair.is_empty(), "a commit covers a zombie's changelog records");
+
         let position =
             |r: &WorkerState, tp: &TopicPartition, offset, own: Checkpoint, sinks: bool| {
                 let own = own.with(GENERATION, r.active.topics.deployment().generation);
@@ -214,7 +217,7 @@ impl Worker {
                 )
             };
         let mut offsets = Vec::new();
-        for input in r.inputs.offsets(&r.active) {
+        for input in r.inputs.offsets_to_commit(&r.active) {
             let (tp, offset) = (input.tp(), input.offset);
             let synced_ms = r.tables.input_synced_ms(&r.active, &tp);
             let checkpoint = r.inputs.checkpoint(&r.active.engine, &tp, offset, synced_ms);

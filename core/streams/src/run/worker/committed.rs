@@ -8,7 +8,7 @@ use crate::run::snapshot;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::engine::TaskId;
+use wellhead_streams_engine::engine::{Checkpoint, TaskId};
 
 /// Spilled state has no size limit, so the next snapshot is delayed by this multiple of the time
 /// that the last one took.
@@ -66,6 +66,12 @@ impl Commits {
         active: &mut ActiveTasks,
         offsets: Vec<TopicPartitionOffset>,
     ) {
+        let sequence = Some(active.writer.sequence.next);
+        debug_assert!(
+            offsets.iter().all(|o| checkpoint(o).get(Checkpoint::SEQUENCE) == sequence),
+            "a commit has another number than its output"
+        );
+
         self.count += 1;
         cx.settings.dead_letters.skipped.oversized.iter().for_each(|records| records.trim());
         active.writer.sequence.next = active.writer.sequence.next.saturating_add(1);

@@ -54,6 +54,7 @@ impl Transaction {
         offsets: Vec<TopicPartitionOffset>,
         record: CommitRecord,
     ) -> Result<()> {
+        debug_assert!(!self.is_committing(), "two transactions are committing");
         // The coordinator does not fence a commit without a generation.
         match self.group.as_ref().filter(|group| group.generation_id >= 0) {
             Some(group) => writer.start_commit(&offsets, group)?,

@@ -1,6 +1,8 @@
 //! Feeds records to the engine, and knows the position of each assigned partition.
 //!
-//! A position passes a record only when that was fed or reported as lost.
+//! A position passes a record only when that was fed or reported as lost. The offsets that one
+//! assignment commits for a source never decrease and never pass its position, unless the log was
+//! truncated.
 
 use super::active_tasks::ActiveTasks;
 use super::context::Context;
@@ -29,6 +31,8 @@ const IDLE_VERIFY_INTERVAL_MS: i64 = 300_000;
 pub struct Inputs {
     /// The next offset of each partition to be fed.
     positions: BTreeMap<TopicPartition, i64>,
+    /// The least offset that a source partition may commit. One that was rewound has none.
+    floors: BTreeMap<TopicPartition, i64>,
     /// Where each source partition was first read; -1 if that is not known.
     first_offsets: BTreeMap<TopicPartition, i64>,
     /// The inputs whose commits have `HISTORY_LOST`.
@@ -136,6 +140,9 @@ impl Inputs {
                 self.first_offsets.insert(tp.clone(), first);
             }
             active.engine.set_position(&tp.topic, tp.partition, self.positions[tp]);
+            if !active.assignment.repartition_topics().contains(&*tp.topic) {
+                self.floors.insert(tp.clone(), self.positions[tp]);
+            }
         }
         active
             .engine
@@ -215,6 +222,7 @@ impl Inputs {
             return Ok(false);
         }
         if set.first_offset() < expected {
+            self.floors.remove(&tp);
             report_rewind(cx, &tp, expected, set.first_offset())?;
         }
         self.check_gap(cx, active, &tp, set.first_offset())?;
@@ -292,10 +300,16 @@ impl Inputs {
     }
 
     /// The offset of each input's first unprocessed record.
-    pub fn offsets(&self, active: &ActiveTasks) -> Vec<TopicPartitionOffset> {
+    pub fn offsets_to_commit(&mut self, active: &ActiveTasks) -> Vec<TopicPartitionOffset> {
         let mine = self.positions.iter().filter(|(tp, _)| active.assignment.contains(tp));
         mine.map(|(tp, next)| {
-            tp.at(active.engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*next))
+            let offset = active.engine.first_waiting(&tp.topic, tp.partition).unwrap_or(*next);
+            if let Some(floor) = self.floors.get_mut(tp) {
+                debug_assert!(*floor <= offset, "{tp} commits {offset} after {floor}");
+                debug_assert!(offset <= *next, "{tp} commits {offset}, but was read to {next}");
+                *floor = offset;
+            }
+            tp.at(offset)
         })
         .collect()
     }

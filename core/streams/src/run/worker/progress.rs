@@ -243,7 +243,18 @@ impl EventTime {
         if !has_readers(cx) {
             return None;
         }
-        self.published.watermarks = active.engine.sink_watermarks();
+        // A registration has no partitions, so readers ignore its watermarks.
+        debug_assert!(
+            active.assignment.is_empty() || active.writer.is_flushed(),
+            "a watermark is published before the end offsets of its output are known"
+        );
+        let watermarks = active.engine.sink_watermarks();
+        debug_assert!(
+            self.published.watermarks.keys().all(|sink| watermarks.contains_key(sink)),
+            "a commit leaves the readers of a sink without a watermark"
+        );
+
+        self.published.watermarks = watermarks;
         for (tp, _) in active.writer.output_ends() {
             self.published
                 .inherited

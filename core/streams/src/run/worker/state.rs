@@ -69,6 +69,7 @@ impl WorkerState {
 
     /// Forgets the assignment. If their state `is_committed`, the tasks stay open for the next.
     pub(super) fn revoke(&mut self, cx: &Context, is_committed: bool) {
+        debug_assert!(!self.transaction.is_committing(), "a commit outlives its assignment");
         self.commits.revoke(is_committed);
         self.drops.roll_back(cx, &mut self.active, is_committed);
         self.active.engine.reset_inputs();
