@@ -170,6 +170,7 @@ impl Cluster {
                 format!("the topic {topic} is not available: {}", e.message()),
             ));
         }
+
         let wanted = |p: &i32| range.partitions.as_ref().is_none_or(|w| w.contains(p));
         let partitions: Vec<i32> = t.partitions.iter().map(|p| p.id).filter(wanted).collect();
         let tps: Vec<_> = partitions.iter().map(|p| TopicPartition::new(topic, *p)).collect();
@@ -184,10 +185,12 @@ impl Cluster {
         if partitions.is_empty() {
             return Ok((t.id, Vec::new()));
         }
+
         let ends = |committed| list(OffsetSpec::Latest, committed);
         if let Some(warning) = await_open_transactions(&tps, &ends, source.strict, self.timeout)? {
             warnings.note(warning);
         }
+
         let ask = |which| list(which, true);
         let (first, end) = (ask(OffsetSpec::Earliest)?, ask(OffsetSpec::Latest)?);
         let since = range.since_ms.map(|ms| ask(OffsetSpec::Timestamp(ms.max(0)))).transpose()?;

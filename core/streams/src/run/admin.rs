@@ -346,6 +346,7 @@ impl Applications {
                 partitions: *partitions,
             }));
         }
+
         let sources = committed.keys().filter(|tp| !internal.contains_key(&*tp.topic)).cloned();
         let inputs =
             self.connection().extents(sources)?.into_iter().map(|(tp, extent)| InputInfo {
@@ -355,6 +356,7 @@ impl Applications {
                 lag: (extent.end - committed[&tp].offset).max(0),
                 watermark: committed_watermark(&committed[&tp]),
             });
+
         Ok(Description {
             application: application.to_owned(),
             members: self.cluster.members(application)?.len(),

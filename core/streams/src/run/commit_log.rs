@@ -272,6 +272,7 @@ impl CommitLog {
             }
             read => read?,
         }
+
         let (mut committed, in_group) = (group.clone(), latest_versions(group));
         // Positions that the group has lost, of a record that is not the last commit.
         let mut outdated = Vec::new();
@@ -295,6 +296,7 @@ impl CommitLog {
                 }
             }
         }
+
         #[cfg(test)]
         if super::planted::Bug::PositionsByTopicName.is_planted() {
             return Ok(committed);
@@ -304,6 +306,7 @@ impl CommitLog {
         if names.is_empty() {
             return Ok(committed);
         }
+
         let existing = connection.cluster.topics(Some(names.into_iter().collect()))?;
         let ids: TopicIds = existing.iter().map(|t| (t.name.clone(), t.id.clone())).collect_btree();
         // They still show that their topic was deleted.
@@ -350,6 +353,7 @@ impl CommitLog {
         if super::planted::Bug::CommitsExpire.is_planted() {
             return Ok(());
         }
+
         let partition = self.id().map(|_| self.partition.clone());
         let mut ranges = connection.list_extents(partition, !waits)?;
         let Some(range) = ranges.get_mut(&self.partition) else { return Ok(()) };
@@ -366,6 +370,7 @@ impl CommitLog {
                 })
             })
         })?;
+
         let own = [self.partition.topic.clone(), manifest::partition(&self.application).topic];
         for (key, value) in values {
             let record = CommitRecord::parse(&value).ok_or_else(|| {

@@ -129,6 +129,7 @@ impl Connection<'_> {
         if boundary <= extent.start || boundary >= extent.end {
             return Ok(true);
         }
+
         let mut reader = self.open(OffsetRanges::from([(tp.clone(), boundary..extent.end)]))?;
         let mut tail = Vec::new();
         while let Some(sets) = reader.poll()? {
@@ -138,6 +139,7 @@ impl Connection<'_> {
                 reader.ranges.finish(tp)?;
             }
         }
+
         let Some((offset, time, key)) = tail.first() else {
             // It has only markers and aborted records, or its tombstones have expired.
             return Ok(is_changelog
@@ -152,6 +154,7 @@ impl Connection<'_> {
         if !policy.compacts || is_changelog && is_recent {
             return Ok(true);
         }
+
         let (mut records, mut has_version) = (0, false);
         self.read(OffsetRanges::from([(tp.clone(), extent.start..boundary)]), |set| {
             records += set.len() as i64;

@@ -207,6 +207,7 @@ impl Config {
                 }
             }
         }
+
         Settings::parse(&c.client)?;
         // As in Kafka Streams: consumers see the output of a transaction only after its commit.
         let transactional_ms = client_config::is_exactly_once(&c.client)?.then_some(100);
@@ -469,6 +470,7 @@ impl App {
             clients.shorten_default_session();
         }
         clients.check(&config.application)?;
+
         let mut plan = Plan::from(plan);
         if clients.starts_from_latest() {
             start_streams_from_latest(&mut plan);
@@ -479,6 +481,7 @@ impl App {
         for warning in clients.ignored(&config.application) {
             tracing::warn!("{}: {warning}", config.application);
         }
+
         // Callers block while the request queue is full.
         let (requests, inbox): (Sender<WorkerRequest>, Receiver<WorkerRequest>) = bounded(64);
         let ((trigger, shutdown), (exit_guard, terminated)) =
@@ -489,6 +492,7 @@ impl App {
         let handle = WorkerHandle { requests, status: status.clone(), terminated };
         let router = Router::new(plan.clone(), &config, &settings, &clients, handle.clone());
         let peers = router.peers.clone();
+
         let thread = std::thread::Builder::new()
             .name("wellhead-streams".to_owned())
             .stack_size(STACK_BYTES)
@@ -526,6 +530,7 @@ impl App {
             .map_err(|e| {
                 Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot spawn a thread: {e}"))
             })?;
+
         Ok(App {
             plan: (&*plan).into(),
             handle,

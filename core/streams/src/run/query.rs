@@ -244,12 +244,14 @@ impl Query {
         let poll_records = config.poll_records.min(clients.poll_records_max);
         let cluster = KafkaCluster::new(clients, timeout, shutdown.clone())?;
         let counts = topics::sources(&cluster, &checked, &config)?;
+
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let connection = Connection { cluster: &cluster, clock: &clock, shutdown: &shutdown };
         let checked = Arc::new(copartitioned(connection, &checked, &counts)?);
         let rows: Arc<Mutex<Results>> = Arc::default();
         let mut engine =
             engine(&checked, &counts, rows.clone(), budget_bytes, Some(config.timestamp_ahead_ms))?;
+
         let (all, globals, latest) = source_partitions(&checked, &counts, until);
         if until == Until::Now {
             await_transactions(&cluster, &checked, &counts, timeout)?;
@@ -264,6 +266,7 @@ impl Query {
                 remaining.insert(tp.clone(), extent.end);
             }
         }
+
         // A query that keeps running waits for open transactions, whose rows would be late.
         let extents = if until == Until::Now {
             extents
@@ -278,6 +281,7 @@ impl Query {
             Until::Now => Upstream::for_history(connection, &mut engine, &config)?,
             Until::Dropped => Upstream::new(&engine, &config, None),
         };
+
         let consumer = cluster.new_standalone_consumer()?;
         consumer.assign(&offsets)?;
         let mut waiting = Vec::new();
@@ -285,6 +289,7 @@ impl Query {
             waiting = all.iter().filter(|t| !globals.contains(t)).cloned().collect();
             consumer.pause(&waiting)?;
         }
+
         let bounded = checked.sources().filter(|_| until == Until::Now);
         Ok(Query {
             schema,
@@ -603,6 +608,7 @@ mod tests {
                 vec![Arc::new(StringArray::from(keys)), Arc::new(Int64Array::from(values))];
             Chunk::new(schema.clone(), columns, times).with_ops(Some(ops.into()))
         };
+
         let mut latest = LatestRows::new(&schema);
         latest
             .apply(chunk(
@@ -618,6 +624,7 @@ mod tests {
                 vec![Op::Before, Op::After, Op::Delete],
             ))
             .unwrap();
+
         for round in 0..300 {
             let n = 1000;
             let keys = (0..n).map(|i| format!("k{:02}", i % 50)).collect();
@@ -629,6 +636,7 @@ mod tests {
                 ))
                 .unwrap();
         }
+
         assert!(latest.rows <= 2 * 52 + 101_000, "{}", latest.rows);
         let whole = latest.finish().unwrap();
         let keys: Vec<&str> = whole.columns[0].as_string::<i32>().iter().flatten().collect();

@@ -182,6 +182,7 @@ impl StateRestorer<'_> {
         if stores.is_empty() {
             return Ok(outcome);
         }
+
         let tps: Vec<TopicPartition> = stores.iter().map(StoreToRestore::changelog).collect();
         let starts = self.connection.cluster.list_offsets(&tps, OffsetSpec::Earliest, false)?;
         let ends = self.connection.cluster.list_offsets(&tps, OffsetSpec::Latest, false)?;
@@ -206,6 +207,7 @@ impl StateRestorer<'_> {
                     w.spec.name
                 );
             }
+
             let start = start.max(w.first_offset);
             let mut from = start;
             if w.in_memory {
@@ -225,6 +227,7 @@ impl StateRestorer<'_> {
             if !w.is_kept && (w.in_memory || from < committed) {
                 from_prefix.push((w, start..end, committed));
             }
+
             // The uncommitted records of a table's source will be read as input.
             let end = if is_source { committed } else { end };
             if !is_source {
@@ -237,6 +240,7 @@ impl StateRestorer<'_> {
                 );
             }
         }
+
         if !reading.is_empty() {
             self.read_changelogs(engine, stores, reading, &mut outcome)?;
         }
@@ -272,6 +276,7 @@ impl StateRestorer<'_> {
                 return Ok(None);
             }
         };
+
         let id = self.topic_ids.get(&*w.topic);
         let fits = s.header.topic == *w.topic
             && Some(&s.header.topic_id) == id
@@ -287,6 +292,7 @@ impl StateRestorer<'_> {
             );
             return Ok(None);
         }
+
         let age_ms =
             self.connection.clock.wall_ms().saturating_sub(s.header.current_ms.unwrap_or(0));
         #[cfg(test)]
@@ -300,6 +306,7 @@ impl StateRestorer<'_> {
             );
             return Ok(None);
         }
+
         let store = engine.store(w.task, &w.spec.name)?;
         match s.entries(|k, v| store.apply(k, Some(v))) {
             Ok(n) => {
@@ -337,6 +344,7 @@ impl StateRestorer<'_> {
                 &self.connection.cluster.front_end(),
             )
         };
+
         let mut last_progress_ms = self.connection.clock.mono_ms();
         while !reading.is_empty() {
             // An interrupted restore loses nothing.
@@ -356,6 +364,7 @@ impl StateRestorer<'_> {
                     ),
                 ));
             }
+
             for e in events {
                 last_progress_ms = self.connection.clock.mono_ms();
                 match e {
@@ -405,6 +414,7 @@ impl StateRestorer<'_> {
                 }
             }
         }
+
         for (i, assembler) in assemblers {
             assembler.finish().map_err(|e| failed(&stores[i], e))?;
         }

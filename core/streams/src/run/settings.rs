@@ -64,6 +64,7 @@ pub struct Settings {
 impl Settings {
     pub fn parse(properties: &[(String, String)]) -> Result<Settings> {
         let mut settings = Settings::default();
+
         for (name, value) in properties {
             match name.as_str() {
                 "dead.letter.replay" => settings.dead_letters.replay.clone_from(value),
@@ -107,6 +108,7 @@ impl Settings {
                 _ => {}
             }
         }
+
         Ok(settings)
     }
 

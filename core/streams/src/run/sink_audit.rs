@@ -136,6 +136,7 @@ impl SinkAudit {
                 return Ok(0);
             }
         }
+
         let mut stale = StaleRows::new();
         connection.read(ranges, |set| {
             let tp = partition_of(set);
@@ -153,6 +154,7 @@ impl SinkAudit {
             }
             Ok(())
         })?;
+
         stale.retain(|_, rows| !rows.is_empty());
         let count = stale.values().map(BTreeMap::len).sum();
         let unlisted = repair_from_state(engine, writer, &mut stale)?;

@@ -89,6 +89,7 @@ impl StandbyTasks {
         if stores.is_empty() {
             return Ok(());
         }
+
         let partitions: Vec<_> = stores.iter().map(StoreToRestore::changelog).collect();
         let starts =
             restorer.connection.cluster.list_offsets(&partitions, OffsetSpec::Earliest, false)?;
@@ -111,6 +112,7 @@ impl StandbyTasks {
             };
             self.changelogs.insert(changelog.store.changelog(), changelog);
         }
+
         let positions: Vec<_> = self.changelogs.iter().map(|(tp, c)| tp.at(c.fetched)).collect();
         self.consumer.assign(&positions)?;
         // A pause outlives its assignment.

@@ -132,6 +132,7 @@ pub fn sources(
                 ),
             ));
         }
+
         let new: Vec<NewTopic> = missing
             .iter()
             .map(|t| {
@@ -150,6 +151,7 @@ pub fn sources(
         create(cluster, &new)?;
         have = existing(cluster)?;
     }
+
     wanted
         .into_iter()
         .map(|t| {
@@ -208,6 +210,7 @@ fn required_topics(
     let internal = |name, count, ours: Vec<(String, String)>| {
         (new(name, count, with_overrides(config.topics.clone(), &ours)), true)
     };
+
     let mut out = Vec::new();
     for n in &plan.nodes {
         let count = partitions.get(n.subtopology).copied().unwrap_or(-1);
@@ -318,6 +321,7 @@ pub fn create_missing(
     let mut topics = required_topics(engine.effective_plan(), options, engine.partitions(), config);
     topics.extend(records.then(|| (plan_topic(config), false)));
     let have = existing_among(cluster, topics.iter().map(|(t, _)| &t.name))?;
+
     for (mut t, exact) in topics {
         if let Some(history_ms) = engine.effective_plan().plan.history_ms(&t.name) {
             t.configs = with_overrides(t.configs, &[history::topic_config(history_ms)]);
@@ -345,6 +349,7 @@ pub fn create_missing(
             None => new.push(t),
         }
     }
+
     create(cluster, &new)?;
     super::purposes::declare(cluster, engine.effective_plan());
     super::sink_schemas::store(cluster, engine.effective_plan(), &config.application);
@@ -382,6 +387,7 @@ mod tests {
             .agg(&[count("n")])
             .to("windows");
         s.group_by(&[]).agg(&[count("n")]).to("all");
+
         let made = made(
             &b,
             &Config::from_pairs([("application.id", "app"), ("topic.min.insync.replicas", "2")])

@@ -29,6 +29,7 @@ impl Deployer<'_> {
         {
             return Ok(());
         }
+
         let options = observed.recorded.options(application);
         let changelogs = observed.recorded.stores.keys().map(|name| options.changelog_topic(name));
         let has_progressed = self.first_written(observed, changelogs.collect(), &|tp| {
@@ -43,6 +44,7 @@ impl Deployer<'_> {
         if has_progressed.is_none() && repeated.is_none() || self.has_group(observed)? {
             return Ok(());
         }
+
         if has_progressed.is_some() {
             if from_start {
                 self.check_state_can_be_recomputed(observed, target)?;

@@ -56,6 +56,7 @@ impl Deployer<'_> {
         let logged =
             SourceTable::all(&target.plan, &target.manifest, application, &observed.counts);
         let sources = target.plan.sources().filter(|(_, s)| s.kind == SourceKind::Table);
+
         for (at, topic) in sources.map(|(at, s)| (at, s.topic.clone())).collect::<Vec<_>>() {
             let mut stores = target.downstream_stores(std::slice::from_ref(&topic));
             stores.retain(|store| !target.rebuilds.contains_key(store));
@@ -69,6 +70,7 @@ impl Deployer<'_> {
                     || is_unchecked && table.is_some_and(|t| !observed.logs(t, tp.partition))
             });
             let from_source: Vec<_> = from_source.collect();
+
             // Only a table that is restored from its own changelog retracts a deleted topic's rows.
             let is_recreated = partitions(&topic).any(|tp| {
                 let commit = observed.committed.get(&tp).map(checkpoint).unwrap_or_default();
@@ -90,6 +92,7 @@ impl Deployer<'_> {
             } else {
                 compacted_reason(&topic)
             };
+
             if self.may_recompute() {
                 target.recompute_from_table(&topic, &reason);
             }
@@ -100,6 +103,7 @@ impl Deployer<'_> {
                 );
             }
         }
+
         // A rebuilt join replays its other table too.
         if target.replayed() == replayed {
             Ok(())
@@ -222,6 +226,7 @@ impl Deployer<'_> {
             else {
                 continue;
             };
+
             let retention_ms = connection.cleanup_policy(&topic)?.retention_ms;
             let margin_ms = retention_ms.map_or(COMPACTION_LAG_MS, |ms| ms - needed_ms);
             let has_snapshot = |partition, offset| {
@@ -242,6 +247,7 @@ impl Deployer<'_> {
             {
                 continue;
             }
+
             let reason = format!("the retention of {topic} may have deleted open windows");
             if self.can_recover(observed, target, &store.name)? {
                 target.recover(&store.name, &reason);

@@ -327,6 +327,7 @@ impl Deployer<'_> {
                         &front_end,
                     ));
                 }
+
                 let range = extent.start..committed.offset;
                 self.connection.read(OffsetRanges::from([(tp.clone(), range)]), |set| {
                     set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(
@@ -338,6 +339,7 @@ impl Deployer<'_> {
                 let failed =
                     |e| restore_error(&old.application, migration.from(), &tp, &e, &front_end);
                 assembler.finish().map_err(failed)?;
+
                 let mut write = |batch| {
                     migration.convert(batch, &front_end).map_err(failed)?.iter().try_for_each(
                         |(key, value)| writer.write_change(&to, tp.partition, key, Some(value)),

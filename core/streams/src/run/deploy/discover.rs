@@ -42,6 +42,7 @@ pub fn sample(
                 extent.end.min(start + SAMPLE);
         }
     }
+
     let (mut reader, mut keys) = (KeyReader::new(source, group)?, Vec::new());
     for &(ref topic, partition, offset) in suspects {
         if *topic == source.topic && offset == placement::STORED_EMPTY_KEY {
@@ -75,6 +76,7 @@ impl Deployer<'_> {
         let plan_topic = has_plan.then(|| manifest::partition(application).topic.to_string());
         let mut topics = topics::existing(cluster)?;
         self.await_topics(&mut topics, plan_topic.as_slice())?;
+
         let history = match topics.get(&*manifest::partition(application).topic) {
             Some(_) => match ManifestHistory::read(self.connection, application) {
                 Err(e) if topics::is_refusal(&e) && !has_plan => ManifestHistory::default(),
@@ -84,6 +86,7 @@ impl Deployer<'_> {
         };
         let active =
             history.active(application, &committed, &self.connection.cluster.front_end())?;
+
         // An earlier release has converted the state since the last commit record.
         let generation = manifest::committed_generation(&committed).unwrap_or(0);
         let was_rolled_back = group.is_empty()
@@ -92,6 +95,7 @@ impl Deployer<'_> {
         if was_rolled_back {
             committed.clear();
         }
+
         let mut suspects = self.suspects.to_vec();
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
         let recorded = active.as_ref().map(|a| history.recorded(a)).unwrap_or_default();
@@ -114,6 +118,7 @@ impl Deployer<'_> {
         if observed.active.is_none() {
             observed.recorded = self.legacy_manifest(&observed)?;
         }
+
         let options = observed.recorded.options(application);
         let changelogs = observed.recorded.stores.keys().flat_map(|store| {
             let topic = options.changelog_topic(store);

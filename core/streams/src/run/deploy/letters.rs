@@ -36,6 +36,7 @@ impl Deployer<'_> {
             let range = ranges.get(&TopicPartition::new(at.topic.clone(), at.partition))?;
             range.contains(&at.offset).then_some(at)
         };
+
         if rejected.is_complete {
             let has_all_rows = target.plan.sources().all(|(_, Source { topic, .. })| {
                 let mut partitions =
@@ -50,6 +51,7 @@ impl Deployer<'_> {
             };
             queue.store()?.remove_if(&is_processed, out)?;
         }
+
         rejected.records.scan_from(&[], &[], &mut |id, json| {
             let Ok(letter) = serde_json::from_slice(json) else { return Ok(true) };
             let is_new = queue.store()?.get(id)?.is_none();

@@ -239,6 +239,7 @@ impl Deployer<'_> {
         self.commits.borrow_mut().open(self.connection, self.config, writer)?;
         let is_optional = !target.needs_new_generation(&observed.recorded);
         self.check_compaction(&observed, &mut target)?;
+
         let edited = target.edited_sinks(&observed);
         // A rolling restart with such an edit must not wait for the other members.
         if !edited.is_empty()
@@ -257,6 +258,7 @@ impl Deployer<'_> {
                 );
             }
         }
+
         if !target.needs_new_generation(&observed.recorded) {
             return self.continue_with(writer, observed, target);
         }
@@ -303,6 +305,7 @@ impl Deployer<'_> {
                 target.manifest.source_tables.insert(table.source.to_string(), NEW_GENERATION);
             }
         }
+
         if observed.active.is_none() {
             topics::create(cluster, &[topics::plan_topic(self.config)])?;
             self.append_first(writer, &ManifestEntry::proposal(&observed.recorded, &[]))?;
@@ -315,6 +318,7 @@ impl Deployer<'_> {
         if members > 0 {
             return Ok(StartOutcome::Wait(members));
         }
+
         target.manifest.assign_generation(generation);
         let converted = self.convert(writer, observed, &target, generation, repeats);
         self.clean_up_attempt(observed, generation, &converted);
@@ -345,6 +349,7 @@ impl Deployer<'_> {
             );
             manifest.sinks.insert(topic, OUTDATED.to_owned());
         }
+
         let tables = self.create_table_changelogs(&plan, &manifest, &observed)?;
         let (mut plan, mut options) = (plan, self.options(&manifest));
         tables.iter().for_each(|table| table.attach(&mut plan, &mut options));
@@ -356,6 +361,7 @@ impl Deployer<'_> {
             &observed.counts,
             RepartitionMode::Local,
         )?;
+
         let records = observed.active.is_some()
             || !options.generations.is_empty()
             || !manifest.sinks.is_empty()
@@ -373,6 +379,7 @@ impl Deployer<'_> {
             }
             None => records.then(|| ManifestEntry::proposal(&manifest, &[])),
         };
+
         let mut plan_end = observed.plan_end;
         let record = |entry| match observed.active {
             Some(_) => self.append(writer, &entry),
@@ -395,6 +402,7 @@ impl Deployer<'_> {
             }
             Err(e) => return Err(e),
         }
+
         self.check_commit_replicas();
         let counts = observed.counts;
         Ok(StartOutcome::Ready(
@@ -467,6 +475,7 @@ impl Deployer<'_> {
         if moved.is_empty() && !deleted || !cluster.members(application)?.is_empty() {
             return Ok(());
         }
+
         let topics = observed.recorded.topics(application);
         let partitions =
             topics.iter().flat_map(|t| partitions_of(t, *observed.topics.get(t).unwrap_or(&0)));
@@ -475,6 +484,7 @@ impl Deployer<'_> {
         if internal.is_empty() {
             return Ok(());
         }
+
         let rewound = target.rewound(observed);
         // A reset of the whole group does not reach the offsets that have expired.
         let sources = observed.counts.iter().flat_map(|(topic, n)| partitions_of(topic, *n));
@@ -485,6 +495,7 @@ impl Deployer<'_> {
         let at_start = internal.iter().all(|(tp, extent)| {
             offsets.get(tp).is_none_or(|o| observed.is_foreign(o) && o.offset <= extent.start)
         });
+
         if deleted {
             target.rebuild_all("the group's offsets were deleted or have expired");
         } else if at_start {
@@ -592,6 +603,7 @@ impl Deployer<'_> {
                 self.check_source_tables(observed, target)?;
             }
         }
+
         let options = observed.recorded.options(application);
         let kept =
             target.manifest.repartitions.iter().filter(|(_, m)| m.generation != NEW_GENERATION);
@@ -611,6 +623,7 @@ impl Deployer<'_> {
         }
         let abandoned: Vec<String> =
             old.difference(&kept).filter(|_| observed.has_state()).cloned().collect();
+
         let mut repeats = false;
         if let Some(topic) = self.rows_in_flight(observed, &abandoned)? {
             let plan = &target.plan;
@@ -634,6 +647,7 @@ impl Deployer<'_> {
                 "{topic} holds rows that the previous plan had not processed"
             ));
         }
+
         self.check_rebuilds(observed, target)?;
         Ok(repeats)
     }
@@ -651,6 +665,7 @@ impl Deployer<'_> {
                  earlier results may be incomplete. The topic is repartitioned from now on"
             );
         }
+
         for topic in observed.deleted_sinks.iter().filter(|t| target.outdated_sinks.contains(*t)) {
             tracing::warn!(
                 "{application}: {topic} was deleted, and is refilled from the state. Rows that no \
@@ -660,6 +675,7 @@ impl Deployer<'_> {
         for (store, migration) in &target.migrations {
             tracing::info!("{application}: migrated the store {} to {store}", migration.from());
         }
+
         let lost_offsets =
             observed.committed.is_empty() || observed.inputs().any(|o| observed.is_foreign(o));
         if !observed.has_state() && !lost_offsets {

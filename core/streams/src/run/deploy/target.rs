@@ -238,6 +238,7 @@ impl TargetState {
                 has_state,
                 joined: !subtopology.copartitioned.is_empty(),
             };
+
             // Otherwise the placement is checked at run time, which makes startup faster.
             let new_repartitions = names[group.sources.len()..]
                 .iter()
@@ -264,6 +265,7 @@ impl TargetState {
                     consumed: inputs.map(|o| consumed(o).count()).sum(),
                 });
             }
+
             let decision = placement::decide(&group, &evidence, &needs);
             for (topic, repartitioned) in topics().zip(decision.repartitioned) {
                 let partitioner = decision.partitioner.map(|p| p.name().to_owned());
@@ -277,6 +279,7 @@ impl TargetState {
                 pinned.extend(partitions.map(|n| (name, n)));
             }
         }
+
         let mut plan = placement::repartitioned(program, |topic| sources[topic].repartitioned);
         for node in &mut plan.nodes {
             if let NodeKind::Move { topic, partitions, .. } = &mut node.kind {
@@ -314,6 +317,7 @@ impl TargetState {
                 _ => NEW_GENERATION,
             };
         }
+
         let groups = key_groups(&self.plan);
         for (name, change) in evolve::compare(&observed.layouts(), &self.plan) {
             let Some(old) = observed.predecessor(&name, &change) else {
@@ -324,6 +328,7 @@ impl TargetState {
                 }
                 continue;
             };
+
             let (at, new) = (store_node(&self.plan, &name), &self.manifest.stores[&name].spread);
             let follows_source = groups.iter().filter(|g| g.nodes.contains(&at)).all(|g| {
                 let mut inputs = g.repartitions.iter().map(|m| self.plan.nodes[*m].inputs[0].node);
@@ -334,6 +339,7 @@ impl TargetState {
                 old.spread.key_encoding == new.key_encoding
                     && new.partitioner.as_ref().is_none_or(|p| p == partitioner)
             });
+
             let changelog = options.changelog_topic(&old.layout.name);
             if old.spread.partitions != new.partitions || new.partitions > 1 && !same_hash {
                 self.rebuild(&name, "its keys belong to other partitions now");

@@ -151,6 +151,7 @@ impl Router {
         if ownership == Ownership::Joining {
             return Ok(Err(missing));
         }
+
         let range = query.keys.bind(&rows.schema)?;
         let located = self.plan.nodes[self.plan.of_plan[query.node]].located;
         let single_key = located.is_some_and(|n| n == 0 || range.prefix(n).is_some());
@@ -164,6 +165,7 @@ impl Router {
                 return Ok(Err(found.missing));
             }
         }
+
         if !found.is_complete() {
             let waited_ms = query.started.elapsed().as_millis() as i64;
             let standby =
@@ -174,6 +176,7 @@ impl Router {
             self.standby_queries.fetch_add(1, Relaxed);
             found.parts.push(standby.rows);
         }
+
         let all = Chunk::concat(&found.parts)?.unwrap_or_else(|| found.parts.swap_remove(0));
         range.cut(&all).map(Ok)
     }

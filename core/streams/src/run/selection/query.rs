@@ -90,12 +90,14 @@ impl SelectionQuery {
             let reader = SelectionReader::new(admin, &source, &selection, ranges, timeout)?;
             readers.push_back((name, reader));
         }
+
         let (checked, kind, schema) = with_output(plan, node)?;
         let is_partitioned = counts.values().any(|count| *count > 1);
         let checked = Arc::new(placement::repartitioned(&checked, |_| is_partitioned));
         let (results, budget_bytes) =
             (Arc::default(), Settings::parse(properties)?.state_max_bytes);
         let mut engine = engine(&checked, &counts, Arc::clone(&results), budget_bytes, None)?;
+
         let now_ms = SystemClock::default().wall_ms();
         for (name, partition, log) in &logs {
             engine.set_position(name, *partition, log.start);

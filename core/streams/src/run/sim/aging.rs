@@ -185,6 +185,7 @@ fn live_for_months(seed: u64) {
     let program = census.as_ref().map_or_else(|| counting(seed, scenario), |c| c.program.clone());
     let produce = || census.as_ref().map_or_else(|| program.produce(10), Census::produce);
     let (world, machines) = (&program.world, tempfile::tempdir().unwrap());
+
     for round in 0..6 {
         // The first machine is used again in the end.
         let machine = if round % 5 == 0 { Some(0) } else { (world.below(3) == 0).then_some(1) };
@@ -224,10 +225,12 @@ fn live_for_months(seed: u64) {
         world.roll_segments("in");
         program.idle([0, 3, 8, 40][world.below(4) as usize]);
     }
+
     program.check_counts();
     if scenario.guarantee == Guarantee::ExactlyOnce && census.is_none() {
         program.check_output();
     }
+
     let records = program.committed(COMMITS).into_iter().map(|r| (r.key, r.value));
     let mut live = records.collect::<BTreeMap<_, _>>();
     live.retain(|_, value| value.is_some());

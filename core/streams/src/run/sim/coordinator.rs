@@ -59,6 +59,7 @@ impl Coordinator {
         rng: &mut Rng,
     ) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
+
         match (transaction.decision, transaction.request.take()) {
             (Some(commit), _) => {
                 let nth = rng.below(transaction.partitions.len() as u64 + 1) as usize;

@@ -127,6 +127,7 @@ fn output_of(seed: u64, query: &str, failovers: bool) -> Vec<String> {
     let scenario = Scenario { guarantee: Guarantee::ExactlyOnce, faults: NONE, ..STANDBYS };
     let program = SimApplication::new(Rc::new(World::new(seed, NONE)), plan, 0, scenario, None);
     (0..=usize::from(failovers)).for_each(|_| program.start());
+
     let mut rng = Rng::seeded(seed);
     for phase in 0..7 {
         for row in phase * 40..(phase + 1) * 40 {
@@ -146,6 +147,7 @@ fn output_of(seed: u64, query: &str, failovers: bool) -> Vec<String> {
         }
         program.settle();
     }
+
     program.world.clock.advance(10_000);
     program.settle();
     let all = program.all_metrics();

@@ -150,6 +150,7 @@ impl SimApplication {
         config.client.extend(budget.map(|bytes| ("state.max.bytes".into(), bytes)));
         let threads = std::env::var("WELLHEAD_THREADS").unwrap_or(kind.threads.to_string());
         config.client.push(("num.stream.threads".into(), threads));
+
         let (processes, started, want) = Default::default();
         let (plan, config) = (plan.into(), config.into());
         let program = Rc::new(SimApplication {
@@ -164,6 +165,7 @@ impl SimApplication {
             want,
             _spill_dir: spill_dir,
         });
+
         let other = Rc::downgrade(&program);
         *program.world.other.borrow_mut() = Some(Rc::new(move || {
             if let Some(p) = other.upgrade() {
@@ -337,6 +339,7 @@ impl SimApplication {
             }
             self.turn();
             self.world.clock.advance(5);
+
             let group = self.world.group.borrow();
             let topics = self.world.topics.borrow();
             let processes = self.processes.borrow();
@@ -357,6 +360,7 @@ impl SimApplication {
                 && running().all(|r| r.is_some())
                 && !inputs.into_iter().any(|(tp, log)| behind(tp, log.end()));
             calm = if done { calm + 1 } else { 0 };
+
             // The next audit of the sinks becomes due.
             if calm == 50
                 && !std::mem::replace(&mut is_audited, true)
@@ -368,6 +372,7 @@ impl SimApplication {
                 return;
             }
         }
+
         let ends: Vec<_> =
             self.world.topics.borrow().iter().map(|(tp, log)| (tp.clone(), log.end())).collect();
         panic!(

@@ -70,6 +70,7 @@ fn each_record_is_written_or_a_dead_letter_and_a_replay_completes_the_stream() {
         application.settle();
         LIMITS.iter().for_each(|(name, value)| world.set_config("out", name, value));
         world.set_config("bad", "max.message.bytes", "1000");
+
         let mut good = Vec::new();
         for id in 0..60 {
             let (now, kind) = (world.clock.wall_ms(), world.below(12) as usize);
@@ -82,6 +83,7 @@ fn each_record_is_written_or_a_dead_letter_and_a_replay_completes_the_stream() {
                 application.churn();
             }
         }
+
         let check = |expected: &[u64]| {
             let mut ids: Vec<_> = application
                 .json_values("out")
@@ -98,16 +100,19 @@ fn each_record_is_written_or_a_dead_letter_and_a_replay_completes_the_stream() {
             }
             assert_eq!((&ids[..], keys.len()), (expected, 60 - good.len()));
         };
+
         application.settle();
         check(&good);
         application.replay("in vain");
         check(&good);
+
         application.stop_all();
         world.configure("out", &[]);
         application.plan.replace(checked(&sql("json")));
         application.idle(31);
         application.settle();
         check(&good);
+
         for token in ["first", "second"] {
             application.replay(token);
             check(&(0..60).collect::<Vec<_>>());
@@ -132,6 +137,7 @@ fn no_stale_row_stays_in_a_table_or_returns_to_it() {
         for topic in topics.iter().filter(|topic| !topic.contains("-streams-")) {
             LIMITS.iter().for_each(|(name, value)| world.set_config(topic, name, value));
         }
+
         for step in 0..60 {
             let (key, size) = (world.below(9), [0, 1 + step, 2000 + step][world.below(3) as usize]);
             let row = json!({"g": key.to_string(), "pad": "x".repeat(size)});
@@ -143,12 +149,14 @@ fn no_stale_row_stays_in_a_table_or_returns_to_it() {
             }
         }
         application.settle();
+
         if seed % 2 == 1 {
             application.stop_all();
             application.plan.replace(checked(&sql("0")));
             sizes.remove(&b"0"[..]);
             application.settle();
         }
+
         let check = |size_max| {
             let size = |row: &[u8]| {
                 serde_json::from_slice::<Value>(row).unwrap()["pad"].as_str().unwrap().len()

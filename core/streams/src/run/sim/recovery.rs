@@ -296,6 +296,7 @@ fn compaction_around_a_rebuild_changes_no_total() {
             program.idle(1);
             assert_eq!(program.committed("in").len(), 10);
         };
+
         write(10, 1);
         program.settle();
         program.stop_all();
@@ -303,12 +304,14 @@ fn compaction_around_a_rebuild_changes_no_total() {
         if compacts_first {
             compact();
         }
+
         program.plan.replace(checked(&sql(", sum(v) AS s")));
         // This converts the state, and restores no task.
         drop(program.process().worker.initialize().unwrap());
         assert!(program.was_rebuilt());
         compact();
         program.settle();
+
         let rows = program.committed("out");
         let rows: Vec<_> = rows
             .into_iter()

@@ -97,6 +97,7 @@ impl WriterGraph {
         programs.retain(|program| {
             *program != self.application && self.stored.iter().all(|s| s.application != *program)
         });
+
         let mut ends = log_reader::ends(connection, &programs);
         for length in [TAIL_OFFSETS, i64::MAX] {
             let range = |(program, end): (&String, &i64)| {
@@ -123,6 +124,7 @@ impl WriterGraph {
             }
             ends = unresolved;
         }
+
         for outline in self.outlines.values_mut() {
             // The topic was recreated, or the records were mirrored from another cluster.
             outline.sinks.retain(|name, id| topics.get(name).is_none_or(|topic| topic.id == *id));

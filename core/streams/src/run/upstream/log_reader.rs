@@ -90,6 +90,7 @@ pub fn read(
     if ranges.is_empty() {
         return Ok(buffers);
     }
+
     let (consumer, clock) = (connection.cluster.standalone_consumer()?, connection.clock);
     let starts = ranges.iter().map(|(application, range)| log_of(application).at(range.start));
     consumer.assign(&starts.collect::<Vec<_>>())?;
@@ -121,6 +122,7 @@ pub fn read(
             }
         }
     }
+
     buffers.retain(|application, _| !ranges.contains_key(application));
     consumer.close().map(|()| buffers)
 }

@@ -107,6 +107,7 @@ impl Auditor {
         let Ok(ends) = cx.cluster.probe(&[&changelogs[..], &self.partitions].concat()) else {
             return Ok(false);
         };
+
         // An idle task must repair them too, before compaction replaces its committed values.
         for (tp, end) in changelogs.iter().zip(&ends) {
             active.dirty |= active.writer.observe_end(tp, *end);
@@ -118,6 +119,7 @@ impl Auditor {
         if self.sinks.positions.is_empty() {
             return Ok(true);
         }
+
         let ends = ends.into_iter().skip(changelogs.len());
         let ends = self.partitions.iter().cloned().zip(ends).collect_btree();
         let (application, connection) = (&cx.config.application, cx.connection());
@@ -146,6 +148,7 @@ impl Auditor {
             }
             Err(e) => return Err(e),
         }
+
         if transactional {
             (*self, active.dirty) = (Auditor::default(), true);
         } else {

@@ -130,6 +130,7 @@ impl Worker {
         if offsets.is_empty() {
             return Ok(None);
         }
+
         let outcome = r.active.consumer.start_commit(&offsets).and_then(|commit| {
             self.serve_queries_until(r, |_, wait| commit.finishes_within(wait));
             commit.join(&self.cx.status.shutdown, COMMIT_GRACE).unwrap_or_else(|| Err(unanswered()))
@@ -138,6 +139,7 @@ impl Worker {
             Ok(rows) => rows.into_iter().find_map(|o| o.error),
             Err(e) => Some(e),
         };
+
         match error {
             None => {
                 // Before the markers, with which other processes build on this commit.

@@ -138,6 +138,7 @@ impl Commits {
             // The last commit or the restore failed, so memory does not hold the committed state.
             return;
         }
+
         let tasks: Vec<TaskId> = active.engine.tasks().collect();
         for id in tasks {
             for spec in active.engine.stores(id).into_iter().filter(|s| s.source.is_none()) {
@@ -153,6 +154,7 @@ impl Commits {
                     time: active.engine.store_time(id, &spec.name),
                     current_ms: Some(self.current_ms),
                 };
+
                 let path = snapshot::path(dir, &cx.config.application, &spec.name, id.partition);
                 let guard = cx.cluster.supervision().map(|node| &*node.disk);
                 let written = snapshot::write(&path, &header, |each| {
@@ -169,6 +171,7 @@ impl Commits {
                 }
             }
         }
+
         if cx.options.budget.as_ref().is_some_and(|budget| budget.has_spilled()) {
             self.snapshot_ms += (cx.clock.mono_ms() - self.snapshot_ms) * SNAPSHOT_BACKOFF_FACTOR;
         }

@@ -49,6 +49,7 @@ impl ConversionWait {
                 }
             }
         };
+
         let text = format!(
             "{}: its state must be converted, but {members} process(es) still run the previous \
              plan. They have to stop first",

@@ -94,6 +94,7 @@ impl Inputs {
         };
         let stable =
             cx.connection().extents(active.assignment.iter().filter(from_latest).cloned())?;
+
         for (tp, extent) in &extents {
             let latest = stable.contains_key(tp);
             let mut first = stable.get(tp).map_or(extent.start, |stable| stable.end);
@@ -136,6 +137,7 @@ impl Inputs {
                 // The next owner must not begin at a later end.
                 None => active.dirty |= latest,
             }
+
             if first != 0 || latest {
                 self.first_offsets.insert(tp.clone(), first);
             }
@@ -144,6 +146,7 @@ impl Inputs {
                 self.floors.insert(tp.clone(), self.positions[tp]);
             }
         }
+
         active
             .engine
             .probed(now, extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)));
@@ -188,6 +191,7 @@ impl Inputs {
                     || now - active.topics.verified_ms() >= VERIFY_INTERVAL_MS;
             }
         }
+
         let has_table_sinks = !active.topics.deployment().manifest.sink_ids.is_empty();
         if !in_doubt
             && has_table_sinks

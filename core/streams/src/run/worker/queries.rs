@@ -28,6 +28,7 @@ impl Worker {
         let Some(table) = table.filter(|table| table.shape == Kind::Table) else {
             return r.active.engine.find(node, keys).map(PartialRows::complete);
         };
+
         let task =
             |partition: &i32| TaskId { subtopology: table.subtopology, partition: *partition };
         let now = self.cx.clock.mono_ms();
@@ -55,6 +56,7 @@ impl Worker {
                 return Ok(PartialRows { missing: partitions, ..PartialRows::complete(rows) });
             }
         };
+
         missing.retain(|p| !r.active.engine.has_task(task(p)));
         let replicated =
             missing.iter().copied().filter(|p| r.replicas.is_caught_up(task(p), now)).collect();

@@ -154,6 +154,7 @@ impl Replicas {
             self.tasks = None;
             return Ok(());
         }
+
         let mut stores = cx.stores_to_restore(&active.engine, active.topics.deployment(), &wanted);
         let committed = cx.connection().group_offsets(application).and_then(|group| {
             let changelogs = stores.iter().map(StoreToRestore::changelog).collect();
@@ -165,6 +166,7 @@ impl Replicas {
             Err(e) if e.retriable() || e.code == Code::TIMED_OUT => return Ok(()),
             Err(e) => return Err(e),
         };
+
         let tasks = match &mut self.tasks {
             Some(tasks) => tasks,
             none => {
@@ -182,6 +184,7 @@ impl Replicas {
         {
             tasks.reads_past_commit = cx.standby_reads_past_commit;
         }
+
         tasks.retain(|id| wanted.contains(&id))?;
         tasks.close_outdated(&committed, cx.clock.wall_ms())?;
         let new: Vec<TaskId> =
@@ -197,6 +200,7 @@ impl Replicas {
                 self.refresh_due_ms = now + REFRESH_INTERVAL_MS;
             }
         }
+
         if !self.assigned.standby.is_empty() && now - self.members_checked_ms >= IDLE_INTERVAL_MS {
             self.members_checked_ms = now;
             cx.cluster.expire_dead_members(application);

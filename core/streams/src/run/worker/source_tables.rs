@@ -55,6 +55,7 @@ impl SourceTables {
                     .insert(source, TableProgress { first_offset, synced_ms, fetched_ms: None });
                 continue;
             };
+
             if store.spec.source.is_some() {
                 // The copy counts only once its range is committed.
                 first_offset = cx.end_offsets(std::slice::from_ref(&changelog))?[&changelog];
@@ -181,6 +182,7 @@ fn delete_vanished_rows(
             active.engine.collect_keys(store.task, &source.topic, input, &mut keys)
         })
     })?;
+
     let has_record_time =
         cx.plan.sources().any(|(_, s)| s.topic == *source.topic && s.time.is_none());
     let expired_ms = match first_ms {
@@ -191,6 +193,7 @@ fn delete_vanished_rows(
         }
         _ => i64::MAX,
     };
+
     let kept = active.engine.delete_other_keys(
         store.task,
         &source.topic,
