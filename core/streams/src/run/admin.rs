@@ -103,7 +103,7 @@ fn find(connection: Connection<'_>, application: &str) -> Result<ApplicationReso
     };
     committed.retain(|tp, _| internal.get(&*tp.topic).is_some_and(|count| tp.partition < *count));
     let commit_topic =
-        Some(format!("{application}{}", COMMITS_SUFFIX)).filter(|t| internal.contains_key(t));
+        Some(format!("{application}{COMMITS_SUFFIX}")).filter(|t| internal.contains_key(t));
     let has_plan = internal.contains_key(&*manifest::partition(application).topic);
     let endpoints = Some(endpoints_topic(application)).filter(|t| internal.contains_key(t));
     let history = if has_plan {

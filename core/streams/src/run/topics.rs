@@ -300,7 +300,7 @@ pub fn commit_topic(config: &Config) -> NewTopic {
         ("delete.retention.ms", "0"),
     ];
     NewTopic {
-        name: format!("{}{}", config.application, COMMITS_SUFFIX),
+        name: format!("{}{COMMITS_SUFFIX}", config.application),
         configs: with_overrides(
             config.topics.clone(),
             &compacted.map(|(k, v)| (k.to_owned(), v.to_owned())),

@@ -24,7 +24,7 @@ impl Deployer<'_> {
         let (application, plan) = (&self.config.application, &target.plan);
         let from_start = observed.committed.is_empty();
         let has_commit_topic =
-            observed.topics.contains_key(&format!("{application}{}", COMMITS_SUFFIX));
+            observed.topics.contains_key(&format!("{application}{COMMITS_SUFFIX}"));
         if !observed.group.is_empty() || from_start && has_commit_topic && !observed.was_rolled_back
         {
             return Ok(());

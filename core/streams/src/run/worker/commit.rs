@@ -33,9 +33,9 @@ impl Worker {
             r.drops.log(&self.cx, &r.active, false);
             self.commit_and_snapshot(r)?;
         } else if is_full
-            || r.active.dirty && since >= self.cx.config.commit_interval_ms
-            || (since >= EXCHANGE_COMMIT_MS || r.active.engine.has_full_sender())
-                && r.active.engine.has_pending_markers()
+            || (r.active.dirty && since >= self.cx.config.commit_interval_ms)
+            || ((since >= EXCHANGE_COMMIT_MS || r.active.engine.has_full_sender())
+                && r.active.engine.has_pending_markers())
         {
             r.drops.log(&self.cx, &r.active, false);
             self.start_commit(r)?;

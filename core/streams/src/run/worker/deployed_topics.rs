@@ -47,7 +47,7 @@ impl DeployedTopics {
         names.extend(cx.options.changelogs.values().cloned());
         names.extend(sink_ownership::sinks(&cx.plan).into_iter().map(str::to_owned));
         if cx.commit_log.borrow().is_writable() {
-            names.insert(format!("{}{}", cx.config.application, COMMITS_SUFFIX));
+            names.insert(format!("{}{COMMITS_SUFFIX}", cx.config.application));
         }
         let ids = topics::ids(&*cx.cluster, names.clone())?;
         let into = sink_ownership::sinks(&cx.plan)

@@ -187,7 +187,7 @@ impl Inputs {
             if let Some(expected) = expected {
                 in_doubt |= self.verified.insert(tp)
                     || first < expected
-                    || expected == 0 && next > 0
+                    || (expected == 0 && next > 0)
                     || now - active.topics.verified_ms() >= VERIFY_INTERVAL_MS;
             }
         }

@@ -75,7 +75,7 @@ impl Outages {
                 .as_ref()
                 .is_some_and(|dir| snapshot::exists(dir, &cx.config.application))
         };
-        if !self.has_connected && !has_run_here()
+        if (!self.has_connected && !has_run_here())
             || cx.is_operator_error.get()
             || cx.settings.fixed_identity
             || cx.status.shutdown.is_requested()
@@ -149,8 +149,7 @@ impl Outages {
         let now = cx.clock.mono_ms();
         if self.warned_ms.is_none_or(|ms| now - ms >= WARNING_INTERVAL_MS) {
             self.warned_ms = Some(now);
-            // The producer's advice to repeat its call is meant for the worker.
-            let cause = cause.to_string().replace(": call it again to resume", "");
+            let cause = without_retry_advice(cause);
             tracing::warn!(
                 "{} is waiting for the cluster, and will resume from its last commit: {cause}",
                 cx.config.application
@@ -178,4 +177,9 @@ pub fn end_outage(cx: &Context) {
     if cx.status.outage.lock().take().is_some() {
         tracing::info!("{}: the cluster is available again", cx.config.application);
     }
+}
+
+/// The producer's advice to repeat its call is meant for the worker, not for the log's reader.
+fn without_retry_advice(cause: &Error) -> String {
+    cause.to_string().replace(": call it again to resume", "")
 }

@@ -48,7 +48,7 @@ impl Prober {
         if waits {
             inputs.report_stall(cx, now);
         }
-        if !(idle || active.engine.needs_probe() || periodic && (waits || self.has_failed)) {
+        if !(idle || active.engine.needs_probe() || (periodic && (waits || self.has_failed))) {
             return false;
         }
         let sources = active.assignment.sources();

@@ -55,21 +55,15 @@ impl Worker {
             return Ok(());
         }
         let fenced = [Code::FENCED, Code::PRODUCER_FENCED, Code::INVALID_PRODUCER_EPOCH];
-        Err(
-            match r
-                .active
-                .writer
-                .failure()
-                .filter(|e| !is_group_error(e) && !fenced.contains(&e.code))
-            {
-                Some(e) => Error::new(e.code, format!("a transaction failed: {}", e.message())),
-                None => Error::new(
-                    Code::FENCED_INSTANCE_ID,
-                    "this instance was fenced: another one has its transactional.id, or its session \
+        let failure = r.active.writer.failure();
+        Err(match failure.filter(|e| !is_group_error(e) && !fenced.contains(&e.code)) {
+            Some(e) => Error::new(e.code, format!("a transaction failed: {}", e.message())),
+            None => Error::new(
+                Code::FENCED_INSTANCE_ID,
+                "this instance was fenced: another one has its transactional.id, or its session \
                  or transaction timed out. Start it again unless it was replaced",
-                ),
-            },
-        )
+            ),
+        })
     }
 
     /// Ends an open or failed transaction by initializing a new producer with the same id. The

@@ -155,8 +155,8 @@ impl CatchUpWaiters {
             // This process's partitions also hold the operators of the others.
             HeldResults::FlushAfter(silence)
                 if time.holds_results(cx, active)
-                    || active.engine.may_delay_results()
-                        && active.engine.repartition_mode() == RepartitionMode::Topics =>
+                    || (active.engine.may_delay_results()
+                        && active.engine.repartition_mode() == RepartitionMode::Topics) =>
             {
                 let silent_ms = last_input_ms.map(|ms| cx.clock.wall_ms().abs_diff(ms));
                 if silent_ms.is_some_and(|ms| u128::from(ms) < silence.as_millis()) {
@@ -172,8 +172,8 @@ impl CatchUpWaiters {
         self.waiters[at].stage = Stage::Commit;
         // The rows of closed windows may have to pass other processes, which takes a second stamp.
         if !active.engine.is_idle()
-            || active.engine.waits_for_writers()
-                && active.engine.repartition_mode() == RepartitionMode::Topics
+            || (active.engine.waits_for_writers()
+                && active.engine.repartition_mode() == RepartitionMode::Topics)
         {
             self.waiters[at].stamp = Some(active.engine.request_progress(cx.clock.wall_ms()));
             active.eager = true;
