@@ -59,17 +59,20 @@ pub mod plan {
 /// Streaming SQL: a catalog or a session compiles statements into a plan.
 pub mod sql {
     #[allow(deprecated)]
-    pub use wellhead_streams_sql::{
-        Answer, Catalog, Column, EncodedRecord, Entry, From, Item, Join, Kind, OneOffQuery,
-        Options, Place, Places, Position, Query, QueryPositions, QueryResult, Question, Session,
-        Show, Statement, WINDOWS, Windowed, Written, aggregates, encode_rows, ended, is_complete,
-        like_pattern, parse, parse_one, parse_placed, parse_script, parse_with_positions, rows_of,
-        run_json, type_of,
+    pub use wellhead_streams_sql::compat::{
+        Answer, Column, From, Item, Join, Place, Places, Query, QueryPositions, Question,
+        Statement, Windowed, Written, ended, parse, parse_one, parse_placed, parse_script,
+        parse_with_positions, rows_of,
     };
     #[doc(hidden)]
+    pub use wellhead_streams_sql::compat::{WindowFunction, WindowTable, clauses, stored};
+    #[doc(hidden)]
     pub use wellhead_streams_sql::{
-        BoundedPlan, Definition, Dialect, SYNONYMS, WindowFunction, WindowTable, clauses, memory,
-        names, offset, stored, table_position,
+        BoundedPlan, Definition, Dialect, SYNONYMS, memory, names, offset, table_position,
+    };
+    pub use wellhead_streams_sql::{
+        Catalog, EncodedRecord, Entry, Kind, OneOffQuery, Options, Position, QueryResult, Session,
+        Show, WINDOWS, aggregates, encode_rows, is_complete, like_pattern, run_json, type_of,
     };
 }
 

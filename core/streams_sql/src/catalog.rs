@@ -22,8 +22,9 @@ pub(super) use {
     views::{names_in, view_text},
 };
 
-use super::facade::LogicalTypes;
-use super::{Kind, Query, Statement, backend, names};
+use super::{Kind, backend, names};
+use crate::compat::LogicalTypes;
+use crate::compat::{Query, Statement};
 use crate::format::Format;
 use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind, released};
 use crate::types::{Field, Schema, nearest};
@@ -321,8 +322,8 @@ impl Catalog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::parse_one;
     use super::*;
+    use crate::compat::parse_one;
 
     /// A script may declare thousands of streams, and each statement works on a copy of what is
     /// there.

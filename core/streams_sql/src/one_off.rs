@@ -116,7 +116,7 @@ pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Statement, parse_script};
+    use crate::compat::{Statement, parse_script};
 
     fn tree(text: &str) -> (String, Vec<(i64, i64)>) {
         match parse_script(text).unwrap_or_else(|e| panic!("{text}: {}", e.message())).remove(0).0 {

@@ -4,7 +4,8 @@
 //! A format's schema is given inline or in a file. Otherwise it comes from the option `registry`,
 //! or from the catalog's default registry.
 
-use super::{Kind, Options, Statement};
+use super::{Kind, Options};
+use crate::compat::Statement;
 use crate::expr::{Scalar, parse_duration};
 use crate::format::{AvroHeader, AvroOptions, Format, Registered, WriterSchema, from_base64};
 use crate::registry::SchemaKind;

@@ -1,6 +1,7 @@
 //! A SQL session, which compiles statements into one plan, and its JSON interface for the bindings.
 
-use super::{Catalog, Entry, Kind, Position, QueryResult, Statement, parse_with_positions};
+use super::{Catalog, Entry, Kind, Position, QueryResult};
+use crate::compat::{Statement, parse_with_positions};
 use crate::expr::{Signature, udf};
 use crate::plan::{self, NodeId, Plan, released};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,8 @@
 //! Runs SQL statements in the test driver, and tests planning errors.
 
-use super::{QueryResult, Session, Statement, encode_rows, parse_one, run_json};
+use super::{QueryResult, Session, encode_rows, run_json};
 use crate::build::{Builder, Rows, Source, To};
+use crate::compat::{Statement, parse_one};
 use crate::plan::released::Plan;
 use crate::types::Type;
 use wellhead_streams_engine::driver::{Record, TestDriver};

@@ -1,7 +1,8 @@
 //! The operators that statements become, their refusals and limits, and views in the catalog.
 //! `core/datafusion/tests/queries/clauses.txt` checks their rows in both engines.
 
-use super::{Catalog, QueryResult, Session, parse_one, run_json};
+use super::{Catalog, QueryResult, Session, run_json};
+use crate::compat::parse_one;
 use crate::plan::released::{NodeOp, Plan};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
@@ -167,7 +168,7 @@ fn definitions_survive_display_export_and_the_bindings() {
     want.run(query).unwrap();
 
     let mut displayed = Session::new();
-    for statement in super::parse(&format!("{SOURCES} {query}")).unwrap() {
+    for statement in crate::compat::parse(&format!("{SOURCES} {query}")).unwrap() {
         displayed.run(&statement.to_string()).unwrap();
     }
     assert_eq!(displayed.plan(), want.plan());

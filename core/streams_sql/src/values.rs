@@ -4,9 +4,9 @@
 //! statement fails.
 
 use super::catalog::type_of;
-use super::facade::LogicalTypes;
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
+use crate::compat::LogicalTypes;
 use crate::expr::{Bound, Expr, Scalar};
 use crate::format::Format;
 use crate::plan::{self, SourceKind};

@@ -2,12 +2,13 @@
 
 use super::{Catalog, CatalogObject};
 use crate::backend::{self, Context, NO_INPUT};
+use crate::compat::parse_one;
 use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
 use crate::plan::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
 use crate::plan::{PastTable, released};
 use crate::{Format, Schema, Type};
-use crate::{Kind, OneOffQuery, parse_one};
+use crate::{Kind, OneOffQuery};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::plan::{

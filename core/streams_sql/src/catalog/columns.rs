@@ -1,11 +1,12 @@
 //! The SQL types of the catalog's columns, and the catalog as the binder sees it.
 
 use super::{Catalog, CatalogObject, Entry, object};
+use crate::compat::LogicalTypes;
+use crate::compat::Query;
 use crate::expr::{Expr, Signature};
-use crate::facade::LogicalTypes;
 use crate::plan::{NodeId, Plan, Source};
 use crate::types::Field;
-use crate::{EncodedRecord, Kind, Query, backend, values};
+use crate::{EncodedRecord, Kind, backend, values};
 use wellhead_base::Result;
 use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
 use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};

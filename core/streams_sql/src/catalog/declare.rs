@@ -2,12 +2,13 @@
 
 use super::object::{defined, sink_of};
 use super::{CatalogObject, Entry, EntryDetails};
-use crate::facade::declared_types;
+use crate::compat::Column;
+use crate::compat::declared_types;
 use crate::format::Format;
 use crate::options::{OptionReader, with_time_units};
 use crate::plan::{NodeOp, Plan, Sink, Source, SourceKind};
 use crate::types::Field;
-use crate::{Column, Kind, Options, Position};
+use crate::{Kind, Options, Position};
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::option;
 

@@ -4,12 +4,13 @@
 //! computes it, so its readers merge that node with the queries that insert into its topic.
 
 use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
+use crate::compat::{Query, Statement};
 use crate::expr::col;
 use crate::names::find;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::types::{Field, Schema, Type};
 use crate::values::to_temporal;
-use crate::{Kind, Query, Statement, backend};
+use crate::{Kind, backend};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 

@@ -2,7 +2,7 @@
 
 use super::{Entry, EntryDetails, KEY_COPY};
 use crate::Kind;
-use crate::facade::LogicalTypes;
+use crate::compat::LogicalTypes;
 use crate::plan::{self, Checked, NodeOp, Plan, Sink, Source, SourceKind};
 use crate::types::Schema;
 use std::sync::Arc;

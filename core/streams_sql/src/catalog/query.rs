@@ -2,12 +2,13 @@
 
 use super::{Catalog, CatalogObject, Entry, columns, reject_limit};
 use crate::backend::{self, Context, Relation};
+use crate::compat::LogicalTypes;
+use crate::compat::Query;
 use crate::expr::Expr;
-use crate::facade::LogicalTypes;
 use crate::format::Format;
 use crate::options::OptionReader;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
-use crate::{Kind, Options, Query};
+use crate::{Kind, Options};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::option;

@@ -1,9 +1,9 @@
 //! The form in which a cluster stores a catalog object. New fields need serde defaults.
 
 use super::{Catalog, CatalogObject, Entry, defined};
-use crate::facade::{LogicalTypes, declared_types};
+use crate::compat::{LogicalTypes, declared_types};
+use crate::compat::{Statement, parse_one};
 use crate::plan::Plan;
-use crate::{Statement, parse_one};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};

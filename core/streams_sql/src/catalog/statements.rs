@@ -3,8 +3,9 @@
 use super::declare::source;
 use super::{Catalog, CatalogObject, QueryResult, insert, view_text};
 use crate::backend::{Context, Relation};
+use crate::compat::{Query, Statement};
 use crate::plan::{Plan, released};
-use crate::{Kind, Position, Query, Show, Statement};
+use crate::{Kind, Position, Show};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 

@@ -2,10 +2,11 @@
 
 use super::{Catalog, CatalogObject, Entry};
 use crate::backend::{Context, Relation};
+use crate::compat::{Query, Statement};
 use crate::expr::Scalar;
 use crate::plan::Plan;
 use crate::types::Schema;
-use crate::{Kind, Options, Query, Statement};
+use crate::{Kind, Options};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse_query;

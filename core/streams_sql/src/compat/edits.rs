@@ -2,10 +2,11 @@
 //! and replace those of the parsed text.
 
 use super::query::{FieldReader, PROCTIME_COLUMN};
+use super::{Item, Query};
+use crate::Catalog;
 use crate::catalog::WithRankingKeys;
 use crate::expr::{Expr, col};
 use crate::plan::Emit;
-use crate::{Catalog, Item, Query};
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{self as bound, BoundQuery, rewrite};

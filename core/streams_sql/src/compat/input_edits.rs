@@ -1,8 +1,8 @@
 //! Applies a program's edits of `from` and `joins` to a FROM clause that these fields describe only
 //! in part. Each input keeps the rest, such as its subquery, its window or its inequalities.
 
+use super::{From, Join, Query};
 use crate::plan::How;
-use crate::{From, Join, Query};
 use sqlparser::ast::{
     self, BinaryOperator, JoinConstraint, JoinOperator as J, TableFactor, TableWithJoins,
 };

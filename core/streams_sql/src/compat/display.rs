@@ -1,10 +1,11 @@
 //! Formats statements as SQL that parses back to the same statements. The alternate form has the
 //! physical types of columns: release 0.3.0 recorded hashes of that text.
 
-use super::facade::declared_types;
-use super::{Column, From, Item, Join, Options, Query, Show, Statement, Windowed};
+use super::{Column, From, Item, Join, Query, Statement, Windowed};
+use crate::compat::declared_types;
 use crate::expr::{Scalar, ident};
 use crate::plan::{Emit, How, Window};
+use crate::{Options, Show};
 use std::fmt::{self, Display, Formatter};
 use wellhead_sql::parse::is_clause_keyword;
 use wellhead_sql::syntax::{Part, option};
@@ -35,7 +36,7 @@ fn list<T: Display>(items: &[T], f: &mut Formatter<'_>) -> fmt::Result {
 fn logical_columns(columns: &[Column], with: &Options) -> Vec<String> {
     let types = declared_types(with);
     let column = |c: &Column| {
-        let ty = super::catalog::type_of(&types, &crate::types::Field::new(&c.name, c.ty.clone()));
+        let ty = crate::catalog::type_of(&types, &crate::types::Field::new(&c.name, c.ty.clone()));
         format!("{} {ty}{}", Name(&c.name), if c.key { " KEY" } else { "" })
     };
     columns.iter().map(column).collect()

@@ -1,8 +1,9 @@
 //! Parses scripts into the public [`Statement`].
 
 use super::stored::Command;
+use super::{Column, Query, Statement};
 use crate::expr::Scalar;
-use crate::{Column, OneOffQuery, Options, Position, Query, Statement, catalog};
+use crate::{OneOffQuery, Options, Position, catalog};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 use wellhead_sql::SqlType;

@@ -1,6 +1,6 @@
 //! Compares queries without regard to which side of a join key they name.
 
-use crate::Query;
+use super::Query;
 use crate::expr::Expr;
 use crate::expr::text::Sql;
 use sqlparser::tokenizer::{Token, Tokenizer};
@@ -43,7 +43,7 @@ fn tokens(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Statement, parse_one};
+    use crate::compat::{Statement, parse_one};
 
     #[test]
     fn only_the_columns_of_a_key_are_merged() {

@@ -1,6 +1,8 @@
 //! Table-driven tests of the canonical text of statements and of syntax errors.
 
-use super::super::*;
+use super::*;
+use crate::plan::{Emit, Window};
+use crate::*;
 
 /// The error of a script, over streams that have every column that these tests name.
 fn refusal(text: &str) -> String {

@@ -3,10 +3,10 @@
 //! The fields are a view: the parsed tree is what runs. An expression that has no public form,
 //! such as a subquery, appears as a call of `_expression`.
 
+use super::{From, Item, Join, Query, QueryPositions, Windowed};
 use crate::expr::text::{ExprConverter, SourceText};
 use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
 use crate::plan::{Emit, How};
-use crate::{From, Item, Join, Query, QueryPositions, Windowed};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator as J, SelectItem, TableFactor};
 use std::sync::Arc;
 use wellhead_sql::plan::arguments;

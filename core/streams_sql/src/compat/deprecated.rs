@@ -1,6 +1,7 @@
 //! Released names that have been replaced.
 
-use super::{EncodedRecord, Entry, OneOffQuery, Position, QueryPositions, Statement};
+use super::{QueryPositions, Statement};
+use crate::{EncodedRecord, Entry, OneOffQuery, Position};
 use crate::{Expr, Result, Schema};
 use sqlparser::ast::TableFactor;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub type Written = EncodedRecord;
 
 #[deprecated(since = "0.3.0", note = "use `is_complete`")]
 pub fn ended(text: &str) -> bool {
-    super::is_complete(text)
+    crate::is_complete(text)
 }
 
 #[deprecated(since = "0.3.0", note = "use `parse_with_positions`")]
@@ -33,7 +34,7 @@ pub fn rows_of(
     columns: Option<&[String]>,
     rows: &[Vec<Expr>],
 ) -> Result<Vec<EncodedRecord>> {
-    super::encode_rows(entry, schema, columns, rows)
+    crate::encode_rows(entry, schema, columns, rows)
 }
 
 /// A window table function (Flink's windowing TVF).

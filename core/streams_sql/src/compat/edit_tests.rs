@@ -1,11 +1,10 @@
 //! Statements that a program constructs or edits, and logical types in the catalog.
 
+use super::{Item, Query, QueryPositions, Statement, parse_one};
 use crate::expr::col;
 use crate::plan::Emit;
 use crate::plan::released::Plan;
-use crate::{
-    Catalog, Item, Query, QueryPositions, QueryResult, Session, Statement, parse_one, run_json,
-};
+use crate::{Catalog, QueryResult, Session, run_json};
 
 const SOURCES: &str = "
     CREATE STREAM s (k string, n int, d date); CREATE STREAM u (k string, n int, d date);

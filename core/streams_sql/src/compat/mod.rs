@@ -4,6 +4,9 @@
 //! The public types cannot gain fields, so they are only a view of the parsed tree. An expression
 //! without a public form, such as a subquery, appears as a call of `_expression`.
 
+pub mod clauses;
+mod deprecated;
+mod display;
 #[cfg(test)]
 mod edit_tests;
 mod edits;
@@ -14,7 +17,14 @@ mod statement;
 pub mod stored;
 #[cfg(test)]
 mod tests;
+mod types;
 
-pub(super) use query::ParsedQuery;
+pub use deprecated::{WindowFunction, WindowTable};
 pub(super) use statement::{LogicalTypes, declared_types};
 pub use statement::{parse, parse_one, parse_script, parse_with_positions};
+pub use types::{Column, From, Item, Join, Query, QueryPositions, Statement, Windowed};
+
+/// Deprecated: use [`QueryResult`].
+pub use crate::QueryResult as Answer;
+#[allow(deprecated)]
+pub use deprecated::{Place, Places, Question, Written, ended, parse_placed, rows_of};

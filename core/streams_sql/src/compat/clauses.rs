@@ -1,6 +1,6 @@
 //! The clause checks of release 0.3.0, on top of the binder's. They refuse what no engine runs.
 
-use super::Position;
+use crate::Position;
 use sqlparser::ast::{Function, Query, Select, TableFactor};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,8 @@
 //! Scripts for the cluster's catalog, which has statements that an application lacks.
 
+use super::Statement;
 use super::statement::convert;
-use crate::{Position, Statement};
+use crate::Position;
 use wellhead_base::Result;
 use wellhead_sql::parse::Grammar;
 pub use wellhead_sql::parse::SimpleSelect;
