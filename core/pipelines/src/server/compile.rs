@@ -5,11 +5,12 @@ mod insert;
 
 use super::instance::load_plan;
 use super::session::Session;
-use super::{dead_letters, scale_out, shadowing, upgrade};
+use super::{dead_letters, scale_out, shadowing};
 use crate::catalog::{
     DesiredState, Instances, Job, Object, ObjectId, Recovery, Relation, Work, to_stored,
     uses_registry,
 };
+use crate::compat;
 use crate::edit::EditState;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
@@ -84,7 +85,7 @@ impl Compiler<'_> {
         };
         let Some(mut object) = self.object(name, replace, *if_not_exists)? else {
             let old = self.session.find(name)?;
-            if !upgrade::is_same_definition(&old.statement, self.text) {
+            if !compat::is_same_definition(&old.statement, self.text) {
                 let topic = take(with, "topic").or_else(|| take(with, "kafka_topic"));
                 shadowing::check_substitute(self.session, old, topic.as_ref().unwrap_or(name))?;
             }
@@ -252,7 +253,7 @@ impl Compiler<'_> {
         let sources: Vec<Source> = match running.map(|job| &job.work) {
             Some(Work::Query { plan }) => {
                 let plan = load_plan(node, caller, plan).unwrap_or_default();
-                upgrade::sources(&plan).into_iter().cloned().collect()
+                compat::sources(&plan).into_iter().cloned().collect()
             }
             Some(Work::Sink { source, .. }) => {
                 node.resolve::<Source>(caller, source).into_iter().collect()
@@ -286,7 +287,7 @@ impl Compiler<'_> {
     fn repeated(&self, new: &Object) -> Option<(&Object, &Job)> {
         let old = self.session.catalog.get(new.id)?;
         let job = old.job.as_ref()?;
-        upgrade::is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
+        compat::is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
     }
 
     /// Changes a plan that release 0.3 may have to run.
@@ -297,10 +298,10 @@ impl Compiler<'_> {
             && let Ok(stored) = load_plan(node, caller, stored)
         {
             let is_current = self.dependent.is_none_or(|dependent| !dependent.has_edited_input);
-            self.warning = upgrade::keep_released(plan, stored, is_current);
+            self.warning = compat::keep_released(plan, stored, is_current);
         }
         if self.warning.is_none() && !node.host.standard_sql_enabled()? {
-            self.warning = upgrade::downgrade(plan)?;
+            self.warning = compat::downgrade(plan)?;
         }
         Ok(())
     }

@@ -49,7 +49,6 @@ mod shadowing;
 mod show;
 mod sink;
 mod statements;
-mod upgrade;
 mod view;
 pub mod volume;
 

@@ -2,9 +2,9 @@
 
 use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
 use crate::catalog::{Job, Object, Work};
+use crate::compat::is_same_definition;
 use crate::edit::identity::Insert;
 use crate::server::dead_letters::attach_topic;
-use crate::server::upgrade::is_same_definition;
 use wellhead_base::{Error, Result};
 use wellhead_streams::Plan;
 use wellhead_streams::sql::Statement;
