@@ -15,27 +15,25 @@ mod statements;
 mod views;
 
 pub use bounded::BoundedPlan;
-pub use views::Definition;
-pub(super) use {
-    columns::{WithRankingKeys, type_of},
-    saved::EntryDetails,
-    views::{names_in, view_text},
-};
+pub(super) use saved::EntryDetails;
+pub use statements::{Executed, execute};
+pub use views::{Definition, reads};
 
 use super::{Kind, backend, names};
-use crate::compat::LogicalTypes;
-use crate::compat::{Query, Statement};
 use crate::format::Format;
+use crate::logical_types::LogicalTypes;
 use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind, released};
+use crate::statement::select_all;
 use crate::types::{Field, Schema, nearest};
 use object::{CatalogObject, defined, object};
 use serde::{Deserialize, Serialize};
-use statements::{article, reject_limit};
+use statements::article;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse::quoted;
 use wellhead_sql::rules::RuleVersion;
+use wellhead_sql::syntax::Statement;
 
 /// A serializable catalog entry for a stream or table: a plan node, a topic, or both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -181,7 +179,7 @@ impl Catalog {
         self.register_sources(plan)?;
         if self.definition_of(name).is_some()
             && let QueryResult::Query(node) =
-                self.execute_in(plan, &Statement::Select(Query::select_all(name)))?
+                self.execute_in(plan, &Statement::Select(select_all(name)?))?
         {
             return Ok((
                 node,
@@ -334,7 +332,7 @@ mod tests {
             let before = catalog.clone();
             let create = parse_one(&format!("CREATE STREAM s{i} (a int) WITH (topic = 't')"))
                 .expect("a statement");
-            catalog.execute_in(&mut Plan::default(), &create).expect("it holds");
+            catalog.execute(&mut released::Plan::default(), &create).expect("it holds");
             assert!(
                 catalog.objects.len() == i + 1
                     && before.objects.iter().zip(&catalog.objects).all(|(a, b)| Arc::ptr_eq(a, b))

@@ -1,8 +1,16 @@
-//! Streaming SQL. [`parse()`] turns text into [`Statement`]s, and a [`Catalog`] or [`Session`]
-//! compiles them into a plan.
+//! Continuous SQL. A [`Catalog`] compiles the statements of `wellhead_sql::syntax` into a plan.
 //!
-//! In a parsed statement, a qualified column is one name, such as `b.price`. The qualifier is
-//! required if both sides of a join have the column.
+//! | module | responsibility |
+//! |---|---|
+//! | `catalog`, `session` | names, and executing a statement |
+//! | `backend` | the operators of a bound query |
+//! | `statement`, `options`, `values` | a statement's inputs, its WITH options and its rows |
+//! | `one_off`, `memory` | the input and the budget of a batch engine |
+//! | `build` | the Rust builder |
+//! | `compat` | the released syntax tree, which only users' programs import |
+//!
+//! The methods of `Catalog` are released, and must not expose the private tree. So front ends call
+//! functions of this crate, such as [`execute`].
 
 mod backend;
 pub mod build;
@@ -14,6 +22,7 @@ pub mod compat;
 mod debezium_tests;
 #[cfg(test)]
 mod function_tests;
+mod logical_types;
 #[doc(hidden)]
 pub mod memory;
 #[cfg(test)]
@@ -29,6 +38,7 @@ mod semantics_tests;
 mod session;
 #[cfg(test)]
 mod session_tests;
+mod statement;
 #[cfg(test)]
 mod statement_tests;
 mod values;
@@ -37,10 +47,12 @@ mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
-pub use catalog::{Catalog, Entry, QueryResult};
-pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, type_of};
+pub use catalog::{Catalog, Entry, Executed, QueryResult, execute, reads};
+pub use compat::recorded;
+pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, one_off_query, type_of};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
+pub use statement::{declared_history_ms, inputs};
 pub use values::{EncodedRecord, encode_rows};
 pub use wellhead_expr::sql::Position;
 #[doc(hidden)]

@@ -2,8 +2,8 @@
 //!
 //! GRACE has no effect here, because a one-off query sees every row and none is late.
 
-use super::clauses::Refusal;
 use super::{Catalog, Position};
+use crate::compat::clauses::Refusal;
 use crate::expr::{Expr, text};
 use crate::plan::agg::aggregate_in;
 use crate::types::Type;
@@ -84,6 +84,11 @@ impl OneOffQuery {
     pub fn explains(&self) -> bool {
         matches!(*self.tree, ast::Statement::Explain { .. })
     }
+}
+
+/// A parsed query as the input of a batch engine.
+pub fn one_off_query(query: &syntax::Query, describes: bool) -> Result<OneOffQuery> {
+    wellhead_sql::with_large_stack(|| Ok(OneOffQuery::of(query.clone(), describes)))
 }
 
 /// The query with the edits of its public fields. Copying a deep tree needs a large stack.

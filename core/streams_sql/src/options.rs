@@ -5,7 +5,6 @@
 //! or from the catalog's default registry.
 
 use super::{Kind, Options};
-use crate::compat::Statement;
 use crate::expr::{Scalar, parse_duration};
 use crate::format::{AvroHeader, AvroOptions, Format, Registered, WriterSchema, from_base64};
 use crate::registry::SchemaKind;
@@ -365,20 +364,6 @@ impl<'a> OptionReader<'a> {
                     known.join(", ")
                 )))
             }
-        }
-    }
-}
-
-impl Statement {
-    /// The option `history` of a valid declaration. That of a query is in its plan.
-    #[doc(hidden)]
-    pub fn declared_history_ms(&self) -> Option<i64> {
-        match self {
-            Statement::Replace(inner) => inner.declared_history_ms(),
-            Statement::Create { kind, with, .. } => {
-                OptionReader::new(with, None).history_ms(*kind).ok()?
-            }
-            _ => None,
         }
     }
 }

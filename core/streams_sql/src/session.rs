@@ -1,17 +1,17 @@
 //! A SQL session, which compiles statements into one plan, and its JSON interface for the bindings.
 
-use super::{Catalog, Entry, Kind, Position, QueryResult};
-use crate::compat::{Statement, parse_with_positions};
+use super::{Catalog, Entry, Kind, QueryResult};
 use crate::expr::{Signature, udf};
 use crate::plan::{self, NodeId, Plan, released};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
+use wellhead_sql::parse::{Grammar, parse_script};
 
 /// A catalog together with the plan that its statements build.
 #[derive(Clone, Default)]
 pub struct Session {
-    plan: released::Plan,
-    catalog: Catalog,
+    pub(crate) plan: released::Plan,
+    pub(crate) catalog: Catalog,
 }
 
 impl Session {
@@ -48,9 +48,6 @@ impl Session {
     pub fn run(&mut self, text: &str) -> Result<Vec<QueryResult>> {
         Plan::edit(&mut self.plan, |plan| run(&mut self.catalog, plan, text))
     }
-    pub fn execute(&mut self, s: &Statement) -> Result<QueryResult> {
-        self.catalog.execute(&mut self.plan, s)
-    }
     /// The plan node and kind of a stream or table. The node is created if necessary.
     pub fn node(&mut self, name: &str) -> Result<(NodeId, Kind)> {
         self.catalog.node(&mut self.plan, name)
@@ -59,11 +56,9 @@ impl Session {
 
 pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<QueryResult>> {
     let _declared = udf::declare(&catalog.functions);
-    parse_with_positions(text)?
+    parse_script(text, Grammar::Application)?
         .iter()
-        .map(|(s, at): &(Statement, Position)| {
-            catalog.execute_in(plan, s).map_err(|e| at.annotate(&e))
-        })
+        .map(|s| catalog.execute_in(plan, &s.statement).map_err(|e| s.position.annotate(&e)))
         .collect()
 }
 

@@ -3,12 +3,11 @@
 //! Each row must read back unchanged under the stream's or table's own definition. Otherwise the
 //! statement fails.
 
-use super::catalog::type_of;
 use super::{Entry, names};
 use crate::chunk::{Chunk, kernel};
-use crate::compat::LogicalTypes;
 use crate::expr::{Bound, Expr, Scalar};
 use crate::format::Format;
+use crate::logical_types::{LogicalTypes, type_of};
 use crate::plan::{self, SourceKind};
 use crate::types::{Field, Schema, Type};
 use arrow_array::{

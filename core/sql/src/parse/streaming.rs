@@ -97,8 +97,9 @@ impl TokenCursor<'_> {
             let tree = rest.parsed(tree)?;
             if rest.at_end() {
                 let (tree, position) = (Arc::new(tree), to_position(start));
-                let query =
+                let mut query =
                     Query { tree, annotations: found, text, position, relations: Vec::new() };
+                query.annotations.row_limit = query.written_row_limit();
                 return query.with_relations();
             }
             Err(rest.unexpected(if rest.at_word("EMIT") {

@@ -1,7 +1,7 @@
 //! A parsed query: sqlparser's tree, and what that tree cannot hold.
 
 use super::relations::{JoinClauses, TableVersion};
-use super::{RelationName, name_position};
+use super::{RelationName, integer, name_position, unnested};
 use crate::Position;
 use crate::parse::offset;
 use crate::plan::{Emit, TimeWindow};
@@ -21,6 +21,31 @@ pub struct Query {
 }
 
 impl Query {
+    /// The statement's LIMIT without ORDER BY. It is no operator: the reader ends the query.
+    pub fn written_row_limit(&self) -> Option<u64> {
+        let ast::Statement::Query(query) = &*self.tree else { return None };
+        match &query.limit_clause {
+            Some(ast::LimitClause::LimitOffset { limit: Some(n), offset: None, limit_by })
+                if query.order_by.is_none() && limit_by.is_empty() =>
+            {
+                integer(unnested(n)).map(i64::unsigned_abs)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the outermost SELECT has several inputs.
+    pub fn has_joins(&self) -> bool {
+        let ast::Statement::Query(query) = &*self.tree else { return false };
+        let mut body = &*query.body;
+        while let ast::SetExpr::Query(inner) = body {
+            body = &inner.body;
+        }
+        body.as_select().is_some_and(|select| {
+            select.from.len() > 1 || select.from.iter().any(|tables| !tables.joins.is_empty())
+        })
+    }
+
     /// Its text, split before each clause that is not in parentheses.
     pub fn clauses(&self) -> Vec<(Part, &str)> {
         let bytes = |at: Position| offset(&self.annotations.script, (at.line, at.column).into());
@@ -47,6 +72,12 @@ pub struct Annotations {
     pub escape_formulas: bool,
     /// The integers in GROUP BY are constants, as in release 0.2.0.
     pub constant_groups: bool,
+    /// [`Query::written_row_limit`], until a reader takes it.
+    pub row_limit: Option<u64>,
+    /// A program has generated the text, so its positions mean nothing to the user.
+    pub is_generated: bool,
+    /// Decides `BoundQuery::is_basic` for a query that a program may have edited.
+    pub is_basic: Option<bool>,
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinClauses>,
     /// Every FOR SYSTEM_TIME AS OF, also those of `joins`.

@@ -6,7 +6,7 @@ use std::fmt;
 use wellhead_expr::expr::{Expr, Scalar};
 
 /// One statement of a script.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Parsed {
     pub statement: Statement,
     /// Empty unless the grammar is that of a cluster, which stores it.
@@ -14,7 +14,20 @@ pub struct Parsed {
     pub position: Position,
 }
 
-#[derive(Debug)]
+impl Parsed {
+    /// Its text, after the whitespace that gives it its position in the script.
+    pub fn positioned_text(&self) -> String {
+        positioned(&self.text, self.position)
+    }
+}
+
+/// Pads a text so that it starts at a position.
+pub fn positioned(text: &str, at: Position) -> String {
+    let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
+    padding("\n", at.line) + &padding(" ", at.column) + text
+}
+
+#[derive(Clone, Debug)]
 pub enum Statement {
     /// Declares a topic's columns, or a view.
     Create {
@@ -80,6 +93,68 @@ pub enum Statement {
     NamedInsert(CreateQuery, Box<Statement>),
 }
 
+impl Statement {
+    /// The statement inside OR REPLACE or CREATE QUERY, or else itself.
+    pub fn body(&self) -> &Statement {
+        match self {
+            Statement::Replace(inner) | Statement::NamedInsert(_, inner) => inner.body(),
+            other => other,
+        }
+    }
+
+    /// The stream, table or view that it creates.
+    pub fn created_name(&self) -> Option<&str> {
+        match self.body() {
+            Statement::Create { name, .. } | Statement::CreateAs { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    /// The options of the stream or table that it creates, also under EXPLAIN.
+    pub fn relation_options(&self) -> &[(String, Scalar)] {
+        match self.body() {
+            Statement::DryRun(inner) => inner.relation_options(),
+            Statement::Create { with, .. } | Statement::CreateAs { with, .. } => with,
+            _ => &[],
+        }
+    }
+
+    /// Whether it has a result, and changes nothing in the cluster.
+    pub fn is_read(&self) -> bool {
+        use Statement as S;
+        matches!(
+            self,
+            S::OneOff { .. }
+                | S::Select(_)
+                | S::Explain(_)
+                | S::Show(_)
+                | S::Describe(_)
+                | S::ShowSinks
+                | S::ExplainStored(_)
+                | S::ExplainScript(_)
+                | S::DryRun(_)
+        )
+    }
+
+    /// Whether only the cluster's catalog executes it.
+    pub fn needs_server(&self) -> bool {
+        use Statement as S;
+        matches!(
+            self,
+            S::CreateSink(_)
+                | S::DropSink { .. }
+                | S::ShowSinks
+                | S::Pause(_)
+                | S::Resume(_)
+                | S::Recover { .. }
+                | S::ExplainStored(_)
+                | S::DryRun(_)
+                | S::ExplainScript(_)
+                | S::NamedInsert(..)
+        )
+    }
+}
+
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct CreateQuery {
@@ -90,7 +165,7 @@ pub struct CreateQuery {
 }
 
 /// What a stored query or sink is to do about records that have failed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum RecoveryAction {
     /// `SKIP 'record' IN name`.
@@ -99,7 +174,7 @@ pub enum RecoveryAction {
     Replay,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Column {
     pub name: String,
     pub ty: SqlType,
@@ -154,10 +229,7 @@ pub mod option {
     pub const COLUMNS: &str = "COLUMNS";
     pub const EVENT_TIME: &str = "EVENT_TIME";
     pub const WATERMARK_DELAY_MS: &str = "WATERMARK_DELAY_MS";
-    /// The logical types that differ from the physical ones, as a JSON object.
-    pub const TYPES: &str = "TYPES";
     /// CREATE MATERIALIZED VIEW, whose query decides whether it is a stream or a table.
     pub const MATERIALIZED: &str = "MATERIALIZED";
-    pub const ALL: [&str; 6] =
-        [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS, TYPES, MATERIALIZED];
+    pub const ALL: [&str; 5] = [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS, MATERIALIZED];
 }

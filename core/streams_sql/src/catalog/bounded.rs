@@ -2,7 +2,6 @@
 
 use super::{Catalog, CatalogObject};
 use crate::backend::{self, Context, NO_INPUT};
-use crate::compat::parse_one;
 use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
 use crate::plan::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
@@ -14,6 +13,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_sql::plan::{
     Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, Source, arguments, rewrite,
 };
+use wellhead_sql::syntax::{Column, Statement};
 use wellhead_sql::{Mode, SqlType, bind, rules, with_large_stack};
 
 /// Separates the name of a table or topic from the number of its past version.
@@ -84,7 +84,17 @@ impl Catalog {
     /// A copy that can plan a query of constants.
     pub(super) fn with_placeholder_source(&self) -> Result<Catalog> {
         let mut catalog = self.clone();
-        let placeholder = parse_one(&format!("CREATE STREAM \"{NO_INPUT}\" (unused int)"))?;
+        let placeholder = Statement::Create {
+            kind: Kind::Stream,
+            name: NO_INPUT.to_owned(),
+            if_not_exists: false,
+            columns: vec![Column {
+                name: "unused".to_owned(),
+                ty: (&Type::Int).into(),
+                key: false,
+            }],
+            with: Vec::new(),
+        };
         catalog.execute_in(&mut Plan::default(), &placeholder).map(|_| catalog)
     }
 

@@ -1,10 +1,10 @@
 //! The SQL types of the catalog's columns, and the catalog as the binder sees it.
 
 use super::{Catalog, CatalogObject, Entry, object};
-use crate::compat::LogicalTypes;
-use crate::compat::Query;
 use crate::expr::{Expr, Signature};
+use crate::logical_types::{LogicalTypes, type_of};
 use crate::plan::{NodeId, Plan, Source};
+use crate::statement::select_all;
 use crate::types::Field;
 use crate::{EncodedRecord, Kind, backend, values};
 use wellhead_base::Result;
@@ -37,7 +37,7 @@ impl Catalog {
     #[doc(hidden)]
     pub fn columns(&self, name: &str) -> Result<Vec<(String, SqlType)>> {
         self.object(name)?;
-        let all = Query::select_all(name).syntax()?;
+        let all = select_all(name)?;
         let plan = with_large_stack(|| wellhead_sql::bind(&all, self, Mode::Continuous))?;
         let columns = plan.query.output.iter().map(|id| plan.columns[*id].clone());
         Ok(columns.map(|column| (column.name, column.ty)).collect())
@@ -148,10 +148,4 @@ pub(super) fn result_types(bound: &BoundQuery, rows: &backend::Relation) -> Logi
 pub(super) fn date_columns(source: &Source, types: &LogicalTypes) -> Vec<usize> {
     let values = source.fields.iter().zip(source.key.len()..);
     values.filter(|(field, _)| type_of(types, field) == SqlType::Date).map(|(_, at)| at).collect()
-}
-
-/// A logical type does not apply once a program has changed the physical one.
-pub(crate) fn type_of(types: &LogicalTypes, field: &Field) -> SqlType {
-    let logical = types.get(&field.name).filter(|ty| ty.physical() == field.ty);
-    logical.cloned().unwrap_or_else(|| (&field.ty).into())
 }

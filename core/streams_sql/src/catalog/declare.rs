@@ -2,15 +2,14 @@
 
 use super::object::{defined, sink_of};
 use super::{CatalogObject, Entry, EntryDetails};
-use crate::compat::Column;
-use crate::compat::declared_types;
 use crate::format::Format;
+use crate::logical_types;
 use crate::options::{OptionReader, with_time_units};
 use crate::plan::{NodeOp, Plan, Sink, Source, SourceKind};
 use crate::types::Field;
 use crate::{Kind, Options, Position};
 use wellhead_base::{Code, Error, Result};
-use wellhead_sql::syntax::option;
+use wellhead_sql::syntax::{Column, option};
 
 pub(super) fn source(
     kind: Kind,
@@ -25,7 +24,7 @@ pub(super) fn source(
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_source(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
     let (definition, _) = (o.text(option::QUERY)?, o.text(option::COLUMNS)?);
-    let (mut types, _) = (declared_types(with), o.text(option::TYPES)?);
+    let mut types = logical_types::of_columns(columns);
     let (time, delay_ms) = (o.text("timestamp")?, o.int(option::WATERMARK_DELAY_MS)?);
     let grace_ms = o.duration("grace")?;
     if delay_ms.is_some() && (time.is_some() || grace_ms.is_some()) {
@@ -52,7 +51,7 @@ pub(super) fn source(
         columns
             .iter()
             .filter(|c| c.key == key)
-            .map(|c| Field::new(&c.name, c.ty.clone()))
+            .map(|c| Field::new(&c.name, c.ty.physical()))
             .collect::<Vec<_>>()
     };
     let (mut key, mut fields) = (part(true), part(false));

@@ -3,16 +3,18 @@
 //! A declared stream is read from its topic. A stream of CREATE ... AS is read from the node that
 //! computes it, so its readers merge that node with the queries that insert into its topic.
 
-use super::{Catalog, CatalogObject, QueryResult, article, reject_limit};
-use crate::compat::{Query, Statement};
+use super::{Catalog, CatalogObject, QueryResult, article};
 use crate::expr::col;
+use crate::logical_types::{LogicalTypes, type_of};
 use crate::names::find;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
+use crate::statement::reject_limit;
 use crate::types::{Field, Schema, Type};
 use crate::values::to_temporal;
 use crate::{Kind, backend};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_sql::syntax::Query;
 
 impl Catalog {
     pub(super) fn insert(
@@ -61,7 +63,7 @@ impl Catalog {
         for o in self.objects.iter().filter(|o| o.is_computed() && o.topic() == Some(topic)) {
             let name = o.entry.name.as_str();
             if o.queried
-                || self.with_view_inputs(insert.relations().iter().map(|r| &r.name)).contains(name)
+                || self.with_view_inputs(insert.relations.iter().map(|r| &r.name)).contains(name)
             {
                 return Err(Error::invalid_arg(format!(
                     "a query of this program already reads {name} and would miss the inserted \
@@ -135,22 +137,12 @@ impl CatalogObject {
     }
 }
 
-pub(super) fn adds_readers(statement: &Statement) -> bool {
-    match statement {
-        Statement::Replace(inner) => adds_readers(inner),
-        other => matches!(
-            other,
-            Statement::CreateAs { .. } | Statement::Insert { .. } | Statement::Select(_)
-        ),
-    }
-}
-
 /// Gives a query's rows the columns of `target`: by name or, if names are missing, by position.
 /// Numbers are converted as by an assignment.
 fn assign(
     plan: &mut Plan,
     rows: &mut backend::Relation,
-    types: &super::LogicalTypes,
+    types: &LogicalTypes,
     into: &str,
     object: &CatalogObject,
 ) -> Result<()> {
@@ -170,8 +162,8 @@ fn assign(
         let name = if positional { &selected[i] } else { &f.name };
         let from = &rows.schema.fields()
             [index(&rows.schema, name).map_or_else(|| rows.schema.find(name), Ok)?];
-        let to = super::type_of(&object.types, f);
-        if super::type_of(types, from) != to
+        let to = type_of(&object.types, f);
+        if type_of(types, from) != to
             && let Some(value) = to_temporal(&col(&from.name), &from.ty, &to)?
         {
             columns.push((f.name.clone(), value));

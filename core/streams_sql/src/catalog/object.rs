@@ -2,7 +2,7 @@
 
 use super::{Entry, EntryDetails, KEY_COPY};
 use crate::Kind;
-use crate::compat::LogicalTypes;
+use crate::logical_types::LogicalTypes;
 use crate::plan::{self, Checked, NodeOp, Plan, Sink, Source, SourceKind};
 use crate::types::Schema;
 use std::sync::Arc;

@@ -1,18 +1,21 @@
 //! Adds queries to the plan: CREATE ... AS, and the nodes of the relations that they read.
 
-use super::{Catalog, CatalogObject, Entry, columns, reject_limit};
+use super::columns::{self, WithRankingKeys};
+use super::{Catalog, CatalogObject, Entry};
 use crate::backend::{self, Context, Relation};
-use crate::compat::LogicalTypes;
-use crate::compat::Query;
+use crate::compat::is_basic;
 use crate::expr::Expr;
 use crate::format::Format;
+use crate::logical_types::LogicalTypes;
 use crate::options::OptionReader;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
+use crate::statement::reject_limit;
 use crate::{Kind, Options};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_sql::syntax::option;
-use wellhead_sql::with_large_stack;
+use wellhead_sql::plan::BoundQuery;
+use wellhead_sql::syntax::{Query, option};
+use wellhead_sql::{Mode, with_large_stack};
 
 impl Catalog {
     pub(super) fn create_as(
@@ -77,14 +80,25 @@ impl Catalog {
         cx: Context,
     ) -> Result<(Relation, LogicalTypes)> {
         let bound = self.bind(q)?;
-        let inputs = self.with_view_inputs(q.relations().iter().map(|r| &r.name));
+        let inputs = self.with_view_inputs(q.relations.iter().map(|r| &r.name));
         let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
         let cx = Context { is_new, ..cx };
         let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
-            .map_err(|e| q.locate(bound.columns.name_in_error(&e)))?;
+            .map_err(|e| locate(q, bound.columns.name_in_error(&e)))?;
         let types = columns::result_types(&bound, &rows);
         Ok((rows, types))
     }
+
+    /// Binds a continuous query, without the LIMIT that its reader applies.
+    fn bind(&self, q: &Query) -> Result<BoundQuery> {
+        let bind = || wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous);
+        let mut bound = with_large_stack(bind).map_err(|e| locate(q, e))?;
+        if q.written_row_limit().is_some() {
+            bound.query.limit = None;
+        }
+        Ok(BoundQuery { is_basic: is_basic(q), ..bound })
+    }
+
     /// A stream or table as a node of the plan.
     pub(crate) fn relation(&mut self, plan: &mut Plan, name: &str) -> Result<Relation> {
         let at = self.object(name)?;
@@ -148,5 +162,13 @@ impl Catalog {
             }
             _ => None,
         }
+    }
+}
+
+/// Removes the position from an error in a query that the user has not written.
+fn locate(query: &Query, e: Error) -> Error {
+    match wellhead_expr::sql::split_position(&e) {
+        Some((why, _)) if query.annotations.is_generated => Error::new(e.code, why),
+        _ => e,
     }
 }

@@ -1,12 +1,13 @@
 //! The form in which a cluster stores a catalog object. New fields need serde defaults.
 
 use super::{Catalog, CatalogObject, Entry, defined};
-use crate::compat::{LogicalTypes, declared_types};
-use crate::compat::{Statement, parse_one};
+use crate::logical_types::{self, LogicalTypes};
 use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
+use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::syntax::Statement;
 
 /// What an object has beside its [`Entry`], which cannot gain fields.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -60,13 +61,13 @@ impl Catalog {
     /// those of its `statement`, or None if it lacks none.
     #[doc(hidden)]
     pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
-        let statement = match wellhead_sql::with_large_stack(|| parse_one(statement)).ok()? {
-            Statement::Replace(inner) => *inner,
-            other => other,
-        };
-        let Statement::Create { with, .. } = statement else { return None };
+        let parse = || parse_script(statement, Grammar::Application);
+        let script = wellhead_sql::with_large_stack(parse).ok()?;
+        let [parsed] = &script[..] else { return None };
+        let Statement::Create { columns, .. } = parsed.statement.body() else { return None };
+
         let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
-        let types = declared_types(&with);
+        let types = logical_types::of_columns(columns);
         if types.is_empty() || !saved.details.types.is_empty() {
             return None;
         }

@@ -1,20 +1,31 @@
 //! Executes a statement, and rolls it back if it fails.
 
 use super::declare::source;
-use super::{Catalog, CatalogObject, QueryResult, insert, view_text};
+use super::views::reads;
+use super::{Catalog, CatalogObject, QueryResult};
 use crate::backend::{Context, Relation};
-use crate::compat::{Query, Statement};
 use crate::plan::{Plan, released};
+use crate::statement::{reject_limit, view_text};
 use crate::{Kind, Position, Show};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_sql::syntax::Statement;
+
+/// What a statement has added to an empty plan, and its result.
+pub struct Executed {
+    pub plan: released::Plan,
+    pub result: QueryResult,
+}
+
+/// Executes a statement in a detached catalog. On error, the catalog is unchanged.
+pub fn execute(catalog: &mut Catalog, statement: &Statement) -> Result<Executed> {
+    let mut plan = Plan::default();
+    let result = catalog.execute_in(&mut plan, statement)?;
+    Ok(Executed { plan: plan.to_released(), result })
+}
 
 impl Catalog {
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
-    pub fn execute(&mut self, plan: &mut released::Plan, s: &Statement) -> Result<QueryResult> {
-        Plan::edit(plan, |plan| self.execute_in(plan, s))
-    }
-
     pub(crate) fn execute_in(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.newly_read.clear();
@@ -22,8 +33,10 @@ impl Catalog {
         if result.is_err() {
             plan.nodes.truncate(nodes);
             self.undo(objects);
-        } else if insert::adds_readers(s) {
-            self.reads(s).iter().for_each(|name| self.mark_queried(name));
+        } else if let Statement::CreateAs { .. } | Statement::Insert { .. } | Statement::Select(_) =
+            s.body()
+        {
+            reads(self, s).iter().for_each(|name| self.mark_queried(name));
         }
         // Remove node numbers, which mean nothing to the author of the SQL.
         result.map_err(|e| Position::default().annotate(&e))
@@ -93,8 +106,9 @@ impl Catalog {
                 self.drop_object(*kind, name)
             }
             Statement::Values { .. } => Err(cli_only("INSERT INTO ... VALUES")),
-            Statement::Ask(_) => Err(cli_only("a one-off query")),
+            Statement::OneOff { .. } => Err(cli_only("a one-off query")),
             Statement::Terminate(_) => Err(cli_only("TERMINATE")),
+            _ => Err(Error::invalid_arg("this statement needs `wellhead sql --server`")),
         }
     }
 
@@ -183,15 +197,6 @@ fn cli_only(what: &str) -> Error {
     Error::invalid_arg(format!(
         "{what} is only supported at the prompt, `wellhead sql`, and not in an application"
     ))
-}
-pub(super) fn reject_limit(q: &Query) -> Result<()> {
-    match q.limit {
-        None => Ok(()),
-        Some(_) => Err(Error::invalid_arg(
-            "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
-             runs until it is stopped",
-        )),
-    }
 }
 
 pub(super) fn article(kind: Kind) -> &'static str {

@@ -1,16 +1,15 @@
 //! Views and computed columns. Both are the text of a query, which each reader plans again.
 
 use super::{Catalog, CatalogObject, Entry};
+use crate::Kind;
 use crate::backend::{Context, Relation};
-use crate::compat::{Query, Statement};
-use crate::expr::Scalar;
 use crate::plan::Plan;
+use crate::statement::{inputs, names_in, reject_limit, select_all};
 use crate::types::Schema;
-use crate::{Kind, Options};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse_query;
-use wellhead_sql::syntax::option;
+use wellhead_sql::syntax::Statement;
 
 /// The query that a name stands for.
 pub struct Definition<'a> {
@@ -43,12 +42,6 @@ impl Catalog {
         self.index_of(name).is_some_and(|at| self.objects[at].materialized)
     }
 
-    /// The declared names that a statement reads, including views and what those read.
-    #[doc(hidden)]
-    pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {
-        self.with_view_inputs(statement.inputs().iter().map(|(name, _)| name))
-    }
-
     pub(crate) fn with_view_inputs(
         &self,
         names: impl IntoIterator<Item = impl AsRef<str>>,
@@ -67,8 +60,8 @@ impl Catalog {
     /// Adds a declaration once its definition is known to be valid.
     pub(super) fn add_checked(&mut self, plan: &Plan, o: CatalogObject) -> Result<()> {
         if let Some(text) = &o.definition {
-            let (q, name) = (Query::of(parse_query(text)?), &o.entry.name);
-            super::reject_limit(&q)?;
+            let (q, name) = (parse_query(text)?, &o.entry.name);
+            reject_limit(&q)?;
             if !o.is_view() && o.kind == Kind::GlobalTable {
                 return Err(Error::invalid_arg(
                     "computed columns are not supported in a global table",
@@ -88,10 +81,7 @@ impl Catalog {
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
         let cx = Context { nested: true, describes: true, ..Context::default() };
-        Ok(self
-            .with_placeholder_source()?
-            .plan_query(&mut plan.clone(), &Query::select_all(name), cx)?
-            .0)
+        Ok(self.with_placeholder_source()?.plan_query(&mut plan.clone(), &select_all(name)?, cx)?.0)
     }
 
     pub(super) fn check_no_view_reads(&self, name: &str) -> Result<()> {
@@ -123,14 +113,7 @@ impl CatalogObject {
     }
 }
 
-/// The query of a CREATE VIEW.
-pub(crate) fn view_text(with: &Options) -> Option<&str> {
-    match &with[..] {
-        [(name, Scalar::String(text))] if name == option::QUERY => Some(text),
-        _ => None,
-    }
-}
-
-pub(crate) fn names_in(text: &str) -> Vec<String> {
-    parse_query(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
+/// The declared names that a statement reads, including views and what those read.
+pub fn reads(catalog: &Catalog, statement: &Statement) -> BTreeSet<String> {
+    catalog.with_view_inputs(inputs(statement).iter().map(|(name, _)| name))
 }

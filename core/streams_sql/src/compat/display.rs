@@ -1,9 +1,10 @@
 //! Formats statements as SQL that parses back to the same statements. The alternate form has the
 //! physical types of columns: release 0.3.0 recorded hashes of that text.
 
+use super::statement::{TYPES, declared_types};
 use super::{Column, From, Item, Join, Query, Statement, Windowed};
-use crate::compat::declared_types;
 use crate::expr::{Scalar, ident};
+use crate::logical_types::type_of;
 use crate::plan::{Emit, How, Window};
 use crate::{Options, Show};
 use std::fmt::{self, Display, Formatter};
@@ -20,7 +21,7 @@ impl Display for Name<'_> {
 
 fn with(options: &Options, f: &mut Formatter<'_>) -> fmt::Result {
     let options: Vec<_> =
-        options.iter().filter(|(n, _)| !option::ALL.contains(&n.as_str())).collect();
+        options.iter().filter(|(n, _)| n != TYPES && !option::ALL.contains(&n.as_str())).collect();
     for (i, (name, value)) in options.iter().enumerate() {
         write!(f, "{}{} = {value}", if i == 0 { " WITH (" } else { ", " }, Name(name))?;
     }
@@ -36,7 +37,7 @@ fn list<T: Display>(items: &[T], f: &mut Formatter<'_>) -> fmt::Result {
 fn logical_columns(columns: &[Column], with: &Options) -> Vec<String> {
     let types = declared_types(with);
     let column = |c: &Column| {
-        let ty = crate::catalog::type_of(&types, &crate::types::Field::new(&c.name, c.ty.clone()));
+        let ty = type_of(&types, &crate::types::Field::new(&c.name, c.ty.clone()));
         format!("{} {ty}{}", Name(&c.name), if c.key { " KEY" } else { "" })
     };
     columns.iter().map(column).collect()

@@ -1,47 +1,32 @@
-//! Binds a public [`Query`]. The clauses that a program constructed or edited are written as SQL,
-//! and replace those of the parsed text.
+//! Converts a public [`Query`] to the private tree. The clauses that a program constructed or
+//! edited are written as SQL, and replace those of the parsed text.
 
 use super::query::{FieldReader, PROCTIME_COLUMN};
 use super::{Item, Query};
-use crate::Catalog;
-use crate::catalog::WithRankingKeys;
 use crate::expr::{Expr, col};
 use crate::plan::Emit;
 use sqlparser::ast;
-use wellhead_base::{Error, Result};
-use wellhead_sql::plan::{self as bound, BoundQuery, rewrite};
+use wellhead_base::Result;
+use wellhead_sql::plan::{self as bound, rewrite};
 use wellhead_sql::syntax::{self, Part};
-use wellhead_sql::{Mode, parse_query, with_large_stack};
-
-impl Catalog {
-    /// Binds a continuous query, without the LIMIT that the prompt applies.
-    pub(crate) fn bind(&self, q: &Query) -> Result<BoundQuery> {
-        let mut query = q.syntax()?;
-        let modes = [bound::Emit::Every, bound::Emit::Changes, bound::Emit::Final];
-        query.annotations.emit = modes.into_iter().find(|mode| Some(Emit::from(*mode)) == q.emit);
-        query.annotations.constant_groups = q.places.constant_groups;
-        let mut plan = with_large_stack(|| {
-            wellhead_sql::bind(&query, &WithRankingKeys(self), Mode::Continuous)
-        })
-        .map_err(|e| q.locate(e))?;
-        if q.places.parsed.as_ref().is_some_and(|parsed| parsed.fields.limit.is_some()) {
-            plan.query.limit = None;
-        }
-        Ok(BoundQuery { is_basic: q.is_basic(), ..plan })
-    }
-}
+use wellhead_sql::{parse_query, with_large_stack};
 
 impl Query {
-    /// Removes the position from an error in a query that has no text.
-    pub(crate) fn locate(&self, e: Error) -> Error {
-        match wellhead_expr::sql::split_position(&e) {
-            Some((why, _)) if self.places.parsed.is_none() => Error::new(e.code, why),
-            _ => e,
-        }
+    /// The query with all of its edits.
+    pub(super) fn to_syntax(&self) -> Result<syntax::Query> {
+        let mut query = self.syntax()?;
+        let modes = [bound::Emit::Every, bound::Emit::Changes, bound::Emit::Final];
+        let annotations = &mut query.annotations;
+        annotations.emit = modes.into_iter().find(|mode| Some(Emit::from(*mode)) == self.emit);
+        annotations.row_limit = self.limit;
+        annotations.constant_groups = self.places.constant_groups;
+        annotations.is_generated = self.places.parsed.is_none();
+        annotations.is_basic = Some(self.is_basic());
+        Ok(query)
     }
 
     /// The query with its edits, other than those of EMIT and LIMIT.
-    pub(crate) fn syntax(&self) -> Result<syntax::Query> {
+    fn syntax(&self) -> Result<syntax::Query> {
         let Some(parsed) = &self.places.parsed else {
             return parse_query(&self.clauses_as_written(&[]).map(|(_, text)| text).join(" "));
         };

@@ -10,7 +10,7 @@ use crate::plan::{Emit, How};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator as J, SelectItem, TableFactor};
 use std::sync::Arc;
 use wellhead_sql::plan::arguments;
-use wellhead_sql::syntax::{self, RelationName, UnboundNames, WindowTableCall};
+use wellhead_sql::syntax::{self, UnboundNames, WindowTableCall};
 
 /// The time column of `TUMBLE(PROCTIME(), ...)`.
 pub(super) const PROCTIME_COLUMN: &str = "proctime()";
@@ -57,16 +57,21 @@ impl Query {
     }
 
     /// `SELECT * FROM name`.
-    pub(crate) fn select_all(name: &str) -> Query {
+    fn select_all(name: &str) -> Query {
         let (joins, filter, group_by, window, having, emit, limit) = Default::default();
         let (items, places) = (vec![Item::All(None)], QueryPositions::default());
         let from = From { name: name.to_owned(), alias: None };
         Query { items, from, joins, filter, group_by, window, having, emit, limit, places }
     }
+}
 
-    pub(crate) fn relations(&self) -> Vec<RelationName> {
-        self.syntax().map(|query| query.relations).unwrap_or_default()
-    }
+/// Whether the public fields describe a whole query, which then has their releases' column names.
+pub(crate) fn is_basic(query: &syntax::Query) -> bool {
+    query.annotations.is_basic.unwrap_or_else(|| {
+        let mut reader = FieldReader::new(query);
+        reader.query();
+        reader.is_basic && reader.has_plain_inputs
+    })
 }
 
 pub(super) struct FieldReader<'a> {
@@ -92,14 +97,7 @@ impl<'a> FieldReader<'a> {
         let mut q = Query::select_all("UNION");
         q.emit = self.syntax.annotations.emit.map(Emit::from);
         let ast::Statement::Query(outermost) = &*self.syntax.tree else { return q };
-        // Without ORDER BY, the statement's LIMIT ends the query at the prompt.
-        if let Some(ast::LimitClause::LimitOffset { limit: Some(n), offset: None, limit_by }) =
-            &outermost.limit_clause
-            && outermost.order_by.is_none()
-            && limit_by.is_empty()
-        {
-            q.limit = syntax::integer(syntax::unnested(n)).map(i64::unsigned_abs);
-        }
+        q.limit = self.syntax.written_row_limit();
         let (mut query, mut may_limit) = (outermost, q.limit.is_some());
         loop {
             self.is_basic &= query.order_by.is_none() && query.fetch.is_none();

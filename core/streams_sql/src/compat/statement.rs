@@ -3,15 +3,15 @@
 use super::stored::Command;
 use super::{Column, Query, Statement};
 use crate::expr::Scalar;
-use crate::{OneOffQuery, Options, Position, catalog};
-use std::collections::BTreeMap;
+use crate::logical_types::{self, LogicalTypes};
+use crate::{OneOffQuery, Options, Position};
 use wellhead_base::{Error, Result};
 use wellhead_sql::SqlType;
 use wellhead_sql::parse::Grammar;
-use wellhead_sql::syntax::{self, option};
+use wellhead_sql::syntax;
 
-/// The columns whose SQL type is not their physical type, such as dates.
-pub(crate) type LogicalTypes = BTreeMap<String, SqlType>;
+/// The option that has the logical types of a public CREATE, as a JSON object.
+pub(super) const TYPES: &str = "TYPES";
 
 /// Parses statements that are separated by semicolons.
 pub fn parse(text: &str) -> Result<Vec<Statement>> {
@@ -47,25 +47,6 @@ impl Statement {
             columns.into_iter().map(|(name, ty, key)| syntax::Column { name, ty, key }).collect();
         let kind = syntax::Kind::Stream;
         standard(syntax::Statement::Create { kind, name, if_not_exists: false, columns, with })
-    }
-
-    /// The streams, tables, views and files that its query names, as they are written.
-    #[doc(hidden)]
-    pub fn inputs(&self) -> Vec<(String, Position)> {
-        let relations = match self {
-            Statement::Replace(inner) => return inner.inputs(),
-            Statement::CreateAs { query, .. }
-            | Statement::Insert { query, .. }
-            | Statement::Select(query)
-            | Statement::Explain(query) => query.relations(),
-            Statement::Ask(query) => query.relations(),
-            Statement::Create { with, .. } => {
-                let names = catalog::view_text(with).map(catalog::names_in).unwrap_or_default();
-                return names.into_iter().map(|name| (name, Position::default())).collect();
-            }
-            _ => Vec::new(),
-        };
-        relations.into_iter().map(|relation| (relation.name, relation.position)).collect()
     }
 }
 
@@ -117,19 +98,16 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
 
 /// A public column has no field for its logical type, so an option carries it.
 fn physical_columns(columns: Vec<syntax::Column>, with: &mut Options) -> Vec<Column> {
-    let mut types = LogicalTypes::new();
-    types.extend(
-        columns.iter().filter(|c| !c.ty.is_physical()).map(|c| (c.name.clone(), c.ty.clone())),
-    );
+    let types = logical_types::of_columns(&columns);
     if !types.is_empty() {
         let json = serde_json::to_string(&types).expect("names and types are strings");
-        with.push((option::TYPES.to_owned(), json.into()));
+        with.push((TYPES.to_owned(), json.into()));
     }
     columns.into_iter().map(|c| Column { name: c.name, ty: c.ty.physical(), key: c.key }).collect()
 }
 
-pub(crate) fn declared_types(with: &Options) -> LogicalTypes {
-    match with.iter().find(|(name, _)| name == option::TYPES) {
+pub(super) fn declared_types(with: &Options) -> LogicalTypes {
+    match with.iter().find(|(name, _)| name == TYPES) {
         Some((_, Scalar::String(json))) => serde_json::from_str(json).unwrap_or_default(),
         _ => LogicalTypes::new(),
     }

@@ -3,7 +3,7 @@
 use super::Statement;
 use super::statement::convert;
 use crate::Position;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_sql::parse::Grammar;
 pub use wellhead_sql::parse::SimpleSelect;
 #[doc(hidden)]
@@ -29,8 +29,7 @@ impl ScriptStatement {
     /// Its text, after the whitespace that gives it its position in the script.
     #[doc(hidden)]
     pub fn positioned_text(&self) -> String {
-        let padding = |with: &str, position: u64| with.repeat(position.saturating_sub(1) as usize);
-        padding("\n", self.position.line) + &padding(" ", self.position.column) + &self.text
+        syntax::positioned(&self.text, self.position)
     }
 
     /// The name and options of an INSERT in CREATE QUERY, also under EXPLAIN.
@@ -98,4 +97,17 @@ pub fn parse_script(script: &str) -> Result<Vec<ScriptStatement>> {
         command: convert(statement),
     };
     Ok(wellhead_sql::parse::parse_script(script, Grammar::Cluster)?.into_iter().map(one).collect())
+}
+
+/// The private form of a statement that a program has parsed.
+impl TryFrom<&ScriptStatement> for Parsed {
+    type Error = Error;
+
+    fn try_from(s: &ScriptStatement) -> Result<Parsed> {
+        let statement = match s.standard() {
+            Some(standard) => standard.to_syntax()?,
+            None => s.tree().ok_or_else(|| Error::invalid_arg("the text is no valid statement"))?,
+        };
+        Ok(Parsed { statement, text: s.text.clone(), position: s.position })
+    }
 }

@@ -1,0 +1,61 @@
+//! What a parsed statement says without a catalog.
+
+use crate::expr::Scalar;
+use crate::options::OptionReader;
+use crate::{Options, Position};
+use wellhead_base::{Error, Result};
+use wellhead_sql::parse::{parse_query, quoted};
+use wellhead_sql::syntax::{Query, Statement, option};
+
+/// The streams, tables, views and files that its query names, as they are written.
+pub fn inputs(statement: &Statement) -> Vec<(String, Position)> {
+    match statement.body() {
+        Statement::CreateAs { query, .. }
+        | Statement::Insert { query, .. }
+        | Statement::Select(query)
+        | Statement::Explain(query)
+        | Statement::OneOff { query, .. } => {
+            query.relations.iter().map(|r| (r.name.clone(), r.position)).collect()
+        }
+        Statement::Create { with, .. } => {
+            let names = view_text(with).map(names_in).unwrap_or_default();
+            names.into_iter().map(|name| (name, Position::default())).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The option `history` of a valid declaration. That of a query is in its plan.
+pub fn declared_history_ms(statement: &Statement) -> Option<i64> {
+    let Statement::Create { kind, with, .. } = statement.body() else { return None };
+    OptionReader::new(with, None).history_ms(*kind).ok()?
+}
+
+/// `SELECT * FROM name`.
+pub(crate) fn select_all(name: &str) -> Result<Query> {
+    let mut query = parse_query(&format!("SELECT * FROM {}", quoted(name)))?;
+    query.annotations.is_generated = true;
+    Ok(query)
+}
+
+/// The query of a CREATE VIEW.
+pub(crate) fn view_text(with: &Options) -> Option<&str> {
+    match &with[..] {
+        [(name, Scalar::String(text))] if name == option::QUERY => Some(text),
+        _ => None,
+    }
+}
+
+pub(crate) fn names_in(text: &str) -> Vec<String> {
+    parse_query(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
+}
+
+pub(crate) fn reject_limit(q: &Query) -> Result<()> {
+    match q.annotations.row_limit {
+        None => Ok(()),
+        Some(_) => Err(Error::invalid_arg(
+            "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
+             runs until it is stopped",
+        )),
+    }
+}
