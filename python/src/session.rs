@@ -11,13 +11,15 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use wellhead::streams::chunk::kernel;
 use wellhead::streams::logical::SqlType;
-use wellhead::streams::sql::stored::{ScriptStatement, parse_script};
-use wellhead::streams::sql::{Catalog, Statement};
+use wellhead::streams::sql::Catalog;
 use wellhead::streams::topic_schema::TopicSchema;
 use wellhead_base::{Error, Result};
 use wellhead_session::{
     BoundScript, Namespace, Output, Parameters, Relation, Scope, Session, SessionOptions, is_file,
+    parse_script,
 };
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams_sql::inputs;
 
 /// The SQL parser is recursive, so it gets a main thread's stack.
 pub const STACK_BYTES: usize = 8 << 20;
@@ -45,7 +47,7 @@ pub fn _placeholders(script: &str) -> PyResult<Vec<String>> {
 #[pyclass(name = "_Script", module = "wellhead._wellhead", frozen)]
 pub struct Script {
     bound: BoundScript,
-    statements: Arc<[ScriptStatement]>,
+    statements: Arc<[Parsed]>,
 }
 
 /// What the session has done with a script.
@@ -78,26 +80,26 @@ impl Script {
     /// The last statement at its position in the script, if it is a one-off query.
     fn one_off(&self) -> Option<String> {
         let last = self.statements.last().filter(|s| is_one_off(s));
-        last.map(ScriptStatement::positioned_text)
+        last.map(Parsed::positioned_text)
     }
 
     fn is_continuous(&self) -> bool {
-        let last = self.statements.last().and_then(ScriptStatement::standard);
+        let last = self.statements.last().map(|last| &last.statement);
         matches!(last, Some(Statement::Select(_)))
     }
 
     /// The names that it reads, apart from files.
     fn inputs(&self) -> Vec<String> {
-        let statements = self.statements.iter().filter_map(ScriptStatement::standard);
-        statements.flat_map(Statement::inputs).map(|i| i.0).filter(|name| !is_file(name)).collect()
+        let all = self.statements.iter().flat_map(|parsed| inputs(&parsed.statement));
+        all.map(|i| i.0).filter(|name| !is_file(name)).collect()
     }
 
     /// The names that `declared` lacks, if the script is a single query or DESCRIBE.
     fn undeclared_inputs(&self, declared: Option<&SqlCatalog>) -> Vec<String> {
         let [only] = &*self.statements else { return Vec::new() };
-        let mut names = match only.standard() {
-            Some(Statement::Describe(name)) => vec![name.clone()],
-            Some(Statement::Ask(_) | Statement::Select(_)) => self.inputs(),
+        let mut names = match &only.statement {
+            Statement::Describe(name) => vec![name.clone()],
+            Statement::OneOff { .. } | Statement::Select(_) => self.inputs(),
             _ => Vec::new(),
         };
         names.retain(|name| declared.is_none_or(|catalog| catalog.0.name_of(name).is_none()));
@@ -146,15 +148,11 @@ impl Script {
     }
 }
 
-fn is_one_off(statement: &ScriptStatement) -> bool {
-    matches!(statement.standard(), Some(Statement::Ask(_)))
+fn is_one_off(parsed: &Parsed) -> bool {
+    matches!(parsed.statement, Statement::OneOff { .. })
 }
 
-fn execute(
-    mut session: Session,
-    script: &[ScriptStatement],
-    frames: Option<&[String]>,
-) -> Result<Executed> {
+fn execute(mut session: Session, script: &[Parsed], frames: Option<&[String]>) -> Result<Executed> {
     let remedy = "but this session only reads: run other statements with QueryClient, \
                   `%%wellhead --server` or `wellhead sql`";
     let (mut scope, mut output, mut query) = (Scope::default(), Output::default(), None);
@@ -162,14 +160,14 @@ fn execute(
         let is_external = |name: &str| {
             frames.is_some_and(|all| all.iter().any(|frame| frame == name) || is_file(name))
         };
-        scope = match last.standard() {
-            Some(ask @ Statement::Ask(_)) => session.names.resolve(ask, &is_external)?,
+        scope = match &last.statement {
+            ask @ Statement::OneOff { .. } => session.names.resolve(ask, &is_external)?,
             _ => session.resolve(last)?,
         };
         output.warnings.clone_from(&scope.warnings);
-        match last.standard() {
-            Some(Statement::Ask(_)) => {}
-            Some(Statement::Select(select)) => {
+        match &last.statement {
+            Statement::OneOff { .. } => {}
+            Statement::Select(select) => {
                 let opened = session.open(select, &scope.catalog);
                 query = Some(PushQuery::new(opened.map_err(|e| last.position.annotate(&e))?));
             }

@@ -18,7 +18,7 @@ pub use run::Run;
 pub use scan::SqlScan;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use wellhead::streams::sql::{Catalog, OneOffQuery, Statement, parse_script};
+use wellhead::streams::sql::{Catalog, OneOffQuery};
 use wellhead_base::Result;
 use wellhead_query::executor::{ARGUMENTS, Executor, FunctionKind, SETTINGS, plain_error};
 use wellhead_query::export::ResultSink;
@@ -27,6 +27,9 @@ use wellhead_query::limits::MemoryLimit;
 use wellhead_query::output::SqlType;
 use wellhead_query::scan::Cluster;
 use wellhead_query::{Program, Request};
+use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::syntax::Statement;
+use wellhead_streams_sql::one_off_query;
 
 const ENGINE_MODULE: &str = "wellhead._executor";
 
@@ -285,13 +288,15 @@ fn parse_query(text: &str) -> PyResult<OneOffQuery> {
     if ["CREATE", "INSERT", "DROP", "SHOW"].contains(&first.as_str()) {
         return Err(PyValueError::new_err(OTHER));
     }
-    let mut all = parse_script(text).map_err(|e| raise(&e))?;
+    let mut all = parse_script(text, Grammar::Prompt).map_err(|e| raise(&e))?;
     if all.len() != 1 {
         let why = format!("a query must be one statement, but found {}", all.len());
         return Err(PyValueError::new_err(why));
     }
-    match all.remove(0).0 {
-        Statement::Ask(query) => Ok(query),
+    match all.remove(0).statement {
+        Statement::OneOff { query, describes } => {
+            one_off_query(&query, describes).map_err(|e| raise(&e))
+        }
         Statement::Select(_) | Statement::Explain(_) => Err(PyValueError::new_err(
             "EMIT starts a continuous query: run it with `App.sql` of wellhead.streams",
         )),

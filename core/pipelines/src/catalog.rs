@@ -20,8 +20,10 @@ use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
+use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{NodeOp, Plan, Source};
-use wellhead_streams::sql::{self, QueryResult, Statement, names};
+use wellhead_streams::sql::{self, QueryResult, names};
+use wellhead_streams_sql::execute;
 
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
@@ -379,7 +381,7 @@ impl Catalog {
 
 /// The names and types of a relation's columns, including computed ones.
 pub fn columns_of(catalog: &sql::Catalog, name: &str) -> Result<Vec<(String, String)>> {
-    match catalog.clone().execute(&mut Plan::default(), &Statement::Describe(name.to_owned()))? {
+    match execute(&mut catalog.clone(), &Statement::Describe(name.to_owned()))?.result {
         QueryResult::Rows(columns) => Ok(columns),
         _ => unreachable!("DESCRIBE returns rows"),
     }

@@ -10,10 +10,12 @@
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `stored` | the client of the cluster's catalog |
+//! | `compat` | the released syntax tree, and what servers report only as text |
 //!
 //! Only what the crate `wellhead` exports is a stable interface.
 
 mod bounded;
+pub mod compat;
 mod deletions;
 mod engine;
 mod namespace;
@@ -32,8 +34,9 @@ pub use namespace::{Namespace, is_file};
 pub use parameters::{BoundScript, Parameter, Parameters};
 pub use push::PushQuery;
 pub use scope::{Origin, Relation, Resolver, Scope};
-pub use session::{Session, SessionOptions, is_read};
+pub use session::{Session, SessionOptions};
 pub use sink::{Output, RowSink};
+pub use stored::script::parse_script;
 pub use topics::Topics;
 
 /// The prefix of the groups and internal topics of the queries that `wellhead sql` runs itself.

@@ -1,14 +1,16 @@
 //! What a session knows by name: its declarations, and its connection to everything else.
 
 use crate::scope::{Origin, Resolver, Scope};
-use crate::stored::Client;
+use crate::stored::{Client, StatementResult};
 use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Result};
 use wellhead_client::Admin;
-use wellhead_streams::sql::{Catalog, QueryResult, Statement};
-use wellhead_streams::{Plan, registry};
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams::registry;
+use wellhead_streams::sql::{Catalog, QueryResult};
+use wellhead_streams_sql::execute;
 
 /// A clone shares the connections, and has its own declarations.
 #[derive(Clone)]
@@ -67,14 +69,24 @@ impl Namespace {
         let (topics, timeout) = (scope.topics(), self.topics.timeout);
         let is_stored = scope.relations.iter().any(|relation| relation.origin == Origin::Cluster);
         scope.warnings.extend(match statement {
-            Statement::Ask(query) if query.explains() || query.describes => Vec::new(),
-            Statement::Ask(_) if is_stored => self.client.prepare_read(&topics, timeout),
-            Statement::Ask(_) | Statement::Select(_) if !topics.is_empty() => {
+            Statement::OneOff { query, describes } if query.explains() || *describes => Vec::new(),
+            Statement::OneOff { .. } if is_stored => self.client.prepare_read(&topics, timeout),
+            Statement::OneOff { .. } | Statement::Select(_) if !topics.is_empty() => {
                 self.client.read_warnings(&topics, timeout)
             }
             _ => Vec::new(),
         });
         Ok(scope)
+    }
+
+    /// Has the cluster execute `script[at]`. An edit takes its dependents from the script.
+    pub fn execute_stored(
+        &self,
+        script: &[Parsed],
+        at: usize,
+        timeout: Duration,
+    ) -> Result<StatementResult> {
+        self.client.execute_parsed(script, at, timeout)
     }
 
     /// Whether a statement is a DROP that leaves the cluster as it is.
@@ -89,7 +101,7 @@ impl Namespace {
     /// Executes a declaration or its DROP, and returns its confirmation.
     pub fn declare(&mut self, statement: &Statement) -> Result<String> {
         let mut scope = self.resolve(statement, &|_| false)?.complete()?;
-        let result = scope.catalog.execute(&mut Plan::default(), statement)?;
+        let result = execute(&mut scope.catalog, statement)?.result;
         self.adopt(scope);
         Ok(if let QueryResult::Done(line) = result { line } else { String::new() })
     }
@@ -101,14 +113,6 @@ impl Namespace {
         }
         catalog.registry = self.declared.registry.take();
         self.declared = catalog;
-    }
-}
-
-/// Whether a statement only gives a name to a topic's columns or to a view.
-pub fn is_declaration(statement: &Statement) -> bool {
-    match statement {
-        Statement::Replace(inner) => is_declaration(inner),
-        other => matches!(other, Statement::Create { .. }),
     }
 }
 

@@ -5,10 +5,12 @@ use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::Result;
+use wellhead_sql::syntax::{self, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::{DroppedRecords, Query, Until};
-use wellhead_streams::sql::{self, Catalog, QueryResult, Statement};
-use wellhead_streams::{Chunk, Plan, Schema};
+use wellhead_streams::sql::{Catalog, QueryResult};
+use wellhead_streams::{Chunk, Schema};
+use wellhead_streams_sql::{Executed, execute};
 
 pub struct PushQuery {
     query: Query,
@@ -24,17 +26,18 @@ pub struct PushQuery {
 
 impl PushQuery {
     pub fn open(
-        select: &sql::Query,
+        select: &syntax::Query,
         catalog: &Catalog,
         properties: &[(String, String)],
         until: Until,
         topics: &Topics,
     ) -> Result<PushQuery> {
-        let remaining = select.limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
-        let unlimited = Statement::Select(sql::Query { limit: None, ..select.clone() });
-        let (mut plan, mut catalog) = (Plan::default(), catalog.clone());
+        let (mut select, mut catalog) = (select.clone(), catalog.clone());
+        let limit = select.annotations.row_limit.take();
+        let remaining = limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
         catalog.plan_once();
-        let QueryResult::Query(node) = catalog.execute(&mut plan, &unlimited)? else {
+        let Executed { plan, result } = execute(&mut catalog, &Statement::Select(select))?;
+        let QueryResult::Query(node) = result else {
             unreachable!("a SELECT has a node");
         };
         let query = Query::open(&plan, node, properties, until, topics.timeout)?;

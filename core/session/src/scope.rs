@@ -6,9 +6,12 @@ use std::fmt;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
+use wellhead_sql::parse_query;
+use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::Source;
-use wellhead_streams::sql::{self, Catalog, Position, Statement, names};
+use wellhead_streams::sql::{Catalog, Position, names};
 use wellhead_streams::topic_schema::TopicSchema;
+use wellhead_streams_sql::{inputs, recorded};
 
 /// Where a relation's schema comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,10 +96,10 @@ impl<'a> Resolver<'a> {
     }
 
     pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
-        self.usage.is_continuous = !matches!(statement, Statement::Ask(_));
+        self.usage.is_continuous = !matches!(statement, Statement::OneOff { .. });
         let mut pending = VecDeque::from(match statement {
             Statement::Describe(name) => vec![(name.clone(), Position::default())],
-            _ => statement.inputs(),
+            _ => inputs(statement),
         });
         // Rows are never written by a guessed schema.
         if let Statement::Insert { into, .. } | Statement::Values { into, .. } = statement {
@@ -112,17 +115,17 @@ impl<'a> Resolver<'a> {
             } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
             {
                 self.usage.add(view.text);
-                for (input, _) in sql::parse_one(view.text)?.inputs() {
+                for input in parse_query(view.text)?.relations.into_iter().map(|r| r.name) {
                     self.check_not_hidden(&name, &input).map_err(|e| position.annotate(&e))?;
                     pending.push_back((input, position));
                 }
             }
         }
         if !undeclared.is_empty() {
-            self.usage.add(&statement.to_string());
+            self.usage.add(&recorded::text(statement));
             self.usage.needs_key_columns = match statement {
-                Statement::Ask(_) | Statement::Describe(_) => false,
-                Statement::Select(query) => seen.len() > 1 || !query.joins.is_empty(),
+                Statement::OneOff { .. } | Statement::Describe(_) => false,
+                Statement::Select(query) => seen.len() > 1 || query.has_joins(),
                 _ => true,
             };
         }

@@ -2,19 +2,21 @@
 
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine};
-use crate::namespace::{Namespace, is_declaration, is_file};
+use crate::namespace::{Namespace, is_file};
 use crate::parameters::Parameters;
 use crate::push::PushQuery;
 use crate::scope::Scope;
 use crate::sink::{Output, RowSink};
+use crate::stored::script::parse_script;
 use std::time::Duration;
 use wellhead_base::{Error, Result};
+use wellhead_sql::syntax::{Parsed, Query, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::Until;
 use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
-use wellhead_streams::sql::{self, Catalog, OneOffQuery, QueryResult, Show, Statement};
-use wellhead_streams::{Chunk, Field, Plan, Schema};
+use wellhead_streams::sql::{Catalog, OneOffQuery, QueryResult, Show};
+use wellhead_streams::{Chunk, Field, Schema};
+use wellhead_streams_sql::{execute, one_off_query};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -76,65 +78,69 @@ impl Session {
     /// `remedy` ends the error for a statement that would change the cluster.
     pub fn declare_all<'a>(
         &mut self,
-        statements: &'a [ScriptStatement],
+        statements: &'a [Parsed],
         remedy: &str,
-    ) -> Result<Option<&'a ScriptStatement>> {
-        let last = statements.last().filter(|last| is_read(last));
-        for statement in &statements[..statements.len() - usize::from(last.is_some())] {
-            let outcome = match statement.standard() {
-                Some(create @ Statement::Create { if_not_exists: false, .. })
+    ) -> Result<Option<&'a Parsed>> {
+        let last = statements.last().filter(|last| last.statement.is_read());
+        for parsed in &statements[..statements.len() - usize::from(last.is_some())] {
+            let outcome = match &parsed.statement {
+                create @ Statement::Create { if_not_exists: false, .. }
                     if self.options.replaces_declarations =>
                 {
                     self.names.declare(&Statement::Replace(Box::new(create.clone())))
                 }
-                Some(local) if is_declaration(local) || self.names.is_local_drop(local)? => {
+                local
+                    if matches!(local.body(), Statement::Create { .. })
+                        || self.names.is_local_drop(local)? =>
+                {
                     self.names.declare(local)
                 }
-                _ if is_read(statement) => Err(Error::invalid_arg(
+                _ if parsed.statement.is_read() => Err(Error::invalid_arg(
                     "a query must be last, because only one statement can have a result",
                 )),
                 _ => {
                     Err(Error::invalid_arg(format!("this statement changes the cluster, {remedy}")))
                 }
             };
-            outcome.map_err(|e| statement.position.annotate(&e))?;
+            outcome.map_err(|e| parsed.position.annotate(&e))?;
         }
         Ok(last)
     }
 
     /// Resolves the names of a statement for a caller who may read this machine's files.
-    pub fn resolve(&self, statement: &ScriptStatement) -> Result<Scope> {
-        let Some(standard) = statement.standard() else { return Ok(Scope::default()) };
-        let reads_files = matches!(standard, Statement::Ask(_));
-        let mut scope = self.names.resolve(standard, &|name| reads_files && is_file(name))?;
+    pub fn resolve(&self, parsed: &Parsed) -> Result<Scope> {
+        if parsed.statement.needs_server() {
+            return Ok(Scope::default());
+        }
+        let reads_files = matches!(parsed.statement, Statement::OneOff { .. });
+        let mut scope =
+            self.names.resolve(&parsed.statement, &|name| reads_files && is_file(name))?;
         // The engine reports a missing file.
         scope.missing.retain(|(name, _)| !(reads_files && name.contains('.')));
-        scope.complete().map_err(|e| statement.position.annotate(&e))
+        scope.complete().map_err(|e| parsed.position.annotate(&e))
     }
 
-    /// Runs a statement that [`is_read`].
-    pub fn read(
-        &mut self,
-        statement: &ScriptStatement,
-        scope: &Scope,
-        sink: &mut dyn RowSink,
-    ) -> Result<()> {
+    /// Runs a statement that [`Statement::is_read`].
+    pub fn read(&mut self, parsed: &Parsed, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
         sink.warnings(scope.warnings.clone());
-        let outcome = match statement.standard() {
-            Some(Statement::Ask(query)) => self.one_off(query, scope, sink),
-            Some(Statement::Select(query)) => self.push(query, scope, sink),
-            Some(local @ (Statement::Explain(_) | Statement::Describe(_))) => {
+        let outcome = match &parsed.statement {
+            Statement::OneOff { query, describes } => {
+                self.one_off(&one_off_query(query, *describes)?, scope, sink)
+            }
+            Statement::Select(query) => self.push(query, scope, sink),
+            local @ (Statement::Explain(_) | Statement::Describe(_)) => {
                 describe(local, scope, sink)
             }
-            Some(Statement::Show(what)) if *what != Show::Queries => self.show(*what, sink),
-            _ => self.forward(statement, sink),
+            Statement::Show(what) if *what != Show::Queries => self.show(*what, sink),
+            _ => self.forward(parsed, sink),
         };
-        outcome.map_err(|e| statement.position.annotate(&e))
+        outcome.map_err(|e| parsed.position.annotate(&e))
     }
 
     /// Has the cluster execute a statement.
-    pub fn forward(&self, statement: &ScriptStatement, sink: &mut dyn RowSink) -> Result<()> {
-        let result = self.names.client.execute_statement(statement, self.names.topics.timeout)?;
+    pub fn forward(&self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
+        let script = std::slice::from_ref(parsed);
+        let result = self.names.execute_stored(script, 0, self.names.topics.timeout)?;
         let Some(rows) = result.rows else { return sink.message(result.message) };
         sink.warnings(result.message.lines().map(str::to_owned).collect());
         sink.set_types(&result.types);
@@ -150,9 +156,7 @@ impl Session {
         declared.entries().for_each(|entry| cluster.forget(&entry.name));
         let mut all = Vec::new();
         for mut catalog in [declared, cluster] {
-            if let QueryResult::Rows(rows) =
-                catalog.execute(&mut Plan::default(), &Statement::Show(what))?
-            {
+            if let QueryResult::Rows(rows) = execute(&mut catalog, &Statement::Show(what))?.result {
                 all.extend(rows);
             }
         }
@@ -214,12 +218,12 @@ impl Session {
     }
 
     /// Starts a query with EMIT, for a caller who polls it.
-    pub fn open(&self, select: &sql::Query, catalog: &Catalog) -> Result<PushQuery> {
+    pub fn open(&self, select: &Query, catalog: &Catalog) -> Result<PushQuery> {
         let until = if self.options.bounds_push_queries { Until::Now } else { Until::Dropped };
         PushQuery::open(select, catalog, &self.streams_properties(), until, &self.names.topics)
     }
 
-    fn push(&self, select: &sql::Query, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
+    fn push(&self, select: &Query, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
         let mut query = self.open(select, &scope.catalog)?;
         if !self.options.bounds_push_queries {
             sink.set_live(query.is_table());
@@ -243,20 +247,8 @@ impl Session {
     }
 }
 
-/// Whether a statement has a result, and changes nothing in the cluster.
-pub fn is_read(statement: &ScriptStatement) -> bool {
-    use Statement::{Ask, Describe, Explain, Select, Show};
-    matches!(
-        statement.command,
-        Command::Standard(Ask(_) | Select(_) | Explain(_) | Show(_) | Describe(_))
-            | Command::ShowSinks
-            | Command::Explain(_)
-            | Command::DryRun(_)
-    )
-}
-
 fn describe(statement: &Statement, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
-    match (scope.catalog.clone().execute(&mut Plan::default(), statement)?, statement) {
+    match (execute(&mut scope.catalog.clone(), statement)?.result, statement) {
         (QueryResult::Rows(columns), Statement::Describe(name)) => {
             sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
             sink.listing(["column", "type"], columns)

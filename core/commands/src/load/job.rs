@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wellhead::admin::{NewTopic, OffsetSpec};
-use wellhead::streams::sql::Statement;
 use wellhead::streams::topic_schema::{Inference, SqlType, TopicSchema};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
@@ -20,6 +19,8 @@ use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{BadRow, Column, Finding, Reader, TimeUnit, UnreadableRows};
+use wellhead_sql::syntax::{self, Kind, Statement};
+use wellhead_streams_sql::recorded;
 
 /// Rows between checkpoints, and so the most that a resumed load must check again.
 const ROWS_PER_COMMIT: u64 = 100_000;
@@ -137,7 +138,7 @@ impl Outcome {
     }
 
     /// The SQL statement that declares the topic.
-    pub fn statement(&self, job: &Job) -> Option<Statement> {
+    pub fn statement(&self, job: &Job) -> Option<String> {
         let key = |c: &Column| job.shape.key.as_ref() == Some(&c.field.name);
         if self.columns.is_empty() {
             return None;
@@ -179,12 +180,13 @@ impl Outcome {
         for c in &self.columns {
             let is_timestamp = scaled == Some(c) || !has_dates && c.field.ty == Type::Timestamp;
             let ty = if is_timestamp { SqlType::Timestamp } else { c.sql_type() };
-            columns.push((c.field.name.clone(), ty, key(c) && !among));
+            columns.push(syntax::Column { name: c.field.name.clone(), ty, key: key(c) && !among });
         }
         if among {
             with.retain(|(n, _)| n != "key_format");
         }
-        Some(Statement::create_stream(job.topic.clone(), columns, with))
+        let (kind, name) = (Kind::Stream, job.topic.clone());
+        Some(recorded::text(&Statement::Create { kind, name, if_not_exists: false, columns, with }))
     }
 
     /// Merges in the columns that the rest of a pipe has widened or added.

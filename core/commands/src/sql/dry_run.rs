@@ -7,9 +7,10 @@ use crate::connect::Cluster;
 use std::collections::BTreeSet;
 use wellhead::Admin;
 use wellhead::streams::edit::reads_history;
-use wellhead::streams::plan::Plan;
 use wellhead::streams::run::ExistingOutput;
-use wellhead::streams::sql::{Catalog, Position, Statement};
+use wellhead::streams::sql::Catalog;
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams_sql::{execute, recorded};
 
 #[derive(Default)]
 pub struct DryRun {
@@ -28,7 +29,7 @@ impl DryRun {
         (cluster, admin): (&Cluster, &Admin),
         catalog: &mut Catalog,
         written: &Statement,
-        following: &[(Statement, Position)],
+        following: &[Parsed],
     ) -> Outcome {
         let (statement, existing_output) = match written {
             Statement::Replace(inner) => (&**inner, ExistingOutput::Replaced),
@@ -46,12 +47,12 @@ impl DryRun {
             }
             _ => return Ok(()),
         };
-        let (mut before, mut plan) = (catalog.clone(), Plan::default());
-        catalog.execute(&mut plan, written)?;
+        let mut before = catalog.clone();
+        let plan = execute(catalog, written)?.plan;
         catalog.detach();
         if let Statement::Create { name, .. } | Statement::CreateAs { name, .. } = statement {
             before.forget(name);
-            self.identities.declared.insert(name.clone(), format!("{statement:#}"));
+            self.identities.declared.insert(name.clone(), recorded::physical_text(statement));
         }
         if plan.nodes.is_empty() {
             return Ok(());

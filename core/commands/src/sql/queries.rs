@@ -14,11 +14,13 @@ use wellhead::streams::edit::reads_history;
 use wellhead::streams::ops::Functions;
 use wellhead::streams::plan::Plan;
 use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, HeldResults, State};
-use wellhead::streams::sql::{Catalog, Statement};
+use wellhead::streams::sql::Catalog;
 use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::compat::Case;
 use wellhead_base::props::nearest;
+use wellhead_sql::syntax::Statement;
+use wellhead_streams_sql::{execute, recorded};
 
 /// The queries that run, in the order in which they were begun.
 pub struct ContinuousQueries {
@@ -130,7 +132,7 @@ impl ContinuousQueries {
         request: QueryRequest<'_>,
     ) -> Outcome<String> {
         let s = request.statement;
-        let text = s.to_string();
+        let text = recorded::text(s);
         if let Some(q) = self.running.iter().find(|q| q.text == text) {
             return Err(Error::invalid_arg(format!("{} already runs this statement", q.id)).into());
         }
@@ -141,9 +143,8 @@ impl ContinuousQueries {
         let resolver = Resolver::load(&self.cluster, admin, &self.identities, Some(self.replicas))
             .map_err(|e| self.cluster.failure(&e))?;
         let identity = resolver.resolve(catalog, request)?;
-        let mut plan = Plan::default();
         let mut next = catalog.clone();
-        next.execute(&mut plan, &identity.statement)?;
+        let plan = execute(&mut next, &identity.statement)?.plan;
         let into = sink(&plan);
         if creates.is_some() && resolver.has_recreated_source(&identity) {
             self.follow_replaced_input(admin, &plan, request.existing_output)?;
@@ -267,8 +268,7 @@ impl ContinuousQueries {
         name: &str,
     ) -> Outcome<String> {
         // A statement that is wrong replaces nothing.
-        let mut plan = Plan::default();
-        catalog.clone().execute(&mut plan, &Statement::Replace(Box::new(s.clone())))?;
+        let plan = execute(&mut catalog.clone(), &Statement::Replace(Box::new(s.clone())))?.plan;
         crate::topic::protect_registry(&sink(&plan))?;
         self.stop_creators(name, &sink(&plan))?;
         catalog.forget(name);

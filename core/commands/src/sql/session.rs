@@ -16,14 +16,16 @@ use crate::topic::declare_purpose;
 use std::path::PathBuf;
 use std::time::Duration;
 use wellhead::admin::NewTopic;
-use wellhead::pipelines::{self, ScriptStatement};
-use wellhead::streams::plan::{Plan, SourceKind};
+use wellhead::streams::plan::SourceKind;
 use wellhead::streams::run::{ExistingOutput, default_topic_config, history};
-use wellhead::streams::sql::{self, Catalog, Kind, Position, QueryResult, Show, Statement};
+use wellhead::streams::sql::{Catalog, Kind, QueryResult, Show};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 use wellhead_base::props::purpose::Purpose;
-use wellhead_session::{Parameters, Scope, is_read};
+use wellhead_session::{Parameters, Scope};
+use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams_sql::{declared_history_ms, execute, inputs, recorded};
 
 /// How long the prompt waits for the names that it completes.
 const COMPLETION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -123,12 +125,9 @@ impl Session {
             return self.dry_run_on_server(text);
         }
         let go_on = self.signals.not_interrupted();
-        let statements = pipelines::parse_script(text)?;
-        let standard: Vec<_> =
-            statements.iter().filter_map(|s| Some((s.standard()?.clone(), s.position))).collect();
-        let is_stored = |s: &ScriptStatement| s.standard().is_none() || s.create_query().is_some();
-        if !self.uses_server && statements.iter().any(is_stored) {
-            let error = sql::parse_script(text).err().map(Failure::from);
+        let statements = parse_script(text, Grammar::Cluster)?;
+        if !self.uses_server && statements.iter().any(|s| s.statement.needs_server()) {
+            let error = parse_script(text, Grammar::Prompt).err().map(Failure::from);
             let error = error.unwrap_or_else(|| Failure::new("The session has no stored queries"));
             return Err(error.hint("This statement needs `wellhead sql --server`."));
         }
@@ -138,9 +137,9 @@ impl Session {
             let outcome = if self.uses_server {
                 self.run_on_server(&statements, i)
             } else if self.is_dry_run {
-                self.preview(&mut dry_run, statement, &standard[i + 1..])
+                self.preview(&mut dry_run, statement, &statements[i + 1..])
             } else {
-                self.run(statement, &standard[i].0, &standard[i + 1..])
+                self.run(statement, &statements[i + 1..])
             };
             outcome.map_err(|e| match e {
                 StatementError::Sql(e) => Failure::new(statement.position.annotate(&e).message()),
@@ -154,14 +153,12 @@ impl Session {
         Ok(())
     }
 
-    fn preview(
-        &mut self,
-        dry_run: &mut DryRun,
-        statement: &ScriptStatement,
-        following: &[(Statement, Position)],
-    ) -> Outcome {
-        let Some(s) = statement.standard().filter(|_| !is_read(statement)) else { return Ok(()) };
-        let mut scope = self.resolve(statement)?;
+    fn preview(&mut self, dry_run: &mut DryRun, parsed: &Parsed, following: &[Parsed]) -> Outcome {
+        let s = &parsed.statement;
+        if s.is_read() {
+            return Ok(());
+        }
+        let mut scope = self.resolve(parsed)?;
         dry_run.change((&self.cluster, &self.admin), &mut scope.catalog, s, following)?;
         self.sql.names.adopt(scope);
         Ok(())
@@ -173,12 +170,12 @@ impl Session {
         print::plan(self.json, &report.map_err(|e| self.cluster.failure(&e))?.message)
     }
 
-    fn run_on_server(&mut self, script: &[ScriptStatement], at: usize) -> Outcome {
+    fn run_on_server(&mut self, script: &[Parsed], at: usize) -> Outcome {
         self.check_reachable()?;
-        if is_read(&script[at]) {
+        if script[at].statement.is_read() {
             return self.read(&script[at]);
         }
-        let result = self.sql.names.client.execute_in_script(script, at, self.cluster.timeout);
+        let result = self.sql.names.execute_stored(script, at, self.cluster.timeout);
         let result = result.map_err(|e| match e.code {
             // The cause is in the message, and is rarely an unreachable broker.
             Code::TIMED_OUT => e.into(),
@@ -190,29 +187,25 @@ impl Session {
         Ok(())
     }
 
-    fn run(
-        &mut self,
-        statement: &ScriptStatement,
-        s: &Statement,
-        following: &[(Statement, Position)],
-    ) -> Outcome {
-        if *s == Statement::Show(Show::Queries) {
+    fn run(&mut self, parsed: &Parsed, following: &[Parsed]) -> Outcome {
+        let s = &parsed.statement;
+        if matches!(s, Statement::Show(Show::Queries)) {
             let head = ["QUERY", "STATE", "STATEMENT", "LEFT_OUT"];
             return Ok(print::list(self.json, &head, &self.queries.rows())?);
-        } else if is_read(statement) {
-            return self.read(statement);
+        } else if s.is_read() {
+            return self.read(parsed);
         }
         self.check_reachable()?;
-        let mut scope = self.sql.resolve(statement).map_err(|e| self.cluster.failure(&e))?;
+        let mut scope = self.sql.resolve(parsed).map_err(|e| self.cluster.failure(&e))?;
         scope.warnings.iter().for_each(note);
         let outcome = self.change(&mut scope.catalog, s, following);
         self.sql.names.adopt(scope);
         outcome
     }
 
-    fn read(&mut self, statement: &ScriptStatement) -> Outcome {
-        let scope = self.resolve(statement)?;
-        let is_one_off = matches!(statement.standard(), Some(Statement::Ask(_)));
+    fn read(&mut self, parsed: &Parsed) -> Outcome {
+        let scope = self.resolve(parsed)?;
+        let is_one_off = matches!(&parsed.statement, Statement::OneOff { .. });
         let keep_waiting = self.signals.not_interrupted();
         if is_one_off {
             self.queries.catch_up_upstream(&scope.topics(), &keep_waiting)?;
@@ -230,24 +223,24 @@ impl Session {
             let columns = scope.catalog.columns(&relation.name).unwrap_or_default();
             relation.schema.is_none() && columns.iter().all(|(_, ty)| ty.is_physical())
         });
-        let is_show = matches!(statement.standard(), Some(Statement::Show(_)));
+        let is_show = matches!(&parsed.statement, Statement::Show(_));
         // A past table is scanned here, without the timeout of a pull query.
-        let is_as_of = matches!(statement.standard(), Some(Statement::Ask(query))
-            if query.mentions("SYSTEM_TIME") > 0);
+        let is_as_of = matches!(&parsed.statement, Statement::OneOff { query, .. }
+            if query.annotations.mentions("SYSTEM_TIME") > 0);
         let forwards = self.uses_server && (is_show || is_one_off && is_stored && !is_as_of);
-        let mut forward = || self.sql.forward(statement, &mut terminal);
+        let mut forward = || self.sql.forward(parsed, &mut terminal);
         let outcome = match forwards.then(|| retry_while_loading(&mut forward, &keep_waiting)) {
             Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
             Some(Ok(())) => {
                 scope.warnings.iter().filter(|w| !terminal.warnings.contains(w)).for_each(note);
                 Ok(())
             }
-            _ => self.sql.read(statement, &scope, &mut terminal),
+            _ => self.sql.read(parsed, &scope, &mut terminal),
         };
         outcome.map_err(|e| self.cluster.failure(&e))?;
         let is_empty = terminal.is_empty_listing;
         terminal.finish()?;
-        if let Some(show @ Statement::Show(Show::Streams | Show::Tables)) = statement.standard()
+        if let show @ Statement::Show(Show::Streams | Show::Tables) = &parsed.statement
             && is_empty
         {
             self.say(&self.nothing(show));
@@ -256,10 +249,10 @@ impl Session {
     }
 
     /// A query of files needs no broker.
-    fn resolve(&mut self, statement: &ScriptStatement) -> Result<Scope> {
-        let query = statement.standard().filter(|s| matches!(s, Statement::Ask(_)));
+    fn resolve(&mut self, parsed: &Parsed) -> Result<Scope> {
         let reads_only = |is_wanted: &dyn Fn(&str) -> bool| {
-            query.is_some_and(|query| query.inputs().iter().all(|(name, _)| is_wanted(name)))
+            matches!(parsed.statement, Statement::OneOff { .. })
+                && inputs(&parsed.statement).iter().all(|(name, _)| is_wanted(name))
         };
         if !reads_only(&wellhead_session::is_file)
             && let Err(unreachable) = self.check_reachable()
@@ -268,21 +261,16 @@ impl Session {
             let may_be_files = reads_only(&|name| name.contains(['.', '/']));
             return may_be_files.then(Scope::default).ok_or(unreachable);
         }
-        self.sql.resolve(statement).map_err(|e| self.cluster.failure(&e))
+        self.sql.resolve(parsed).map_err(|e| self.cluster.failure(&e))
     }
 
-    fn change(
-        &mut self,
-        catalog: &mut Catalog,
-        s: &Statement,
-        following: &[(Statement, Position)],
-    ) -> Outcome {
+    fn change(&mut self, catalog: &mut Catalog, s: &Statement, following: &[Parsed]) -> Outcome {
         let request = |existing_output| QueryRequest { statement: s, existing_output, following };
         let line = match s {
             Statement::Create { name, .. } => return self.create(catalog, s, name),
             // IF NOT EXISTS, or a mistake.
             Statement::CreateAs { name, .. } if catalog.contains(name) => {
-                let QueryResult::Done(line) = catalog.execute(&mut Plan::default(), s)? else {
+                let QueryResult::Done(line) = execute(catalog, s)?.result else {
                     return Ok(());
                 };
                 line
@@ -327,7 +315,7 @@ impl Session {
         let mut next = catalog.clone();
         let entry = next.find(name).ok().map(|(e, _, _)| e.clone());
         let drop = Statement::Drop { kind, name: name.to_owned(), if_exists, delete_topic: false };
-        let QueryResult::Done(line) = next.execute(&mut Plan::default(), &drop)? else {
+        let QueryResult::Done(line) = execute(&mut next, &drop)?.result else {
             return Ok(());
         };
         if let Some(e) = &entry {
@@ -373,17 +361,20 @@ impl Session {
         let replaces = matches!(s, Statement::Replace(_)) && catalog.contains(name);
         let new = replaces || !catalog.contains(name);
         let before = replaces.then(|| catalog.clone());
-        let QueryResult::Done(line) = catalog.execute(&mut Plan::default(), s)? else {
+        let QueryResult::Done(line) = execute(catalog, s)?.result else {
             return Ok(());
         };
-        if new && let Err(e) = self.topic_of(catalog, name, s.declared_history_ms()) {
+        if new && let Err(e) = self.topic_of(catalog, name, declared_history_ms(s)) {
             match before {
                 Some(before) => *catalog = before,
                 None => catalog.forget(name),
             }
             return Err(e);
         }
-        self.queries.identities.declared.extend(new.then(|| (name.to_owned(), format!("{s:#}"))));
+        self.queries
+            .identities
+            .declared
+            .extend(new.then(|| (name.to_owned(), recorded::physical_text(s))));
         self.say(&line);
         Ok(())
     }
@@ -487,7 +478,8 @@ mod tests {
             "INSERT INTO name VALUES (1)",
             "EXPLAIN SELECT x FROM name",
         ] {
-            sql::parse_one(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
+            parse_script(text, Grammar::Application)
+                .unwrap_or_else(|e| panic!("{text}: {}", e.message()));
             let word = text.split(' ').next().unwrap();
             assert!(prompt::HELP.contains(word), "{word}");
         }

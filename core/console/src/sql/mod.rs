@@ -11,7 +11,7 @@ use script::Args;
 use serde_json::{Value, json};
 use std::time::Duration;
 use wellhead_base::{Error, Result};
-use wellhead_session::{Parameters, is_read};
+use wellhead_session::Parameters;
 use wellhead_streams::sql::Kind;
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,13 +36,13 @@ pub fn apply(request: &Request<'_>) -> Result<Value> {
 
 fn apply_script(request: &Request<'_>, script: &str) -> Result<Value> {
     let statements = sandbox::parse(script)?;
-    if let Some(query) = statements.iter().find(|statement| is_read(statement)) {
+    if let Some(query) = statements.iter().find(|parsed| parsed.statement.is_read()) {
         let why = "this statement changes nothing: remove it, or select the others";
         return Err(query.position.annotate(&Error::invalid_arg(why)));
     }
     let mut messages = Vec::new();
     for at in 0..statements.len() {
-        match request.session.names.client.execute_in_script(&statements, at, STATEMENT_TIMEOUT) {
+        match request.session.names.execute_stored(&statements, at, STATEMENT_TIMEOUT) {
             Ok(result) => messages.push(result.message),
             Err(e) if messages.is_empty() => return Err(e),
             Err(e) => {

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use wellhead_base::Result;
 use wellhead_session::{Parameters, RowSink, Session, SessionOptions};
+use wellhead_sql::syntax::{Show, Statement};
 use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{Show, Statement};
 
 /// The memory limit of each query's state, sorts and joins.
 const QUERY_MEMORY_BYTES: usize = 256 << 20;
@@ -56,9 +56,10 @@ fn execute(
     let Some(last) = session.declare_all(&statements, remedy)? else {
         return sink.message("The declarations are valid. Add a SELECT to use them.".to_owned());
     };
-    match last.standard() {
-        None | Some(Statement::Show(Show::Streams | Show::Tables)) => session.forward(last, sink),
-        Some(statement) => {
+    match &last.statement {
+        Statement::Show(Show::Streams | Show::Tables) => session.forward(last, sink),
+        statement if statement.needs_server() => session.forward(last, sink),
+        statement => {
             let scope = sandbox::resolve(request, &session.names, statement);
             session.read(last, &scope.map_err(|e| last.position.annotate(&e))?, sink)
         }

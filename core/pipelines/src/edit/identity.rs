@@ -9,8 +9,9 @@
 use crate::catalog::{Catalog, Object};
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
-use wellhead_streams::sql::Statement;
-use wellhead_streams::sql::stored::parse_script;
+use wellhead_session::parse_script;
+use wellhead_sql::syntax::Statement;
+use wellhead_streams_sql::{inputs, recorded};
 
 pub struct Insert {
     /// The target and the sources, in lowercase.
@@ -22,16 +23,15 @@ pub struct Insert {
 
 impl Insert {
     pub fn of(statement: &Statement) -> Option<Insert> {
-        let Statement::Insert { into, .. } = statement else { return None };
-        let sources = statement.inputs().iter().map(|(name, _)| name.to_lowercase()).collect();
+        let Statement::Insert { into, .. } = statement.body() else { return None };
+        let sources = inputs(statement).iter().map(|(name, _)| name.to_lowercase()).collect();
         let route = (into.to_lowercase(), sources);
-        Some(Insert { route, text: statement.to_string(), is_named: false })
+        let is_named = matches!(statement, Statement::NamedInsert(..));
+        Some(Insert { route, text: recorded::text(statement), is_named })
     }
 
     pub fn parse(text: &str) -> Option<Insert> {
-        let statement = parse_script(text).ok()?.pop()?;
-        let is_named = statement.create_query().is_some();
-        Some(Insert { is_named, ..Insert::of(statement.standard()?)? })
+        Insert::of(&parse_script(text).ok()?.pop()?.statement)
     }
 
     pub fn is_named(&self) -> bool {

@@ -10,10 +10,9 @@ use crate::edit::identity::Insert;
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::stored::script::created_name;
+use wellhead_session::parse_script;
+use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Source;
-use wellhead_streams::sql::Statement;
-use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
 
 pub struct Cascade<'a> {
     pub before: &'a Session<'a>,
@@ -77,7 +76,7 @@ impl Cascade<'_> {
     }
 
     /// The statements of the script that replace stored objects.
-    fn scripted(&self) -> BTreeMap<ObjectId, (ScriptStatement, Files)> {
+    fn scripted(&self) -> BTreeMap<ObjectId, (Parsed, Files)> {
         let following = self.request.following.iter().rev().filter_map(|(text, files)| {
             let statement = parse_script(text).ok()?.pop()?;
             Some((self.replaced_by(&statement)?, (statement, files.clone())))
@@ -85,13 +84,13 @@ impl Cascade<'_> {
         following.collect()
     }
 
-    fn replaced_by(&self, statement: &ScriptStatement) -> Option<ObjectId> {
+    fn replaced_by(&self, parsed: &Parsed) -> Option<ObjectId> {
         let Session { catalog, caller, .. } = self.before;
-        let name = match (&statement.command, statement.create_query()) {
-            (Command::CreateSink(sink), _) if sink.replace => sink.name.clone(),
-            (Command::Standard(Statement::Replace(inner)), _) => created_name(inner)?.to_owned(),
-            (Command::Standard(_), Some(query)) if query.replace => query.name,
-            (Command::Standard(insert), None) => {
+        let name = match &parsed.statement {
+            Statement::CreateSink(sink) if sink.replace => sink.name.clone(),
+            Statement::Replace(inner) => inner.created_name()?.to_owned(),
+            Statement::NamedInsert(query, _) if query.replace => query.name.clone(),
+            insert @ Statement::Insert { .. } => {
                 let (insert, script) = (Insert::of(insert)?, &self.request.inserts);
                 insert.predecessor(catalog, caller.principal(), script).ok()??.name.clone()
             }
@@ -122,7 +121,7 @@ impl Cascade<'_> {
     pub fn compile(
         &self,
         old: &Object,
-        statement: &ScriptStatement,
+        statement: &Parsed,
         files: &Files,
         is_scripted: bool,
     ) -> Result<Object> {

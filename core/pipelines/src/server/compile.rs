@@ -16,11 +16,12 @@ use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
+use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
-use wellhead_streams::sql::stored::{Command, CreateSink, ScriptStatement};
-use wellhead_streams::sql::{self, Kind, Options, Statement};
+use wellhead_streams::sql::{self, Kind, Options};
 use wellhead_streams::{Format, Scalar, Type};
+use wellhead_streams_sql::{execute, reads};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
 const MEMORY_BYTES_MIN: u64 = 8 << 20;
@@ -46,23 +47,21 @@ pub struct Dependent<'a> {
 pub fn compile(
     session: &Session<'_>,
     request: &Execute,
-    statement: &ScriptStatement,
+    parsed: &Parsed,
     dependent: Option<Dependent<'_>>,
 ) -> Result<Compiled> {
-    let (catalog, mut text) = (session.sql_catalog(), statement.text.as_str());
-    let mut command = &statement.command;
-    if let Command::DryRun(inner) = command {
-        (command, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
+    let (catalog, mut text) = (session.sql_catalog(), parsed.text.as_str());
+    let mut statement = &parsed.statement;
+    if let Statement::DryRun(inner) = statement {
+        (statement, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
     }
     let compiler = Compiler { session, request, text, dependent, catalog, warning: None };
-    match command {
-        Command::CreateSink(sink) => compiler.sink(sink),
-        Command::Standard(Statement::Replace(inner)) => compiler.relation((**inner).clone(), true),
-        Command::Standard(insert @ Statement::Insert { into, .. }) => {
-            compiler.insert(into, insert, statement.create_query())
-        }
-        Command::Standard(other) => compiler.relation(other.clone(), false),
-        _ => Err(not_explainable()),
+    match statement {
+        Statement::CreateSink(sink) => compiler.sink(sink),
+        Statement::Replace(inner) => compiler.relation((**inner).clone(), true),
+        Statement::Insert { .. } => compiler.insert(statement, None),
+        Statement::NamedInsert(query, insert) => compiler.insert(insert, Some(query.clone())),
+        other => compiler.relation(other.clone(), false),
     }
 }
 
@@ -265,22 +264,21 @@ impl Compiler<'_> {
 
     /// Executes the statement in the SQL catalog, and records what it uses.
     fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
-        let mut plan = Plan::default();
         // A later rule version may give the result of a repeated statement another key.
         if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
             self.catalog.plan_once();
         }
         self.catalog.set_query_options(QUERY_OPTIONS);
-        self.catalog.execute(&mut plan, statement).map_err(|e| {
+        let executed = execute(&mut self.catalog, statement).map_err(|e| {
             // That message recommends the option `registry`, which the server refuses.
             let needs_registry = e.typed_cause() == Some(Cause::MissingSchema);
             let cause = self.session.node.registry_for(self.session.caller).err();
             cause.filter(|_| needs_registry).unwrap_or(e)
         })?;
-        object.uses = self.catalog.reads(statement);
+        object.uses = reads(&self.catalog, statement);
         object.uses.remove(&object.name);
         self.catalog.detach();
-        Ok(plan)
+        Ok(executed.plan)
     }
 
     /// The stored query whose statement this object repeats.

@@ -8,11 +8,11 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_client::admin::{ConfigResource, ResourceType};
+use wellhead_sql::syntax::RecoveryAction;
 use wellhead_streams::Format;
 use wellhead_streams::format::InputCheck;
 use wellhead_streams::plan::{NodeOp, Plan, Sink, SourceKind};
 use wellhead_streams::run::{App, EXCLUSION_PREFIX};
-use wellhead_streams::sql::stored::RecoveryAction;
 
 /// Warnings travel in every heartbeat.
 const TEXT_CHARS_MAX: usize = 700;

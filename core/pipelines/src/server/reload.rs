@@ -13,8 +13,8 @@ use crate::protocol::{Execute, Executed, Files, NodeRequest, try_again};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Kind, Operation};
 use wellhead_session::LOAD_PREFIX;
+use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Rebuild;
-use wellhead_streams::sql::stored::parse_script;
 
 /// Returns what the user must know about the topic's readers.
 pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> {

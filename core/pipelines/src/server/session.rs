@@ -9,6 +9,7 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
 use wellhead_session::{Resolver, Scope, Topics};
+use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql;
 
@@ -93,16 +94,12 @@ impl<'a> Session<'a> {
     }
 
     /// The catalog, with the undeclared topics that a statement reads. The caller's ACLs apply.
-    pub fn resolve(&self, statement: &sql::Statement) -> Result<Scope> {
+    pub fn resolve(&self, statement: &Statement) -> Result<Scope> {
         self.resolve_repeated(statement, &[])
     }
 
     /// Like `resolve`, for a statement whose query already runs with these sources.
-    pub fn resolve_repeated(
-        &self,
-        statement: &sql::Statement,
-        running: &[Source],
-    ) -> Result<Scope> {
+    pub fn resolve_repeated(&self, statement: &Statement, running: &[Source]) -> Result<Scope> {
         let client = self.node.admin(self.caller)?;
         let properties = client.access.properties();
         let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };

@@ -5,8 +5,8 @@ use crate::catalog::{Object, Work, columns_of, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
 use wellhead_base::Result;
+use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{Checked, Plan};
-use wellhead_streams::sql::Statement;
 use wellhead_streams::{Field, Type};
 
 /// The columns of all jobs, and the nodes of each query's instances.

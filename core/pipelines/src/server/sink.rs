@@ -9,10 +9,13 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Operation};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_sinks::{Environment, Relation, RelationDetails, RunningSink, Sink, TopicOffsets};
+use wellhead_sql::parse_query;
+use wellhead_sql::syntax::Statement;
 use wellhead_streams::expr::{Expr, PSEUDO};
-use wellhead_streams::plan::{NodeOp, Plan, Source};
+use wellhead_streams::plan::{NodeOp, Source};
 use wellhead_streams::run::admin::Applications;
 use wellhead_streams::sql;
+use wellhead_streams_sql::execute;
 
 /// Release 0.3 would ignore METADATA columns, but it refuses a sink with this unknown option.
 const METADATA_MARKER: &str = "metadata_columns";
@@ -122,8 +125,7 @@ fn details(catalog: &sql::Catalog, name: &str, source: &Source) -> Result<Relati
         return Ok(details);
     }
     let select = format!("SELECT * FROM \"{}\" EMIT CHANGES", name.replace('"', "\"\""));
-    let mut plan = Plan::default();
-    catalog.clone().execute(&mut plan, &sql::parse_one(&select)?)?;
+    let plan = execute(&mut catalog.clone(), &Statement::Select(parse_query(&select)?))?.plan;
     let selected = plan.nodes.iter().flat_map(|node| match &node.op {
         NodeOp::Select { columns, .. } => &columns[..],
         _ => &[],

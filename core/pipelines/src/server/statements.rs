@@ -16,12 +16,12 @@ use crate::protocol::{
 use std::cell::RefCell;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
-use wellhead_session::is_read;
+use wellhead_session::parse_script;
 use wellhead_session::stored::script;
+use wellhead_sql::syntax::{Kind, Parsed, Show, Statement};
 use wellhead_streams::LimitScope;
 use wellhead_streams::run::history;
-use wellhead_streams::sql::stored::{Command, ScriptStatement, parse_script};
-use wellhead_streams::sql::{Kind, Show, Statement};
+use wellhead_streams_sql::declared_history_ms;
 
 /// Parsing takes a hundred times the text's size, so a longer statement is authorized before it.
 const UNAUTHORIZED_BYTES_MAX: usize = 64 << 10;
@@ -48,16 +48,15 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         session.is_dry_run = true;
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
         let mut updated = Vec::new();
-        for (at, statement) in statements.iter().enumerate() {
-            if is_read(statement) || matches!(statement.standard(), Some(Statement::Values { .. }))
-            {
+        for (at, parsed) in statements.iter().enumerate() {
+            if parsed.statement.is_read() || matches!(parsed.statement, Statement::Values { .. }) {
                 continue;
             }
             let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
             let request =
                 Execute { updated: updated.clone(), ..script::request(&statements, at, &files)? };
-            let execution = Execution::new(&session, &request, statement);
-            let executed = execution.run().map_err(|e| statement.position.annotate(&e))?;
+            let execution = Execution::new(&session, &request, parsed);
+            let executed = execution.run().map_err(|e| parsed.position.annotate(&e))?;
             lines.push(executed.message);
             updated.extend(executed.updated);
             execution.staged.take().iter().for_each(|object| session.stage(object));
@@ -85,7 +84,7 @@ pub fn on_planner_thread(
 struct Execution<'a> {
     session: &'a Session<'a>,
     request: &'a Execute,
-    statement: &'a ScriptStatement,
+    parsed: &'a Parsed,
     /// What a dry run would have committed.
     staged: RefCell<Vec<Object>>,
     /// It is tried for an earlier edit of its script.
@@ -93,53 +92,47 @@ struct Execution<'a> {
 }
 
 impl<'a> Execution<'a> {
-    fn new(session: &'a Session<'a>, request: &'a Execute, statement: &'a ScriptStatement) -> Self {
-        Execution { session, request, statement, staged: RefCell::default(), is_lookahead: false }
+    fn new(session: &'a Session<'a>, request: &'a Execute, parsed: &'a Parsed) -> Self {
+        Execution { session, request, parsed, staged: RefCell::default(), is_lookahead: false }
     }
 
     fn run(&self) -> Result<Executed> {
         let session = self.session;
-        match &self.statement.command {
-            Command::CreateSink(_) => self.create(),
-            Command::DryRun(_) => self.explain(),
-            Command::DropSink { name, if_exists } => self.drop(name, &["sink"], *if_exists, false),
-            Command::ShowSinks => Ok(show::sinks(session)),
-            Command::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
-            Command::Resume(name) => match self.statement.recovery_action() {
-                None => self.set_desired(name, DesiredState::Running, "Resumed"),
-                Some(action) => {
-                    let mut object = self.managed(name)?.clone();
-                    let message = dead_letters::apply(
-                        session.node,
-                        &mut object,
-                        action,
-                        self.request.request_id,
-                    )?;
-                    self.commit(object, message)
-                }
-            },
-            Command::Explain(name) => show::explain(session, self.managed(name)?),
-            Command::Standard(statement) => match statement {
-                Statement::Show(Show::Queries) => Ok(show::queries(session, |_| true)),
-                Statement::Show(Show::Streams) => Ok(show::relations(session, true)),
-                Statement::Show(Show::Tables) => Ok(show::relations(session, false)),
-                Statement::Describe(name) => show::describe(session, name),
-                Statement::Terminate(name) => self.drop(name, &["query", "sink"], false, false),
-                Statement::Drop { kind, name, if_exists, delete_topic } => {
-                    let kind = if *kind == Kind::Stream { "stream" } else { "table" };
-                    let kinds: &[&str] = if session.sql_catalog().is_materialized_view(name) {
-                        &["stream", "table"]
-                    } else {
-                        &[kind, "view"]
-                    };
-                    self.drop(name, kinds, *if_exists, *delete_topic)
-                }
-                Statement::Create { .. }
-                | Statement::CreateAs { .. }
-                | Statement::Replace(_)
-                | Statement::Insert { .. } => self.create(),
-                _ => Err(needs_local_engine("the server runs only stored and pull queries")),
-            },
+        match &self.parsed.statement {
+            Statement::Create { .. }
+            | Statement::CreateAs { .. }
+            | Statement::Replace(_)
+            | Statement::Insert { .. }
+            | Statement::NamedInsert(..)
+            | Statement::CreateSink(_) => self.create(),
+
+            Statement::DropSink { name, if_exists } => {
+                self.drop(name, &["sink"], *if_exists, false)
+            }
+            Statement::Terminate(name) => self.drop(name, &["query", "sink"], false, false),
+            Statement::Drop { kind, name, if_exists, delete_topic } => {
+                let kind = if *kind == Kind::Stream { "stream" } else { "table" };
+                let is_either = session.sql_catalog().is_materialized_view(name);
+                let kinds = if is_either { ["stream", "table"] } else { [kind, "view"] };
+                self.drop(name, &kinds, *if_exists, *delete_topic)
+            }
+
+            Statement::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
+            Statement::Resume(name) => self.set_desired(name, DesiredState::Running, "Resumed"),
+            Statement::Recover { name, action } => {
+                let (mut object, id) = (self.managed(name)?.clone(), self.request.request_id);
+                let message = dead_letters::apply(session.node, &mut object, action.clone(), id)?;
+                self.commit(object, message)
+            }
+
+            Statement::DryRun(_) => self.explain(),
+            Statement::ExplainStored(name) => show::explain(session, self.managed(name)?),
+            Statement::ShowSinks => Ok(show::sinks(session)),
+            Statement::Show(Show::Queries) => Ok(show::queries(session, |_| true)),
+            Statement::Show(Show::Streams) => Ok(show::relations(session, true)),
+            Statement::Show(Show::Tables) => Ok(show::relations(session, false)),
+            Statement::Describe(name) => show::describe(session, name),
+            _ => Err(needs_local_engine("the server runs only stored and pull queries")),
         }
     }
 
@@ -152,7 +145,7 @@ impl<'a> Execution<'a> {
     fn explain(&self) -> Result<Executed> {
         let mut session = self.session.clone();
         session.is_dry_run = true;
-        let execution = Execution::new(&session, self.request, self.statement);
+        let execution = Execution::new(&session, self.request, self.parsed);
         let mut message = execution.create()?.message;
         if let Some(object) = execution.staged.take().first() {
             message = format!("{}\nDry run: {message}", show::topology(object)?);
@@ -165,7 +158,7 @@ impl<'a> Execution<'a> {
         session.authorize_cluster(Operation::Create)?;
         session.node.host.check_owner(session.caller)?;
         let (mut object, partitions, warning) =
-            match compile::compile(session, self.request, self.statement, None)? {
+            match compile::compile(session, self.request, self.parsed, None)? {
                 Compiled::Exists(name) => {
                     return Ok(Executed::message(format!("{name} already exists")));
                 }
@@ -212,7 +205,7 @@ impl<'a> Execution<'a> {
             None => (vec![object], format!("Created {kind} {name}")),
         };
         let warning = warning + &declare_table(session, &objects[0])?;
-        let history_ms = self.statement.standard().and_then(Statement::declared_history_ms);
+        let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
             topic.configs.extend(history_ms.map(history::topic_config));
             let created = client.admin.create_topics(&[topic], REQUEST_TIMEOUT, false)?;

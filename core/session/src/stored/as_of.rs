@@ -1,14 +1,16 @@
 //! Pull queries as of a time. A node has only the latest rows, so the client reads the topic.
 
 use super::protocol::needs_local_engine;
+use super::script::parse_script;
 use super::{Client, StatementResult};
 use crate::bounded::StreamsEngine;
 use crate::{Engine, Parameter};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::sql::{OneOffQuery, Statement, parse_script};
+use wellhead_sql::syntax::{Query, Statement};
 use wellhead_streams::{Chunk, Type};
+use wellhead_streams_sql::one_off_query;
 
 impl Client {
     /// Like [`Client::get`], for the rows as of a time in epoch milliseconds. It reads the table's
@@ -45,17 +47,14 @@ impl Client {
         }
         let (table, filter) = (quoted(table), conditions.join(" AND "));
         let text = format!("SELECT * FROM {table} FOR SYSTEM_TIME AS OF {time_ms} WHERE {filter}");
-        match parse_script(&text)?.pop() {
-            Some((Statement::Ask(query), _)) => self.pull_as_of(&query, timeout),
+        match parse_script(&text)?.pop().map(|parsed| parsed.statement) {
+            Some(Statement::OneOff { query, .. }) => self.pull_as_of(&query, timeout),
             _ => unreachable!("a SELECT without EMIT is a one-off query"),
         }
     }
 
-    pub(super) fn pull_as_of(
-        &self,
-        query: &OneOffQuery,
-        timeout: Duration,
-    ) -> Result<StatementResult> {
+    pub(super) fn pull_as_of(&self, query: &Query, timeout: Duration) -> Result<StatementResult> {
+        let query = &one_off_query(query, false)?;
         let (started, catalog) = (Instant::now(), self.catalog(None, timeout)?);
         let is_stored = |name: &str| catalog.find(name).is_ok_and(|found| found.0.source.is_some());
         if !query.relations().iter().all(|relation| is_stored(&relation.name)) {

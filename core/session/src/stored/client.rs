@@ -5,7 +5,7 @@ use super::protocol::{
     self, ClientRequest, Definitions, Execute, Executed, FoundRows, InsertedRecord, Lookup,
     ObjectId, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
-use super::script::{self, read_files};
+use super::script::{self, parse_script, read_files};
 use super::{StatementResult, pull};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
@@ -15,8 +15,8 @@ use wellhead_base::lock::Mutex;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
-use wellhead_streams::sql::stored::{ScriptStatement, parse_script};
-use wellhead_streams::sql::{self, Statement};
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams::sql;
 use wellhead_streams::{Expr, registry};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
@@ -83,7 +83,7 @@ impl Client {
     /// Parses a script, then executes its statements until one fails. Each has the whole timeout.
     pub fn execute(&self, script: &str, timeout: Duration) -> Result<Vec<StatementResult>> {
         let script = parse_script(script)?;
-        (0..script.len()).map(|at| self.execute_in_script(&script, at, timeout)).collect()
+        (0..script.len()).map(|at| self.execute_parsed(&script, at, timeout)).collect()
     }
 
     /// Like [`Client::execute`], but accepts a CREATE that repeats the stored definition.
@@ -94,7 +94,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<Vec<StatementResult>> {
         let script = parse_script(script)?;
-        let execute = |at| match self.execute_in_script(&script, at, timeout) {
+        let execute = |at| match self.execute_parsed(&script, at, timeout) {
             Err(e) if e.code == Code::INVALID_ARG => self.unchanged(&script[at], timeout).ok_or(e),
             result => result,
         };
@@ -102,7 +102,7 @@ impl Client {
     }
 
     /// The result of a CREATE with OR REPLACE, if that would change nothing.
-    fn unchanged(&self, create: &ScriptStatement, timeout: Duration) -> Option<StatementResult> {
+    fn unchanged(&self, create: &Parsed, timeout: Duration) -> Option<StatementResult> {
         let split = create.text.split_at_checked("CREATE".len());
         let (_, rest) = split.filter(|(verb, _)| verb.eq_ignore_ascii_case("CREATE"))?;
         let result = self.dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
@@ -139,49 +139,36 @@ impl Client {
     /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.
     pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
         let statements = parse_script(script)?;
-        let files = statements.iter().map(|s| read_files(&s.command)).collect::<Result<_>>()?;
+        let files = statements.iter().map(|s| read_files(&s.statement)).collect::<Result<_>>()?;
         let request = ClientRequest::DryRun { script: script.to_owned(), files };
         StatementResult::from_statement(self.call(request, Deadline::after(timeout))?)
     }
 
-    /// A statement that changes a query returns when its node has acted on it, or has failed to.
-    /// One that needs a local engine, such as a SELECT that is no pull query, fails with
-    /// `NOT_IMPLEMENTED`: run it on [`Client::catalog`].
-    pub fn execute_statement(
-        &self,
-        statement: &ScriptStatement,
-        timeout: Duration,
-    ) -> Result<StatementResult> {
-        self.execute_in_script(std::slice::from_ref(statement), 0, timeout)
-    }
-
     /// Executes `script[at]`. An edit takes the new definitions of its dependents from the script.
-    #[doc(hidden)]
-    pub fn execute_in_script(
+    pub(crate) fn execute_parsed(
         &self,
-        script: &[ScriptStatement],
+        script: &[Parsed],
         at: usize,
         timeout: Duration,
     ) -> Result<StatementResult> {
-        let (statement, deadline) = (&script[at], Deadline::after(timeout));
-        if let Some(explained) = statement.explained_script() {
-            return self.dry_run(&explained, timeout);
-        }
-        let result = match statement.standard() {
-            Some(Statement::Ask(query)) => match pull::parse(&statement.text) {
+        let Parsed { statement, text, position } = &script[at];
+        let deadline = Deadline::after(timeout);
+        let result = match statement {
+            Statement::ExplainScript(explained) => return self.dry_run(explained, timeout),
+            Statement::OneOff { query, .. } => match pull::parse(text) {
                 Some(lookup) => self.lookup(lookup, deadline),
-                None if pull::is_as_of(&statement.text) => self.pull_as_of(query, timeout),
+                None if pull::is_as_of(text) => self.pull_as_of(query, timeout),
                 None => Err(needs_local_engine(
                     "a pull query selects columns of one table by comparing its key with literals",
                 )),
             },
-            Some(Statement::Values { into, columns, rows }) => {
+            Statement::Values { into, columns, rows } => {
                 self.writing(|| self.insert(into, columns.as_deref(), rows, deadline))
             }
-            _ => script::request(script, at, &|i| read_files(&script[i].command))
+            _ => script::request(script, at, &|i| read_files(&script[i].statement))
                 .and_then(|request| self.writing(|| self.submit(request, at, deadline))),
         };
-        result.map_err(|e| statement.position.annotate(&e))
+        result.map_err(|e| position.annotate(&e))
     }
 
     /// A pull query for the committed rows whose key begins with these values, sorted by key.

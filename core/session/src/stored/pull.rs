@@ -2,7 +2,7 @@
 
 use super::protocol::{Condition, Lookup};
 use serde_json::Value;
-use wellhead_streams::sql::stored::SimpleSelect;
+use wellhead_sql::parse::SimpleSelect;
 use wellhead_streams::{Expr, Scalar};
 
 /// Each comparison, and the same with its operands swapped.

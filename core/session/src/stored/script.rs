@@ -3,21 +3,29 @@
 use super::protocol::{Execute, Files, random_id};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
+use wellhead_sql::parse::Grammar;
+use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::Scalar;
-use wellhead_streams::sql::Statement;
-use wellhead_streams::sql::stored::{Command, ScriptStatement};
+use wellhead_streams_sql::inputs;
 
 /// For each of `Execute::following` and `Execute::inserts`. A request has at most 1 MiB.
 const CONTEXT_BYTES_MAX: usize = 128 << 10;
 
+/// Parses a script, which may have the statements that only a server executes.
+pub fn parse_script(script: &str) -> Result<Vec<Parsed>> {
+    wellhead_sql::parse::parse_script(script, Grammar::Cluster)
+}
+
 /// The request for `script[at]`. `files` returns those of a statement, by its index.
 pub fn request(
-    script: &[ScriptStatement],
+    script: &[Parsed],
     at: usize,
     files: &dyn Fn(usize) -> Result<Files>,
 ) -> Result<Execute> {
-    let replaces =
-        matches!(script[at].standard(), Some(Statement::Replace(_) | Statement::Insert { .. }));
+    let replaces = matches!(
+        script[at].statement,
+        Statement::Replace(_) | Statement::Insert { .. } | Statement::NamedInsert(..)
+    );
     let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
     // A missing file is reported when its own statement runs.
     let following = definitions.map_while(|i| Some((script[i].text.clone(), files(i).ok()?)));
@@ -53,30 +61,20 @@ pub fn next_request(mut request: Execute) -> Result<Option<Execute>> {
 }
 
 /// CREATE, or INSERT ... SELECT.
-pub fn is_definition(statement: &ScriptStatement) -> bool {
-    matches!(
-        statement.command,
-        Command::CreateSink(_) | Command::Standard(Statement::Insert { .. })
-    ) || statement.standard().and_then(created_name).is_some()
-}
-
-pub fn created_name(statement: &Statement) -> Option<&str> {
-    match statement {
-        Statement::Replace(inner) => created_name(inner),
-        Statement::Create { name, .. } | Statement::CreateAs { name, .. } => Some(name),
-        _ => None,
-    }
+fn is_definition(Parsed { statement, .. }: &Parsed) -> bool {
+    matches!(statement.body(), Statement::CreateSink(_) | Statement::Insert { .. })
+        || statement.created_name().is_some()
 }
 
 /// All or none, because an INSERT that is left out would seem to have been edited.
-fn declared_inserts(script: &[ScriptStatement]) -> Vec<String> {
+fn declared_inserts(script: &[Parsed]) -> Vec<String> {
     let is_created = |name: &str| {
-        let mut created = script.iter().filter_map(|s| created_name(s.standard()?));
+        let mut created = script.iter().filter_map(|s| s.statement.created_name());
         created.any(|created| created.eq_ignore_ascii_case(name))
     };
-    let inserts = script.iter().filter(|statement| match statement.standard() {
-        Some(insert @ Statement::Insert { into, .. }) => {
-            is_created(into) || insert.inputs().iter().any(|(name, _)| is_created(name))
+    let inserts = script.iter().filter(|parsed| match parsed.statement.body() {
+        insert @ Statement::Insert { into, .. } => {
+            is_created(into) || inputs(insert).iter().any(|(name, _)| is_created(name))
         }
         _ => false,
     });
@@ -85,17 +83,9 @@ fn declared_inserts(script: &[ScriptStatement]) -> Vec<String> {
 }
 
 /// Reads the files that a statement's options name, because the server opens none.
-pub(super) fn read_files(command: &Command) -> Result<Files> {
+pub(super) fn read_files(statement: &Statement) -> Result<Files> {
     let mut files = Files::new();
-    let statement = match command {
-        Command::DryRun(inner) => return read_files(inner),
-        Command::Standard(Statement::Replace(inner)) => inner,
-        Command::Standard(statement) => statement,
-        _ => return Ok(files),
-    };
-    let (Statement::Create { with, .. } | Statement::CreateAs { with, .. }) = statement else {
-        return Ok(files);
-    };
+    let with = statement.relation_options();
     for (option, value) in with.iter().filter(|(option, _)| option.ends_with("_file")) {
         let Scalar::String(path) = value else { continue };
         let content = if option.ends_with("descriptors_file") {

@@ -34,6 +34,16 @@ impl Query {
         }
     }
 
+    /// Whether the statement is an EXPLAIN.
+    pub fn explains(&self) -> bool {
+        matches!(*self.tree, ast::Statement::Explain { .. })
+    }
+
+    /// A function like `read_csv` that the query mentions.
+    pub fn file_reader(&self) -> Option<&'static str> {
+        super::READERS.into_iter().find(|name| self.annotations.mentions(name) > 0)
+    }
+
     /// Whether the outermost SELECT has several inputs.
     pub fn has_joins(&self) -> bool {
         let ast::Statement::Query(query) = &*self.tree else { return false };

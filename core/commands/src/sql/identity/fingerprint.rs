@@ -3,11 +3,12 @@
 use super::super::plan_topics::{sink, sources};
 use std::collections::BTreeMap;
 use std::hash::Hasher;
-use wellhead::streams::plan::Plan;
-use wellhead::streams::sql::{Catalog, Statement};
+use wellhead::streams::sql::Catalog;
 use wellhead::{Error, Result};
 use wellhead_base::fnv::{self, Fnv};
 use wellhead_session::LOCAL_PREFIX as PREFIX;
+use wellhead_sql::syntax::Statement;
+use wellhead_streams_sql::{execute, reads, recorded};
 
 /// Hashes, because all users of a cluster share the topic that stores them.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,8 +32,7 @@ impl Fingerprint {
         topic_ids: &BTreeMap<String, String>,
         declared: &BTreeMap<String, String>,
     ) -> Result<Fingerprint> {
-        let mut plan = Plan::default();
-        catalog.without_inherited_grace().execute(&mut plan, statement)?;
+        let plan = execute(&mut catalog.without_inherited_grace(), statement)?.plan;
         let topic = |name: &String| format!("{name} {}", topic_ids.get(name).map_or("", |id| id));
         let (target, selection) = match statement {
             Statement::Insert { query, .. } => (topic(&sink(&plan)), Some(query)),
@@ -40,13 +40,13 @@ impl Fingerprint {
             Statement::CreateAs { .. } => (sink(&plan), None),
             _ => return Err(Error::invalid_arg("the statement starts no query")),
         };
-        let reads = catalog.reads(statement);
+        let reads = reads(catalog, statement);
         let views = reads.iter().filter_map(|n| Some(catalog.definition_of(n)?.text.to_owned()));
-        let selection = selection.map(|query| query.with_merged_join_keys().join(" "));
+        let selection = selection.map(recorded::with_merged_join_keys);
         Ok(Fingerprint {
             plan: plan_hash(&plan.json_for_naming()),
             route: hash(&mut sources(&plan).iter().map(topic).chain([target])),
-            statement: hash(&mut views.clone().chain([statement.to_string()])),
+            statement: hash(&mut views.clone().chain([recorded::text(statement)])),
             declarations: hash(&mut reads.iter().filter_map(|name| declared.get(name).cloned())),
             selection: hash(
                 &mut selection.map(|text| views.clone().chain([text])).into_iter().flatten(),

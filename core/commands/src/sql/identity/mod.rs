@@ -18,12 +18,13 @@ use fingerprint::Fingerprint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wellhead::admin::OffsetSpec;
-use wellhead::streams::plan::Plan;
 use wellhead::streams::run::ExistingOutput;
 use wellhead::streams::run::admin::{Applications, Description};
-use wellhead::streams::sql::{Catalog, Position, Statement};
+use wellhead::streams::sql::Catalog;
 use wellhead::{Admin, Code, Error, Producer, Result, TopicPartition};
 use wellhead_session::LOCAL_PREFIX as PREFIX;
+use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams_sql::{execute, recorded};
 
 /// What a session knows about the identities of its queries.
 #[derive(Default)]
@@ -42,7 +43,7 @@ pub struct QueryRequest<'a> {
     pub statement: &'a Statement,
     pub existing_output: ExistingOutput,
     /// The rest of its script.
-    pub following: &'a [(Statement, Position)],
+    pub following: &'a [Parsed],
 }
 
 pub struct Identity {
@@ -157,9 +158,8 @@ impl<'a> Resolver<'a> {
             Fingerprint::new(catalog, &statement, &self.topic_ids, &self.session.declared)
                 .map(|f| Identity { application: f.application(), statement, fingerprint: f })
         };
-        let (mut readings, mut released) = (vec![read(statement.clone())?], statement.clone());
-        if let Statement::Insert { query, .. } | Statement::CreateAs { query, .. } = &mut released
-            && query.group_by_constants()
+        let mut readings = vec![read(statement.clone())?];
+        if let Some(released) = recorded::with_constant_groups(statement)
             && let Ok(mut reading) = read(released)
         {
             // Both readings have the same text.
@@ -176,8 +176,7 @@ impl<'a> Resolver<'a> {
         request: QueryRequest<'_>,
         new: &Fingerprint,
     ) -> Outcome<Option<String>> {
-        let mut plan = Plan::default();
-        catalog.clone().execute(&mut plan, request.statement)?;
+        let plan = execute(&mut catalog.clone(), request.statement)?.plan;
         let target = sink(&plan);
         if self.store.is_none() || !self.topic_ids.contains_key(&target) {
             return Ok(None);
@@ -249,20 +248,16 @@ impl<'a> Resolver<'a> {
     }
 
     /// The applications that these statements will continue. Their errors appear when they run.
-    fn claimed_by(
-        &self,
-        mut catalog: Catalog,
-        statements: &[(Statement, Position)],
-    ) -> Vec<String> {
+    fn claimed_by(&self, mut catalog: Catalog, statements: &[Parsed]) -> Vec<String> {
         let mut claimed = Vec::new();
-        for (statement, _) in statements {
+        for Parsed { statement, .. } in statements {
             if let Statement::Insert { .. } = statement {
                 for reading in self.readings(&catalog, statement).unwrap_or_default() {
                     let same =
                         self.records.iter().filter(|(_, f)| f.is_same_query(&reading.fingerprint));
                     claimed.extend(same.map(|(id, _)| id.clone()).chain([reading.application]));
                 }
-            } else if catalog.execute(&mut Plan::default(), statement).is_ok() {
+            } else if execute(&mut catalog, statement).is_ok() {
                 catalog.detach();
             }
         }

@@ -6,17 +6,16 @@ use crate::compat::is_same_definition;
 use crate::edit::identity::Insert;
 use crate::server::dead_letters::attach_topic;
 use wellhead_base::{Error, Result};
-use wellhead_streams::Plan;
-use wellhead_streams::sql::Statement;
-use wellhead_streams::sql::stored::CreateQuery;
+use wellhead_sql::syntax::{CreateQuery, Statement};
+use wellhead_streams_sql::execute;
 
 impl Compiler<'_> {
     pub(super) fn insert(
         mut self,
-        into: &str,
         statement: &Statement,
         named: Option<CreateQuery>,
     ) -> Result<Compiled> {
+        let Statement::Insert { into, .. } = statement else { unreachable!("it is an INSERT") };
         let (stored, owner) = (&self.session.catalog, self.session.caller.principal());
         let insert = Insert::of(statement).expect("it is an INSERT");
         let into = self.catalog.find(into)?.0.name.clone();
@@ -95,9 +94,9 @@ impl Compiler<'_> {
 
     /// Another release, or a wider inferred schema, gives the same statement another plan.
     fn same_query(&self, statement: &Statement) -> Result<Option<&Object>> {
-        let (mut catalog, mut plan) = (self.catalog.clone(), Plan::default());
+        let mut catalog = self.catalog.clone();
         catalog.plan_once();
-        catalog.execute(&mut plan, statement)?;
+        let plan = execute(&mut catalog, statement)?.plan;
         let works =
             [&plan, &plan.with_released_rules()].map(|p| Work::Query { plan: self.stored(p) });
         let same = self.session.catalog.jobs().find(|(object, job)| {

@@ -1,0 +1,3 @@
+//! What the session keeps for earlier releases.
+
+mod client;
