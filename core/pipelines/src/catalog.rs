@@ -20,6 +20,7 @@ use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
+use wellhead_session::identity::stored::StoredInsert;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{NodeOp, Plan, Source};
 use wellhead_streams::sql::{self, QueryResult, names};
@@ -342,6 +343,15 @@ impl Catalog {
     }
     pub fn jobs(&self) -> impl Iterator<Item = (&Arc<Object>, &Job)> {
         self.live().filter_map(|object| Some((object, object.job.as_ref()?)))
+    }
+    pub fn inserts(&self) -> Vec<StoredInsert<'_>> {
+        let all = self.live().filter(|object| object.kind() == "query");
+        all.map(|o| StoredInsert {
+            name: &o.name,
+            owner: o.owner.principal(),
+            statement: &o.statement,
+        })
+        .collect()
     }
     pub fn assigned_to(&self, node: i32) -> impl Iterator<Item = &Arc<Object>> {
         self.all().filter(move |o| o.needs_node() && self.instance_on(o, node).is_some())

@@ -5,12 +5,9 @@
 //! newer one, so after a rollback the query fails with that reason and keeps its state.
 
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::parse_script;
-use wellhead_sql::syntax::Statement;
 use wellhead_streams::Plan;
 use wellhead_streams::expr::functions;
 use wellhead_streams::plan::{JsonText, NodeOp, Source};
-use wellhead_streams_sql::recorded;
 
 /// Makes a plan one that release 0.3 runs. Returns the warning for its author, if it has changed.
 pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
@@ -51,23 +48,6 @@ pub fn keep_released(plan: &mut Plan, stored: Plan, is_current: bool) -> Option<
         "Warning: the query keeps its {kept} from Wellhead 0.3, so that a rollback can run it. \
          Edit the statement to apply this release's rules"
     ))
-}
-
-/// Whether two definitions differ only in layout, OR REPLACE and IF NOT EXISTS.
-pub fn is_same_definition(a: &str, b: &str) -> bool {
-    let normalize = |text| {
-        let mut statement = parse_script(text).ok()?.pop()?.statement.body().clone();
-        match &mut statement {
-            Statement::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
-            Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } => {
-                *if_not_exists = false
-            }
-            Statement::Insert { .. } => {}
-            _ => return None,
-        }
-        Some(recorded::text(&statement))
-    };
-    normalize(a).is_some_and(|a| Some(a) == normalize(b))
 }
 
 pub fn sources(plan: &Plan) -> Vec<&Source> {

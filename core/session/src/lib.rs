@@ -10,6 +10,7 @@
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `stored` | the client of the cluster's catalog |
+//! | `identity` | which query a statement repeats or edits |
 //! | `compat` | the released syntax tree, and what servers report only as text |
 //!
 //! Only what the crate `wellhead` exports is a stable interface.
@@ -18,6 +19,7 @@ mod bounded;
 pub mod compat;
 mod deletions;
 mod engine;
+pub mod identity;
 mod namespace;
 mod parameters;
 mod push;

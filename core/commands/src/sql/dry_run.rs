@@ -1,14 +1,15 @@
 //! `--dry-run` for the queries that the command runs itself.
 
 use super::error::Outcome;
-use super::identity::{Continuity, QueryRequest, Resolver, SessionIdentities};
-use super::plan_topics::{sink, sources};
+use super::records::QueryRecords;
 use crate::connect::Cluster;
 use std::collections::BTreeSet;
 use wellhead::Admin;
 use wellhead::streams::edit::reads_history;
 use wellhead::streams::run::ExistingOutput;
 use wellhead::streams::sql::Catalog;
+use wellhead_session::identity::local::{Continuity, QueryRequest, SessionIdentities};
+use wellhead_session::identity::plan_topics::{sink, sources};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::{execute, recorded};
 
@@ -57,12 +58,13 @@ impl DryRun {
         if plan.nodes.is_empty() {
             return Ok(());
         }
-        let resolver = Resolver::load(cluster, admin, &self.identities, None)?;
+        let records = QueryRecords::load(cluster, admin, &self.identities, None)?;
         let identity =
-            resolver.resolve(&before, QueryRequest { statement, existing_output, following })?;
-        let (into, continuity) = (sink(&plan), resolver.continuity(&identity)?);
-        let has_rows = !self.deleted.contains(&into) && resolver.was_written(&into)?;
-        let (checked, is_recreated) = (plan.check()?, resolver.has_recreated_source(&identity));
+            records.resolve(&before, QueryRequest { statement, existing_output, following })?;
+        let (into, continuity) = (sink(&plan), records.resolver.continuity(&identity)?);
+        let has_rows = !self.deleted.contains(&into) && records.resolver.was_written(&into)?;
+        let (checked, is_recreated) =
+            (plan.check()?, records.resolver.has_recreated_source(&identity));
         let rereads = sources(&plan).iter().any(|topic| {
             (self.deleted.contains(topic) || is_recreated && self.derived.contains(topic))
                 && (reads_history(&checked, topic) || continuity != Continuity::SamePlan)

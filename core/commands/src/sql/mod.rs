@@ -4,14 +4,13 @@
 mod dry_run;
 mod error;
 mod history;
-mod identity;
 mod insert;
 mod meta_commands;
-mod plan_topics;
 mod print;
 mod prompt;
 mod pull;
 mod queries;
+mod records;
 mod session;
 mod signals;
 mod terminal;

@@ -2,8 +2,7 @@
 //! own stream application between topics.
 
 use super::error::{Outcome, StatementError};
-use super::identity::{QueryRequest, Resolver, SessionIdentities};
-use super::plan_topics::{sink, sources};
+use super::records::QueryRecords;
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure};
 use crate::stderr::print_status;
@@ -19,6 +18,8 @@ use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::compat::Case;
 use wellhead_base::props::nearest;
+use wellhead_session::identity::local::{QueryRequest, SessionIdentities};
+use wellhead_session::identity::plan_topics::{sink, sources};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams_sql::{execute, recorded};
 
@@ -140,13 +141,14 @@ impl ContinuousQueries {
             Statement::CreateAs { name, .. } => Some(name.as_str()),
             _ => None,
         };
-        let resolver = Resolver::load(&self.cluster, admin, &self.identities, Some(self.replicas))
-            .map_err(|e| self.cluster.failure(&e))?;
-        let identity = resolver.resolve(catalog, request)?;
+        let records =
+            QueryRecords::load(&self.cluster, admin, &self.identities, Some(self.replicas))
+                .map_err(|e| self.cluster.failure(&e))?;
+        let identity = records.resolve(catalog, request)?;
         let mut next = catalog.clone();
         let plan = execute(&mut next, &identity.statement)?.plan;
         let into = sink(&plan);
-        if creates.is_some() && resolver.has_recreated_source(&identity) {
+        if creates.is_some() && records.resolver.has_recreated_source(&identity) {
             self.follow_replaced_input(admin, &plan, request.existing_output)?;
         }
         let id = ("application.id".to_owned(), identity.application.clone());
@@ -163,7 +165,7 @@ impl ContinuousQueries {
         config.replication = self.replicas;
         let app = App::start(&plan, Functions::default(), config)?;
         let started = app.wait_running(self.cluster.timeout);
-        if let Err(e) = started.and_then(|()| resolver.record(&identity)) {
+        if let Err(e) = started.and_then(|()| records.record(&identity)) {
             let is_restoring = app.state() == State::Restoring;
             let _ = app.stop(self.cluster.timeout);
             if e.code == Code::TIMED_OUT && is_restoring {

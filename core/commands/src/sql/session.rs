@@ -3,7 +3,6 @@
 
 use super::dry_run::DryRun;
 use super::error::{Outcome, StatementError};
-use super::identity::QueryRequest;
 use super::pull::retry_while_loading;
 use super::queries::ContinuousQueries;
 use super::signals::Signals;
@@ -22,6 +21,7 @@ use wellhead::streams::sql::{Catalog, Kind, QueryResult, Show};
 use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 use wellhead_base::props::purpose::Purpose;
+use wellhead_session::identity::local::QueryRequest;
 use wellhead_session::{Parameters, Scope};
 use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};

@@ -6,14 +6,12 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | `identity` | which stored query an INSERT continues |
 //! | `impact` | which queries continue, rebuild their state or refill their topic |
 //! | `fallback` | what they do if that is impossible |
 //! | `report` | the same in words |
 //! | `sequence` | the order in which they stop and start |
 
 pub mod fallback;
-pub mod identity;
 pub mod impact;
 pub mod report;
 pub mod sequence;

@@ -6,10 +6,10 @@ use super::replace::is_unchanged;
 use super::session::Session;
 use crate::catalog::{Object, ObjectId, columns_of};
 use crate::edit::fallback::Fallbacks;
-use crate::edit::identity::Insert;
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
+use wellhead_session::identity::stored::Insert;
 use wellhead_session::parse_script;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Source;
@@ -92,7 +92,7 @@ impl Cascade<'_> {
             Statement::NamedInsert(query, _) if query.replace => query.name.clone(),
             insert @ Statement::Insert { .. } => {
                 let (insert, script) = (Insert::of(insert)?, &self.request.inserts);
-                insert.predecessor(catalog, caller.principal(), script).ok()??.name.clone()
+                insert.predecessor(&catalog.inserts(), caller.principal(), script).ok()??.to_owned()
             }
             _ => return None,
         };

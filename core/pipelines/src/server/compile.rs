@@ -16,6 +16,7 @@ use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
+use wellhead_session::identity::stored::is_same_definition;
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
@@ -84,7 +85,7 @@ impl Compiler<'_> {
         };
         let Some(mut object) = self.object(name, replace, *if_not_exists)? else {
             let old = self.session.find(name)?;
-            if !compat::is_same_definition(&old.statement, self.text) {
+            if !is_same_definition(&old.statement, self.text) {
                 let topic = take(with, "topic").or_else(|| take(with, "kafka_topic"));
                 shadowing::check_substitute(self.session, old, topic.as_ref().unwrap_or(name))?;
             }
@@ -285,7 +286,7 @@ impl Compiler<'_> {
     fn repeated(&self, new: &Object) -> Option<(&Object, &Job)> {
         let old = self.session.catalog.get(new.id)?;
         let job = old.job.as_ref()?;
-        compat::is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
+        is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
     }
 
     /// Changes a plan that release 0.3 may have to run.

@@ -1,3 +1,5 @@
 //! What the session keeps for earlier releases.
 
 mod client;
+
+mod unrecorded;

@@ -2,10 +2,9 @@
 
 use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
 use crate::catalog::{Job, Object, Work};
-use crate::compat::is_same_definition;
-use crate::edit::identity::Insert;
 use crate::server::dead_letters::attach_topic;
 use wellhead_base::{Error, Result};
+use wellhead_session::identity::stored::{Insert, is_same_definition};
 use wellhead_sql::syntax::{CreateQuery, Statement};
 use wellhead_streams_sql::execute;
 
@@ -34,10 +33,12 @@ impl Compiler<'_> {
             },
             _ => match self.same_query(statement)? {
                 Some(same) => (same.name.clone(), false, true),
-                None => match insert.predecessor(stored, owner, &self.request.inserts)? {
-                    Some(old) => (old.name.clone(), true, false),
-                    None => (self.free_name(&into), false, false),
-                },
+                None => {
+                    match insert.predecessor(&stored.inserts(), owner, &self.request.inserts)? {
+                        Some(old) => (old.to_owned(), true, false),
+                        None => (self.free_name(&into), false, false),
+                    }
+                }
             },
         };
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
@@ -55,8 +56,8 @@ impl Compiler<'_> {
             let why = format!("{name} writes to another stream: TERMINATE {name} first");
             return Err(Error::invalid_arg(why));
         }
-        let orphans = insert.orphans(stored, owner, &self.request.inserts);
-        let overlap = orphans.last().filter(|_| old.is_none()).map(|Object { name: other, .. }| {
+        let orphans = insert.orphans(&stored.inserts(), owner, &self.request.inserts);
+        let overlap = orphans.last().filter(|_| old.is_none()).map(|other| {
             format!(
                 "Warning: {other} also inserts from these sources into {into}, and both now run. \
                  To edit it instead, use CREATE OR REPLACE QUERY {other} AS INSERT ..."

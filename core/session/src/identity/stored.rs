@@ -6,12 +6,19 @@
 //! Only the same owner's queries match. Several edited INSERTs are paired in order, or refused if
 //! their numbers differ. Among over 128 KiB of INSERTs, none counts as edited.
 
-use crate::catalog::{Catalog, Object};
+use crate::parse_script;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
-use wellhead_session::parse_script;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams_sql::{inputs, recorded};
+
+/// An INSERT that the cluster runs.
+#[derive(Clone, Copy)]
+pub struct StoredInsert<'a> {
+    pub name: &'a str,
+    pub owner: &'a str,
+    pub statement: &'a str,
+}
 
 pub struct Insert {
     /// The target and the sources, in lowercase.
@@ -41,28 +48,28 @@ impl Insert {
     /// The unnamed queries of this owner and route that the script lacks, oldest first.
     pub fn orphans<'a>(
         &self,
-        catalog: &'a Catalog,
+        catalog: &[StoredInsert<'a>],
         owner: &str,
         script: &[String],
-    ) -> Vec<&'a Object> {
+    ) -> Vec<&'a str> {
         let script = self.siblings_in(script);
         let orphans = self.stored_siblings(catalog).into_iter().filter(|(object, stored)| {
-            object.owner.principal() == owner
+            object.owner == owner
                 && !stored.is_named
                 && script.iter().all(|insert| insert.text != stored.text)
         });
-        let mut orphans: Vec<&Object> = orphans.map(|(object, _)| object).collect();
-        orphans.sort_by_key(|object| (object.name.len(), &object.name));
+        let mut orphans: Vec<&str> = orphans.map(|(object, _)| object.name).collect();
+        orphans.sort_by_key(|name| (name.len(), *name));
         orphans
     }
 
     /// The query of which this is an edit. `script` is `Execute::inserts`.
     pub fn predecessor<'a>(
         &self,
-        catalog: &'a Catalog,
+        catalog: &[StoredInsert<'a>],
         owner: &str,
         script: &[String],
-    ) -> Result<Option<&'a Object>> {
+    ) -> Result<Option<&'a str>> {
         let (stored, mut new) = (self.stored_siblings(catalog), self.siblings_in(script));
         new.retain(|new| !new.is_named && stored.iter().all(|(_, old)| old.text != new.text));
         let orphans = self.orphans(catalog, owner, script);
@@ -73,7 +80,7 @@ impl Insert {
                  an edited one as CREATE OR REPLACE QUERY name AS INSERT ..., before those that \
                  are new, and TERMINATE those that you have removed",
                 new.len(),
-                orphans.iter().map(|object| &*object.name).collect::<Vec<_>>().join(", ")
+                orphans.join(", ")
             ))),
             _ => Ok(None),
         }
@@ -83,9 +90,25 @@ impl Insert {
         script.iter().filter_map(|s| Insert::parse(s)).filter(|i| i.route == self.route).collect()
     }
 
-    fn stored_siblings<'a>(&self, catalog: &'a Catalog) -> Vec<(&'a Object, Insert)> {
-        let inserts = catalog.live().filter(|object| object.kind() == "query");
-        let parsed = inserts.filter_map(|o| Some((&**o, Insert::parse(&o.statement)?)));
+    fn stored_siblings<'a>(&self, catalog: &[StoredInsert<'a>]) -> Vec<(StoredInsert<'a>, Insert)> {
+        let parsed = catalog.iter().filter_map(|o| Some((*o, Insert::parse(o.statement)?)));
         parsed.filter(|(_, insert)| insert.route == self.route).collect()
     }
+}
+
+/// Whether two definitions differ only in layout, OR REPLACE and IF NOT EXISTS.
+pub fn is_same_definition(a: &str, b: &str) -> bool {
+    let normalize = |text| {
+        let mut statement = parse_script(text).ok()?.pop()?.statement.body().clone();
+        match &mut statement {
+            Statement::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
+            Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } => {
+                *if_not_exists = false;
+            }
+            Statement::Insert { .. } => {}
+            _ => return None,
+        }
+        Some(recorded::text(&statement))
+    };
+    normalize(a).is_some_and(|a| Some(a) == normalize(b))
 }

@@ -1,29 +1,30 @@
 //! Finds queries that releases up to 0.3.0 started. They left no record but their group, which for
 //! an INSERT does not even name the target.
 
-use super::super::plan_topics::{sink, sources};
-use super::{Candidate, Resolver};
+use crate::LOCAL_PREFIX as PREFIX;
+use crate::identity::local::{Candidate, Resolver, is_denied};
+use crate::identity::plan_topics::{sink, sources};
 use std::collections::BTreeSet;
-use wellhead::Result;
-use wellhead::streams::plan::Plan;
-use wellhead_session::LOCAL_PREFIX as PREFIX;
+use wellhead_base::Result;
+use wellhead_streams::plan::Plan;
 
 impl Resolver<'_> {
     /// The unrecorded applications that may have run the statement of this plan.
-    pub(super) fn legacy_candidates(&self, plan: &Plan, creates: bool) -> Result<Vec<Candidate>> {
+    pub(crate) fn legacy_candidates(&self, plan: &Plan, creates: bool) -> Result<Vec<Candidate>> {
         let (target, sources, timeout) = (sink(plan), sources(plan), self.cluster.timeout);
         let is_stateful = plan.check()?.nodes.iter().any(|node| node.store.is_some());
-        let (mut groups, errors) = self.admin.list_groups(&[], &[], timeout)?;
+        let (mut groups, errors) = self.cluster.admin.list_groups(&[], &[], timeout)?;
         errors.into_iter().next().map_or(Ok(()), Err)?;
         groups
             .retain(|g| g.group_id.starts_with(PREFIX) && !self.records.contains_key(&g.group_id));
         let mut candidates = Vec::new();
         for group in groups {
             let application = group.group_id;
-            let offsets = match self.admin.list_group_offsets(&application, None, false, timeout) {
-                Err(e) if super::is_denied(&e) => continue,
-                offsets => offsets?,
-            };
+            let offsets =
+                match self.cluster.admin.list_group_offsets(&application, None, false, timeout) {
+                    Err(e) if is_denied(&e) => continue,
+                    offsets => offsets?,
+                };
             let topics: BTreeSet<String> = offsets.iter().map(|o| o.topic.to_string()).collect();
             let read: BTreeSet<String> =
                 topics.iter().filter(|t| !t.starts_with(&application)).cloned().collect();

@@ -1,7 +1,7 @@
 //! The topics that a query's plan reads and writes.
 
 use std::collections::BTreeSet;
-use wellhead::streams::plan::{NodeOp, Plan};
+use wellhead_streams::plan::{NodeOp, Plan};
 
 pub fn sources(plan: &Plan) -> BTreeSet<String> {
     plan.nodes

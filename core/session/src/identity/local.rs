@@ -4,26 +4,17 @@
 //! a new release or a new schema changes its plan. A compacted topic maps each application id to
 //! its query's [`Fingerprint`]. `wellhead sql --help` has the rules.
 
-mod fingerprint;
-mod legacy;
-
-use super::error::Outcome;
+use super::fingerprint::Fingerprint;
 use super::plan_topics::sink;
-use crate::connect::Cluster;
-use crate::fail::Failure;
-use crate::key_value_topic::KeyValueTopic;
-use crate::load::ensure_topic;
-use crate::stderr::note;
-use fingerprint::Fingerprint;
+use crate::topics::Topics;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-use wellhead::admin::OffsetSpec;
-use wellhead::streams::run::ExistingOutput;
-use wellhead::streams::run::admin::{Applications, Description};
-use wellhead::streams::sql::Catalog;
-use wellhead::{Admin, Code, Error, Producer, Result, TopicPartition};
-use wellhead_session::LOCAL_PREFIX as PREFIX;
+use wellhead_base::{Code, Error, Result};
+use wellhead_client::TopicPartition;
+use wellhead_client::admin::OffsetSpec;
 use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams::run::ExistingOutput;
+use wellhead_streams::run::admin::{Applications, Description};
+use wellhead_streams::sql::Catalog;
 use wellhead_streams_sql::{execute, recorded};
 
 /// What a session knows about the identities of its queries.
@@ -53,6 +44,23 @@ pub struct Identity {
     fingerprint: Fingerprint,
 }
 
+/// What a statement with an unknown plan follows.
+pub enum Predecessor {
+    None,
+    /// It continues this application.
+    Continued(String),
+    /// It is new, although these applications may also have written to its target.
+    Unrelated {
+        target: String,
+        applications: Vec<String>,
+    },
+    /// It would repeat the rows of one of these, and must not start until the user has chosen.
+    Ambiguous {
+        target: String,
+        applications: Vec<String>,
+    },
+}
+
 /// How a statement relates to what its application has run.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Continuity {
@@ -62,76 +70,68 @@ pub enum Continuity {
 }
 
 /// An application that may have run an earlier form of a statement.
-struct Candidate {
-    application: String,
+pub(crate) struct Candidate {
+    pub application: String,
     /// It continues without `--resume`, if it is the only candidate.
-    is_likely: bool,
+    pub is_likely: bool,
     /// As a new query, the statement would probably write this application's rows again.
-    conflicts: bool,
+    pub conflicts: bool,
 }
 
 /// The cluster's queries and topics at the start of one query.
 pub struct Resolver<'a> {
-    cluster: &'a Cluster,
-    admin: &'a Admin,
+    pub(crate) cluster: Topics,
     session: &'a SessionIdentities,
-    /// None if ACLs deny access.
-    store: Option<KeyValueTopic>,
+    /// False if ACLs deny access to them.
+    has_records: bool,
     /// By application id.
-    records: BTreeMap<String, Fingerprint>,
-    topic_ids: BTreeMap<String, String>,
+    pub(crate) records: BTreeMap<String, Fingerprint>,
+    pub(crate) topic_ids: BTreeMap<String, String>,
 }
 
 impl<'a> Resolver<'a> {
-    /// Without a replication factor, it creates no topic.
-    pub fn load(
-        cluster: &'a Cluster,
-        admin: &'a Admin,
+    /// `stored` has the entries of the topic, unless ACLs deny access. `topic_ids` is by name.
+    pub fn new(
+        cluster: Topics,
         session: &'a SessionIdentities,
-        replication: Option<i32>,
-    ) -> Result<Resolver<'a>> {
-        let store = KeyValueTopic::new(format!("{PREFIX}queries"), String::new());
-        let topics = admin.metadata(None, cluster.timeout)?.topics;
-        let topic = store.new_topic(replication.unwrap_or(-1));
-        let stored = match replication {
-            Some(_) => ensure_topic(admin, &topic, cluster.timeout)
-                .and_then(|_| store.read(cluster, admin)),
-            None if topics.iter().any(|t| *t.name == topic.name) => store.read(cluster, admin),
-            None => Ok(BTreeMap::new()),
-        };
-        let (store, stored) = match stored {
-            Ok(stored) => (Some(store), stored),
-            Err(e) => tolerate_denial(e).map(|()| (None, BTreeMap::new()))?,
-        };
+        stored: Option<&BTreeMap<String, String>>,
+        topic_ids: BTreeMap<String, String>,
+    ) -> Resolver<'a> {
         // The query of an unreadable record is found like one of an earlier release.
-        let decode = |(id, text): (String, String)| Some((id, Fingerprint::decode(&text)?));
-        let records = stored.into_iter().filter_map(decode).collect();
-        let topic_ids = topics.iter().map(|t| (t.name.to_string(), t.id.to_string())).collect();
-        Ok(Resolver { cluster, admin, session, store, records, topic_ids })
+        let decode =
+            |(id, text): (&String, &String)| Some((id.clone(), Fingerprint::decode(text)?));
+        let records = stored.into_iter().flatten().filter_map(decode).collect();
+        Resolver { cluster, session, has_records: stored.is_some(), records, topic_ids }
     }
 
-    pub fn resolve(&self, catalog: &Catalog, request: QueryRequest<'_>) -> Outcome<Identity> {
+    pub fn resolve(
+        &self,
+        catalog: &Catalog,
+        request: QueryRequest<'_>,
+    ) -> Result<(Identity, Predecessor)> {
         let mut readings = self.readings(catalog, request.statement)?;
         for (i, Identity { application, fingerprint, .. }) in readings.iter().enumerate() {
             if let Some((id, _)) = self.records.iter().find(|(_, f)| f.plan == fingerprint.plan) {
-                return Ok(Identity { application: id.clone(), ..readings.swap_remove(i) });
+                let identity = Identity { application: id.clone(), ..readings.swap_remove(i) };
+                return Ok((identity, Predecessor::None));
             }
             if !self.records.contains_key(application) && self.describe(application)?.is_some() {
-                return Ok(readings.swap_remove(i));
+                return Ok((readings.swap_remove(i), Predecessor::None));
             }
         }
+
         let is_recorded =
             |r: &Identity| self.records.values().any(|f| f.is_same_query(&r.fingerprint));
         let mut identity = readings.swap_remove(readings.iter().position(is_recorded).unwrap_or(0));
-        if let Some(application) = self.predecessor(catalog, request, &identity.fingerprint)? {
-            note(format_args!("the query {application} continues with a new plan"));
-            return Ok(Identity { application, ..identity });
+        let predecessor = self.predecessor(catalog, request, &identity.fingerprint)?;
+        if let Predecessor::Continued(application) = &predecessor {
+            return Ok((Identity { application: application.clone(), ..identity }, predecessor));
         }
         // Another query may have begun with this plan.
         while self.records.contains_key(&identity.application) {
             identity.application.push('0');
         }
-        Ok(identity)
+        Ok((identity, predecessor))
     }
 
     pub fn continuity(&self, identity: &Identity) -> Result<Continuity> {
@@ -175,11 +175,11 @@ impl<'a> Resolver<'a> {
         catalog: &Catalog,
         request: QueryRequest<'_>,
         new: &Fingerprint,
-    ) -> Outcome<Option<String>> {
+    ) -> Result<Predecessor> {
         let plan = execute(&mut catalog.clone(), request.statement)?.plan;
         let target = sink(&plan);
-        if self.store.is_none() || !self.topic_ids.contains_key(&target) {
-            return Ok(None);
+        if !self.has_records || !self.topic_ids.contains_key(&target) {
+            return Ok(Predecessor::None);
         }
         let keeps_output =
             request.existing_output != ExistingOutput::Replaced && self.was_written(&target)?;
@@ -188,7 +188,9 @@ impl<'a> Resolver<'a> {
         };
         let unchanged = self.records.iter().find(|(_, old)| is_unchanged(old));
         if unchanged.is_some() || !keeps_output {
-            return Ok(unchanged.map(|(id, _)| id.clone()));
+            return Ok(
+                unchanged.map_or(Predecessor::None, |(id, _)| Predecessor::Continued(id.clone()))
+            );
         }
 
         let creates = request.existing_output != ExistingOutput::Joined;
@@ -204,47 +206,29 @@ impl<'a> Resolver<'a> {
             let claimed = self.claimed_by(catalog.clone(), request.following);
             candidates.retain(|c| !claimed.contains(&c.application));
         }
-        Ok(self.choose(&candidates, &target, creates)?)
+        Ok(self.choose(&candidates, target, creates))
     }
 
     /// Several INSERTs may share their topics, so only one that conflicts is rejected.
-    fn choose(
-        &self,
-        candidates: &[Candidate],
-        target: &str,
-        creates: bool,
-    ) -> Result<Option<String>, Failure> {
-        let ids: Vec<&str> = candidates.iter().map(|c| c.application.as_str()).collect();
-        let chosen = self.session.resume.iter().find(|id| ids.contains(&id.as_str()));
-        let is_new = !creates && self.session.resume.iter().any(|id| id == "none");
-        if chosen.is_some() || is_new || ids.is_empty() {
-            return Ok(chosen.cloned());
+    fn choose(&self, candidates: &[Candidate], target: String, creates: bool) -> Predecessor {
+        let applications: Vec<_> = candidates.iter().map(|c| c.application.clone()).collect();
+        let resume = &self.session.resume;
+        if let Some(chosen) = resume.iter().find(|id| applications.contains(id)) {
+            return Predecessor::Continued(chosen.clone());
         }
-        if self.session.resume.is_empty() {
+        if candidates.is_empty() || (!creates && resume.iter().any(|id| id == "none")) {
+            return Predecessor::None;
+        }
+
+        if resume.is_empty() {
             if let [Candidate { application, is_likely: true, .. }] = candidates {
-                return Ok(Some(application.clone()));
+                return Predecessor::Continued(application.clone());
             }
             if !candidates.iter().any(|candidate| candidate.conflicts) {
-                note(format_args!(
-                    "starting a new query from the beginning: it differs from {}, which may also \
-                     have written to {target}. Use --resume when you edit an INSERT",
-                    ids.join(", ")
-                ));
-                return Ok(None);
+                return Predecessor::Unrelated { target, applications };
             }
         }
-        let alternative = if creates {
-            "CREATE OR REPLACE discards its rows, and WITH (topic = '...') selects another topic"
-        } else {
-            "--resume none adds a query that reads from the beginning"
-        };
-        Err(Failure::new(format!(
-            "The topic {target} may hold the rows of an earlier form of this statement"
-        ))
-        .hint(format!(
-            "--resume {} continues that query from its offsets; {alternative}.",
-            ids.join(" or --resume ")
-        )))
+        Predecessor::Ambiguous { target, applications }
     }
 
     /// The applications that these statements will continue. Their errors appear when they run.
@@ -264,8 +248,8 @@ impl<'a> Resolver<'a> {
         claimed
     }
 
-    fn describe(&self, application: &str) -> Result<Option<Description>> {
-        let applications = Applications::new(&self.cluster.properties(&[]), self.cluster.timeout)?;
+    pub(crate) fn describe(&self, application: &str) -> Result<Option<Description>> {
+        let applications = Applications::new(&self.cluster.properties, self.cluster.timeout)?;
         match applications.describe(application) {
             Err(e) if e.code == Code::GROUP_ID_NOT_FOUND || is_denied(&e) => Ok(None),
             found => found.map(Some),
@@ -276,51 +260,33 @@ impl<'a> Resolver<'a> {
         if !self.topic_ids.contains_key(topic) {
             return Ok(false);
         }
-        let found = self.admin.metadata(Some(topic), self.cluster.timeout)?.topics;
+        let found = self.cluster.admin.metadata(Some(topic), self.cluster.timeout)?.topics;
         let partitions = found.iter().flat_map(|t| 0..t.partitions.len() as i32);
         let request: Vec<_> =
             partitions.map(|p| (TopicPartition::new(topic, p), OffsetSpec::Latest)).collect();
-        let ends = self.admin.list_offsets(&request, false, self.cluster.timeout)?;
+        let ends = self.cluster.admin.list_offsets(&request, false, self.cluster.timeout)?;
         ends.into_iter().try_fold(false, |any, (_, end)| Ok(any || end?.offset > 0))
     }
 
-    /// Records a query that has started, and deletes the records that it supersedes. After a crash
-    /// before this, the query is found as it was this time, or by its plan.
-    pub fn record(&self, identity: &Identity) -> Result<()> {
+    /// The record of a query that has started, and tombstones for those that it supersedes. After a
+    /// crash before they are written, the query is found as it was this time, or by its plan.
+    pub fn changed_records(&self, identity: &Identity) -> Vec<(String, Option<String>)> {
         let Identity { application, statement, fingerprint: new } = identity;
-        let is_current = self.records.get(application) == Some(new);
-        let Some(store) = self.store.as_ref().filter(|_| !is_current) else { return Ok(()) };
-        let producer = Producer::new(self.cluster.properties(&[("linger.ms", "0")]))?;
-        store.write(application, Some(&new.encode()), |record| producer.send(record))?;
+        if self.records.get(application) == Some(new) {
+            return Vec::new();
+        }
+
+        let mut changes = vec![(application.clone(), Some(new.encode()))];
         let creates = matches!(statement, Statement::CreateAs { .. });
         for (id, old) in self.records.iter().filter(|(id, _)| *id != application) {
-            if old.is_same_query(new) || creates && old.route == new.route {
-                store.write(id, None, |record| producer.send(record))?;
+            if old.is_same_query(new) || (creates && old.route == new.route) {
+                changes.push((id.clone(), None));
             }
         }
-        if producer.flush(self.cluster.timeout) > 0 {
-            return Err(Error::new(
-                Code::TIMED_OUT,
-                format!("writing to {PREFIX}queries timed out"),
-            ));
-        }
-        let reports = producer.poll_reports(self.records.len() + 1, Duration::ZERO);
-        reports.into_iter().find_map(|report| report.error).map_or(Ok(()), tolerate_denial)
+        changes
     }
 }
 
-fn is_denied(e: &Error) -> bool {
+pub fn is_denied(e: &Error) -> bool {
     matches!(e.code, Code::TOPIC_AUTHORIZATION_FAILED | Code::GROUP_AUTHORIZATION_FAILED)
-}
-
-/// The ACLs that were granted for an earlier release must still suffice.
-fn tolerate_denial(e: Error) -> Result<()> {
-    if !is_denied(&e) && !matches!(e.code, Code::POLICY_VIOLATION | Code::INVALID_CONFIG) {
-        return Err(e);
-    }
-    note(format_args!(
-        "the query is not recorded, so it starts over if its plan changes. Allow CREATE, READ and \
-         WRITE on the topic {PREFIX}queries"
-    ));
-    Ok(())
 }

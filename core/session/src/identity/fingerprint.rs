@@ -1,13 +1,13 @@
 //! What is recorded about a query, to recognize it in a later session.
 
-use super::super::plan_topics::{sink, sources};
+use super::plan_topics::{sink, sources};
+use crate::LOCAL_PREFIX as PREFIX;
 use std::collections::BTreeMap;
 use std::hash::Hasher;
-use wellhead::streams::sql::Catalog;
-use wellhead::{Error, Result};
 use wellhead_base::fnv::{self, Fnv};
-use wellhead_session::LOCAL_PREFIX as PREFIX;
+use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::Statement;
+use wellhead_streams::sql::Catalog;
 use wellhead_streams_sql::{execute, reads, recorded};
 
 /// Hashes, because all users of a cluster share the topic that stores them.
