@@ -24,7 +24,7 @@ use wellhead_session::identity::stored::StoredInsert;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{NodeOp, Plan, Source};
 use wellhead_streams::sql::{self, QueryResult, names};
-use wellhead_streams_sql::execute;
+use wellhead_streams_sql::{OptimizerVersion, execute};
 
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
@@ -86,6 +86,9 @@ pub struct Job {
     /// The version of the SQL rules that made the plan, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_version: Option<u32>,
+    /// A node of release 0.4 runs the plan as it is, but omits this field if it changes the object.
+    #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]
+    pub optimizer_version: OptimizerVersion,
     #[serde(default)]
     pub instances: Instances,
 }

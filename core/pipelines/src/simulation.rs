@@ -19,6 +19,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_base::env::Rng;
 use wellhead_broker::extension::Identity;
+use wellhead_streams_sql::OptimizerVersion;
 
 const STEP_MS: i64 = 200;
 const BROKER_SESSION_MS: i64 = 3_000;
@@ -160,6 +161,7 @@ impl World {
                 disk_bytes: None,
                 max_ahead_ms: None,
                 rule_version: None,
+                optimizer_version: OptimizerVersion::default(),
                 instances: Instances { wanted, ids },
             }),
             desired,

@@ -16,7 +16,7 @@ mod views;
 
 pub use bounded::BoundedPlan;
 pub(super) use saved::EntryDetails;
-pub use statements::{Executed, execute};
+pub use statements::{Executed, execute, execute_optimized};
 pub use views::{Definition, reads};
 
 use super::{Kind, backend, names};
@@ -93,6 +93,8 @@ pub struct Catalog {
     last_select: (NodeId, LogicalTypes),
     last_select_list: Option<Vec<String>>,
     pub(super) rule_version: RuleVersion,
+    /// That of the current statement.
+    pub(super) optimizer: backend::OptimizerVersion,
     pub(super) plans_once: bool,
     /// The options of a query that the front end has taken from its statement.
     query_options: &'static [&'static str],

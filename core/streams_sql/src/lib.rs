@@ -47,7 +47,8 @@ mod writers_tests;
 
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
-pub use catalog::{Catalog, Entry, Executed, QueryResult, execute, reads};
+pub use backend::OptimizerVersion;
+pub use catalog::{Catalog, Entry, Executed, QueryResult, execute, execute_optimized, reads};
 pub use compat::recorded;
 pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, one_off_query, type_of};
 pub(crate) use session::run;

@@ -153,3 +153,24 @@ fn warnings_of_the_runtime_are_printed() {
     let warnings = String::from_utf8(s.sql(&script).stderr).unwrap();
     assert!(warnings.contains("before its offsets expired, they are repeated"), "{warnings}");
 }
+
+#[test]
+fn only_a_new_application_gets_the_newest_optimizer_version() {
+    let dir = tempfile::tempdir().unwrap();
+    let s = serve(dir.path());
+    let declare = format!("{DECLARE} CREATE STREAM o (k string, n int) WITH (partitions = 1);");
+    let script = format!(
+        "{declare} INSERT INTO t VALUES ('a', 'Ann'); INSERT INTO o VALUES ('a', 1);
+         CREATE TABLE counts AS SELECT name, count(*) AS n FROM o JOIN t ON k = id GROUP BY name;
+         SELECT n FROM counts"
+    );
+    let run = |count: u32| {
+        assert_eq!(s.ok(&script).trim(), format!(r#"{{"n":{count}}}"#));
+        let read = ["consume", "wellhead-sql-queries", "-o", "beginning", "-e", "-f", "%k=%s;"];
+        s.succeeds(&read).matches(" optimizer=1;").count()
+    };
+    assert_eq!([run(1), run(2)], [1, 1]);
+
+    s.succeeds(&["topic", "delete", "wellhead-sql-queries"]);
+    assert_eq!(run(3), 0);
+}

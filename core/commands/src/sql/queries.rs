@@ -21,7 +21,7 @@ use wellhead_base::props::nearest;
 use wellhead_session::identity::local::{QueryRequest, SessionIdentities};
 use wellhead_session::identity::plan_topics::{sink, sources};
 use wellhead_sql::syntax::Statement;
-use wellhead_streams_sql::{execute, recorded};
+use wellhead_streams_sql::{execute, execute_optimized, recorded};
 
 /// The queries that run, in the order in which they were begun.
 pub struct ContinuousQueries {
@@ -146,7 +146,9 @@ impl ContinuousQueries {
                 .map_err(|e| self.cluster.failure(&e))?;
         let identity = records.resolve(catalog, request)?;
         let mut next = catalog.clone();
-        let plan = execute(&mut next, &identity.statement)?.plan;
+        let version =
+            records.optimizer_version(admin, &identity).map_err(|e| self.cluster.failure(&e))?;
+        let plan = execute_optimized(&mut next, &identity.statement, version)?.plan;
         let into = sink(&plan);
         if creates.is_some() && records.resolver.has_recreated_source(&identity) {
             self.follow_replaced_input(admin, &plan, request.existing_output)?;

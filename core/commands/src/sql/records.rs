@@ -12,9 +12,10 @@ use wellhead::streams::run::ExistingOutput;
 use wellhead::streams::sql::Catalog;
 use wellhead::{Admin, Code, Error, Producer, Result};
 use wellhead_session::identity::local::{
-    Identity, Predecessor, QueryRequest, Resolver, SessionIdentities, is_denied,
+    Continuity, Identity, Predecessor, QueryRequest, Resolver, SessionIdentities, is_denied,
 };
 use wellhead_session::{LOCAL_PREFIX as PREFIX, Topics};
+use wellhead_streams_sql::OptimizerVersion;
 
 /// The records at the start of one query.
 pub struct QueryRecords<'a> {
@@ -70,6 +71,28 @@ impl<'a> QueryRecords<'a> {
         Ok(identity)
     }
 
+    /// The version with which an application runs. That of a new one is recorded before it starts,
+    /// so an application that exists without a version is from a release that had none.
+    pub fn optimizer_version(
+        &self,
+        admin: &Admin,
+        identity: &Identity,
+    ) -> Result<OptimizerVersion> {
+        let Some(store) = &self.store else { return Ok(OptimizerVersion::default()) };
+        // Its value is no fingerprint, so earlier releases skip it.
+        let key = format!("{} optimizer", identity.application);
+        if self.resolver.continuity(identity)? != Continuity::NewQuery {
+            // Another session may have started the application since `load`.
+            let recorded = store.read(self.cluster, admin)?.remove(&key);
+            return Ok(OptimizerVersion(recorded.and_then(|text| text.parse().ok()).unwrap_or(0)));
+        }
+
+        match self.write(&[(key, Some(OptimizerVersion::NEWEST.0.to_string()))]) {
+            Err(e) if is_refused(&e) => Ok(OptimizerVersion::default()),
+            written => written.map(|()| OptimizerVersion::NEWEST),
+        }
+    }
+
     /// Records a query that has started.
     pub fn record(&self, identity: &Identity) -> Result<()> {
         self.write(&self.resolver.changed_records(identity)).or_else(tolerate_denial)
@@ -106,7 +129,7 @@ fn ambiguous(target: &str, applications: &[String], output: ExistingOutput) -> F
 
 /// The ACLs that were granted for an earlier release must still suffice.
 fn tolerate_denial(e: Error) -> Result<()> {
-    if !is_denied(&e) && !matches!(e.code, Code::POLICY_VIOLATION | Code::INVALID_CONFIG) {
+    if !is_refused(&e) {
         return Err(e);
     }
     note(format_args!(
@@ -114,4 +137,8 @@ fn tolerate_denial(e: Error) -> Result<()> {
          WRITE on the topic {PREFIX}queries"
     ));
     Ok(())
+}
+
+fn is_refused(e: &Error) -> bool {
+    is_denied(e) || matches!(e.code, Code::POLICY_VIOLATION | Code::INVALID_CONFIG)
 }

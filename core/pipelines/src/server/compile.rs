@@ -22,7 +22,7 @@ use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
 use wellhead_streams::sql::{self, Kind, Options};
 use wellhead_streams::{Format, Scalar, Type};
-use wellhead_streams_sql::{execute, reads};
+use wellhead_streams_sql::{OptimizerVersion, execute_optimized, reads};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
 const MEMORY_BYTES_MIN: u64 = 8 << 20;
@@ -107,8 +107,12 @@ impl Compiler<'_> {
         if has_query {
             dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
             self.fit_to_release(&mut plan, &object)?;
-            object.job =
-                Some(Job { disk_bytes, max_ahead_ms, instances, ..self.query(&plan, memory)? });
+            object.job = Some(Job {
+                disk_bytes,
+                max_ahead_ms,
+                instances,
+                ..self.query(&object, &plan, memory)?
+            });
         }
         let (entry, kind, _) = self.catalog.find(&object.name)?;
         let definition = self.stored(&self.catalog.export(&object.name)?);
@@ -165,6 +169,7 @@ impl Compiler<'_> {
             disk_bytes: None,
             max_ahead_ms: None,
             rule_version: None,
+            optimizer_version: OptimizerVersion::default(),
             instances: Instances::default(),
         });
         self.check_replacement(&object, None)?;
@@ -270,7 +275,8 @@ impl Compiler<'_> {
             self.catalog.plan_once();
         }
         self.catalog.set_query_options(QUERY_OPTIONS);
-        let executed = execute(&mut self.catalog, statement).map_err(|e| {
+        let version = self.optimizer_version(object);
+        let executed = execute_optimized(&mut self.catalog, statement, version).map_err(|e| {
             // That message recommends the option `registry`, which the server refuses.
             let needs_registry = e.typed_cause() == Some(Cause::MissingSchema);
             let cause = self.session.node.registry_for(self.session.caller).err();
@@ -280,6 +286,12 @@ impl Compiler<'_> {
         object.uses.remove(&object.name);
         self.catalog.detach();
         Ok(executed.plan)
+    }
+
+    /// A replacement inherits the query's state, and so its version.
+    fn optimizer_version(&self, object: &Object) -> OptimizerVersion {
+        let old = self.session.catalog.get(object.id).and_then(|old| old.job.as_ref());
+        old.map_or(OptimizerVersion::NEWEST, |job| job.optimizer_version)
     }
 
     /// The stored query whose statement this object repeats.
@@ -305,7 +317,7 @@ impl Compiler<'_> {
         Ok(())
     }
 
-    fn query(&self, plan: &Plan, memory: Option<String>) -> Result<Job> {
+    fn query(&self, object: &Object, plan: &Plan, memory: Option<String>) -> Result<Job> {
         let stored = self.stored(plan);
         load_plan(self.session.node, self.session.caller, &stored)?.check()?;
         let (mut reads, mut writes) = (BTreeSet::new(), BTreeSet::new());
@@ -326,6 +338,7 @@ impl Compiler<'_> {
             disk_bytes: None,
             max_ahead_ms: None,
             rule_version,
+            optimizer_version: self.optimizer_version(object),
             instances: Instances::default(),
         })
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::catalog::{Catalog, DesiredState, Object, Record, object_record, to_json};
+use crate::edit::impact::checked_plan;
 use wellhead_base::Result;
 use wellhead_broker::extension::{Caller, Extension, Host};
 
@@ -156,4 +157,50 @@ fn a_dormant_query_wakes_for_records_and_for_a_deleted_source() {
     until("the query is supervised again", || !is_dormant("waker"));
     user.admin.delete_topics(&["rare"], TIMEOUT).unwrap();
     user.await_state("sleeper", "failed", "rare");
+}
+
+#[test]
+fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
+    let create = |name: &str, more: &str| {
+        format!(
+            "CREATE OR REPLACE TABLE {name} AS SELECT city, last(n) AS n {more}
+             FROM o JOIN c ON cid = id GROUP BY city"
+        )
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, user) = open(directory.path(), &[]);
+    user.run("CREATE STREAM o (cid string, n int, note string) WITH (partitions = 1)");
+    user.run("CREATE TABLE c (id string KEY, city string) WITH (partitions = 1)");
+    user.run("INSERT INTO c VALUES ('a', 'Oslo'); INSERT INTO o VALUES ('a', 1, 'x')");
+    user.run(&[create("old", ""), create("new", "")].join(";"));
+    user.client.catch_up(TIMEOUT).unwrap();
+    drop((user, broker));
+
+    // A node of release 0.4 writes the record without the version.
+    edit_catalog(directory.path(), |catalog| {
+        let old = catalog.named("old").unwrap();
+        let text = to_json(&**old).replace(r#""optimizer_version":1,"#, "");
+        vec![(object_record(old.id, None).0, Some(text))]
+    });
+    let (broker, user) = open(directory.path(), &[]);
+    assert_eq!(user.run(&create("new", "")).message, "new is unchanged");
+    let repeated = user.run(&create("old", "")).message;
+    assert!(repeated.contains("old: kept"), "{repeated}");
+    for name in ["old", "new"] {
+        assert!(user.run(&create(name, ", count(*) AS orders")).message.starts_with("Replaced"));
+        user.client.catch_up(TIMEOUT).unwrap();
+        assert_eq!(user.column(&format!("SELECT * FROM {name}"), "orders"), [1]);
+    }
+    drop((user, broker));
+
+    edit_catalog(directory.path(), |catalog| {
+        let [old, new] = ["old", "new"].map(|name| {
+            let object = catalog.named(name).unwrap();
+            let nodes = checked_plan(object).unwrap().nodes.len();
+            (object.job.as_ref().unwrap().optimizer_version.0, nodes)
+        });
+        assert_eq!((old.0, new.0), (0, 1));
+        assert!(new.1 > old.1, "only the new plan has projections");
+        Vec::new()
+    });
 }

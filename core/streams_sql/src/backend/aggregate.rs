@@ -73,7 +73,7 @@ pub(super) fn aggregate(
         emit: window::emit(block, window),
     };
     // The rewritten subqueries rely on the null group and on the row of an empty aggregate.
-    let push = if block.cx.optimizes() { Plan::push_required } else { Plan::push_standard };
+    let push = if block.cx.has_all_rules() { Plan::push_required } else { Plan::push_standard };
     let added = push(plan, NodeOp::Aggregate(op.clone()), vec![node]);
     let (schema, table) = output(plan, added)
         .map_err(|e| invalid_column(plan, node, &op, &positions).unwrap_or_else(|| at_window(e)))?;

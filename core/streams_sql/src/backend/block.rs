@@ -43,7 +43,7 @@ pub(super) struct Results {
 impl Block<'_> {
     pub fn plan(&self, plan: &mut Plan) -> Result<Relation> {
         let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
-        if self.cx.nested || self.cx.optimizes() || !self.bound.is_basic || self.reads_query() {
+        if self.cx.nested || self.cx.has_all_rules() || !self.bound.is_basic || self.reads_query() {
             demands.borrow_mut().insert(Demand::StandardNames);
         }
         // Each repetition adds a demand, of which there is at most one per column and step.
@@ -117,7 +117,7 @@ impl Block<'_> {
         scope.live = self.live_columns(0, filter.as_ref());
         let mut at = source::enter(plan, first, rows.clone(), scope)?;
         for (nth, join) in self.select.joins.iter().enumerate() {
-            if self.cx.optimizes()
+            if self.cx.has_all_rules()
                 && !self.pads_left_side(nth)
                 && let Some(Located { expr, position }) = filter.take()
             {
@@ -136,9 +136,9 @@ impl Block<'_> {
         Ok(at)
     }
 
-    /// The columns that are read after some joins. None if the rule version prunes nothing.
+    /// The columns that are read after some joins. None if nothing is pruned.
     fn live_columns(&self, joins: usize, filter: Option<&Located>) -> Option<Vec<ColumnId>> {
-        self.cx.optimizes().then(|| {
+        (self.cx.has_all_rules() || self.cx.prunes_joins).then(|| {
             let mut rest = Select { filter: filter.cloned(), ..self.select.clone() };
             rest.joins.drain(..joins);
             let read = rest.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e));

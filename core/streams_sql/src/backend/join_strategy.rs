@@ -125,10 +125,10 @@ impl JoinPlanner<'_> {
                 "TTL is for a join without time bounds, which the join with {name} is not"
             )));
         }
-        if cx.optimizes() && matches!(strategy, Strategy::Unbounded { .. }) {
+        if cx.has_all_rules() && matches!(strategy, Strategy::Unbounded { .. }) {
             self.demote_constant_keys();
             self.filter_sides(plan, scope)?;
-        } else if cx.optimizes() && join.kind == JoinKind::Inner {
+        } else if cx.has_all_rules() && join.kind == JoinKind::Inner {
             self.left.filter(plan, &mut self.residual, scope)?;
         }
         Ok(strategy)
@@ -139,7 +139,7 @@ impl JoinPlanner<'_> {
         let JoinClause { block, join, .. } = self.clause;
         let Some(Expr::Call { name, args }) = &join.nearest else {
             let marks =
-                block.cx.optimizes() && matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
+                block.cx.has_all_rules() && matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
             return Ok(if marks { Matches::Exists } else { Matches::All });
         };
         if !self.residual.is_empty() {
@@ -189,7 +189,7 @@ impl JoinPlanner<'_> {
         for e in on {
             let key = match (arguments(e, "="), null_safe_operands(e)) {
                 (Some([a, b]), _) => self.key(a, b, scope)?,
-                (_, Some([a, b])) if self.clause.block.cx.optimizes() => self
+                (_, Some([a, b])) if self.clause.block.cx.has_all_rules() => self
                     .key(a, b, scope)?
                     .map(|key| JoinKey { null_safe: true, written: e.clone(), ..key }),
                 _ => None,
@@ -222,7 +222,7 @@ impl JoinPlanner<'_> {
             _ => return Ok(None),
         };
         let type_of = |e| scope.declared.type_of(e).ok();
-        if self.clause.block.cx.optimizes() && type_of(l) != type_of(r) {
+        if self.clause.block.cx.has_all_rules() && type_of(l) != type_of(r) {
             return Ok(None);
         }
         let (left, right) = (scope.resolve(l)?, scope.resolve(r)?);
@@ -293,7 +293,7 @@ impl JoinPlanner<'_> {
             let revises = right.derived || self.clause.block.cx.avoids_lookups;
             return Ok(right.table && !revises && how != How::Outer);
         }
-        let optimizes = self.clause.block.cx.optimizes();
+        let has_all_rules = self.clause.block.cx.has_all_rules();
         if how == How::Outer {
             let pairs = key_of(&left.schema).into_iter().zip(key_of(&right.schema));
             let matched = pairs.filter(|(l, r)| {
@@ -301,11 +301,11 @@ impl JoinPlanner<'_> {
             });
             let counts = [matched.count(), left.schema.key_len(), right.schema.key_len()];
             // Equal keys with a null do not match, and would need two rows for one key.
-            if optimizes || !self.residual.is_empty() || counts != [self.keys.len(); 3] {
+            if has_all_rules || !self.residual.is_empty() || counts != [self.keys.len(); 3] {
                 return Ok(false);
             }
         }
-        if !optimizes && !self.clause.block.reads_query() && !left.derived {
+        if !has_all_rules && !self.clause.block.reads_query() && !left.derived {
             return Ok(true);
         }
         // The table-table join keeps windows forever, and needs inputs that change one at a time.

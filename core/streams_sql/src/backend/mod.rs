@@ -7,6 +7,7 @@ mod block;
 mod join;
 mod join_strategy;
 mod naming;
+mod optimizer;
 mod over;
 mod project;
 mod queries;
@@ -20,13 +21,14 @@ mod versions;
 mod window;
 mod window_functions;
 
+pub(super) use optimizer::query;
 pub(super) use over::without_ranking_key;
 pub(super) use relation::{Relation, output};
-pub(super) use versions::query;
 
 use super::Kind;
 use crate::expr::Expr;
 use crate::plan::Emit;
+use serde::{Deserialize, Serialize};
 use wellhead_sql::rules::RuleVersion;
 
 /// The stream without records that gives a bounded query of constants its task.
@@ -54,6 +56,8 @@ pub(super) struct Context {
     pub is_new: bool,
     /// A join of a stream and a table stores the stream, unless the statement asks for a lookup.
     pub avoids_lookups: bool,
+    /// Unread columns are dropped before each join, also under rule version 1.
+    pub prunes_joins: bool,
     pub emit: Option<Emit>,
     pub ttl_ms: Option<i64>,
     pub version: RuleVersion,
@@ -65,8 +69,22 @@ impl Context {
         self.target == Some(Kind::Table) && !self.combined
     }
 
-    /// Whether filters and projections precede stateful operators wherever they can.
-    fn optimizes(self) -> bool {
+    /// Rule version 2. Its plans are released with their filter pushdown and pruning.
+    fn has_all_rules(self) -> bool {
         self.version >= RuleVersion::V2
+    }
+}
+
+/// A set of optimizations. The default is that of an application that has recorded none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct OptimizerVersion(pub u32);
+
+impl OptimizerVersion {
+    const PRUNED_LOOKUPS: OptimizerVersion = OptimizerVersion(1);
+    /// What a new application gets.
+    pub const NEWEST: OptimizerVersion = OptimizerVersion::PRUNED_LOOKUPS;
+
+    pub fn is_default(&self) -> bool {
+        self.0 == 0
     }
 }

@@ -132,7 +132,7 @@ impl<'a> QueryPlanner<'a> {
             Source::WorkTable(_) => return Err(one_off_only("WITH RECURSIVE")),
         };
         // A change of a subquery has to revise the results of earlier rows, which no lookup does.
-        let is_subquery = cx.optimizes() && item.qualifier.starts_with(SUBQUERY);
+        let is_subquery = cx.has_all_rules() && item.qualifier.starts_with(SUBQUERY);
         rows.derived |= cx.bounded || is_subquery;
         let is_constant =
             matches!(&item.source, Source::Query(q) if matches!(q.body, Body::Values(_)));

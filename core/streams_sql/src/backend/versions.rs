@@ -8,6 +8,9 @@
 //! | a query that reads only tables | to remove such a cross product or lookup, if the result keeps its key and columns |
 //!
 //! In the first two cases, a lookup below an aggregate also becomes a regular join.
+//!
+//! This choice is frozen, because it decides what a statement means: the kind of each join, and the
+//! names and key of the result. What only makes a plan cheaper belongs in `optimizer`.
 
 use super::queries::QueryPlanner;
 use super::relation::{checked, upstream};

@@ -3,7 +3,7 @@
 use super::declare::source;
 use super::views::reads;
 use super::{Catalog, CatalogObject, QueryResult};
-use crate::backend::{Context, Relation};
+use crate::backend::{Context, OptimizerVersion, Relation};
 use crate::plan::{Plan, released};
 use crate::statement::{reject_limit, view_text};
 use crate::{Kind, Position, Show};
@@ -22,6 +22,18 @@ pub fn execute(catalog: &mut Catalog, statement: &Statement) -> Result<Executed>
     let mut plan = Plan::default();
     let result = catalog.execute_in(&mut plan, statement)?;
     Ok(Executed { plan: plan.to_released(), result })
+}
+
+/// Like [`execute`], for an application that has recorded its optimizer version.
+pub fn execute_optimized(
+    catalog: &mut Catalog,
+    statement: &Statement,
+    version: OptimizerVersion,
+) -> Result<Executed> {
+    catalog.optimizer = version;
+    let executed = execute(catalog, statement);
+    catalog.optimizer = OptimizerVersion::default();
+    executed
 }
 
 impl Catalog {

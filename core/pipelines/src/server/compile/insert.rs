@@ -89,7 +89,7 @@ impl Compiler<'_> {
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;
         self.fit_to_release(&mut plan, object)?;
         object.job =
-            Some(Job { disk_bytes, max_ahead_ms, instances, ..self.query(&plan, memory)? });
+            Some(Job { disk_bytes, max_ahead_ms, instances, ..self.query(object, &plan, memory)? });
         Ok(())
     }
 
