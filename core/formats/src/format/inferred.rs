@@ -2,6 +2,7 @@
 //! schema wrong, so it fails the query unless the caller can keep it as a dead letter. In a
 //! source that is marked as having outliers, those are reported and their rows are kept.
 
+use super::compat::{SchemaOrigin, SourceFormat};
 use super::json::{self, JsonDecoder};
 use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, excerpt, strip_bom};
 use crate::topic_schema::{EXACT_INT_MAX, is_outlier};
@@ -15,29 +16,29 @@ const UNKNOWN_FIELDS_REPORTED_MAX: usize = 10;
 
 impl Format {
     /// Marks a source's value format as inferred or stored. Formats with a schema of their own
-    /// stay as they are. The mark is two layers without time units, which earlier releases ignore.
+    /// stay as they are.  
     #[doc(hidden)]
     pub fn inferred(self) -> Format {
-        let wrap = |of| Format::TimeUnits { of: Box::new(of), units: BTreeMap::new() };
         match self {
-            Format::Json | Format::Text | Format::Raw => wrap(wrap(self)),
+            Format::Json | Format::Text | Format::Raw => {
+                SourceFormat { format: &self, origin: SchemaOrigin::Inferred }.encode()
+            }
             other => other,
         }
     }
 
     #[doc(hidden)]
     pub fn is_inferred(&self) -> bool {
-        self.declared() != self
+        SourceFormat::decode(self).origin != SchemaOrigin::Declared
     }
 
-    /// Marks inferred JSON as having outliers, by a third layer. Release 0.4 takes such values for
-    /// misfits.
+    /// Marks inferred JSON as having outliers.
     #[doc(hidden)]
     pub fn with_outliers(self) -> Format {
         if self != Format::Json.inferred() {
             return self;
         }
-        Format::TimeUnits { of: Box::new(self), units: BTreeMap::new() }
+        SourceFormat { format: &Format::Json, origin: SchemaOrigin::InferredWithOutliers }.encode()
     }
 
     /// For a strict source, which must fail at an outlier.
@@ -47,21 +48,13 @@ impl Format {
     }
 
     pub(super) fn has_outliers(&self) -> bool {
-        self.inside_empty_units().is_some_and(Format::is_inferred)
+        SourceFormat::decode(self).origin == SchemaOrigin::InferredWithOutliers
     }
 
     /// The format without those marks.
     #[doc(hidden)]
     pub fn declared(&self) -> &Format {
-        let inner = self.inside_empty_units().and_then(Format::inside_empty_units);
-        inner.map_or(self, |inner| inner.inside_empty_units().unwrap_or(inner))
-    }
-
-    fn inside_empty_units(&self) -> Option<&Format> {
-        match self {
-            Format::TimeUnits { of, units } if units.is_empty() => Some(of),
-            _ => None,
-        }
+        SourceFormat::decode(self).format
     }
 }
 

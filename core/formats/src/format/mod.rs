@@ -9,6 +9,7 @@
 //! null if it cannot be a value.
 
 mod avro;
+mod compat;
 mod connect;
 mod csv;
 mod debezium;
