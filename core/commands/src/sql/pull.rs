@@ -1,7 +1,8 @@
 //! Waits for a node that loads a large table for its first pull query.
 
 use crate::stderr::note;
-use wellhead::{Code, Error, Result};
+use wellhead::Result;
+use wellhead_session::compat::server_text::offsets_left;
 
 /// Repeats a query after each timeout in which the load has advanced.
 pub fn retry_while_loading(
@@ -19,16 +20,10 @@ pub fn retry_while_loading(
     }
 }
 
-/// Nodes of all releases report their progress only in the error's text.
-fn offsets_left(e: &Error) -> Option<u64> {
-    let (text, _) =
-        e.message().split_once(" offsets left").filter(|_| e.code == Code::TIMED_OUT)?;
-    text.rsplit(' ').next()?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use wellhead::{Code, Error};
 
     #[test]
     fn it_waits_only_while_the_load_advances() {

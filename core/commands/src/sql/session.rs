@@ -181,7 +181,7 @@ impl Session {
             Code::TIMED_OUT => e.into(),
             _ => self.cluster.failure(&e),
         })?;
-        if !self.quiet || is_notable(&result.message) {
+        if !self.quiet || result.is_notable {
             print_status(&result.message);
         }
         Ok(())
@@ -453,13 +453,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-/// The help text names what the parser takes.
-/// Whether a server's result reports an edit, or a query that does not run as written. Even a quiet
-/// script prints these. Servers of all releases say so only in the text.
-fn is_notable(result: &str) -> bool {
-    result.starts_with("Replaced ") || result.contains(" (state ") || result.contains('\n')
 }
 
 #[cfg(test)]

@@ -2,9 +2,20 @@
 
 use super::impact::{Action, Impact};
 
-/// One line, and one for a warning. `is_replaced`: its definition changes. `obstacle`: why it
-/// does not backfill.
-pub fn describe(impact: &Impact, is_replaced: bool, obstacle: Option<&String>) -> Vec<String> {
+/// The lines about an edit. The warnings are printed last.
+#[derive(Default)]
+pub struct Report {
+    pub fates: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// Adds one job. `is_replaced`: its definition changes. `obstacle`: why it does not backfill.
+pub fn describe(
+    report: &mut Report,
+    impact: &Impact,
+    is_replaced: bool,
+    obstacle: Option<&String>,
+) {
     let Impact { object, state, .. } = impact;
     let (name, kind) = (&object.name, object.kind());
     let fate = match impact.replay_reason() {
@@ -30,7 +41,8 @@ pub fn describe(impact: &Impact, is_replaced: bool, obstacle: Option<&String>) -
         })
         .or_else(|| warning(impact, is_replaced))
         .map(|warning| format!("Warning: {warning}"));
-    [format!("  {kind} {name}: {fate}")].into_iter().chain(warning).collect()
+    report.fates.push(format!("  {kind} {name}: {fate}"));
+    report.warnings.extend(warning);
 }
 
 fn warning(impact: &Impact, is_replaced: bool) -> Option<String> {

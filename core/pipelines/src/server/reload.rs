@@ -140,7 +140,7 @@ fn rebuild_queries(
     let all: Vec<_> = session.catalog.jobs().map(|(object, _)| object.id).collect();
     let (jobs, report) = replace::assess(&cascade, &all).map_err(to_error)?;
     lines.push(summary(&jobs, if is_restore { "restored" } else { "new" }));
-    lines.extend(report.into_iter().filter(|line| line.starts_with("Warning: ")));
+    lines.extend(report.warnings);
     if !request.is_dry_run {
         let objects = replace::changed_objects(&cascade, jobs, &queries[0].name)?;
         commit(session, objects, request.request_id)?;

@@ -10,7 +10,8 @@ use super::{readers, refill, scale_out, sink};
 use crate::catalog::{Object, ObjectId};
 use crate::edit::fallback::{Fallbacks, Refusal};
 use crate::edit::impact::{self, Action, Edit, Impact, checked_plan};
-use crate::edit::{report, sequence};
+use crate::edit::report::{Report, describe};
+use crate::edit::sequence;
 use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_session::identity::stored::is_same_definition;
@@ -62,8 +63,7 @@ pub fn plan(
             Ok((jobs, report)) => {
                 let verb = if old.is_some() { "Replaced" } else { "Created" };
                 let title = format!("{verb} {} {}", new.kind(), new.name);
-                let mut lines = [vec![title], report, warnings].concat();
-                lines.sort_by_key(|line| line.starts_with("Warning: "));
+                let lines = [vec![title], report.fates, report.warnings, warnings].concat();
                 return Ok((changed_objects(&cascade, jobs, &new.name)?, lines.join("\n")));
             }
             Err(Refusal::Other(e)) => return Err(e),
@@ -85,11 +85,11 @@ fn recovers_rows(session: &Session<'_>, old: &Object, new: &Object) -> bool {
     new.kind() == "table" && new.edit.backfill == Some(true) && is > was && has_letters
 }
 
-/// Returns the affected jobs, and the lines of their report.
+/// Returns the affected jobs, and their report.
 pub fn assess(
     cascade: &Cascade<'_>,
     feeding: &[ObjectId],
-) -> Result<(Vec<Impact>, Vec<String>), Refusal> {
+) -> Result<(Vec<Impact>, Report), Refusal> {
     let Cascade { before: session, after, request, is_edited, fallbacks } = cascade;
     // A script that is only repeated after an upgrade must neither fail nor delete records.
     let backfills = *is_edited && session.node.host.standard_sql_enabled()?;
@@ -104,7 +104,7 @@ pub fn assess(
         fallbacks,
     };
     let mut jobs = impact::assess(&session.catalog, &after.catalog, &edit)?;
-    let mut lines = Vec::new();
+    let mut report = Report::default();
     for job in jobs.iter_mut().filter(|job| cascade.is_replaced(&job.object)) {
         session.check_may_manage(&job.object).map_err(|e| job.refusal(e.message()))?;
         await_drops(session, &job.object)?;
@@ -112,14 +112,14 @@ pub fn assess(
         scale_out::check_edit(session, job)?;
         renames::record(session.node, job)?;
         if *is_edited {
-            lines.extend(check_replay(session, job)?);
+            report.warnings.extend(check_replay(session, job)?);
         }
     }
     // A topic's own query comes before the INSERTs.
     let mut refills: Vec<_> = jobs.iter().filter(|job| job.action == Action::Refill).collect();
     refills.sort_by_key(|job| (&job.topic, job.object.relation.is_none()));
     for writers in refills.chunk_by(|a, b| a.topic == b.topic) {
-        lines.extend(readers::check_refill(session, writers)?);
+        report.warnings.extend(readers::check_refill(session, writers)?);
         refill::check(session, writers)?;
     }
     for job in &jobs {
@@ -129,10 +129,10 @@ pub fn assess(
             || session.may_manage(&job.object) && (is_replaced || jobs.iter().any(|w| job.reads(w)))
         {
             let obstacle = obstacle.filter(|_| !fallbacks.kept_definitions.contains_key(&id));
-            lines.extend(report::describe(job, is_replaced, obstacle));
+            describe(&mut report, job, is_replaced, obstacle);
         }
     }
-    Ok((jobs, lines))
+    Ok((jobs, report))
 }
 
 /// The objects to commit, beginning with `root`.

@@ -17,6 +17,7 @@ use std::cell::RefCell;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_session::parse_script;
+use wellhead_session::stored::protocol::Effect;
 use wellhead_session::stored::script;
 use wellhead_sql::syntax::{Kind, Parsed, Show, Statement};
 use wellhead_streams::LimitScope;
@@ -47,7 +48,7 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         let (statements, mut session) = (parse_script(text)?, session.clone());
         session.is_dry_run = true;
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
-        let mut updated = Vec::new();
+        let (mut updated, mut effect) = (Vec::new(), None);
         for (at, parsed) in statements.iter().enumerate() {
             if parsed.statement.is_read() || matches!(parsed.statement, Statement::Values { .. }) {
                 continue;
@@ -57,11 +58,12 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
                 Execute { updated: updated.clone(), ..script::request(&statements, at, &files)? };
             let execution = Execution::new(&session, &request, parsed);
             let executed = execution.run().map_err(|e| parsed.position.annotate(&e))?;
+            effect = effect.or(executed.effect);
             lines.push(executed.message);
             updated.extend(executed.updated);
             execution.staged.take().iter().for_each(|object| session.stage(object));
         }
-        Ok(Executed::message(lines.join("\n")))
+        Ok(Executed::message(lines.join("\n")).with_effect(effect.unwrap_or(Effect::Other)))
     })
 }
 
@@ -168,11 +170,13 @@ impl<'a> Execution<'a> {
         let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
         let old = session.catalog.get(object.id);
         if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
-            let is_updated = self.request.updated.contains(&name);
-            let state =
-                if is_updated { "was updated by an earlier statement" } else { "is unchanged" };
+            let (state, effect) = if self.request.updated.contains(&name) {
+                ("was updated by an earlier statement", Effect::Other)
+            } else {
+                ("is unchanged", Effect::Unchanged)
+            };
             let warning = warning + &declare_table(session, &object)?;
-            return Ok(Executed::message(format!("{name} {state}{warning}")));
+            return Ok(Executed::message(format!("{name} {state}{warning}")).with_effect(effect));
         }
         await_drops(session, &object)?;
         let missing = match &object.job {
@@ -215,7 +219,8 @@ impl<'a> Execution<'a> {
         {
             history::apply(&client.admin, topic, ms, REQUEST_TIMEOUT)?;
         }
-        self.commit_all(objects, message + &warning)
+        let effect = if old.is_some() { Effect::Replaced } else { Effect::Other };
+        Ok(self.commit_all(objects, message + &warning)?.with_effect(effect))
     }
 
     /// An edit takes effect only if the definitions that follow it are accepted too.

@@ -150,3 +150,18 @@ fn mutated_statements_cause_no_panic() {
         }
     }
 }
+
+#[test]
+fn only_an_edit_is_notable_and_only_an_unchanged_create_is_repeatable() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    assert!(!user.run(ORDERS).is_notable);
+    let repeated = user.client.execute_repeatable(ORDERS, TIMEOUT).unwrap();
+    assert_eq!(repeated[0].message, "orders is unchanged");
+
+    let wider = ORDERS.replace("n int", "n int, note string");
+    let refused = user.client.execute_repeatable(&wider, TIMEOUT).unwrap_err();
+    assert!(refused.message().contains("already exists"), "{refused}");
+    let edit = crate::parse_script(&wider.replace("CREATE", "CREATE OR REPLACE")).unwrap();
+    assert!(user.client.execute_statement(&edit[0], TIMEOUT).unwrap().is_notable);
+}

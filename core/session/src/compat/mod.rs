@@ -1,5 +1,6 @@
 //! What the session keeps for earlier releases.
 
 mod client;
+pub mod server_text;
 
 mod unrecorded;

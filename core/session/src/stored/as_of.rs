@@ -78,6 +78,7 @@ impl Client {
             message: lag.into_iter().chain(result.warnings()).collect::<Vec<_>>().join("\n"),
             rows: Some(Chunk::new(result.schema(), columns, times)),
             types: result.types(),
+            is_notable: false,
         })
     }
 }

@@ -2,11 +2,12 @@
 
 use super::definitions::sql_catalog;
 use super::protocol::{
-    self, ClientRequest, Definitions, Execute, Executed, FoundRows, InsertedRecord, Lookup,
+    self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, InsertedRecord, Lookup,
     ObjectId, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, pull};
+use crate::compat::server_text::{effect, recognize_position};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -105,9 +106,11 @@ impl Client {
     fn unchanged(&self, create: &Parsed, timeout: Duration) -> Option<StatementResult> {
         let split = create.text.split_at_checked("CREATE".len());
         let (_, rest) = split.filter(|(verb, _)| verb.eq_ignore_ascii_case("CREATE"))?;
-        let result = self.dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
-        let line = result.message.lines().nth(1).filter(|line| line.ends_with(" is unchanged"))?;
-        Some(StatementResult { message: line.to_owned(), ..result })
+        let executed = self.request_dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
+        // The first line is the title of the dry run.
+        let line = executed.message.lines().nth(1)?.to_owned();
+        (effect(&executed) == Effect::Unchanged)
+            .then(|| StatementResult::new(line, None, Vec::new()))
     }
 
     /// Rebuilds the queries that read a topic whose records were replaced. Returns a report.
@@ -138,10 +141,14 @@ impl Client {
 
     /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.
     pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
+        StatementResult::from_statement(self.request_dry_run(script, timeout)?)
+    }
+
+    fn request_dry_run(&self, script: &str, timeout: Duration) -> Result<Executed> {
         let statements = parse_script(script)?;
         let files = statements.iter().map(|s| read_files(&s.statement)).collect::<Result<_>>()?;
         let request = ClientRequest::DryRun { script: script.to_owned(), files };
-        StatementResult::from_statement(self.call(request, Deadline::after(timeout))?)
+        self.call(request, Deadline::after(timeout))
     }
 
     /// Executes `script[at]`. An edit takes the new definitions of its dependents from the script.
@@ -329,7 +336,7 @@ impl Client {
         self.admin.extension_request(&body, deadline.remaining())?;
         let plural = if rows.len() == 1 { "" } else { "s" };
         let message = format!("{} row{plural} into {}", rows.len(), entry.name);
-        Ok(StatementResult { message, rows: None, types: Vec::new() })
+        Ok(StatementResult::new(message, None, Vec::new()))
     }
 
     fn submit(
@@ -346,13 +353,15 @@ impl Client {
         updated.append(&mut executed.updated);
         *self.updated.lock() = (at, updated);
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
+        let has_details = executed.message.lines().count() > 1;
+        let is_notable = pending.is_some() || has_details || effect(&executed) == Effect::Replaced;
         if let Some(Status { state, error, .. }) = pending {
             let why = error.as_deref().unwrap_or("see SHOW QUERIES");
             // The other lines are about dependents.
             let line_end = executed.message.find('\n').unwrap_or(executed.message.len());
             executed.message.insert_str(line_end, &format!(" (state {}: {why})", state.name()));
         }
-        StatementResult::from_statement(executed)
+        Ok(StatementResult { is_notable, ..StatementResult::from_statement(executed)? })
     }
 
     /// Waits for a committed change to take effect. Returns the query's status if it has not.
@@ -421,10 +430,4 @@ fn log_warnings(warnings: &[String]) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-}
-
-/// A server's error has its position only in the text.
-fn recognize_position(e: Error) -> Error {
-    let has_position = e.message().contains("(line ") || e.message().ends_with("(at the end)");
-    if has_position { e.into_positioned() } else { e }
 }

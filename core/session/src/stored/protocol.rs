@@ -148,11 +148,28 @@ pub struct Executed {
     /// The other objects that the statement has changed.
     #[serde(default)]
     pub updated: Vec<String>,
+    /// For a dry run, that of its first statement. Servers up to release 0.4 send none.
+    #[serde(default)]
+    pub effect: Option<Effect>,
+}
+
+/// What a statement has done to the object that it defines.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Effect {
+    Unchanged,
+    Replaced,
+    #[serde(other)]
+    Other,
 }
 
 impl Executed {
     pub fn message(message: String) -> Executed {
-        Executed { message, ..Executed::default() }
+        Executed { message, effect: Some(Effect::Other), ..Executed::default() }
+    }
+
+    pub fn with_effect(self, effect: Effect) -> Executed {
+        Executed { effect: Some(effect), ..self }
     }
 }
 

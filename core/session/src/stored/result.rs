@@ -17,9 +17,16 @@ pub struct StatementResult {
     /// The SQL type of each column. Empty if only the physical types are known.
     #[doc(hidden)]
     pub types: Vec<SqlType>,
+    /// It reports an edit, a warning or a query that does not run. Even a quiet script prints it.
+    #[doc(hidden)]
+    pub is_notable: bool,
 }
 
 impl StatementResult {
+    pub(super) fn new(message: String, rows: Option<Chunk>, types: Vec<SqlType>) -> Self {
+        StatementResult { message, rows, types, is_notable: false }
+    }
+
     /// `{"message":"","columns":[{"name":"n","type":"int"}],"rows":[{"n":1}]}`. Rows are written as
     /// by the format `json`.
     pub fn to_json(&self) -> Result<String> {
@@ -37,7 +44,7 @@ impl StatementResult {
     pub(super) fn from_statement(executed: Executed) -> Result<StatementResult> {
         let Executed { message, columns: fields, rows, .. } = executed;
         if fields.is_empty() {
-            return Ok(StatementResult { message, rows: None, types: Vec::new() });
+            return Ok(StatementResult::new(message, None, Vec::new()));
         }
         let rows: Vec<String> = rows.iter().map(to_json).collect();
         let payloads: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
@@ -46,7 +53,7 @@ impl StatementResult {
             return Err(malformed());
         }
         let chunk = Chunk::new(Schema::new(fields, 0)?, decoded.columns, vec![0; rows.len()]);
-        Ok(StatementResult { message, rows: Some(chunk), types: Vec::new() })
+        Ok(StatementResult::new(message, Some(chunk), Vec::new()))
     }
 
     pub(super) fn from_lookup(found: FoundRows) -> Result<StatementResult> {
@@ -60,7 +67,7 @@ impl StatementResult {
         let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; encoded.len()]);
         let types =
             found.projection.iter().filter_map(|at| found.types.get(*at).cloned()).collect();
-        Ok(StatementResult { message: found.warning, rows: Some(chunk), types })
+        Ok(StatementResult::new(found.warning, Some(chunk), types))
     }
 }
 
