@@ -216,17 +216,6 @@ impl Object {
             None => "query",
         }
     }
-    /// Release 0.3.0 stored a DATE column as a timestamp.
-    fn with_dates(mut self) -> Object {
-        if let (Some(Relation { topic: Some(_), definition, .. }), None) =
-            (&mut self.relation, &self.job)
-            && self.statement.to_ascii_lowercase().contains("date")
-            && let Some(typed) = sql::Catalog::restore_types(definition, &self.statement)
-        {
-            *definition = typed;
-        }
-        self
-    }
     fn decode(id: ObjectId, value: &str) -> Object {
         // As bytes, like the protocol, so that the deserializer is compiled once.
         let decoded = serde_json::from_slice(value.as_bytes()).map(Object::with_dates);

@@ -1,13 +1,15 @@
-//! Which plan a query gets while a node of release 0.3 may have to run it: until a cluster's
-//! upgrade is finalized, and if its statement is unchanged.
+//! Reads the records of release 0.3, and decides which plan a query gets while a node of that
+//! release may have to run it: until the upgrade is finalized, and if its statement is unchanged.
 //!
 //! A single node holds back no other plan. Release 0.3 does not know the functions that mark a
 //! newer one, so after a rollback the query fails with that reason and keeps its state.
 
+use crate::catalog::{Object, Relation};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::Plan;
 use wellhead_streams::expr::functions;
 use wellhead_streams::plan::{JsonText, NodeOp, Source};
+use wellhead_streams::sql::Catalog;
 
 /// Makes a plan one that release 0.3 runs. Returns the warning for its author, if it has changed.
 pub fn downgrade(plan: &mut Plan) -> Result<Option<String>> {
@@ -66,6 +68,19 @@ fn calls_new_function(plan: &Plan) -> bool {
     calls.filter_map(|rest| rest.split('"').next()).any(functions::is_internal)
 }
 
+impl Object {
+    /// Release 0.3.0 stored a DATE column as a timestamp.
+    pub(crate) fn with_dates(mut self) -> Object {
+        if let (Some(Relation { topic: Some(_), definition, .. }), None) =
+            (&mut self.relation, &self.job)
+            && self.statement.to_ascii_lowercase().contains("date")
+            && let Some(typed) = Catalog::restore_types(definition, &self.statement)
+        {
+            *definition = typed;
+        }
+        self
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;
