@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `parameters` | placeholders and their values |
 //! | `namespace`, `scope` | the order in which names resolve; the names of one statement |
-//! | `topics`, `sample` | the schema of a topic without a declaration |
+//! | `topics`, `sample`, `origin` | the schema of a topic without a declaration |
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
@@ -21,6 +21,7 @@ mod deletions;
 mod engine;
 pub mod identity;
 mod namespace;
+mod origin;
 mod parameters;
 mod push;
 mod sample;
@@ -33,9 +34,10 @@ mod topics;
 
 pub use engine::{Engine, EngineFactory, ResultStream, set_engine_factory};
 pub use namespace::{Namespace, is_file};
+pub use origin::Origin;
 pub use parameters::{BoundScript, Parameter, Parameters};
 pub use push::PushQuery;
-pub use scope::{Origin, Relation, Resolver, Scope};
+pub use scope::{Relation, Resolver, Scope};
 pub use session::{Session, SessionOptions};
 pub use sink::{Output, RowSink};
 pub use stored::script::parse_script;

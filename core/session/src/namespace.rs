@@ -1,6 +1,7 @@
 //! What a session knows by name: its declarations, and its connection to everything else.
 
-use crate::scope::{Origin, Resolver, Scope};
+use crate::origin::Origin;
+use crate::scope::{Resolver, Scope};
 use crate::stored::{Client, StatementResult};
 use crate::topics::Topics;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Resolves the names of one statement. The order is: declarations, the cluster's catalog, topics.
 
+use crate::origin::Origin;
 use crate::topics::{Topics, Usage};
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
@@ -12,34 +12,6 @@ use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Position, names};
 use wellhead_streams::topic_schema::TopicSchema;
 use wellhead_streams_sql::{inputs, recorded};
-
-/// Where a relation's schema comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Origin {
-    Declared,
-    Cluster,
-    Stored,
-    Registry,
-    Inferred { records: u64, is_complete: bool },
-}
-
-impl fmt::Display for Origin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Origin::Declared => f.write_str("declared in this session"),
-            Origin::Cluster => f.write_str("defined in the cluster's catalog"),
-            Origin::Stored => f.write_str("stored with the topic"),
-            Origin::Registry => f.write_str("taken from the schema registry"),
-            Origin::Inferred { records, is_complete: true } => {
-                write!(f, "inferred from all of its records ({records})")
-            }
-            Origin::Inferred { records, .. } => {
-                write!(f, "inferred from {records} of its oldest and newest records")
-            }
-        }
-    }
-}
 
 /// A relation that a statement reads.
 #[non_exhaustive]

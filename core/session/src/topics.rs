@@ -1,7 +1,7 @@
 //! The schema of a topic that nothing declares: the stored one, the registry's, or an inferred one.
 
+use crate::origin::Origin;
 use crate::sample;
-use crate::scope::Origin;
 use crate::tokens::{is_any, tokenize};
 use serde::Deserialize;
 use sqlparser::tokenizer::Token;

@@ -3,9 +3,10 @@
 use super::block::{Block, Results};
 use super::relation::{unique, upstream};
 use super::scope::{Scope, rename, try_rewrite};
+use super::window_functions::agg_of;
 use super::{Items, Relation, output, window};
 use crate::Position;
-use crate::expr::{Expr, Scalar, call, col};
+use crate::expr::{Expr, call, col};
 use crate::plan::agg::{self, aggregate_in};
 use crate::plan::{Agg, Aggregate, Emit, NodeId, NodeOp, Plan};
 use wellhead_base::{Error, Result};
@@ -197,17 +198,6 @@ fn aggregates(
         }
     }
     Ok((columns, positions))
-}
-
-pub(super) fn agg_of(call: &Expr) -> Agg {
-    let Expr::Call { name, args } = call else { unreachable!("an aggregate is a call") };
-    let (param, reduce) = match (name.as_str(), args.get(1)) {
-        ("reduce" | "string_agg", second) => (None, second.cloned()),
-        (_, Some(Expr::Lit(Scalar::Float(x)))) => (Some(*x), None),
-        (_, Some(Expr::Lit(Scalar::Int(n)))) => (Some(*n as f64), None),
-        _ => (None, None),
-    };
-    Agg { function: name.clone(), arg: args.first().cloned(), param, reduce }
 }
 
 /// Removes an ORDER BY the event time, which is the default. That keeps the state of release 0.2.0.

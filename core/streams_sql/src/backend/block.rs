@@ -1,18 +1,9 @@
-//! Plans one SELECT, in the order FROM, JOIN, WHERE, GROUP BY, HAVING, OVER, the select list,
-//! DISTINCT, PARTITION BY.
+//! A SELECT while it is planned: its inputs, and what remains to be computed.
 
-use super::join_strategy::JoinClause;
-use super::scope::{Demand, Scope};
-use super::window_functions::{self, WindowCall};
-use super::{Context, Items, Relation, aggregate, join, naming, over, project, source, unnest};
-use crate::expr::{Expr, PROCTIME, call};
-use crate::plan::{NodeOp, Plan};
-use std::cell::RefCell;
-use std::collections::BTreeSet;
-use wellhead_base::{Error, Result};
-use wellhead_sql::plan::{
-    BoundQuery, ColumnId, JoinKind, Located, Select, WindowTable, arguments, conjunction, conjuncts,
-};
+use super::window_functions::WindowCall;
+use super::{Context, Items, Relation};
+use crate::expr::{Expr, call};
+use wellhead_sql::plan::{BoundQuery, JoinKind, Select, WindowTable};
 
 /// A SELECT whose inputs are planned.
 pub(super) struct Block<'a> {
@@ -41,53 +32,6 @@ pub(super) struct Results {
 }
 
 impl Block<'_> {
-    pub fn plan(&self, plan: &mut Plan) -> Result<Relation> {
-        let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
-        if self.cx.nested || self.cx.has_all_rules() || !self.bound.is_basic || self.reads_query() {
-            demands.borrow_mut().insert(Demand::StandardNames);
-        }
-        // Each repetition adds a demand, of which there is at most one per column and step.
-        loop {
-            let known = demands.borrow().len();
-            let planned = self.attempt(plan, Scope::new(&self.bound.columns, &demands));
-            if demands.borrow().len() == known {
-                return planned;
-            }
-            plan.nodes.truncate(nodes);
-        }
-    }
-
-    fn attempt(&self, plan: &mut Plan, mut scope: Scope<'_>) -> Result<Relation> {
-        let (select, mut filter) = (self.select, self.select.filter.clone());
-        let mut at = self.joined(plan, &mut scope, &mut filter)?;
-        self.read_clock(plan, &mut at, &mut scope)?;
-        if let Some(Located { expr, position }) = &filter {
-            let when = scope.resolve(expr)?;
-            at.push(plan, NodeOp::Filter { when }).map_err(|e| position.annotate(&e))?;
-        }
-        aggregate::define(self, &mut scope)?;
-        let windows = window_functions::define(select, &mut scope)?;
-        let unnests = unnest::define(select, &mut scope)?;
-        let (items, outputs) = naming::select_list(self, &scope)?;
-        let qualify = select.qualify.as_ref().map(|e| scope.resolve(&e.expr)).transpose()?;
-        let mut results = Results { items, qualify, windows, unnests };
-        if let Some(group_by) = &select.group_by {
-            at = aggregate::aggregate(plan, self, group_by, at, &mut scope, &mut results)?;
-        }
-        if let Some(first) = select.windows.first() {
-            at = over::plan(plan, at, &mut results, self.cx)
-                .map_err(|e| first.position.annotate(&e))?;
-        }
-        if let Some(when) = results.qualify.take() {
-            at.push(plan, NodeOp::Filter { when })?;
-        }
-        unnest::in_select_list(plan, self, &mut at, &mut results)?;
-        at = project::project(plan, self, at, &scope, results.items)?;
-        let columns = at.columns();
-        at.outputs = outputs.into_iter().map(|i| Some(columns[i?].1.clone())).collect();
-        Ok(at)
-    }
-
     /// Whether an input is a subquery, a view or the like.
     pub fn reads_query(&self) -> bool {
         self.inputs.iter().any(|input| matches!(input, Input::Rows(rows) if rows.columns.is_some()))
@@ -96,73 +40,6 @@ impl Block<'_> {
     /// Whether one of the joins from `nth` on pads its left side with nulls.
     pub fn pads_left_side(&self, nth: usize) -> bool {
         self.select.joins[nth..].iter().any(|j| matches!(j.kind, JoinKind::Right | JoinKind::Full))
-    }
-
-    /// The rows of FROM and its joins. Removes the conjuncts of `filter` that it applies.
-    fn joined(
-        &self,
-        plan: &mut Plan,
-        scope: &mut Scope<'_>,
-        filter: &mut Option<Located>,
-    ) -> Result<Relation> {
-        let (Some(first), Input::Rows(rows)) = (&self.select.from, &self.inputs[0]) else {
-            unreachable!("the rules give every block a first input");
-        };
-        if rows.global {
-            return Err(first.position.annotate(&Error::invalid_arg(format!(
-                "{} is a global table: it can only be the right side of a join",
-                first.qualifier
-            ))));
-        }
-        scope.live = self.live_columns(0, filter.as_ref());
-        let mut at = source::enter(plan, first, rows.clone(), scope)?;
-        for (nth, join) in self.select.joins.iter().enumerate() {
-            if self.cx.has_all_rules()
-                && !self.pads_left_side(nth)
-                && let Some(Located { expr, position }) = filter.take()
-            {
-                let mut rest = conjuncts(&expr).into_iter().cloned().collect();
-                scope.filter(plan, &mut at, &scope.all(), &mut rest)?;
-                *filter = conjunction(rest).map(|expr| Located { expr, position });
-            }
-            scope.live = self.live_columns(nth + 1, filter.as_ref());
-            let clause = JoinClause { block: self, nth, join, filter: filter.as_ref() };
-            at = match &self.inputs[nth + 1] {
-                Input::Rows(right) => join::join(plan, clause, at, right.clone(), scope),
-                Input::Lists(lists) => unnest::in_from(plan, clause, lists, at, scope),
-            }
-            .map_err(|e| join.right.position.annotate(&e))?;
-        }
-        Ok(at)
-    }
-
-    /// The columns that are read after some joins. None if nothing is pruned.
-    fn live_columns(&self, joins: usize, filter: Option<&Located>) -> Option<Vec<ColumnId>> {
-        (self.cx.has_all_rules() || self.cx.prunes_joins).then(|| {
-            let mut rest = Select { filter: filter.cloned(), ..self.select.clone() };
-            rest.joins.drain(..joins);
-            let read = rest.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e));
-            read.chain(self.grouped_window.map(|window| window.time)).collect()
-        })
-    }
-
-    /// Adds a field with the wall clock, if the query calls PROCTIME() or now().
-    fn read_clock(&self, plan: &mut Plan, at: &mut Relation, scope: &mut Scope<'_>) -> Result<()> {
-        let mut rest = Select { joins: Vec::new(), ..self.select.clone() };
-        rest.group_by.iter_mut().for_each(|group_by| group_by.window = None);
-        if !rest.expressions_mut().into_iter().any(|e| reads_clock(e)) {
-            return Ok(());
-        }
-        at.stream_if_finalized(plan)?;
-        if at.table {
-            let why = "the current time is not supported over a table, because an update could not \
-                       retract the earlier row: read it in a query of a stream";
-            let item = rest.items.iter().find(|item| reads_clock(&item.expr));
-            let position = item.map(|item| item.position).or(rest.filter.map(|e| e.position));
-            return Err(position.unwrap_or(rest.position).annotate(&Error::invalid_arg(why)));
-        }
-        scope.proctime = Some(at.unused("_proctime"));
-        at.push(plan, NodeOp::ProcessingTime { column: scope.proctime.clone() })
     }
 }
 
@@ -188,10 +65,4 @@ impl Results {
     pub fn rename(&mut self, old: &str, new: &str) {
         self.expressions_mut().into_iter().for_each(|e| super::scope::rename(e, old, new));
     }
-}
-
-fn reads_clock(e: &Expr) -> bool {
-    let mut found = false;
-    e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
-    found
 }

@@ -13,6 +13,7 @@ mod project;
 mod queries;
 mod relation;
 mod scope;
+mod select;
 mod sets;
 mod source;
 mod time_bounds;

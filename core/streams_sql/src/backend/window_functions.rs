@@ -1,6 +1,5 @@
 //! Translates the calls with OVER, and their frames, to the functions of the operators.
 
-use super::aggregate::agg_of;
 use super::scope::{Scope, try_rewrite};
 use crate::expr::{Expr, Scalar, call, col, lit};
 use crate::plan::agg::{Modifiers, aggregate_in};
@@ -211,4 +210,16 @@ fn frame_bound(window: &bound::WindowCall, bound: &bound::FrameBound) -> Result<
         }
         _ => Err(Error::invalid_arg("RANGE with an offset needs exactly one key in ORDER BY")),
     }
+}
+
+/// An aggregate call, in OVER or in a query with GROUP BY.
+pub(super) fn agg_of(call: &Expr) -> Agg {
+    let Expr::Call { name, args } = call else { unreachable!("an aggregate is a call") };
+    let (param, reduce) = match (name.as_str(), args.get(1)) {
+        ("reduce" | "string_agg", second) => (None, second.cloned()),
+        (_, Some(Expr::Lit(Scalar::Float(x)))) => (Some(*x), None),
+        (_, Some(Expr::Lit(Scalar::Int(n)))) => (Some(*n as f64), None),
+        _ => (None, None),
+    };
+    Agg { function: name.clone(), arg: args.first().cloned(), param, reduce }
 }
