@@ -141,6 +141,7 @@ fn place_siblings<'a>(
         });
         kept.push((object, siblings));
     }
+
     let mut records = Vec::new();
     for (object, mut siblings) in kept {
         let is_current = siblings.revision == object.revision;
@@ -159,6 +160,7 @@ fn place_siblings<'a>(
                 siblings.nodes.insert(instance, *node);
             }
         }
+
         if !is_current && siblings.nodes.is_empty() {
             records.push(siblings_record(object.id, None));
         } else if catalog.siblings(object.id) != Some(&siblings) {

@@ -137,6 +137,7 @@ impl World {
         if catalog.all().any(|object| object.edit.truncates) && catalog.named(&name).is_none() {
             return;
         }
+
         let (writes, plan, definition) = Default::default();
         let reads = BTreeSet::from_iter((name == "q1").then(|| "q0".to_owned()));
         let relation = Some(Relation { topic: Some(name.clone()), is_stream: true, definition });
@@ -167,6 +168,7 @@ impl World {
             desired,
             edit,
         };
+
         let ignores_base = self.bug == Some(Bug::VersionNotCompared);
         let committed = self.on_leader(|leader, cx| {
             let base = if ignores_base { leader.snapshot(0, base, false).version } else { base };
@@ -250,12 +252,14 @@ impl World {
             if bug == Some(Bug::RestartWithoutConfirmation) { now_ms } else { *sent_ms };
         let assigned = Assignment::all(catalog, at as i32, confirmed_ms);
         jobs.retain(|id, _| assigned.iter().any(|assignment| assignment.object.id == *id));
+
         for assignment in &assigned {
             let (object, is_first) = (&assignment.object, assignment.instance == 0);
             let SimJob { supervisor, instance, started_ms, retired_at } =
                 jobs.entry(object.id).or_default();
             let action = supervisor.next(now_ms, assignment);
             let changes = assignment.siblings.as_ref().map(|siblings| siblings.changes);
+
             let latest = self.revisions.entry(object.id).or_default();
             let is_due = action != Action::Observe || *retired_at != changes;
             if is_first && is_due && !fails && !matches!(action, Action::Wait | Action::Stop) {
@@ -265,6 +269,7 @@ impl World {
                     output.epoch += u64::from(bug != Some(Bug::SiblingsNotRetired));
                 }
             }
+
             let output = self.outputs.entry((object.id, assignment.instance)).or_default();
             let is_fenced = instance.is_some_and(|own| own.epoch != output.epoch);
             match action {

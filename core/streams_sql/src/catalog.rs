@@ -199,6 +199,7 @@ impl Catalog {
             let o = Arc::make_mut(o);
             let e = &mut o.entry;
             e.node = None;
+
             if e.source.is_none()
                 && let Some(sink) = &e.sink
             {
@@ -217,6 +218,7 @@ impl Catalog {
                         |f: &Field| Field::new(format!("{KEY_COPY}{}", f.name), f.ty.clone());
                     fields.splice(..0, key.iter().filter(named).map(copy));
                 }
+
                 e.source = Some(Source {
                     topic: sink.topic.clone(),
                     kind: if o.kind == Kind::Stream {

@@ -165,6 +165,7 @@ mod tests {
         ] {
             assert_eq!(tree(text).0, want, "{text}");
         }
+
         let (text, within) = tree(
             "SELECT 1 FROM a JOIN b WITHIN '10s' GRACE '1s' ON a.x = b.x LEFT JOIN c AS d WITHIN \
              ('1s', '2s') ON a.x = d.x",

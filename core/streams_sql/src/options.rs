@@ -168,6 +168,7 @@ impl<'a> OptionReader<'a> {
                     "keys are not change events: omit key_format, or use connect_json or avro",
                 ));
             }
+
             "csv" | "delimited" => {
                 let given = self.text(delimiter)?;
                 let delimiter =
@@ -182,6 +183,7 @@ impl<'a> OptionReader<'a> {
                     };
                 Format::Csv { delimiter }
             }
+
             "int64" | "long" => Format::Int64,
             "int32" => Format::Int32,
             "double" => Format::Double,

@@ -113,6 +113,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         }
         list => (serde_json::from_str(list).map_err(wrong)?, None, Vec::new()),
     };
+
     let mut c = Catalog::restore(
         &plan,
         entries.iter().map(|e| (e.entry.clone(), e.details.clone())).collect(),
@@ -120,6 +121,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
     entries.iter().filter(|e| e.queried).for_each(|e| c.mark_queried(&e.entry.name));
     c.registry = registry;
     functions.into_iter().try_for_each(|f| c.declare_function(f))?;
+
     let answers = run(&mut c, &mut plan, text)?;
     let has_rows =
         answers.iter().any(|a| matches!(a, QueryResult::Query(_) | QueryResult::Made { .. }));
@@ -137,6 +139,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         }
         _ => ResultWithKind { answer, kind: None },
     });
+
     let saved = |e: &Entry| SavedEntry {
         entry: e.clone(),
         queried: c.is_queried(&e.name),

@@ -156,6 +156,7 @@ fn sql_and_a_builder_share_a_plan() {
         .time("ts"),
     );
     b.name("big", &clicks.filter("n > 1").with([("twice", "n * 2")])).unwrap();
+
     // The topic by its own name, a stream by a given one, and the event time behind a filter.
     let t = b
         .sql(
@@ -170,6 +171,7 @@ fn sql_and_a_builder_share_a_plan() {
             ("clicks".into(), "STREAM on topic clicks".into())
         ])
     );
+
     let sums = t.table().unwrap();
     sums.filter("total > 5").to(To::topic("large").columns(&["total"]));
     let Rows::Table(same) = b.named("sums").unwrap() else { panic!("sums is a table") };
@@ -178,11 +180,13 @@ fn sql_and_a_builder_share_a_plan() {
         .unwrap()
         .stream()
         .unwrap();
+
     // A mistake leaves the plan alone.
     let before = b.plan().unwrap();
     let e = b.sql("SELECT usr FROM big").err().expect("there is no such column");
     assert!(e.message().contains("did you mean \"user\"? (line 1, column 8)"), "{}", e.message());
     assert_eq!(b.plan().unwrap(), before);
+
     let mut d = TestDriver::new(&before, Functions::default()).unwrap();
     for (user, n, t) in [("a", 2, 1000), ("a", 3, 2000), ("b", 1, 3000)] {
         d.pipe(
@@ -242,6 +246,7 @@ fn avro_and_protobuf_by_their_options() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("bid.avsc");
     std::fs::write(&file, schema).unwrap();
+
     // The columns are the schema's, by a text and by a file.
     for option in [format!("schema = '{schema}'"), format!("schema_file = '{}'", file.display())] {
         let mut s = Session::new();
@@ -260,6 +265,7 @@ fn avro_and_protobuf_by_their_options() {
         d.pipe("bids", None, Some(&record), 5).unwrap();
         assert_eq!(texts(&mut d, "out"), [r#"null: {"auction":7,"price":3.0} @5"#]);
     }
+
     // message Bid { int64 auction = 1; } in package shop, as protoc writes it.
     let field: &[u8] = b"\x0a\x07auction\x18\x01\x20\x01\x28\x03";
     let message = [b"\x0a\x03Bid\x12", &[field.len() as u8][..], field].concat();
@@ -274,6 +280,7 @@ fn avro_and_protobuf_by_their_options() {
     let path = dir.path().join("bid.desc");
     std::fs::write(&path, &set).unwrap();
     let text = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &set);
+
     for option in
         [format!("descriptors = '{text}'"), format!("descriptors_file = '{}'", path.display())]
     {
@@ -288,6 +295,7 @@ fn avro_and_protobuf_by_their_options() {
         d.pipe("bids", Some(b"x"), Some(b"\x08\x07"), 5).unwrap();
         assert_eq!(texts(&mut d, "out"), [r#"x: {"k":"x","auction":7} @5"#]);
     }
+
     for (with, part) in [
         ("format = 'avro'", "schema_file"),
         ("format = 'avro', schema = '{'", "schema"),
@@ -338,6 +346,7 @@ fn planning_errors_have_positions() {
         ),
         ("SHOW STREAMS;\nDESCRIBE clics", "did you mean clicks? (line 2, column 1)"),
     ];
+
     let mut wrong = Vec::new();
     for (text, part) in rows {
         let mut s = Session::new();
@@ -370,6 +379,7 @@ fn values_become_records() {
                 .collect::<Vec<_>>()
         })
     };
+
     assert_eq!(
         write(
             "clicks",
@@ -391,6 +401,7 @@ fn values_become_records() {
         write("users", "INSERT INTO users VALUES ('x', NULL, NULL)").unwrap(),
         [r#"x: {"name":null,"n":null} None"#]
     );
+
     for (text, part) in [
         ("INSERT INTO users VALUES ('x')", "3 columns"),
         ("INSERT INTO users (idd) VALUES ('x')", "did you mean \"id\"?"),
@@ -424,6 +435,7 @@ fn inserted_values_round_trip() {
                 .collect::<Vec<_>>(),
         )
     };
+
     let visits = "CREATE STREAM visits (who string KEY, minutes int)";
     assert_eq!(
         write(visits, "visits VALUES ('ann', 5), ('ann', NULL)").unwrap(),
@@ -435,6 +447,7 @@ fn inserted_values_round_trip() {
         write("CREATE TABLE t (id string KEY, n int)", "t (id) VALUES ('a')").unwrap(),
         ["a: null"]
     );
+
     for (create, values, part) in [
         ("CREATE TABLE t (id string KEY, n int)", "t (n) VALUES (1)", "row 1 has no key"),
         (
@@ -548,6 +561,7 @@ fn failed_statements_roll_back() {
         ("DESCRIBE clics", "did you mean clicks?"),
         ("DROP TABLE clicks", "clicks is a stream"),
     ];
+
     let mut wrong = Vec::new();
     for (text, part) in rows {
         let mut s = Session::new();

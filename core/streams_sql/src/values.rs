@@ -49,6 +49,7 @@ pub(super) fn encode(
     let Some(sink) = &entry.sink else {
         return Err(Error::invalid_arg(format!("{} has no topic to write to", entry.name)));
     };
+
     let at: Vec<usize> = match columns {
         None => (0..schema.len()).collect(),
         Some(all) => all.iter().map(|n| column(schema, n)).collect::<Result<_>>()?,
@@ -63,6 +64,7 @@ pub(super) fn encode(
         )));
     }
     let cells = cells(schema, types, &at, rows)?;
+
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // Key columns are repeated in the value if a query's sink does so, or if there is no other.
@@ -74,6 +76,7 @@ pub(super) fn encode(
     } else {
         value
     };
+
     let fields =
         |list: &[usize]| list.iter().map(|i| schema.fields()[*i].clone()).collect::<Vec<Field>>();
     let encode = |format: &Format, list: &[usize]| -> Result<Vec<Vec<u8>>> {
@@ -86,6 +89,7 @@ pub(super) fn encode(
             .map(|end| out[std::mem::replace(&mut from, end)..end].to_vec())
             .collect())
     };
+
     let null = |list: &[usize], row: usize| list.iter().all(|i| cells[*i].is_null(row));
     let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
     if let Some(row) = (0..rows.len()).find(|row| table && null(&key, *row)) {
@@ -97,6 +101,7 @@ pub(super) fn encode(
             names.join(", ")
         )));
     }
+
     let keys = if key.is_empty() {
         Vec::new()
     } else {
@@ -104,6 +109,7 @@ pub(super) fn encode(
     };
     let mut keys = keys.into_iter();
     let time = entry.source.as_ref().and_then(|s| s.time.as_ref()).and_then(|t| schema.index(t));
+
     // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
     // A column list with only the key deletes it, unless the table has no other column.
@@ -121,6 +127,7 @@ pub(super) fn encode(
                 }
             }),
         });
+
     let written: Vec<EncodedRecord> = written.collect();
     check_round_trip(entry, schema, &cells, &written, deletes || nulls_delete)?;
     Ok(written)
@@ -151,6 +158,7 @@ fn cells(
 ) -> Result<Vec<ArrayRef>> {
     let nothing = Schema::new(Vec::new(), 0)?;
     let one = Chunk::new(nothing.clone(), Vec::new(), vec![0]);
+
     let cell = |f: &Field, e: &Expr| -> Result<ArrayRef> {
         if *e == Expr::Lit(Scalar::Null) {
             return Ok(new_null_array(&f.ty.arrow(), 1));
@@ -164,6 +172,7 @@ fn cells(
                 f.name, f.ty
             )));
         }
+
         let (failures, to) = (FailureScope::enter(), type_of(types, f));
         let given = Bound::new(e, &nothing)?;
         let is_null = given.eval(&one)?.is_null(0);
@@ -178,6 +187,7 @@ fn cells(
         }
         Ok(value)
     };
+
     let column = |(i, f): (usize, &Field)| -> Result<ArrayRef> {
         let Some(index) = at.iter().position(|a| *a == i) else {
             return Ok(new_null_array(&f.ty.arrow(), rows.len()));

@@ -48,6 +48,7 @@ impl DryRun {
             }
             _ => return Ok(()),
         };
+
         let mut before = catalog.clone();
         let plan = execute(catalog, written)?.plan;
         catalog.detach();
@@ -58,6 +59,7 @@ impl DryRun {
         if plan.nodes.is_empty() {
             return Ok(());
         }
+
         let records = QueryRecords::load(cluster, admin, &self.identities, None)?;
         let identity =
             records.resolve(&before, QueryRequest { statement, existing_output, following })?;
@@ -70,6 +72,7 @@ impl DryRun {
                 && (reads_history(&checked, topic) || continuity != Continuity::SamePlan)
         });
         let starts_over = rereads || self.deleted.contains(&into);
+
         let fate = match (continuity, existing_output) {
             (Continuity::SamePlan, _) if !starts_over => "kept",
             (Continuity::NewPlan, _) if !starts_over => {
@@ -84,6 +87,7 @@ impl DryRun {
             }
             _ => "reads its sources from the beginning",
         };
+
         self.lines.push(format!("  query into {into}: {fate}"));
         self.identities.started.insert(identity.application);
         self.derived.extend((existing_output != ExistingOutput::Joined).then_some(into));

@@ -24,12 +24,14 @@ pub fn values(
     if records.iter().any(|record| record.timestamp.is_some()) {
         declare_purpose(cluster, admin, &topic, Purpose::Output);
     }
+
     let mut properties = vec![("message.timeout.ms", "30000"), ("linger.ms", "1")];
     // The default sends an empty key to any partition, which makes its readers repartition.
     if records.iter().all(|record| record.key.is_some()) {
         properties.push(("partitioner", "consistent"));
     }
     let producer = Producer::new(cluster.properties(&properties))?;
+
     let mut failed: Option<Error> = None;
     let until = Instant::now() + cluster.timeout.max(Duration::from_secs(30));
     // Reports make room for more, and must not pile up.
@@ -39,6 +41,7 @@ pub fn values(
         }
         failed.is_none()
     };
+
     'rows: for r in &records {
         let record = ProducerRecord {
             key: r.key.as_deref(),
@@ -55,6 +58,7 @@ pub fn values(
             }
         }
     }
+
     let left = producer.flush(cluster.timeout);
     while producer.reports_waiting() > 0 && reports(Duration::ZERO) {}
     if let Some(e) = failed {
@@ -67,6 +71,7 @@ pub fn values(
         ))
         .into());
     }
+
     Ok(format!(
         "{} row{} into {}",
         records.len(),

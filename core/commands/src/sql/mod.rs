@@ -56,6 +56,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
         .partition(|(name, _)| !args.server && STREAMS_PROPERTIES.contains(&name.as_str()));
     let global = &Global { property, ..global.clone() };
     let (script, parameters) = (script(args)?, parameters(&args.param)?);
+
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
     let embedded = args.data.as_deref().map(|d| SharedBroker::open(d, &ours)).transpose()?;
@@ -63,6 +64,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
         Some(b) => Cluster::at(embedded_address(b), global),
         None => Cluster::new(global),
     };
+
     let signals = Signals::listen()?;
     let json = global.json || !stdout().is_terminal();
     let registry = cluster
@@ -77,6 +79,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
     let sql =
         wellhead_session::Session::new(Namespace::new(&properties, cluster.timeout)?, options);
+
     let mut session = Session::new(cluster, sql, json, signals.clone(), args.state_dir.clone());
     session.uses_server = args.server;
     session.is_dry_run = args.dry_run;
@@ -86,6 +89,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let guarantee = args.processing_guarantee.clone();
     session.queries.properties.extend(guarantee.map(|v| ("processing.guarantee".to_owned(), v)));
     session.queries.identities.resume.clone_from(&args.resume);
+
     let done = match script {
         None => {
             // Files can be queried without a broker.
@@ -99,6 +103,7 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
             session.script(&text).and_then(|()| finish(&mut session, args, &signals))
         }
     };
+
     // Queries are always stopped, and the first error is returned.
     let stopped = session.queries.stop();
     session.purge_cache();

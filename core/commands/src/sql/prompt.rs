@@ -218,6 +218,7 @@ pub fn run(session: &mut Session) -> CommandResult {
         wellhead::VERSION_AND_COMMIT,
         session.bootstrap()
     ));
+
     loop {
         // If the terminal is unreadable, the thread reports it and exits.
         let _ = ask.send(session.names());
@@ -227,6 +228,7 @@ pub fn run(session: &mut Session) -> CommandResult {
                 other => break other,
             }
         };
+
         match line {
             Ok(Ok(text)) => {
                 // A mistake ends a statement and not the session.
@@ -257,11 +259,13 @@ pub fn run(session: &mut Session) -> CommandResult {
                 break;
             }
         }
+
         session.queries.report_failures();
         if session.shutdown_requested() {
             break;
         }
     }
+
     if session.queries.count() > 0 {
         print_line(format_args!(
             "Stopping {} queries; the same statements resume where they stopped.",

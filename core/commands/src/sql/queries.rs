@@ -141,6 +141,7 @@ impl ContinuousQueries {
             Statement::CreateAs { name, .. } => Some(name.as_str()),
             _ => None,
         };
+
         let records =
             QueryRecords::load(&self.cluster, admin, &self.identities, Some(self.replicas))
                 .map_err(|e| self.cluster.failure(&e))?;
@@ -153,6 +154,7 @@ impl ContinuousQueries {
         if creates.is_some() && records.resolver.has_recreated_source(&identity) {
             self.follow_replaced_input(admin, &plan, request.existing_output)?;
         }
+
         let id = ("application.id".to_owned(), identity.application.clone());
         let mut config = Config::from_pairs(self.properties.iter().cloned().chain([id]))?;
         config.client.extend(self.cluster.properties(&[]));
@@ -165,6 +167,7 @@ impl ContinuousQueries {
             config.client.insert(0, ("sink.exclusive".to_owned(), "true".to_owned()));
         }
         config.replication = self.replicas;
+
         let app = App::start(&plan, Functions::default(), config)?;
         let started = app.wait_running(self.cluster.timeout);
         if let Err(e) = started.and_then(|()| records.record(&identity)) {
@@ -181,6 +184,7 @@ impl ContinuousQueries {
             }
             return Err(StatementError::Other(self.cluster.failure(&e)));
         }
+
         self.identities.started.insert(identity.application);
         self.identities.declared.extend(creates.map(|name| (name.to_owned(), text.clone())));
         let word = match creates {
@@ -194,11 +198,13 @@ impl ContinuousQueries {
             .map(|n| format!("{base}_{n}"))
             .find(|id| !self.running.iter().any(|q| q.id == *id));
         let id = id.unwrap_or(base);
+
         next.detach();
         *catalog = next;
         if let Some(Err(e)) = creates.map(|name| self.store_types(admin, catalog, name, &into)) {
             print_status(format_args!("{into}: its types were not stored: {}", e.message()));
         }
+
         let what =
             creates.map_or_else(|| format!("Inserting into {into}"), |m| format!("Created {m}"));
         let line = format!("{what} (query {id})");

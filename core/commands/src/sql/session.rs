@@ -210,6 +210,7 @@ impl Session {
         if is_one_off {
             self.queries.catch_up_upstream(&scope.topics(), &keep_waiting)?;
         }
+
         let mut poll = |is_live| {
             if is_live {
                 self.queries.failed()?;
@@ -217,6 +218,7 @@ impl Session {
             Ok(keep_waiting())
         };
         let mut terminal = Terminal::new(self.json, &mut poll);
+
         // The cluster answers pull queries, and lists its objects with their owners.
         // It would return a date as a timestamp.
         let is_stored = scope.relations.iter().all(|relation| {
@@ -228,6 +230,7 @@ impl Session {
         let is_as_of = matches!(&parsed.statement, Statement::OneOff { query, .. }
             if query.annotations.mentions("SYSTEM_TIME") > 0);
         let forwards = self.uses_server && (is_show || is_one_off && is_stored && !is_as_of);
+
         let mut forward = || self.sql.forward(parsed, &mut terminal);
         let outcome = match forwards.then(|| retry_while_loading(&mut forward, &keep_waiting)) {
             Some(Err(e)) if e.code != Code::NOT_IMPLEMENTED => Err(e),
@@ -238,6 +241,7 @@ impl Session {
             _ => self.sql.read(parsed, &scope, &mut terminal),
         };
         outcome.map_err(|e| self.cluster.failure(&e))?;
+
         let is_empty = terminal.is_empty_listing;
         terminal.finish()?;
         if let show @ Statement::Show(Show::Streams | Show::Tables) = &parsed.statement

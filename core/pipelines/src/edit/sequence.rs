@@ -27,6 +27,7 @@ pub fn order(
     let mut predecessors = Vec::new();
     let refills = jobs.iter().filter(|job| job.action == Action::Refill);
     let refills: Vec<_> = refills.map(|job| (job.topic.clone(), job.object.id)).collect();
+
     for at in 0..jobs.len() {
         let Impact { object, topic, action, .. } = &mut jobs[at];
         // An unfinished edit may have left it waiting for a query that it no longer reads.
@@ -37,6 +38,7 @@ pub fn order(
                 .and_then(|writer| writer.output_topic())
                 .is_some_and(|t| reads.contains(t))
         });
+
         if let Some(old) = before.get(object.id).filter(|_| *action == Action::Refill) {
             // With a new id, a late step of the clean-up cannot touch the successor's state.
             object.id = ObjectId(new_id()?);
@@ -49,6 +51,7 @@ pub fn order(
                 ..Object::clone(old)
             });
         }
+
         let (earlier, [reader, ..]) = jobs.split_at_mut(at) else { continue };
         for writer in earlier {
             let rewrites = writer.action != Action::Continue || !writer.output.is_empty();

@@ -70,6 +70,7 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
     let client = session.node.admin(session.caller)?;
     let others = || session.catalog.jobs().filter(|(other, _)| other.id != object.id);
     let writer_of = |topic: &str| others().find(|(_, job)| job.writes.contains(topic));
+
     for topic in &job.reads {
         session.authorize_topic(Operation::Read, topic)?;
         if writer_of(topic).is_none()
@@ -81,6 +82,7 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
         }
     }
     super::scale_out::check(session.node, &client, object)?;
+
     let upstream = session.catalog.upstream(&job.reads);
     for topic in &job.writes {
         check_is_user_topic(topic)?;
@@ -91,6 +93,7 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
             )));
         }
     }
+
     if let Some(topic) = object.topic().filter(|_| session.catalog.get(object.id).is_none()) {
         let has_records = match client.topic(topic)? {
             Some(found) => {
@@ -107,6 +110,7 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, why));
         }
     }
+
     if let Some(destination) = job.destination()
         && let Some((other, _)) = others().find(|(_, job)| job.destination() == Some(destination))
     {

@@ -361,12 +361,14 @@ impl Compiler<'_> {
                 new.name
             )))
         };
+
         let dependent = self.session.dependent_of(old);
         if old.kind() != new.kind() {
             return refused(&format!("turn a {} into a {}", old.kind(), new.kind()));
         } else if old.job.is_some() != new.job.is_some() {
             return refused("add or remove a query");
         }
+
         let Some((was, is)) = sources.filter(|_| old.job.is_some() || dependent.is_some()) else {
             return Ok(());
         };
@@ -377,6 +379,7 @@ impl Compiler<'_> {
         // A registry could reject the new schemas after the topic is emptied.
         let refills = old.job.is_some()
             && new.relation.as_ref().is_some_and(|relation| !uses_registry(&relation.definition));
+
         if was.topic != is.topic {
             return refused(&format!("change the topic from {} to {}", was.topic, is.topic));
         } else if refills && (was.key != is.key || unreadable.is_some()) {

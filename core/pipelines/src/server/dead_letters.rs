@@ -98,11 +98,13 @@ pub fn apply(
         let text = "SKIP and REPLAY need wellhead.version 4: finish the upgrade of all nodes first";
         return Err(Error::new(Code::UNSUPPORTED_VERSION, text));
     }
+
     let when = if *desired == DesiredState::Running { "" } else { " after RESUME" };
     let RecoveryAction::Skip(record) = action else {
         recovery.replay = request_id.max(1);
         return Ok(format!("{name} replays its dead letters{when}"));
     };
+
     let input = record.strip_prefix(EXCLUSION_PREFIX).filter(|input| input.contains('@'));
     let position = input.unwrap_or(&record);
     if !is_record_name(position) {
@@ -118,6 +120,7 @@ pub fn apply(
             "{name} does not read the topic {topic}: copy the record from its error"
         )));
     }
+
     let message = format!("{name} skips {record}{when}");
     recovery.skipped.retain(|other| *other != record);
     if recovery.skipped.len() >= SKIPPED_MAX {

@@ -73,12 +73,14 @@ impl Instance {
         let resources = node.resources.of(&node.host, object);
         resources.begin_run()?;
         let access = node.host.client_access(owner, &object.id.application())?;
+
         let process = match &job.work {
             Work::Query { plan } => {
                 let mut config =
                     config(node, object, instance, access.properties(), job.memory_bytes)?;
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
+
                 let is_mixed = node.host.standard_sql_enabled() != Ok(true);
                 let shared = &resources.supervision;
                 shared.has_earlier_nodes.store(is_mixed, Relaxed);
@@ -86,6 +88,7 @@ impl Instance {
                 shared.has_settled.store(false, Relaxed);
                 shared.is_behind.store(true, Relaxed);
                 *shared.confirmation.lock() = confirmation;
+
                 let supervision = Some(resources.supervision.clone());
                 let writers = Some(stored_writers(node.clone(), owner.clone()));
                 let app =
@@ -96,6 +99,7 @@ impl Instance {
                 Process::Sink(super::sink::start(node, object, access.properties())?)
             }
         };
+
         Ok(Instance {
             process,
             dropped: 0,
@@ -134,6 +138,7 @@ impl Instance {
         let (before, mut has_started) = (self.dropped, false);
         let mut awaited = None;
         let is_settling = self.must_settle && !self.resources.supervision.has_settled.load(Relaxed);
+
         let state = match &self.process {
             Process::Query(app) => match app.state() {
                 State::Starting => QueryState::Starting,
@@ -178,6 +183,7 @@ impl Instance {
                 }
             }
         };
+
         let newly_dropped = self.dropped.saturating_sub(before);
         Ok(Observation {
             state,
@@ -256,11 +262,13 @@ fn config(
         (1, false) => ("3000", "5000"),
         _ => ("500", "500"),
     };
+
     // A successor aborts the transaction, so a short timeout would only limit the size of a step.
     let timeout_ms = node.host.property("transaction.max.timeout.ms").parse().unwrap_or(0);
     let timeout_ms = timeout_ms.clamp(1_000, POLL_INTERVAL_MAX_MS);
     let half_volume = Volume::of(&node.host.directory()).map_or(0, |v| v.total_bytes / 2);
     let disk_bytes = object.job.as_ref().and_then(|job| job.disk_bytes).unwrap_or(half_volume);
+
     let own = [
         ("application.id", object.id.application()),
         ("group.instance.id", id.clone()),
@@ -281,6 +289,7 @@ fn config(
         ("state.rebuild", if object.edit.is_partial { "partial" } else { "auto" }.to_owned()),
         ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
     ];
+
     let own = own.map(|(name, value)| (name.to_owned(), value));
     let config = Config::from_pairs(client.into_iter().chain(own))?;
     let max_ahead_ms = object.job.as_ref().and_then(|job| job.max_ahead_ms);

@@ -149,6 +149,7 @@ impl Driver {
             if std::mem::replace(&mut seen, work) != work {
                 active_ms = self.node.now_ms();
             }
+
             let Some(assignment) = self.shared.assignment.lock().clone() else { break };
             let action = self.supervisor.next(self.node.now_ms(), &assignment);
             if let Err(e) = catch_panic(|| self.perform(action, &assignment)) {
@@ -160,6 +161,7 @@ impl Driver {
                 }
                 self.supervisor.fail(self.node.now_ms(), e.message());
             }
+
             let status = &self.supervisor.status;
             let before = std::mem::replace(&mut *self.shared.status.lock(), status.clone());
             if (before.revision, before.state, before.is_behind)
@@ -167,6 +169,7 @@ impl Driver {
             {
                 self.node.heartbeat.set();
             }
+
             // A query that hangs has no activity either, but it does not answer the probe.
             let is_dormant = std::mem::take(&mut self.has_answered)
                 && activity.is_some()
@@ -185,6 +188,7 @@ impl Driver {
                 _ => POLL_INTERVAL,
             });
         }
+
         *self.shared.status.lock() = Status::default();
         self.stop();
     }

@@ -126,10 +126,12 @@ fn key_range(key: &[Field], lookup: &Lookup) -> Result<Range<Vec<u8>>> {
         let why = format!("the key of {table} is ({}), but {given} values were given", columns());
         return Err(Error::invalid_arg(why));
     }
+
     let given = key.iter().zip(&lookup.key).map(|(field, value)| encode(field, value));
     let mut prefix = given.collect::<Result<Vec<_>>>()?.concat();
     let followed_by = |bytes: &[u8], last: u8| [bytes, &[last]].concat();
     let mut range = prefix.clone()..followed_by(&prefix, AFTER_PREFIX);
+
     let mut unused = lookup.conditions.len();
     // A string literal is not base64, so SQL cannot give a key of bytes here.
     let rest = key.iter().enumerate().skip(lookup.key.len()).take_while(|c| c.1.ty != Type::Bytes);
@@ -154,6 +156,7 @@ fn key_range(key: &[Field], lookup: &Lookup) -> Result<Range<Vec<u8>>> {
         let Some(longer) = equal else { break };
         prefix = longer;
     }
+
     if unused > 0 {
         return Err(needs_local_engine(format!(
             "a pull query can only compare the leading columns of the key ({})",

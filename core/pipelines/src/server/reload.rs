@@ -115,6 +115,7 @@ fn rebuild_queries(
         let why = "rebuilding its stored queries needs `wellhead cluster finalize`";
         return Err(Error::invalid_arg(why));
     }
+
     let mut cascade = Cascade {
         before: session,
         after: session.clone(),
@@ -127,6 +128,7 @@ fn rebuild_queries(
         session.check_may_manage(query)?;
         lines.extend(recompile(&mut cascade, query)?);
     }
+
     for query in queries {
         let mut stale = cascade.after.catalog.get(query.id).map_or(*query, AsRef::as_ref).clone();
         stale.edit.has_stale_rows = true;
@@ -137,6 +139,7 @@ fn rebuild_queries(
         stale.edit.source_versions.extend(topics.map(|topic| (topic.clone(), request.request_id)));
         cascade.after.stage(&stale);
     }
+
     let all: Vec<_> = session.catalog.jobs().map(|(object, _)| object.id).collect();
     let (jobs, report) = replace::assess(&cascade, &all).map_err(to_error)?;
     lines.push(summary(&jobs, if is_restore { "restored" } else { "new" }));

@@ -104,6 +104,7 @@ pub fn assess(
         fallbacks,
     };
     let mut jobs = impact::assess(&session.catalog, &after.catalog, &edit)?;
+
     let mut report = Report::default();
     for job in jobs.iter_mut().filter(|job| cascade.is_replaced(&job.object)) {
         session.check_may_manage(&job.object).map_err(|e| job.refusal(e.message()))?;
@@ -115,6 +116,7 @@ pub fn assess(
             report.warnings.extend(check_replay(session, job)?);
         }
     }
+
     // A topic's own query comes before the INSERTs.
     let mut refills: Vec<_> = jobs.iter().filter(|job| job.action == Action::Refill).collect();
     refills.sort_by_key(|job| (&job.topic, job.object.relation.is_none()));
@@ -122,6 +124,7 @@ pub fn assess(
         report.warnings.extend(readers::check_refill(session, writers)?);
         refill::check(session, writers)?;
     }
+
     for job in &jobs {
         let (id, is_replaced) = (job.object.id, cascade.is_replaced(&job.object));
         let obstacle = fallbacks.new_rows_only.get(&id);

@@ -166,6 +166,7 @@ impl<'a> Execution<'a> {
                 }
                 Compiled::New { object, partitions, warning } => (*object, partitions, warning),
             };
+
         let (name, kind) = (object.name.clone(), object.kind());
         let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
         let old = session.catalog.get(object.id);
@@ -178,6 +179,7 @@ impl<'a> Execution<'a> {
             let warning = warning + &declare_table(session, &object)?;
             return Ok(Executed::message(format!("{name} {state}{warning}")).with_effect(effect));
         }
+
         await_drops(session, &object)?;
         let missing = match &object.job {
             Some(job) => check_job(session, &object, job).map(|()| None)?,
@@ -187,6 +189,7 @@ impl<'a> Execution<'a> {
             session.node.host.create_catalog()?;
             return Err(try_again("the catalog is being created"));
         }
+
         let client = session.node.admin(session.caller)?;
         for topic in object.job.iter().flat_map(|job| &job.writes) {
             if client.topic(topic)?.is_none() {
@@ -200,6 +203,7 @@ impl<'a> Execution<'a> {
         let warning = warning
             + &renames::check_reader(session, &object)?
             + &partitions_warning(session, &object, partitions)?;
+
         let replaces_inferred_schema = object.job.is_none()
             && object.topic() == Some(&name)
             && session.dependent_of(&object).is_some();
@@ -209,6 +213,7 @@ impl<'a> Execution<'a> {
             None => (vec![object], format!("Created {kind} {name}")),
         };
         let warning = warning + &declare_table(session, &objects[0])?;
+
         let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
             topic.configs.extend(history_ms.map(history::topic_config));
@@ -219,6 +224,7 @@ impl<'a> Execution<'a> {
         {
             history::apply(&client.admin, topic, ms, REQUEST_TIMEOUT)?;
         }
+
         let effect = if old.is_some() { Effect::Replaced } else { Effect::Other };
         Ok(self.commit_all(objects, message + &warning)?.with_effect(effect))
     }

@@ -17,6 +17,7 @@ impl Resolver<'_> {
         errors.into_iter().next().map_or(Ok(()), Err)?;
         groups
             .retain(|g| g.group_id.starts_with(PREFIX) && !self.records.contains_key(&g.group_id));
+
         let mut candidates = Vec::new();
         for group in groups {
             let application = group.group_id;
@@ -25,6 +26,7 @@ impl Resolver<'_> {
                     Err(e) if is_denied(&e) => continue,
                     offsets => offsets?,
                 };
+
             let topics: BTreeSet<String> = offsets.iter().map(|o| o.topic.to_string()).collect();
             let read: BTreeSet<String> =
                 topics.iter().filter(|t| !t.starts_with(&application)).cloned().collect();
@@ -39,10 +41,12 @@ impl Resolver<'_> {
             {
                 continue;
             }
+
             let topology = self.describe(&application)?.and_then(|found| found.topology);
             if topology.as_ref().is_some_and(|text| !text.contains(&format!(" sink {target} "))) {
                 continue;
             }
+
             // The planner has changed since 0.2.0, whose commits have no first offset.
             let is_replanned = topology.is_none() && metadata("from=").is_none();
             // Many queries read the same topic, but few join or aggregate the same ones.

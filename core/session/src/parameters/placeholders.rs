@@ -42,10 +42,12 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
     if !script.contains(['?', '$']) {
         return Ok(Vec::new());
     }
+
     let (tokens, mut found, mut unnumbered) = (tokenize(script), Vec::new(), 0);
     let token = |i: usize| tokens.get(i).map_or(&Token::EOF, |t| &t.token);
     let (mut list, mut outer, mut starts_item) = (List::Expressions, Vec::new(), false);
     let (mut position, mut rest) = (START, script.chars());
+
     for (i, current) in tokens.iter().enumerate() {
         let previous = token(i.wrapping_sub(1));
         if let Token::Placeholder(text) = &current.token {
@@ -60,6 +62,7 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
                 let why = "a script cannot mix the placeholders ? and $: use one style";
                 return Err(position.annotate(&Error::invalid_arg(why)));
             }
+
             let start = script.len() - rest.as_str().len();
             let is_apart = |other: usize| {
                 tokens.get(other).is_none_or(|t| {
@@ -75,6 +78,7 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
             let name = if text == "?" { unnumbered.to_string() } else { text[1..].to_owned() };
             found.push(Placeholder { name, position, bytes: start..start + text.len(), context });
         }
+
         (list, starts_item) = match &current.token {
             Token::LParen | Token::LBracket | Token::LBrace => {
                 outer.push(list);

@@ -41,6 +41,7 @@ pub(super) fn aggregate(
     let at_window = |e: Error| window::position(block).annotate(&e);
     let window =
         window::before_aggregate(plan, block, &mut from, scope, &mut groups).map_err(at_window)?;
+
     for e in results.expressions_mut().into_iter().chain(&mut having) {
         *e = try_rewrite(
             e,
@@ -58,10 +59,12 @@ pub(super) fn aggregate(
     if columns.is_empty() && groups.is_empty() && window.is_none() {
         columns.push(("_rows".to_owned(), call("count", [])));
     }
+
     scope.live.iter_mut().for_each(Vec::clear);
     let read: Vec<Expr> = columns.iter().chain(&groups).map(|(_, e)| e.clone()).collect();
     scope.prune(plan, &mut from, &scope.all(), &read)?;
     let (node, columns) = compute_groups(plan, &from, &groups, columns);
+
     let written_grace_ms = group_by.window.as_ref().and_then(|w| w.grace_ms).or(block.cx.grace_ms);
     let op = Aggregate {
         by: groups.into_iter().map(|(name, _)| name).collect(),
@@ -78,6 +81,7 @@ pub(super) fn aggregate(
     let added = push(plan, NodeOp::Aggregate(op.clone()), vec![node]);
     let (schema, table) = output(plan, added)
         .map_err(|e| invalid_column(plan, node, &op, &positions).unwrap_or_else(|| at_window(e)))?;
+
     let mut at = Relation {
         table,
         grace_ms: from.grace_ms,

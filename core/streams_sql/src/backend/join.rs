@@ -151,6 +151,7 @@ fn result(
             }
         }
     }
+
     // A joined row has the later of the two times. At least 1 ms, since a side may be missing.
     let lags_ms = match strategy {
         Strategy::Lookup { .. } => [Some(0), None],
@@ -164,6 +165,7 @@ fn result(
             column.time_lag_ms = column.time_lag_ms.zip(added).map(|(a, b)| a.saturating_add(b));
         }
     }
+
     let lookup = matches!(strategy, Strategy::Lookup { .. });
     Ok(Relation {
         table,

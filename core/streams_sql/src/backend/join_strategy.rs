@@ -74,6 +74,7 @@ impl JoinPlanner<'_> {
         let name = &join.right.qualifier;
         let filters = self.filters(scope);
         self.split_condition(&filters, scope)?;
+
         let temporal = join.as_of.is_some()
             || self.right.rows.global
             || (join.grace_ms.is_some() && self.right.rows.table && !self.left.rows.table);
@@ -89,6 +90,7 @@ impl JoinPlanner<'_> {
                 "WITHIN is for two streams, and one side of the join with {name} is a table"
             )));
         }
+
         let cx = self.clause.block.cx;
         let is_timed = temporal || join.within.is_some();
         if is_timed {
@@ -103,6 +105,7 @@ impl JoinPlanner<'_> {
                  a stream or table, with any time bounds in ON",
             ));
         }
+
         let mut strategy = if temporal {
             self.temporal(plan, scope)?
         } else if must_store || (cx.bounded && !is_timed) {
@@ -114,6 +117,7 @@ impl JoinPlanner<'_> {
         } else {
             Strategy::Unbounded { ttl_ms: None }
         };
+
         if let Strategy::Unbounded { ttl_ms } = &mut strategy {
             *ttl_ms = join.ttl_ms.or(*ttl_ms).or(self.clause.block.cx.ttl_ms);
             scope.demands.borrow_mut().insert(Demand::StandardNames);
@@ -125,6 +129,7 @@ impl JoinPlanner<'_> {
                 "TTL is for a join without time bounds, which the join with {name} is not"
             )));
         }
+
         if cx.has_all_rules() && matches!(strategy, Strategy::Unbounded { .. }) {
             self.demote_constant_keys();
             self.filter_sides(plan, scope)?;
@@ -251,6 +256,7 @@ impl JoinPlanner<'_> {
                 self.right.rows.schema
             ));
         }
+
         let Some(time) = &join.as_of else {
             return Ok(Strategy::Lookup { grace_ms: join.grace_ms });
         };
@@ -263,6 +269,7 @@ impl JoinPlanner<'_> {
                 .iter()
                 .flat_map(|f| scope.held_by(f, &self.left.columns))
                 .any(|c| Some(c) == column);
+
         if is_clock && join.grace_ms.is_none() {
             Ok(Strategy::Lookup { grace_ms: None })
         } else if is_event_time && !global {
@@ -348,6 +355,7 @@ impl JoinPlanner<'_> {
             self.demote_constant_keys();
         }
         self.filter_sides(plan, scope)?;
+
         let fits = |residual: &[Expr]| {
             !self.keys.is_empty() && (self.clause.how() == How::Inner || residual.is_empty())
         };
@@ -360,6 +368,7 @@ impl JoinPlanner<'_> {
                  conditions: write ON ... AND b.time BETWEEN a.time - ... AND a.time + ...",
             ));
         }
+
         let ranges = self.residual.iter().chain(filters).filter_map(|e| self.time_range(e, scope));
         let (low, high) =
             ranges.fold((i64::MIN, i64::MAX), |(low, high), r| (low.max(r.low), high.min(r.high)));
@@ -367,6 +376,7 @@ impl JoinPlanner<'_> {
         if before_ms.max(after_ms) > crate::plan::limits::WINDOW_MS_MAX {
             return Ok(Strategy::Unbounded { ttl_ms: None });
         }
+
         let enforced = |e: &&Expr| {
             self.time_range(e, scope).is_some_and(|r| r.exact && r.low <= 0 && r.high >= 0)
         };
@@ -376,6 +386,7 @@ impl JoinPlanner<'_> {
                 ttl_ms: Some((before_ms.max(after_ms) + 1).saturating_add(self.grace_ms())),
             });
         }
+
         self.residual = rest;
         if self.keys.len() > 1 {
             self.separate_null_keys(plan)?;

@@ -22,10 +22,12 @@ pub(super) fn select_list(
     let has_join =
         !select.joins.is_empty() || scope.columns.iter().any(|c| c.id.is_none() || c.unlisted);
     let by_key = block.cx.version == RuleVersion::V1 && has_join;
+
     // Record the demands of all items at once, since each round plans the joins again.
     for item in select.items.iter().filter(|item| !matches!(item.naming, Naming::Wildcard(_))) {
         let _ = scope.resolve(&item.expr);
     }
+
     for run in select.items.chunk_by(|a, b| (&a.naming, a.position) == (&b.naming, b.position)) {
         let mut listed = false;
         if let Naming::Wildcard(of) = &run[0].naming
@@ -45,6 +47,7 @@ pub(super) fn select_list(
                     continue;
                 }
             }
+
             let declared = &scope.declared[item.id].name;
             let name = match (&item.naming, input_column(block, item, scope)) {
                 (Naming::Column, Some(column)) if by_key => label(column, scope, &out),

@@ -149,6 +149,7 @@ impl OverPlanner<'_> {
                 ));
             }
         }
+
         let by = self.partition_columns(&window.partition)?;
         let mut columns = Vec::new();
         for call in &stage.calls {
@@ -157,6 +158,7 @@ impl OverPlanner<'_> {
             self.results.rename(&call.placeholder, &name);
             columns.push((name, call.function.clone()));
         }
+
         let (order, ttl_ms) = (window.order.clone(), self.cx.ttl_ms);
         let grace_ms = if self.at.table { 0 } else { self.at.grace_ms };
         let ranking = rank_function(window);
@@ -165,6 +167,7 @@ impl OverPlanner<'_> {
             let limit = stage.limit.filter(|_| ranking == Some(RankFunction::RowNumber));
             return self.add_over(Over { by, order, columns, limit, ttl_ms, grace_ms }, time);
         }
+
         // As in Flink, the rows of a window table function are ranked when their window closes.
         let emit_final = match (self.cx.emit, strategy == Strategy::Windowed) {
             (None, windowed) => windowed && !self.at.table,

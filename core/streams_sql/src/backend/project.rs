@@ -93,6 +93,7 @@ fn partition_by(
              each row: GROUP BY the new key",
         ));
     }
+
     let mut key = Items::new();
     for (i, written) in keys.iter().enumerate() {
         // An item may be an element of `unnest()`, which has a field by now.
@@ -113,6 +114,7 @@ fn partition_by(
         });
         key.push((name, e));
     }
+
     items.retain(|item| !key.contains(item));
     at.reshape(plan, &key, &items)
 }

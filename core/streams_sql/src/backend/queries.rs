@@ -99,6 +99,7 @@ impl<'a> QueryPlanner<'a> {
                  than {INPUTS_MAX} inputs: compute a part with CREATE ... AS SELECT"
             )));
         }
+
         let mut rows = match &item.source {
             Source::Scan(scan) if scan.as_of.is_some() && !cx.describes => {
                 return Err(Error::invalid_arg(
@@ -131,6 +132,7 @@ impl<'a> QueryPlanner<'a> {
             Source::Function(call) => return Err(one_off_only(&call.name)),
             Source::WorkTable(_) => return Err(one_off_only("WITH RECURSIVE")),
         };
+
         // A change of a subquery has to revise the results of earlier rows, which no lookup does.
         let is_subquery = cx.has_all_rules() && item.qualifier.starts_with(SUBQUERY);
         rows.derived |= cx.bounded || is_subquery;

@@ -30,6 +30,7 @@ pub(super) fn enter(
     if item.window.is_none() {
         restore_released_star(alias, &relation, start, scope);
     }
+
     let has_origin = has_origin(plan, relation.node)?;
     let mut copies = Vec::new();
     for &(name, id) in &item.metadata {
@@ -58,6 +59,7 @@ pub(super) fn enter(
     if copies.is_empty() {
         return Ok(relation);
     }
+
     let copy = NodeOp::Select { columns: copies, keep: true };
     // A table must store the copies, so that an update retracts the old row with its old offset.
     let ops =

@@ -33,6 +33,7 @@ pub(super) fn in_from(
             "this kind of join with UNNEST is not supported: write JOIN or LEFT JOIN",
         ));
     }
+
     let lists = lists.iter().map(|e| scope.resolve(e)).collect::<Result<Vec<_>>>()?;
     let mut kept = Items::new();
     for (field, value) in unchanged(at.schema.value_fields()) {
@@ -50,6 +51,7 @@ pub(super) fn in_from(
             );
         }
     }
+
     let position = ordinality.then(|| at.unused(&format!("_ordinality{nth}")));
     let op = Unnest { columns: Vec::new(), ordinality: position.clone(), outer };
     let mut fields = explode(plan, &mut at, kept, lists, op)?;
@@ -62,6 +64,7 @@ pub(super) fn in_from(
         fields = columns.iter().map(|(field, _)| field.clone()).collect();
         at.push(plan, NodeOp::Select { columns, keep: true })?;
     }
+
     for (id, field) in join.right.columns.iter().zip(fields.iter().chain(&position)) {
         scope.add(*id, &join.right.qualifier, field);
     }

@@ -40,6 +40,7 @@ pub(crate) fn query(
         },
         None => with(RuleVersion::V2)?,
     };
+
     let lacks_key = is_new && cx.target == Some(Kind::Table) && chosen.rows.is_key(plan::ROW_ID);
     let keyed = lacks_key.then(|| rules::with_result_key(bound)).flatten();
     let bound = keyed.as_ref().unwrap_or(bound);
@@ -47,6 +48,7 @@ pub(crate) fn query(
         let cx = Context { version: RuleVersion::V2, ..cx };
         chosen = Candidate::new(plan, catalog, bound, cx).unwrap_or(chosen);
     }
+
     if (catalog.plans_once || cx.is_new) && cx.target == Some(Kind::Table) && chosen.can_revise()? {
         let cx = Context { version: RuleVersion::V2, avoids_lookups: true, ..cx };
         if let Ok(new) = Candidate::new(plan, catalog, bound, cx)
@@ -56,6 +58,7 @@ pub(crate) fn query(
             chosen = new;
         }
     }
+
     if is_new {
         chosen.rows.is_new = true;
         chosen.rows.listed =
@@ -84,6 +87,7 @@ impl Candidate {
         rules::continuous(&mut bound, cx.version)?;
         catalog.rule_version = cx.version;
         let rows = QueryPlanner::new(&mut plan, &mut catalog, &bound).query(&bound.query, cx)?;
+
         let sorts = !written.query.order_by.is_empty()
             && written.query.limit.is_none()
             && !matches!(&written.query.body, Body::Select(s)
@@ -94,6 +98,7 @@ impl Candidate {
                  LIMIT for a Top-N, or sort in a query without EMIT",
             )));
         }
+
         let (checked, _) = checked(&plan, rows.node)?;
         let retracts = cx.target == Some(Kind::Table) && !rows.windowed;
         let is_grouped = |input: usize| {
@@ -111,6 +116,7 @@ impl Candidate {
             }
             _ => false,
         });
+
         let reads_tables = checked.sources().all(|(_, source)| source.kind == SourceKind::Table);
         let lookups = checked.nodes.iter().filter(|node| {
             matches!(node.kind, NodeKind::Plan(NodeOp::Join(_)))

@@ -358,6 +358,7 @@ fn use_column(
     } else if arguments(time, PROCTIME).is_some() {
         return use_clock(plan, from);
     }
+
     // An event time may be declared as an int.
     let time = if let Expr::Cast { expr, to: Type::Timestamp } = time { expr } else { time };
     let Some(column) = scope.column_of(time).map(|c| &scope.columns[c]) else {
@@ -367,6 +368,7 @@ fn use_column(
             scope.declared.named(time)
         )));
     };
+
     let written = &column.name;
     let field = match (column.time_lag_ms, &column.binding) {
         (Some(0), _) => return Ok(()),
@@ -379,6 +381,7 @@ fn use_column(
         (None, Binding::Field(field)) => field,
         _ => written,
     };
+
     let lengths_ms = match window {
         Window::Tumbling { size_ms } => vec![size_ms],
         Window::Hopping { size_ms, advance_ms } => vec![size_ms, advance_ms],

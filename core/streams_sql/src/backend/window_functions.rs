@@ -118,6 +118,7 @@ fn translate(
         WindowFunction::Ntile(n) => {
             add(OverFunction::Ntile { buckets: n.try_into().unwrap_or(u32::MAX) })
         }
+
         WindowFunction::Lag { value: expr, offset, default, ignore_nulls: true } if offset != 0 => {
             let frame = if offset > 0 {
                 WindowFrame::between(FrameBound::Unbounded, FrameBound::Rows(-1))
@@ -134,6 +135,7 @@ fn translate(
         WindowFunction::NthValue { value: expr, n, ignore_nulls } => {
             add(OverFunction::NthValue { expr, n, ignore_nulls, frame: general_frame(written)? })
         }
+
         WindowFunction::Aggregate(aggregate) => try_rewrite(&aggregate.to_expr()?, &mut |e| {
             if aggregate_in(e) != Some(e) {
                 return Ok(None);

@@ -148,6 +148,7 @@ impl Catalog {
                 query.output.push(item.id);
             }
         }
+
         let (mut plan, grace_ms, emit) =
             (Plan::default(), Some(WINDOW_MS_MAX), Some(Emit::Changes));
         let cx = Context { bounded: true, nested: true, grace_ms, emit, ..Context::default() };
@@ -157,6 +158,7 @@ impl Catalog {
         if operators.clone().any(|op| matches!(op, NodeOp::Aggregate(a) if a.emit == Emit::Final)) {
             return Err(Error::invalid_arg("a window over windows is not supported"));
         }
+
         let field = |id: ColumnId| {
             let at = bound.query.output.iter().position(|column| *column == id);
             at.and_then(|at| rows.outputs[at].clone()).expect("a nested query has all its columns")
@@ -166,6 +168,7 @@ impl Catalog {
         }
         let column = |id| (bound.columns[id].name.clone(), bound.columns[id].ty.clone(), field(id));
         let columns = visible.into_iter().map(column).collect();
+
         let reads_topics =
             operators.any(|op| matches!(op, NodeOp::Source(s) if s.topic != NO_INPUT));
         let mut node = rows.node;

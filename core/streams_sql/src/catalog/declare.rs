@@ -25,6 +25,7 @@ pub(super) fn source(
     let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
     let (definition, _) = (o.text(option::QUERY)?, o.text(option::COLUMNS)?);
     let mut types = logical_types::of_columns(columns);
+
     let (time, delay_ms) = (o.text("timestamp")?, o.int(option::WATERMARK_DELAY_MS)?);
     let grace_ms = o.duration("grace")?;
     if delay_ms.is_some() && (time.is_some() || grace_ms.is_some()) {
@@ -35,6 +36,7 @@ pub(super) fn source(
     let partitions = o.int("partitions")?.map(|n| i32::try_from(n).unwrap_or(i32::MAX));
     let grace_ms = grace_ms.or(delay_ms).unwrap_or(0);
     let idle_after_ms = o.duration("idle_after")?;
+
     let from_latest = match o.text("from")?.as_deref() {
         None | Some("earliest") => false,
         Some("latest") => true,
@@ -47,6 +49,7 @@ pub(super) fn source(
     let strict = o.bool("strict")?.unwrap_or(false);
     o.history_ms(kind)?;
     o.finish()?;
+
     let part = |key: bool| {
         columns
             .iter()
@@ -69,11 +72,13 @@ pub(super) fn source(
             )));
         }
     }
+
     if kind != Kind::Stream && key.is_empty() {
         return Err(Error::invalid_arg(format!(
             "a table needs a key: write {name} (column type KEY, ...)"
         )));
     }
+
     let key_format = key_format.unwrap_or(if key.len() > 1 { Format::Json } else { Format::Text });
     let format = with_time_units(format, time_units.as_deref(), &fields, time.as_deref())?;
     let source_kind = match kind {
@@ -93,12 +98,14 @@ pub(super) fn source(
         from_latest,
         strict,
     };
+
     // Validate the source now instead of at its first use.
     let mut alone = Plan::default();
     alone.push(NodeOp::Source(source.clone()), vec![]);
     alone.check().map_err(|e| {
         e.wrapped(Code::INVALID_ARG, format!("{name}: {}", Position::default().annotate(&e)))
     })?;
+
     let sink = Sink { partitions, ..sink_of(&source) };
     let entry = Entry {
         name: name.to_owned(),

@@ -157,6 +157,7 @@ fn assign(
             .iter()
             .enumerate()
             .all(|(i, name)| index(target, name).is_none_or(|at| at == i));
+
     let mut columns = Vec::new();
     for (i, f) in target.fields().iter().enumerate() {
         let name = if positional { &selected[i] } else { &f.name };
@@ -169,6 +170,7 @@ fn assign(
             columns.push((f.name.clone(), value));
             continue;
         }
+
         let converts = from.ty.numeric() && f.ty.numeric() && f.ty != Type::Int;
         if from.ty != f.ty && !converts {
             return Err(Error::invalid_arg(format!(
@@ -180,6 +182,7 @@ fn assign(
         columns
             .push((f.name.clone(), if from.ty == f.ty { value } else { value.cast(f.ty.clone()) }));
     }
+
     if columns.iter().all(|(name, value)| *value == col(name)) {
         return Ok(());
     }

@@ -38,6 +38,7 @@ impl Catalog {
         let history_ms = o.history_ms(kind)?;
         o.suggest(self.query_options);
         o.finish()?;
+
         let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
         let (mut r, types) = self.plan_query(plan, q, cx)?;
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
@@ -50,9 +51,11 @@ impl Catalog {
             }
             _ => {}
         }
+
         let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
         plan.push_sink(sink.clone(), r.node, history_ms);
         plan.check()?;
+
         let entry = Entry {
             name: name.to_owned(),
             node: Some(r.node),

@@ -78,6 +78,7 @@ impl Catalog {
                 self.add_checked(plan, created)?;
                 Ok(QueryResult::Done(format!("{name} is {}", article(*kind))))
             }
+
             Statement::CreateAs { kind, name, if_not_exists, with, query } => {
                 if self.check_name(name, *if_not_exists)? {
                     return Ok(QueryResult::Done(format!("{name} already exists")));
@@ -92,6 +93,7 @@ impl Catalog {
             }
             Statement::Replace(s) => self.replace(plan, s),
             Statement::Insert { into, query } => self.insert(plan, into, query),
+
             Statement::Select(q) => {
                 reject_limit(q)?;
                 let (rows, types) = self.plan_query(plan, q, Context::default())?;
@@ -106,6 +108,7 @@ impl Catalog {
                 me.plan_query(&mut alone, q, Context::default())?;
                 Ok(QueryResult::Text(alone.check()?.explain()))
             }
+
             Statement::Show(what) => self.show(*what),
             Statement::Describe(name) => self.describe(plan, name).map(QueryResult::Rows),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
@@ -117,6 +120,7 @@ impl Catalog {
                 }
                 self.drop_object(*kind, name)
             }
+
             Statement::Values { .. } => Err(cli_only("INSERT INTO ... VALUES")),
             Statement::OneOff { .. } => Err(cli_only("a one-off query")),
             Statement::Terminate(_) => Err(cli_only("TERMINATE")),

@@ -65,6 +65,7 @@ impl Display for Statement {
                 f.write_str(")")?;
                 with(options, f)
             }
+
             Statement::CreateAs { kind, name, if_not_exists, with: options, query } => {
                 let is_view = options.iter().any(|(name, _)| name == option::MATERIALIZED);
                 let kind: &dyn Display = if is_view { &"MATERIALIZED VIEW" } else { kind };
@@ -76,6 +77,7 @@ impl Display for Statement {
                 let text = if f.alternate() { format!("{s:#}") } else { s.to_string() };
                 write!(f, "CREATE OR REPLACE{}", text.strip_prefix("CREATE").unwrap_or(&text))
             }
+
             Statement::Insert { into, query } => write!(f, "INSERT INTO {} {query}", Name(into)),
             Statement::Values { into, columns, rows } => {
                 write!(f, "INSERT INTO {}", Name(into))?;
@@ -91,6 +93,7 @@ impl Display for Statement {
                 }
                 Ok(())
             }
+
             Statement::Select(q) => write!(f, "{q}"),
             Statement::Ask(q) => f.write_str(&q.text),
             Statement::Explain(q) => write!(f, "EXPLAIN {q}"),
@@ -100,6 +103,7 @@ impl Display for Statement {
                 Show::Topics => "SHOW TOPICS",
                 Show::Queries => "SHOW QUERIES",
             }),
+
             Statement::Describe(name) => write!(f, "DESCRIBE {}", Name(name)),
             Statement::Terminate(name) => write!(f, "TERMINATE {}", Name(name)),
             Statement::Drop { kind, name, if_exists, delete_topic } => {

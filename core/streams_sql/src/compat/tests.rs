@@ -115,6 +115,7 @@ fn statements() {
         ("select x from a limit 3 emit changes", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
         ("SELECT \"from\" FROM \"select\" -- a comment", "SELECT \"from\" FROM \"select\""),
     ];
+
     for (text, want) in rows {
         let s = parse_one(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
         assert_eq!(s.to_string(), want, "{text}");
@@ -226,6 +227,7 @@ fn syntax_errors_have_causes_and_positions() {
         ("DELETE FROM t", &["DELETE is not supported"]),
         ("BEGIN", &["no transactions"]),
     ];
+
     let mut wrong = Vec::new();
     for (text, parts) in rows {
         let message = refusal(text);
@@ -288,6 +290,7 @@ fn every_expression_has_a_position() {
             wrong.push(format!("{e}: {message}"));
         }
     }
+
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

@@ -22,6 +22,7 @@ impl Compiler<'_> {
             old.uses.contains(&into) && is_same_definition(&old.statement, self.text)
         });
         self.catalog = self.resolve(statement, running.map(|(_, job)| job))?;
+
         let (name, replace, if_not_exists) = match (&named, self.dependent) {
             (_, Some(dependent)) => (dependent.old.name.clone(), true, false),
             (Some(query), _) => match self.same_query(statement)?.filter(|same| is_unnamed(same)) {
@@ -41,12 +42,14 @@ impl Compiler<'_> {
                 }
             },
         };
+
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
             return Ok(Compiled::Exists(name));
         };
         if let Some(query) = named.as_ref().filter(|query| stored.named(&query.name).is_none()) {
             object.name = self.new_object(&query.name)?.name;
         }
+
         self.define_insert(&mut object, statement, named)?;
         object.uses.insert(into.clone());
         self.check_replacement(&object, None)?;
@@ -56,6 +59,7 @@ impl Compiler<'_> {
             let why = format!("{name} writes to another stream: TERMINATE {name} first");
             return Err(Error::invalid_arg(why));
         }
+
         let orphans = insert.orphans(&stored.inserts(), owner, &self.request.inserts);
         let overlap = orphans.last().filter(|_| old.is_none()).map(|other| {
             format!(
