@@ -24,17 +24,20 @@ pub(super) fn handle(
     context: RequestContext,
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
-    let mut request: IncrementalAlterConfigsRequest = body.decode(&context)?;
-    if matches!(&request.resources[..], [r] if r.resource_type == topic_schemas::RESOURCE_TYPE)
+    let request: IncrementalAlterConfigsRequest = body.decode(&context)?;
+    if let [resource] = &request.resources[..]
         && !request.validate_only
     {
-        return Ok(topic_schemas::alter(node.clone(), context, request.resources.remove(0)));
+        if resource.resource_type == topic_schemas::RESOURCE_TYPE {
+            let change = topic_schemas::alter(node.clone(), &context, resource);
+            return Ok(respond_after(context, resource, change));
+        }
+        if resource.resource_type == purpose::RESOURCE_TYPE {
+            let change = topic_purposes::declare(node.clone(), &context, resource);
+            return Ok(respond_after(context, resource, change));
+        }
     }
-    if matches!(&request.resources[..], [r] if r.resource_type == purpose::RESOURCE_TYPE)
-        && !request.validate_only
-    {
-        return Ok(topic_purposes::declare(node.clone(), context, request.resources.remove(0)));
-    }
+
     let authorizer = context.authorizer(node);
     let (allowed, forbidden): (Vec<_>, Vec<_>) = request
         .resources
@@ -100,17 +103,33 @@ pub(super) fn handle(
                 } else {
                     result
                 };
-                let (error_code, error_message) = code_and_message(&result);
-                AlterConfigsResourceResponse {
-                    error_code,
-                    error_message,
-                    resource_type,
-                    resource_name,
-                }
+                resource_response(resource_type, resource_name, &result)
             })
             .collect();
         IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses }
     }))
+}
+
+/// Responds with the outcome of a request's only change.
+fn respond_after(
+    context: RequestContext,
+    resource: &AlterConfigsResource,
+    change: impl Future<Output = Result<(), Error>> + Send + 'static,
+) -> ServiceReply {
+    let (resource_type, name) = (resource.resource_type, resource.resource_name.clone());
+    context.respond_exclusive(async move {
+        let responses = vec![resource_response(resource_type, name, &change.await)];
+        IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses }
+    })
+}
+
+fn resource_response(
+    resource_type: i8,
+    resource_name: String,
+    result: &Result<(), Error>,
+) -> AlterConfigsResourceResponse {
+    let (error_code, error_message) = code_and_message(result);
+    AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name }
 }
 
 /// Changes this process's log levels: all or none.

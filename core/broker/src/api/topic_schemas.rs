@@ -4,17 +4,14 @@
 //! A schema describes records, so it has their ACLs: Write changes it, and Read or Write reads it.
 //! docs/internals/format.md has the wire format.
 
-use super::codes::{code_and_message, default_message};
+use super::codes::default_message;
 use super::request::RequestContext;
 use crate::node::Node;
 use std::sync::Arc;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::{Code, Error, Result};
-use wellhead_net::ServiceReply;
-use wellhead_wire::messages::IncrementalAlterConfigsResponse;
 use wellhead_wire::messages::describe_configs_response::DescribeConfigsResourceResult;
 use wellhead_wire::messages::incremental_alter_configs_request::AlterConfigsResource;
-use wellhead_wire::messages::incremental_alter_configs_response::AlterConfigsResourceResponse;
 
 /// Valid only as a request's single resource, which bounds the response.
 pub(super) const RESOURCE_TYPE: i8 = crate::metadata::TOPIC_SCHEMA_RESOURCE;
@@ -43,28 +40,18 @@ pub(super) fn describe(
 
 pub(super) fn alter(
     node: Arc<Node>,
-    context: RequestContext,
-    resource: AlterConfigsResource,
-) -> ServiceReply {
-    let AlterConfigsResource { resource_type, resource_name, configs } = resource;
-    let allowed = context.authorizer(&node).topic(Operation::Write, &resource_name);
-    let mut values = configs.into_iter().filter_map(|config| config.value);
-    let (topic, version) = (resource_name.clone(), values.next().unwrap_or_default());
+    context: &RequestContext,
+    resource: &AlterConfigsResource,
+) -> impl Future<Output = Result<()>> + use<> {
+    let topic = resource.resource_name.clone();
+    let allowed = context.authorizer(&node).topic(Operation::Write, &topic);
+    let mut values = resource.configs.iter().filter_map(|config| config.value.clone());
+    let version = values.next().unwrap_or_default();
     let chunks: Vec<String> = values.collect();
-    context.respond_exclusive(async move {
-        let stored = async {
-            allowed.map_err(denied)?;
-            node.command(move |image, _| image.set_topic_schema(&topic, &version, &chunks)).await?
-        };
-        let (error_code, error_message) = code_and_message(&stored.await);
-        let response = AlterConfigsResourceResponse {
-            error_code,
-            error_message,
-            resource_type,
-            resource_name,
-        };
-        IncrementalAlterConfigsResponse { throttle_time_ms: 0, responses: vec![response] }
-    })
+    async move {
+        allowed.map_err(denied)?;
+        node.command(move |image, _| image.set_topic_schema(&topic, &version, &chunks)).await?
+    }
 }
 
 fn denied(code: Code) -> Error {
