@@ -1,6 +1,7 @@
 //! A node's validated configuration (Kafka's `KafkaConfig`). The property tables are in
 //! `wellhead_base`, and dynamic configs are in the metadata image.
 
+pub(crate) mod memory;
 pub(crate) mod remembered;
 mod resolve;
 pub(crate) mod seeds;

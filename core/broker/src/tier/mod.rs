@@ -25,7 +25,7 @@ mod status;
 mod term;
 
 use crate::cluster::Membership;
-use crate::config::Config;
+use crate::config::{Config, memory};
 use crate::local::LocalNode;
 use crate::partition::Partition;
 use crate::task::waiters::Wait;
@@ -108,10 +108,11 @@ impl Tier {
             limits: Limits::default(),
         });
         let (blocking, runtime) = (local.blocking, local.runtime.clone());
+        let memory_bytes = if has_connection { memory::limit_bytes() } else { usize::MAX };
         let store = Store::new(
             bucket,
             local.metadata.image().cluster_id(),
-            local.config.int("wellhead.tier.cache.bytes") as u64,
+            memory::tier_cache_bytes(&local.config, memory_bytes),
             limits,
             Box::new(move |work| drop(blocking.spawn(&runtime, work))),
         );

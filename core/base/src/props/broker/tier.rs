@@ -50,7 +50,8 @@ pub(super) const ROWS: &[Property] = &[
         "wellhead.tier.cache.bytes",
         Kind::Int(1 << 20, MAX),
         "268435456",
-        "The memory for records and indexes that are read from the bucket.",
+        "The memory for records and indexes that are read from the bucket. The default is \
+         lowered to an eighth of the memory limit, but not below 16 MiB.",
     ),
     row(
         "wellhead.tier.local.min.ms",

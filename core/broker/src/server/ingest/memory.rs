@@ -1,20 +1,16 @@
 //! A listener's buffer for bodies and batches. A request reserves memory before it allocates it.
 
 use super::error::{IngestError, IngestResult};
-use std::path::Path;
+use crate::config::memory::{self, BUFFER_BYTES_MIN};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use wellhead_base::Code;
-use wellhead_sys::procfs;
 
 /// The buffer, as a multiple of `wellhead.ingest.max.bytes`.
 const BODIES_MAX: usize = 16;
-const BYTES_MIN: usize = 16 << 20;
-/// The buffer's largest share of the process's memory. Each parser's allocator arena may keep as
-/// much again after it is freed.
-const MEMORY_DIVISOR: usize = 8;
 const PARSERS_MAX: usize = 4;
-/// The process's memory for each parser, as a multiple of the buffer.
+/// The process's memory for each parser, as a multiple of the buffer. A parser's allocator arena
+/// may keep a whole buffer after it is freed.
 const BUFFERS_PER_PARSER: usize = 6;
 
 pub(super) struct Buffer {
@@ -34,12 +30,9 @@ pub(super) struct Reservation {
 
 impl Buffer {
     pub fn new(body_bytes_max: usize) -> Arc<Buffer> {
-        let root = Path::new("/");
-        let limits =
-            [wellhead_sys::memory_bytes(), procfs::cgroup_bytes(root), procfs::rlimit_bytes(root)];
-        let memory_bytes = limits.into_iter().flatten().min().unwrap_or(usize::MAX);
-        let wanted = (BODIES_MAX * body_bytes_max).max(BYTES_MIN);
-        let bytes = wanted.min(memory_bytes / MEMORY_DIVISOR).max(BYTES_MIN);
+        let memory_bytes = memory::limit_bytes();
+        let wanted = (BODIES_MAX * body_bytes_max).max(BUFFER_BYTES_MIN);
+        let bytes = memory::buffer_bytes(wanted, memory_bytes);
         Arc::new(Buffer {
             bytes,
             free_bytes: AtomicUsize::new(bytes),
