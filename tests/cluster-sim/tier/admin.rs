@@ -33,7 +33,9 @@ pub async fn run(clients: Rc<Clients>) -> Step {
         clients.adopt_added_partitions();
         if !clients.is_disturbing.get() {
             if options.reconfigures && !clients.uploads_everything() {
-                clients.configure(&[(ENABLE, "true"), (COPY_DISABLE, "false")]).await?;
+                clients
+                    .configure(&RECONFIGURED, &[(ENABLE, "true"), (COPY_DISABLE, "false")])
+                    .await?;
             }
             continue;
         }
@@ -44,7 +46,9 @@ pub async fn run(clients: Rc<Clients>) -> Step {
             5 if client.chance(30) => clients.add_partition().await?,
             6 | 7 if options.reconfigures => {
                 let is_paused = client.pick(&["true", "false"]);
-                clients.configure(&[(ENABLE, "true"), (COPY_DISABLE, is_paused)]).await?;
+                clients
+                    .configure(&RECONFIGURED, &[(ENABLE, "true"), (COPY_DISABLE, is_paused)])
+                    .await?;
             }
             _ => {}
         }
@@ -123,7 +127,21 @@ impl Clients {
         )
     }
 
-    async fn configure(&self, configs: &[(&str, &str)]) -> Step {
+    /// Sets `remote.log.copy.disable`, and waits until the running nodes know it.
+    pub async fn pause_uploads(&self, topic: &str, is_paused: bool) -> Step {
+        let value = is_paused.to_string();
+        let is_known = || {
+            let mut views = self.nodes().filter_map(|node| node.topic(topic));
+            views.all(|topic| topic.configs.get(COPY_DISABLE) == Some(&value))
+        };
+        while !is_known() {
+            self.configure(&[topic], &[(COPY_DISABLE, &value)]).await?;
+            self.client.sleep_up_to(50).await;
+        }
+        Ok(())
+    }
+
+    async fn configure(&self, topics: &[&str], configs: &[(&str, &str)]) -> Step {
         const TOPIC: i8 = 2;
         self.client.trace(format_args!("configuring {configs:?}"));
         let set = |(name, value): &(&str, &str)| AlterableConfig {
@@ -136,7 +154,7 @@ impl Clients {
             resource_name: topic.into(),
             configs: configs.iter().map(set).collect(),
         };
-        let resources = RECONFIGURED.map(resource).into();
+        let resources = topics.iter().copied().map(resource).collect();
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         self.client.call(self.client.any_slot(), (1, request)).await.map(drop)
     }

@@ -97,7 +97,7 @@ impl Tier {
         }
     }
 
-    /// An outage of the bucket keeps a partition unavailable only if it is known to lack records.
+    /// An outage of the bucket keeps a partition unavailable only if it is likely to lack records.
     async fn catch_up(&self, key: Key) -> Key {
         let (mut backoff, mut lacks_records) = (BACKOFF_MIN, false);
         let compared_in = loop {
@@ -151,6 +151,8 @@ impl Tier {
         // This is how a replaced disk looks.
         *lacks_records |=
             settings.writer.unclean_epoch >= 0 && log.load().is_ok() && !log.has_segments();
+        // Its first write would take an archived offset, and the archive's tail would be lost.
+        *lacks_records |= self.replaces_longer_log(log, &settings);
 
         let archive = Archive::unobserved(&self.store, settings.archive.id, log.partition());
         let manifest = self.load_unless_silent(&archive).await?;
@@ -193,6 +195,17 @@ impl Tier {
             missing.end
         );
         Ok(())
+    }
+
+    /// Whether an unclean election has just chosen this log, although another may be longer.
+    fn replaces_longer_log(&self, log: &PartitionLog, settings: &TopicSettings) -> bool {
+        let image = self.local.metadata.image();
+        let Some(state) = image.partition(log.topic(), log.partition()) else { return false };
+        let is_down = |id: &i32| image.node(*id).is_none_or(|node| node.fenced);
+        // After a power failure of all nodes, the election has compared all logs.
+        let has_compared_all =
+            !settings.writer.allows_unclean && !state.replicas.iter().any(is_down);
+        state.recovering && state.replicas.len() > 1 && !has_compared_all
     }
 
     /// It keeps waiting while the manifests of other partitions arrive.

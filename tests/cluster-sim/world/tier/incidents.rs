@@ -12,6 +12,8 @@ use wellhead_log::sim::Chaos;
 
 /// Longer than most failovers.
 const FAILOVER_MS: i64 = 2_000;
+/// Longer than any other leader waits for a silent bucket.
+const BUCKET_PATIENCE_MS: i64 = 3_500;
 
 impl World {
     /// Consecutive seeds and rounds have different incidents.
@@ -148,8 +150,8 @@ impl World {
         self.run_for(FAILOVER_MS)
     }
 
-    /// A replica that lacks uploaded records is elected. It continues from the archive, unless it
-    /// writes new ones before it reaches the bucket.
+    /// A replica that lacks uploaded records is elected. It continues from the archive, so it leads
+    /// during an outage of the bucket only if its uploads are paused.
     fn unclean_election(&mut self) -> Step {
         self.note("unclean elections of tiered partitions");
         let configs = &[("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
@@ -172,6 +174,12 @@ impl World {
             self.tier().bucket.take_down(Some(survivor), i64::MAX);
         }
         self.machines[survivor].down_until = 0;
+        if has_outage {
+            self.expect_hold(survivor)?;
+            self.call("paused uploads", async |c| c.pause_uploads(REUSED, true).await)?;
+            self.leader_of(target)?;
+            self.call("resumed uploads", async |c| c.pause_uploads(REUSED, false).await)?;
+        }
         if writes == 0 {
             self.expect_catch_up(target, survivor, has_outage)?;
         }
@@ -182,6 +190,22 @@ impl World {
         self.tier().bucket.heal();
         self.wait_for_upload(target)?;
         self.finish_reused(target)
+    }
+
+    /// The elected replica must not lead while it cannot compare its log with the archive.
+    fn expect_hold(&mut self, slot: usize) -> Step {
+        self.note("unclean leaders that wait for the bucket");
+        self.run_until("the unclean election", |w| {
+            let topic = w.machines[slot].node().and_then(|node| node.topic(REUSED));
+            topic.is_some_and(|topic| topic.partitions[0].leader == slot as i32 + 1)
+        })?;
+        self.run_for(BUCKET_PATIENCE_MS)?;
+
+        let replica = self.machines[slot].node().and_then(|node| node.partition(REUSED, 0).ok());
+        match replica.filter(|replica| replica.check_leader().is_ok()) {
+            Some(_) => Err("R-KEEP an unclean leader has not waited for the bucket".to_owned()),
+            None => Ok(()),
+        }
     }
 
     /// The replica must get the archive's records before it leads, or else after the outage.
