@@ -50,6 +50,19 @@ def test_a_late_fraction_widens_the_stored_schema(broker, topic):
     assert rows(broker, f'SELECT n FROM "{topic}" WHERE id = 1950') == [{"n": 0.5}]
 
 
+@pytest.mark.parametrize("early", ["10.5", "tbd"])
+def test_a_column_that_proves_to_be_text_keeps_its_spelling(broker, topic, early):
+    late = ["11.0.1", "10.20", *["11.0.2"] * 30, "10.10", "", "+7"]
+    head = [f"{value},{PADDING}" for value in [*["10.5"] * 100, early, *["10.5"] * 1800]]
+    data = "\n".join(["v,pad", *head, *(f"{value},late" for value in late), ""]).encode()
+    code, output = command(broker, data, "load", "-", "-t", topic)
+    assert code == 0 and "text after line 1923" in output, output
+
+    table = wellhead.table(topic, {"v": "json"}, bootstrap=broker.bootstrap_servers)
+    stored = [row["v"] for row in table.to_pylist()[len(head) :]]
+    assert stored == ['"11.0.1"', "10.20", *['"11.0.2"'] * 30, '"10.10"', None, '"+7"']
+
+
 def test_a_generator_stores_what_no_sample_sees(broker, topic):
     late = {"n": 0.5, "coupon": "SAVE"}
     source = (late if i == COUNT else {"n": i, "pad": PADDING} for i in range(2 * COUNT))

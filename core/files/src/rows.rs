@@ -148,7 +148,8 @@ impl MisfitPolicy {
     }
 }
 
-/// A CSV value that is null in its batch, because it does not fit the type of its column.
+/// A CSV value that is null in its batch, because it does not fit the type of its column, or
+/// because that type would change its spelling.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Misfit {

@@ -180,11 +180,12 @@ impl RecordEncoder {
                     made.iter().map(|column| column.slice(from, to - from)).collect()
                 };
                 let mut next = 0;
-                for misfits in reader.misfits().chunk_by(|a, b| a.row == b.row) {
-                    let row = misfits[0].row;
+                let rows: Vec<_> = reader.misfits().chunk_by(|a, b| a.row == b.row).collect();
+                for run in rows.chunk_by(|a, b| continues_run(a, b)) {
+                    let row = run[0][0].row;
                     encoder.encode(&slice(next, row), &mut out.values, &mut out.value_ends)?;
-                    next = row + 1;
-                    encode_with_misfits(fields.clone(), slice(row, next), misfits, &mut out)?;
+                    next = row + run.len();
+                    encode_with_misfits(fields.clone(), slice(row, next), run, &mut out)?;
                 }
                 let rest = slice(next, batch.num_rows());
                 encoder.encode(&rest, &mut out.values, &mut out.value_ends)?;
@@ -209,18 +210,24 @@ impl RecordEncoder {
     }
 }
 
-/// Encodes one row as JSON, with the values that its columns could not hold.
+/// Whether two rows are adjacent, and have their misfits in the same columns.
+fn continues_run(row: &[Misfit], next: &[Misfit]) -> bool {
+    row[0].row + 1 == next[0].row && row.iter().map(|m| m.column).eq(next.iter().map(|m| m.column))
+}
+
+/// Encodes a run of rows as JSON, with the values that their columns could not hold.
 fn encode_with_misfits(
     mut fields: Vec<Field>,
-    mut row: Vec<ArrayRef>,
-    misfits: &[Misfit],
+    mut columns: Vec<ArrayRef>,
+    run: &[&[Misfit]],
     out: &mut Records,
 ) -> Result<()> {
-    for misfit in misfits {
+    for (i, misfit) in run[0].iter().enumerate() {
+        let values = StringArray::from_iter_values(run.iter().map(|row| &row[i].json));
         fields[misfit.column].ty = Type::Json;
-        row[misfit.column] = Arc::new(StringArray::from(vec![misfit.json.as_str()]));
+        columns[misfit.column] = Arc::new(values);
     }
-    Format::Json.encoder(&fields)?.encode(&row, &mut out.values, &mut out.value_ends)
+    Format::Json.encoder(&fields)?.encode(&columns, &mut out.values, &mut out.value_ends)
 }
 
 fn text_of(column: &ArrayRef, day: bool) -> ArrayRef {

@@ -78,10 +78,16 @@ impl CellParser {
         value.to_string()
     }
 
+    /// Whether the parser keeps this value as a word among numbers.
+    pub fn takes_as_word(self, value: &str) -> bool {
+        matches!(self, CellParser::NumberOrText(decimal)
+            if !is_null(value) && json_value(value, decimal).is_string())
+    }
+
     /// Appends a value, or returns why it does not fit the column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
         let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };
-        if value.is_empty() || value == "\\N" || options.nulls.iter().any(|n| n == value) {
+        if is_missing(value, options) {
             column.null();
             return Ok(());
         }
@@ -154,6 +160,11 @@ impl CellParser {
         }
         Ok(())
     }
+}
+
+/// Whether a value is null even in a column of text.
+pub fn is_missing(value: &str, options: &Options) -> bool {
+    value.is_empty() || value == "\\N" || options.nulls.iter().any(|n| n == value)
 }
 
 fn json_value(text: &str, decimal: Decimal) -> serde_json::Value {

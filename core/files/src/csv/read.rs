@@ -3,9 +3,11 @@
 //! Every non-blank row is either read or reported with its line. A row has a size limit, so an
 //! unclosed quote cannot buffer the whole file.
 
-use super::cell::CellParser;
+mod late_text;
+
+use super::cell::{CellParser, is_missing};
 use super::dialect::{self, Dialect};
-use super::{ColumnStats, is_total, repeats_header};
+use super::{ColumnStats, is_total, repeats_header, trimmed};
 use crate::batch::BATCH_BYTES;
 use crate::findings::{Finding, UnreadableRows, short};
 use crate::options::Options;
@@ -14,6 +16,7 @@ use crate::sample;
 use crate::source::describe_io_error;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
+use late_text::LateText;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -92,7 +95,10 @@ pub struct CsvSource {
     pub usual_types: Vec<Option<SqlType>>,
     policy: MisfitPolicy,
     misfits: Vec<Misfit>,
-    /// The report of the first misfit that was kept.
+    /// One for each column.
+    late_texts: Vec<LateText>,
+    rows_read: u64,
+    /// The report of the first misfit that was kept, until a column proves to be text.
     first_misfit: Option<Finding>,
     ended: bool,
     failed: Option<Error>,
@@ -118,6 +124,8 @@ impl CsvSource {
             limit,
             dialect,
             lines_before,
+            late_texts: vec![LateText::default(); fields.len()],
+            rows_read: 0,
             fields,
             cells,
             wanted,
@@ -234,6 +242,11 @@ impl CsvSource {
                     byte[0]
                 )
             })?;
+            if let Some(json) = self.spelling(line, *i, text) {
+                misfits.push(Misfit { row, column: at, json });
+                column.null();
+                continue;
+            }
             let Err(why) = self.cells[*i].read(text, column, &self.options) else { continue };
             match self.cell_error(line, *i, format!("column \"{}\": {why}", name())) {
                 None => {}
@@ -254,8 +267,34 @@ impl CsvSource {
         Ok(misfits)
     }
 
+    /// The JSON of a pipe's value that bypasses its column's parser.
+    fn spelling(&self, line: u64, column: usize, text: &str) -> Option<String> {
+        let (late, parser) = (self.late_texts[column], self.cells[column]);
+        // Such a parser rejects nothing, so its words are counted only as misfits.
+        let has_outliers = matches!(parser, CellParser::NumberOrText(_))
+            && line > self.sampled[column].last_unparsed_line
+            && self.policy.keeps(&self.fields[column].name);
+        if !late.has_words() && !has_outliers {
+            return None;
+        }
+
+        let value = Some(trimmed(text)).filter(|value| !is_missing(value, &self.options))?;
+        if parser.takes_as_word(value) {
+            return Some(parser.misfit_json(value));
+        }
+        late.spelling(value, parser).filter(|_| self.is_data())
+    }
+
     fn keep(&mut self, line: u64, misfit: Misfit) {
-        let Field { name, ty } = &self.fields[self.wanted[misfit.column]];
+        let column = self.wanted[misfit.column];
+        let Field { name, ty } = &self.fields[column];
+        if misfit.json.starts_with('"') && self.late_texts[column].add_word(self.rows_read) {
+            let text = format!(
+                "text after line {line}, but its earlier values were loaded as {ty}, and may have \
+                 lost their spelling"
+            );
+            self.first_misfit = Some(Finding::open(short(name), text, "type"));
+        }
         self.first_misfit.get_or_insert_with(|| {
             let value = short(&misfit.json);
             let text = format!("{ty}, but line {line} has {value}, and such values are loaded too");
@@ -266,7 +305,7 @@ impl CsvSource {
 
     /// None for an outlier that is read as null.
     fn cell_error(&self, line: u64, column: usize, why: String) -> Option<RowError> {
-        let is_data = !is_total(&self.record) && !repeats_header(&self.record, &self.dialect);
+        let is_data = self.is_data();
         let is_outlier = line <= self.sampled[column].last_unparsed_line;
         if is_data && is_outlier && self.usual_types[column].is_some() {
             None
@@ -275,6 +314,10 @@ impl CsvSource {
         } else {
             Some(RowError::Invalid(why))
         }
+    }
+
+    fn is_data(&self) -> bool {
+        !is_total(&self.record) && !repeats_header(&self.record, &self.dialect)
     }
 
     fn is_inferred(&self, column: &str) -> bool {
@@ -332,6 +375,7 @@ impl RowSource for CsvSource {
             bytes += self.record.as_slice().len();
             match self.values(line, n, &mut columns) {
                 Ok(misfits) => {
+                    self.rows_read += 1;
                     for misfit in misfits {
                         self.keep(line, misfit);
                     }
