@@ -219,6 +219,17 @@ impl Applications {
         Ok(deleted)
     }
 
+    /// The applications with this prefix that feed these topics, do not run, and have input left.
+    /// Each comes with one source of that input.
+    #[doc(hidden)]
+    pub fn stopped_writers(
+        &self,
+        prefix: &str,
+        topics: &BTreeSet<String>,
+    ) -> Result<Vec<(String, String)>> {
+        super::upstream::stopped_writers(self.connection(), prefix, topics)
+    }
+
     /// Why a rebuild with this plan and `state.version` would lack input that the state has had.
     #[doc(hidden)]
     pub fn lost_input(

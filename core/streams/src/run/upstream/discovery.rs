@@ -89,7 +89,7 @@ impl WriterGraph {
     }
 
     /// Outlines the applications that are not in the catalog, by their last records.
-    fn outline_programs(&mut self, connection: Connection<'_>, topics: &Topics) -> Result<()> {
+    pub fn outline_programs(&mut self, connection: Connection<'_>, topics: &Topics) -> Result<()> {
         let log_id = |application: &str| topics.get(&*log_of(application).topic).map(|t| &t.id);
         self.outlines.retain(|application, outline| log_id(application) == Some(&outline.log.0));
         let all = topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX));
@@ -198,6 +198,10 @@ impl WriterGraph {
     /// The applications whose commit topics are visible but not readable. Any may be a writer.
     pub fn forbidden(&self) -> impl Iterator<Item = &String> {
         self.outlines.iter().filter(|(_, outline)| outline.is_forbidden).map(|(name, _)| name)
+    }
+
+    pub fn sources_of(&self, application: &str) -> impl Iterator<Item = &String> {
+        self.outlines.get(application).into_iter().flat_map(|outline| &outline.sources)
     }
 
     /// The writers that have a commit topic.
