@@ -191,3 +191,26 @@ def test_only_crashes_park_a_query(tmp_path, end):
         if expected == "parked":
             with pytest.warns(RuntimeWarning, match="the query counts is parked"):
                 queries.find("counts")
+
+
+def test_a_read_warns_once_an_ended_local_query_has_input_left(node, caplog):
+    def run(script):
+        command = [BINARY, "-b", node.listen, "sql", "-e", script]
+        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, done.stderr
+        return done.stderr
+
+    read = "SELECT * FROM balances"
+    assert "out of date" not in run(f"{BANK} {DEPOSIT}; {read}") + run(read)
+    run(BANK.split(";")[0] + ";" + DEPOSIT)
+    warning = "ended with its `wellhead sql`, and deposits has newer records"
+    assert run(read).count(warning) == 1
+    assert "out of date" not in run("SELECT * FROM deposits")
+
+    # The offsets expire after a week.
+    with wellhead.AdminClient({"bootstrap.servers": node.listen}) as admin:
+        groups = [group.group_id for group in admin.list_consumer_groups().result(60).valid]
+        for deletion in admin.delete_consumer_groups(groups).values():
+            deletion.result(60)
+    wellhead.table("balances", bootstrap=node).to_arrow()
+    assert caplog.text.count(warning) == 1

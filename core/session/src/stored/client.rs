@@ -6,7 +6,7 @@ use super::protocol::{
     ObjectId, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
-use super::{StatementResult, pull};
+use super::{StatementResult, local_queries, pull};
 use crate::compat::server_text::{effect, recognize_position};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::DeserializeOwned;
@@ -233,7 +233,9 @@ impl Client {
     /// Waits for the queries that feed these topics. Returns the warnings for their reader.
     pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
         let warnings = self.await_writers(topics, Deadline::after(timeout));
-        warnings.unwrap_or_else(|e| vec![out_of_date(e.message())])
+        let local =
+            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
+        [warnings.unwrap_or_else(|e| vec![out_of_date(e.message())]), local].concat()
     }
 
     /// The warnings for a reader that does not wait for queries. It needs no catalog, so it gets
@@ -241,7 +243,9 @@ impl Client {
     #[doc(hidden)]
     pub fn read_warnings(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
         let deadline = Deadline::after(timeout.min(STATUS_WAIT));
-        self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines
+        let local =
+            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
+        [self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines, local].concat()
     }
 
     fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<String>> {

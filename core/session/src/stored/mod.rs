@@ -3,6 +3,7 @@
 mod as_of;
 mod client;
 pub mod definitions;
+mod local_queries;
 pub mod protocol;
 mod pull;
 mod result;
