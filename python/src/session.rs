@@ -174,6 +174,7 @@ fn execute(mut session: Session, script: &[Parsed], frames: Option<&[String]>) -
             _ => session.read(last, &scope, &mut output)?,
         }
     }
+    output.warnings.extend(session.names.protect_tables(script));
     let rows = output.chunks.pop().map(|c| RecordBatch::try_new(c.schema.arrow(), c.columns));
     let relations = scope.relations.iter().map(|relation| describe(&scope.catalog, relation));
     Ok(Executed {

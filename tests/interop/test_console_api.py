@@ -321,6 +321,13 @@ def test_sql_opens_no_files_or_urls(node, api, tmp_path):
     assert file.read_text() == "n\n1\n"
 
 
+def test_a_declared_table_reports_its_retention_and_leaves_it(api):
+    api("topic/create", name="accounts", partitions=1, configs=[])
+    for query in ("", "SELECT * FROM accounts"):
+        result = api("sql/run", sql=f"CREATE TABLE accounts (k string KEY, n int); {query}")
+        assert "accounts has retention.ms=604800000, which deletes" in result["warnings"][0]
+
+
 def test_the_grid_is_bounded_and_downloads_are_complete(api):
     def download(sql):
         return api("sql/download", sql=sql)["file"].decode().splitlines()

@@ -9,6 +9,7 @@
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
+//! | `table_retention` | the retention of the tables that a script declares |
 //! | `stored` | the client of the cluster's catalog |
 //! | `identity` | which query a statement repeats or edits |
 //! | `compat` | the released syntax tree, and what servers report only as text |
@@ -29,6 +30,7 @@ mod scope;
 mod session;
 mod sink;
 pub mod stored;
+mod table_retention;
 mod tokens;
 mod topics;
 

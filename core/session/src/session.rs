@@ -67,8 +67,12 @@ impl Session {
         let outcome = parameters.apply(script, |script| {
             let statements = parse_script(script)?;
             let remedy = "so use `pipelines::Client`";
-            let Some(last) = self.declare_all(&statements, remedy)? else { return Ok(()) };
-            let scope = self.resolve(last)?;
+            let last = self.declare_all(&statements, remedy)?;
+            let warnings = self.names.table_warnings(&statements);
+            sink.warnings(warnings.clone());
+            let Some(last) = last else { return Ok(()) };
+            let mut scope = self.resolve(last)?;
+            scope.warnings.extend(warnings);
             self.read(last, &scope, sink)
         });
         outcome.inspect_err(|_| self.names.declared = before)

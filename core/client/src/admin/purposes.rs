@@ -33,6 +33,25 @@ impl Admin {
         self.run(OPERATION, timeout, work).unwrap_or_else(|e| unchecked(topic, &e))
     }
 
+    /// The warning of [`Self::declare_purpose`], for a caller that must not change the cluster.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_retention(
+        &self,
+        topic: &str,
+        purpose: Purpose,
+        timeout: Duration,
+    ) -> Option<String> {
+        let name = topic.to_owned();
+        let work = |mut call| async move {
+            let configs = describe(&mut call, &name, Some(RETENTION_CONFIGS.to_vec())).await?;
+            let reason = Error::invalid_arg("this session never changes the cluster");
+            Ok(retention_warning(&name, purpose, &configs, Some(reason)))
+        };
+        let checked = self.run("reading a topic's retention", timeout.min(TIMEOUT_MAX), work);
+        checked.unwrap_or_else(|e| unchecked(topic, &e))
+    }
+
     /// False on a cluster without purposes.
     #[doc(hidden)]
     pub fn has_purpose(&self, topic: &str, purpose: Purpose, timeout: Duration) -> Result<bool> {

@@ -54,6 +54,7 @@ fn execute(
         "but this console is read-only"
     };
     let Some(last) = session.declare_all(&statements, remedy)? else {
+        sink.warnings(session.names.table_warnings(&statements));
         return sink.message("The declarations are valid. Add a SELECT to use them.".to_owned());
     };
     match &last.statement {
@@ -61,7 +62,9 @@ fn execute(
         statement if statement.needs_server() => session.forward(last, sink),
         statement => {
             let scope = sandbox::resolve(request, &session.names, statement);
-            session.read(last, &scope.map_err(|e| last.position.annotate(&e))?, sink)
+            let mut scope = scope.map_err(|e| last.position.annotate(&e))?;
+            scope.warnings.extend(session.names.table_warnings(&statements));
+            session.read(last, &scope, sink)
         }
     }
 }
