@@ -27,15 +27,31 @@ def setting(data, name="retention.ms", resource=("topic", "t")):
         return described.result(60)[name].value
 
 
-def write_old_record(data):
+def write_old_record(data, topic="t", days=8):
     with wellhead.Producer(config(data)) as producer:
-        producer.produce("t", "old", key="k", timestamp=int(time.time() * 1000) - 8 * DAY_MS)
+        producer.produce(topic, "old", key="k", timestamp=int(time.time() * 1000 - days * DAY_MS))
         assert producer.flush(60) == 0
 
 
-def start_offset(data):
+def start_offset(data, topic="t"):
     with wellhead.Consumer(config(data, group_id="reader")) as consumer:
-        return consumer.get_watermark_offsets(TopicPartition("t", 0), 60)[0]
+        return consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[0]
+
+
+def await_retention(data):
+    """Three deletions by a topic's own retention enclose a whole round."""
+    with wellhead.AdminClient(config(data)) as admin:
+        admin.create_topics([NewTopic("own", 1, config={"retention.ms": "1"})])["own"].result(60)
+        for end in (1, 2, 3):
+            write_old_record(data, "own")
+            heard(lambda: start_offset(data, "own"), end.__eq__)
+        admin.delete_topics(["own"])["own"].result(60)
+
+
+def disguise_as_release_0_4(data):
+    owner = json.loads((data / "broker.process").read_text())
+    del owner["stores_settings"]
+    (data / "broker.process").write_text(json.dumps(owner))
 
 
 def let_a_day_pass(data):
@@ -146,6 +162,24 @@ def test_an_address_alone_backs_up_and_reads_a_restored_directory(data, bucket):
     assert values(data) == [b"old"]
 
 
+@pytest.mark.parametrize(("own", "used"), [({}, "-1"), ({"log.retention.hours": 240}, "864000000")])
+def test_a_restore_brings_back_the_limits_that_the_node_does_not_set(data, bucket, own, used):
+    with Broker(data, config=bucket, log_retention_ms=-1, offsets_retention_minutes=100_000):
+        write_old_record(data)
+    shutil.rmtree(data)
+    with Broker(data, config=bucket | own):
+        restore = [*COMMAND, "-b", f"embedded://{data}", "cluster", "restore", "--execute"]
+        done = subprocess.run(restore, check=True, capture_output=True, text=True, timeout=120)
+        plan = done.stdout + done.stderr
+        assert "offsets.retention.minutes=100000" in plan and "soon delete" not in plan
+        assert setting(data) == used
+
+    assert setting(data) == used
+    assert setting(data, "offsets.retention.minutes", ("broker", "1")) == "100000"
+    Broker(data, log_retention_ms="").close()
+    assert setting(data) == WEEK
+
+
 def test_a_bucket_stays_read_only_until_it_is_named_again_and_can_be_forgotten(data, bucket):
     Broker(data, config=bucket, wellhead_tier_read_only=True).close()
     assert setting(data, "wellhead.tier.read.only", ("broker", "1")) == "true"
@@ -224,14 +258,34 @@ def test_nothing_expires_early_until_an_older_directory_learns_its_retention(dat
     write_old_record(data)
     if release_0_4 == "created it":
         (data / "schedule.json").unlink()
-    owner = json.loads((data / "broker.process").read_text())
-    del owner["stores_settings"]
-    (data / "broker.process").write_text(json.dumps(owner))
+    disguise_as_release_0_4(data)
     run_daily(data)
     assert start_offset(data) == 0
     Broker(data, log_retention_hours=168).close()
     run_daily(data)
     assert start_offset(data) == 1
+
+
+@pytest.mark.parametrize(("days", "expires"), [(7.5, True), (30, False)])
+def test_a_guessed_retention_needs_a_writer_and_no_sign_of_a_longer_one(data, days, expires):
+    write_old_record(data, days=days)
+    disguise_as_release_0_4(data)
+    for writes in (False, True):
+        with Broker(data, log_retention_check_interval_ms=20):
+            if writes:
+                write_old_record(data, "backfill", days=30)
+            await_retention(data)
+            assert start_offset(data) == int(writes and expires)
+
+
+def test_a_reader_of_an_older_directory_spares_the_service_that_attaches(data, spawn):
+    write_old_record(data, days=7.5)
+    disguise_as_release_0_4(data)
+    with Broker(data, log_retention_check_interval_ms=20):
+        spawn("broker = Broker(data, shared=True, log_retention_ms=-1)").end("exit")
+        write_old_record(data, "other", days=0)
+        await_retention(data)
+        assert start_offset(data) == 0
 
 
 WORKER = """

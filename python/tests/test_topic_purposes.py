@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 from conftest import heard
+from test_directory_settings import disguise_as_release_0_4
 from test_queue import configure, create_topic, log_start, result, secured  # noqa: F401
 
 import wellhead
@@ -92,6 +93,7 @@ def read_as_table(node):
 USES = {
     "stored table": ("table", lambda node: node.run("sql", "--server", "-e", TABLE)),
     "local table": ("table", lambda node: node.run("sql", "-e", TABLE)),
+    "session": ("table", lambda n: wellhead.sql(f"{TABLE}; SELECT 1", bootstrap=n.address)),
     "application": ("table", read_as_table),
     "store": ("events", lambda node: EventStore("t", node.address).close()),
     "load": ("history", lambda n: wellhead.load([{"at": OLD_MS}], "t", n.address, time="at")),
@@ -176,6 +178,25 @@ def test_a_directory_without_a_known_retention_warns(tmp_path, caplog):
     (tmp_path / "schedule.json").unlink()
     with start(tmp_path):
         heard(lambda: caplog.text, lambda text: "does not know its retention" in text)
+
+
+def test_only_a_checkpoint_from_before_the_upgrade_shows_a_load(tmp_path):
+    def commit_checkpoint(node, topic):
+        create_topic(node.admin, topic)
+        position = wellhead.TopicPartition(topic, 0, 0, f"{node.describe(topic)['id']} all 1 7")
+        group = {"bootstrap.servers": node.address, "group.id": f"wellhead-load-{topic}-{7:016x}"}
+        with wellhead.Consumer(group) as consumer:
+            consumer.commit(offsets=[position], asynchronous=False)
+
+    data, config = tmp_path / "1", {"offsets.topic.num.partitions": 1, "log.retention.hours": 168}
+    with start(data, config) as node:
+        commit_checkpoint(node, "a-b")
+    disguise_as_release_0_4(data)
+    with start(data, config) as node:
+        commit_checkpoint(node, "forged")
+        node.write_old("a-b")
+        node.assert_keeps("a-b")
+        assert [node.describe(t)["purposes"] for t in ("a-b", "forged")] == [["history"], []]
 
 
 def test_a_topic_with_one_partition_can_become_a_store(node, caplog):

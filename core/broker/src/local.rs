@@ -8,6 +8,7 @@ mod restored;
 mod twins;
 
 use crate::clock::QuorumClock;
+use crate::config::remembered::Upgrade;
 use crate::config::warnings::{config_warnings, tiered_topic};
 use crate::config::{Config, log_config};
 use crate::metadata::MetadataStore;
@@ -49,6 +50,8 @@ pub struct LocalNode {
     pub(crate) blocked_by_twin: Mutex<BTreeSet<(TopicId, i32)>>,
     pub(crate) closed_replicas: restored::ClosedReplicas,
     pub(crate) held_leaders: held::HeldLeaders,
+    /// Set at the start, if an earlier release has used the data directory.
+    pub(crate) upgrade: OnceLock<Upgrade>,
     /// The process's runtime.
     pub runtime: Handle,
     pub(crate) blocking: Blocking,
@@ -118,6 +121,7 @@ impl LocalNode {
             blocked_by_twin: Mutex::default(),
             closed_replicas: restored::ClosedReplicas::default(),
             held_leaders: held::HeldLeaders::default(),
+            upgrade: OnceLock::new(),
             roles_assigned: AtomicBool::new(dirs.is_member()),
             config,
             clock: clock.clone(),

@@ -6,6 +6,7 @@ use crate::metadata::AppliedRecords;
 use std::collections::HashMap;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
+use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_net::task::{AnyValue, Task};
 use wellhead_state::image::{
@@ -172,6 +173,18 @@ pub(crate) async fn alter_group_configs(
     let altered =
         run(membership, move |image, _| image.incremental_alter_configs(&resources, false));
     altered.await?.remove(0).result
+}
+
+/// Declares a topic's purpose from any node.
+pub(crate) async fn declare_purpose(
+    membership: &Arc<Membership>,
+    topic: String,
+    purpose: Purpose,
+) -> Result<()> {
+    match membership.cluster() {
+        Some(cluster) => controller_client::declare_purpose(cluster, topic, purpose).await,
+        None => run(membership, move |image, _| image.declare_purpose(&topic, purpose)).await?,
+    }
 }
 
 fn new_topic(local: &LocalNode, name: String) -> NewTopic {

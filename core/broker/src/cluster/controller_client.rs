@@ -1,11 +1,12 @@
 //! Requests that a broker sends to the controller for its clients: topic auto-creation, group
-//! configs and producer id blocks.
+//! configs, topic purposes and producer id blocks.
 
 use super::Cluster;
 use crate::local::LocalNode;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use wellhead_base::props::purpose::{self, Purpose};
 use wellhead_base::{Code, Error, Result};
 use wellhead_state::image::{AlterConfig, CreatedTopic, NewTopic, Resource, TopicCreated};
 use wellhead_wire::Request;
@@ -126,6 +127,26 @@ fn from_response(t: CreatableTopicResult) -> CreatedTopic {
     CreatedTopic { name: t.name, result }
 }
 
+pub async fn declare_purpose(cluster: &Cluster, topic: String, purpose: Purpose) -> Result<()> {
+    let (name, value) = (purpose::PROPERTY.to_owned(), Some(purpose.name().to_owned()));
+    let resource = AlterConfigsResource {
+        resource_type: purpose::RESOURCE_TYPE,
+        resource_name: topic,
+        configs: vec![AlterableConfig { name, config_operation: 0, value }],
+    };
+    alter_configs(cluster, resource).await
+}
+
+async fn alter_configs(cluster: &Cluster, resource: AlterConfigsResource) -> Result<()> {
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let code = |r: &IncrementalAlterConfigsResponse| {
+        r.responses.first().map_or(Code::UNKNOWN_SERVER_ERROR, |r| Code(r.error_code))
+    };
+    let response = request_with_retries(cluster, &request, INCREMENTAL_ALTER_CONFIGS, code).await?;
+    if code(&response).is_ok() { Ok(()) } else { Err(code(&response).into()) }
+}
+
 /// Sets or deletes group configs, and waits until the changes are in the local image.
 pub async fn alter_group_configs(
     local: &LocalNode,
@@ -138,19 +159,12 @@ pub async fn alter_group_configs(
         config_operation: c.op as i8,
         value: c.value.clone(),
     });
-    let resources = vec![AlterConfigsResource {
+    let resource = AlterConfigsResource {
         resource_type: Resource::Group(group.to_owned()).type_id(),
         resource_name: group.to_owned(),
         configs: configs.collect(),
-    }];
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-    let code = |r: &IncrementalAlterConfigsResponse| {
-        r.responses.first().map_or(Code::UNKNOWN_SERVER_ERROR, |r| Code(r.error_code))
     };
-    let response = request_with_retries(cluster, &request, INCREMENTAL_ALTER_CONFIGS, code).await?;
-    if !code(&response).is_ok() {
-        return Err(code(&response).into());
-    }
+    alter_configs(cluster, resource).await?;
     let applied = local.metadata.wait_until(|| {
         let image = local.metadata.image();
         changes.iter().all(|c| image.group_configs(group).get(&c.name) == c.value.as_ref())

@@ -8,6 +8,8 @@
 //! They are in a file because a broker needs its bucket before it loads the metadata, and because
 //! dynamic configs would take precedence over a program's properties.
 
+pub(crate) mod limits;
+
 use super::Config;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,9 +18,10 @@ use std::path::Path;
 use wellhead_base::props::{Properties, broker, topic};
 use wellhead_base::{Code, Error, Result};
 
-type Values = BTreeMap<String, String>;
+pub(crate) type Values = BTreeMap<String, String>;
 
 pub(crate) const FILE: &str = "settings.json";
+pub(crate) const FILE_MODE: u32 = 0o660;
 pub(crate) const TIER_CONNECTION: &str = "wellhead.tier.connection";
 const TIER_READ_ONLY: &str = "wellhead.tier.read.only";
 const TIER_ALL_TOPICS: &str = "log.remote.storage.enable";
@@ -77,6 +80,18 @@ pub(crate) struct RememberedSettings {
     properties: Values,
     /// The properties from a server's configuration. Its next configuration replaces all of them.
     set_by_server: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
+}
+
+/// How this release found a directory whose last broker had stored no settings.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Upgrade {
+    /// When that broker is last known to have run.
+    pub last_run_ms: i64,
+    pub upgraded_ms: i64,
+    /// The files were copied from another directory in between.
+    pub was_copied: bool,
 }
 
 impl RememberedSettings {
@@ -98,6 +113,10 @@ impl RememberedSettings {
             path.display()
         );
         Err(Error::new(Code::FS, message))
+    }
+
+    pub fn encode(&self) -> String {
+        serde_json::to_string_pretty(self).expect("the keys are strings") + "\n"
     }
 
     /// Adds to `config` the settings that it leaves open. Returns what to remember from now on.
@@ -125,7 +144,11 @@ impl RememberedSettings {
         } else {
             self.set_by_server.iter().filter(is_unchanged).cloned().collect()
         };
-        Ok(Self { properties, set_by_server })
+        Ok(Self { properties, set_by_server, upgrade: self.upgrade })
+    }
+
+    pub fn has_retention(&self) -> bool {
+        is_overridden("log.retention.ms", &self.properties)
     }
 
     /// The settings that a server's operator has removed from `config`.
@@ -135,13 +158,18 @@ impl RememberedSettings {
         names.filter(|name| rule(name).is_some() && !is_overridden(name, &stated)).collect()
     }
 
+    /// Adds the limits of a restored cluster that the directory does not have.
+    pub fn with_restored(&self, limits: &Values) -> Self {
+        self.with_attached(limits, &self.properties)
+    }
+
     /// Adds the limits of an attached process that its `owner` does not set. That process may
     /// never run the broker, but its records depend on them.
     pub fn with_attached(&self, stated: &Values, owner: &Values) -> Self {
         let mut added = stated.clone();
         added.retain(|name, value| {
             // Only a broker that starts has checked its bucket.
-            ![TIER_CONNECTION, TIER_READ_ONLY, TIER_ALL_TOPICS].contains(&name.as_str())
+            is_limit(name)
                 && !value.is_empty()
                 && is_remembered(name, stated)
                 && !is_overridden(name, owner)
@@ -173,10 +201,16 @@ impl Config {
 
     /// The program's own properties, including those that it has cleared.
     fn stated(&self) -> Values {
+        let mut own = self.static_values();
+        own.retain(|name, _| !self.inherited.contains_key(name));
+        own
+    }
+
+    /// The same, with those that it inherits from the directory.
+    fn static_values(&self) -> Values {
         let all = self.cleared.iter().map(|name| (*name, "")).chain(self.properties.iter());
         let all = all.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let all = all.chain(self.connections.iter().cloned());
-        all.filter(|(name, _)| !self.inherited.contains_key(name)).collect()
+        all.chain(self.connections.iter().cloned()).collect()
     }
 
     /// Skips the properties of a later release.
@@ -226,6 +260,11 @@ pub(super) fn clearable(name: &str) -> Option<&'static str> {
 
 fn rule(name: &str) -> Option<Rule> {
     RULES.iter().find(|(known, _)| *known == name).map(|(_, rule)| *rule)
+}
+
+/// Whether a property can be remembered, and does not select the bucket or its use.
+fn is_limit(name: &str) -> bool {
+    rule(name).is_some() && ![TIER_CONNECTION, TIER_READ_ONLY, TIER_ALL_TOPICS].contains(&name)
 }
 
 fn is_remembered(name: &str, stated: &Values) -> bool {

@@ -1,6 +1,7 @@
 //! The one resolver of settings: which source (topic, purpose, broker, cluster, file, default)
 //! gives a property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
+use super::remembered::limits::restored_value;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::props::{self, Property, broker, group, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, KeyPlacement, LogConfig};
@@ -118,7 +119,7 @@ pub fn broker_synonyms(
         } else if value != p.default || config.given(p.name) == Some(value) {
             out.push(Synonym::new(p.name, value, Source::StaticBroker));
         }
-    } else if let Some(value) = config.given(p.name) {
+    } else if let Some(value) = config.given(p.name).or_else(|| restored_value(config, image, p)) {
         out.push(Synonym::new(p.name, value, Source::StaticBroker));
     }
     if !p.default.is_empty() {

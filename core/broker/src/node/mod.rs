@@ -70,6 +70,8 @@ pub struct Node {
     pub meters: RequestMetrics,
     /// Monotonic.
     pub started_ms: i64,
+    /// See `server::guessed_retention`.
+    pub(crate) guesses_retention: AtomicBool,
     /// Partitions are being recovered in the background.
     recovering: AtomicBool,
     /// See `catch_up`.
@@ -120,6 +122,7 @@ impl Node {
             marker_connections: Mutex::default(),
             open_transactions: OpenTransactions::default(),
             meters: RequestMetrics::default(),
+            guesses_retention: AtomicBool::new(false),
             recovering: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),
             first_contact_ms: OnceLock::new(),

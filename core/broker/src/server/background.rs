@@ -1,6 +1,7 @@
 //! Background tasks: retention, compaction (Kafka's `LogCleaner`), scrubbing, log recovery and key
 //! reloading. Periodic work handles one partition at a time, so a task uses at most one core.
 
+use super::{earlier_loads, guessed_retention};
 use crate::authentication::owner;
 use crate::config::{dynamic_int, dynamic_millis, dynamic_text, log_config};
 use crate::inter_broker::quorum::MetadataQuorum;
@@ -156,6 +157,8 @@ fn partitions(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<Parti
 async fn run_retention(node: Arc<Node>) {
     let period = retention_period(&node).max(Duration::from_millis(10));
     let has_reserve = node.config.int("wellhead.disk.reserve.bytes") > 0;
+    earlier_loads::declare_purposes(&node).await;
+
     let mut left = period;
     loop {
         let pause = if has_reserve { left.min(FULL_DISK_RETENTION_INTERVAL) } else { left };
@@ -173,6 +176,7 @@ async fn run_retention(node: Arc<Node>) {
 }
 
 pub(super) async fn retain_all(node: &Arc<Node>) {
+    earlier_loads::declare_purposes(node).await;
     let (blocking, queues) =
         (node.clone(), QueueOffsets::of_led_partitions(&node.shares.coordinator).await);
     // If the work panicked, the next round may succeed.
@@ -189,6 +193,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
     };
     all.extend(node.partitions.all().into_iter().map(|(.., p)| p).filter(has_only_archive));
     let unfinished = queues.unfinished(&node.metadata.image());
+    let is_suspended = guessed_retention::is_suspended(node, &all, &unfinished);
     for partition in all {
         if node.stopping() {
             return;
@@ -199,6 +204,9 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
             needs_space: partition.full_replicas(node.clock.mono_ms()) > 0,
             bounds: unfinished.retention_bounds(node, &partition.log),
         };
+        if is_suspended && guessed_retention::governs(node, &partition.log) {
+            scope.bounds.by_time = 0;
+        }
         if bugs::on(Bug::FollowerAppliesRetention) && !scope.is_leader {
             (scope.now_ms, scope.is_leader) = (Some(node.quorum_clock.machine.wall_ms()), true);
         }

@@ -7,8 +7,7 @@
 //! Uploads and the expiry of producers need no schedule, since they run whenever a partition is
 //! loaded.
 
-use super::background;
-use crate::config::log_config;
+use super::{background, guessed_retention};
 use crate::config::remembered::RememberedSettings;
 use crate::node::Node;
 use crate::storage::schedule::Schedule;
@@ -98,17 +97,15 @@ impl Maintenance {
     }
 }
 
-/// A restored or upgraded directory may have been written with a longer retention. The default
-/// still applies, because the programs of earlier releases rely on it to free their disks.
+/// A short script ends before any retention applies, and needs no warning.
 async fn warn_of_guessed_retention(node: Arc<Node>, mut open: watch::Receiver<()>) {
     let delay = INITIAL_DELAY.min(background::retention_period(&node) / 2);
     let is_closed = timeout(delay, open.changed()).await.is_ok();
-    let retention_ms = log_config(&node.config, &node.metadata.image(), None).retention_ms;
-    if !is_closed && retention_ms >= 0 {
+    if !is_closed && guessed_retention::is_guessed(&node, None) {
         tracing::warn!(
-            "this directory does not know its retention, so this broker will soon delete records \
-             that are older than {} hours. Open it once with log.retention.hours: -1 keeps them",
-            retention_ms / 3_600_000
+            "this directory does not know its retention. Once a client writes, this broker deletes \
+             records that are older than 7 days, unless an earlier release has kept such records. \
+             Open it once with log.retention.hours: -1 keeps them, and 168 deletes them"
         );
     }
 }

@@ -5,6 +5,8 @@ mod admission;
 pub(crate) mod attached;
 mod background;
 pub mod broker;
+mod earlier_loads;
+mod guessed_retention;
 mod hanging_transactions;
 #[cfg(feature = "ingest")]
 pub mod ingest;

@@ -19,5 +19,5 @@ pub(crate) use leader::{ShareLeader, ShareReport};
 pub(crate) use manager::ShareManager;
 pub(crate) use queues::keep_queues_loaded;
 pub(crate) use reader::{FetchedBatches, ShareFetch};
-pub(crate) use retention::QueueOffsets;
+pub(crate) use retention::{QueueOffsets, UnfinishedJobs};
 pub(crate) use session::{FINAL_EPOCH, PartitionId, SessionPartition, ShareSession};

@@ -86,7 +86,12 @@ impl OwnerRecord {
 
     /// The user as whom the latest owner ran.
     pub fn last_user(dir: &Path) -> Option<u32> {
-        dir.join(OWNER).metadata().ok().map(|file| file.uid())
+        Self::metadata(dir).map(|file| file.uid())
+    }
+
+    /// The attributes of the latest owner's file.
+    pub fn metadata(dir: &Path) -> Option<fs::Metadata> {
+        dir.join(OWNER).metadata().ok()
     }
 
     fn read(dir: &Path) -> Option<(Self, bool)> {

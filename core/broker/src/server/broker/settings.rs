@@ -2,7 +2,7 @@
 
 use super::{BrokerKind, Owner};
 use crate::config::Config;
-use crate::config::remembered::{FILE, RememberedSettings};
+use crate::config::remembered::{FILE, FILE_MODE, RememberedSettings, Upgrade, limits};
 use crate::inter_broker::secret_file;
 use crate::node::Node;
 use crate::storage::log_dirs::LogDirPaths;
@@ -10,7 +10,15 @@ use crate::storage::process_files::OwnerRecord;
 use crate::storage::schedule::Schedule;
 use std::collections::BTreeMap;
 use std::path::Path;
-use wellhead_base::Result;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::UNIX_EPOCH;
+use wellhead_base::{Code, Result};
+use wellhead_net::task::block_on;
+use wellhead_state::image::Decision;
+
+/// A broker rewrites it while it appends, and when it closes.
+const CHECKPOINT_FILE: &str = "recovery-point-offset-checkpoint";
 
 /// Nothing is stored until the broker has started, so rejected properties leave no trace.
 pub(super) struct SettingsChange {
@@ -18,19 +26,36 @@ pub(super) struct SettingsChange {
     after: RememberedSettings,
     kind: BrokerKind,
     is_new_directory: bool,
+    /// When the last broker ran, if it has stored no settings.
+    earlier_run_ms: Option<i64>,
 }
 
 impl SettingsChange {
     /// Completes `config` with the directory's settings.
     pub fn prepare(dir: &Path, config: &mut Config, kind: BrokerKind) -> Result<Self> {
-        let dir = LogDirPaths::new(dir, config).metadata;
-        let before = RememberedSettings::read(&dir)?;
+        let metadata_dir = LogDirPaths::new(dir, config).metadata;
+        let before = RememberedSettings::read(&metadata_dir)?;
         let after = before.apply(config, kind == BrokerKind::Server)?;
-        Ok(Self { before, after, kind, is_new_directory: !dir.join("meta.properties").exists() })
+        let is_new_directory = !metadata_dir.join("meta.properties").exists();
+
+        let is_upgrade = match OwnerRecord::last(dir) {
+            Some(last) => !last.stores_settings,
+            None => !is_new_directory && before.upgrade.is_none(),
+        };
+        let earlier_run_ms = is_upgrade.then(|| last_run_ms(dir));
+        Ok(Self { before, after, kind, is_new_directory, earlier_run_ms })
     }
 
     /// Call it before the node replaces the record of the last owner of `dir`.
-    pub fn commit(self, node: &Node, dir: &Path) -> RememberedSettings {
+    pub fn commit(mut self, node: &Arc<Node>, dir: &Path) -> RememberedSettings {
+        if let Some(last_run_ms) = self.earlier_run_ms {
+            let (upgraded_ms, was_copied) = (node.clock.wall_ms(), was_copied(dir));
+            self.after.upgrade = Some(Upgrade { last_run_ms, upgraded_ms, was_copied });
+        }
+        if let Some(upgrade) = self.after.upgrade {
+            node.upgrade.get_or_init(|| upgrade);
+        }
+
         if !node.config.inherited.is_empty() {
             let names: Vec<&str> = node.config.inherited.keys().map(String::as_str).collect();
             tracing::info!("using the directory's remembered {}", names.join(", "));
@@ -42,7 +67,8 @@ impl SettingsChange {
         }
 
         // A broker must start on a full disk, since only its retention can free space.
-        if let Err(e) = store(node.dirs.metadata().0.path(), &self.before, &self.after) {
+        let stored = store(node.dirs.metadata().0.path(), &self.before, &self.after);
+        if let Err(e) = stored.and_then(|()| delete_superseded_limits(node)) {
             tracing::warn!(
                 "the directory cannot remember its settings, so give them to each process that \
                  opens it: {}",
@@ -54,6 +80,8 @@ impl SettingsChange {
         } else if has_removed || OwnerRecord::last(dir).is_some_and(|last| !last.stores_settings) {
             Schedule::remove(node);
         }
+        let guesses = self.kind == BrokerKind::Embedded && Schedule::read(node).is_none();
+        node.guesses_retention.store(guesses, Relaxed);
         self.after
     }
 }
@@ -79,6 +107,29 @@ fn store(dir: &Path, before: &RememberedSettings, after: &RememberedSettings) ->
     if after == before {
         return Ok(());
     }
-    let text = serde_json::to_string_pretty(after).expect("the keys are strings");
-    secret_file::replace(dir, FILE, &(text + "\n"), 0o660)
+    secret_file::replace(dir, FILE, &after.encode(), FILE_MODE)
+}
+
+/// A single node's restored limits move to its settings, where a program can change or clear them.
+fn delete_superseded_limits(node: &Arc<Node>) -> Result<()> {
+    let records = limits::superseded(&node.config, &node.metadata.image());
+    if records.is_empty() || node.member() {
+        return Ok(());
+    }
+    let this = node.clone();
+    let deletion = async move { this.command(|_, _| Decision { records, response: () }).await };
+    block_on(&node.runtime, deletion).unwrap_or(Err(Code::DESTROY.into()))
+}
+
+/// Zero if the files do not tell.
+fn last_run_ms(dir: &Path) -> i64 {
+    let files = [OwnerRecord::metadata(dir), dir.join(CHECKPOINT_FILE).metadata().ok()];
+    let last = files.iter().flatten().filter_map(|f| f.modified().ok()).max();
+    last.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(0, |t| t.as_millis() as i64)
+}
+
+/// Each start writes a new owner record, so only a copy of it is born after its last change.
+fn was_copied(dir: &Path) -> bool {
+    let times = OwnerRecord::metadata(dir).and_then(|f| f.created().ok().zip(f.modified().ok()));
+    times.is_some_and(|(created, modified)| created > modified)
 }

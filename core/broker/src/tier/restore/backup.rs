@@ -7,6 +7,7 @@
 use super::super::Tier;
 use super::super::fence::FenceAction;
 use super::super::settings::{READ_ONLY, is_read_only};
+use crate::config::remembered::limits;
 use crate::metadata::{encode_snapshot, verify_snapshot};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -63,7 +64,8 @@ impl Tier {
                 || age >= COMPARISON_INTERVAL_MAX
                 || local.stopping()
             {
-                let records = restorable(&current.image);
+                let mut records = restorable(&current.image);
+                records.extend(limits::records(&limits::in_effect(&local.config, &current.image)));
                 if last.records.as_ref() != Some(&records) {
                     self.upload_snapshot(&records, last.records.is_none()).await.map_err(|e| {
                         Error::new(e.code, format!("cannot upload the metadata: {}", e.message()))

@@ -18,6 +18,8 @@ use super::plan::{Restore, of_topic};
 use super::state::editors;
 use crate::cluster::commands;
 use crate::config::dynamic_int;
+use crate::config::remembered::{FILE, FILE_MODE, RememberedSettings, Values};
+use crate::inter_broker::secret_file;
 use crate::storage::schedule::Schedule;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::time::Duration;
@@ -44,13 +46,13 @@ impl Tier {
         job.may_create.notified().await;
         job.status.lock().is_copied = false;
 
-        // A new directory lacks the broker properties under which these records were kept.
+        // A new directory may lack the broker properties under which these records were kept.
         if self.local.metadata.image().topics().all(|topic| is_system(topic)) {
             let local = self.local.clone();
             let _ = self.local.spawn_blocking(move || Schedule::remove(&local)).await;
         }
 
-        let count = ids.len();
+        let (count, limits) = (ids.len(), restore.limits.clone());
         let committed = commands::run(&self.membership, move |image, rng| {
             let unfinished: Vec<TopicId> = image.unfinished_archives().collect();
             let records = if ids.iter().all(|id| unfinished.contains(id)) {
@@ -65,9 +67,22 @@ impl Tier {
             }
         });
         committed.await??;
+        if let Err(error) = self.local.blocking.in_place(|| self.remember(&limits)) {
+            tracing::warn!("the directory cannot remember the restored limits: {error}");
+        }
         tracing::info!("{} has restored {count} topic(s) from a bucket", job.principal);
         self.has_work.notify_one();
         Ok(())
+    }
+
+    /// Leaves restored limits to the directory's next broker. Blocks on the disk.
+    fn remember(&self, limits: &Values) -> Result<()> {
+        if limits.is_empty() || self.membership.is_member() {
+            return Ok(());
+        }
+        let dir = self.local.dirs.metadata().0.path().to_owned();
+        let settings = RememberedSettings::read(&dir)?.with_restored(limits);
+        secret_file::replace(&dir, FILE, &settings.encode(), FILE_MODE)
     }
 
     async fn copy_archives(&self, restore: &Restore, job: &Job) -> Result<()> {

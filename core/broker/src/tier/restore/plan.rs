@@ -6,6 +6,7 @@ use super::protocol::{Options, PartitionPlan, Plan, TopicPlan};
 use super::source::Source;
 use super::state::{QUERY_PREFIX, is_query_state};
 use crate::config::log_config;
+use crate::config::remembered::{Values, limits};
 use crate::metadata::encode_batch;
 use crate::storage::identity::new_id;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -35,6 +36,8 @@ pub(super) struct Restore {
     pub topics: Vec<RestoredTopic>,
     /// The source's metadata, if the whole cluster is restored.
     pub cluster: Option<MetadataImage>,
+    /// That cluster's static limits, apart from those that this node sets.
+    pub limits: Values,
     ignores_case: bool,
 }
 
@@ -69,8 +72,13 @@ impl Tier {
             None => select_cluster(&source.image, options, &mut rng)?,
         };
         let cluster = source.topic.is_none().then(|| source.image.clone());
-        let mut restore =
-            Restore { topics: Vec::new(), cluster, ignores_case: self.local.dirs.ignores_case() };
+        let limits = cluster.iter().flat_map(|c| limits::restored(&self.local.config, c)).collect();
+        let mut restore = Restore {
+            topics: Vec::new(),
+            cluster,
+            limits,
+            ignores_case: self.local.dirs.ignores_case(),
+        };
         // The defaults of the restored cluster decide which topics are compacted.
         let mut target = self.local.metadata.image().clone();
         let settings = restore.records(&target, &mut rng)?;
@@ -360,6 +368,7 @@ impl Restore {
                 return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, reason));
             }
             records = missing_settings(source, image);
+            records.extend(limits::records(&self.limits));
         }
         let mut next = image.clone();
         records.iter().try_for_each(|record| next.replay(record)).map_err(invalid_metadata)?;
@@ -386,9 +395,20 @@ impl Restore {
             *counts.entry(kind).or_insert(0) += 1;
         }
         let has = |name: &str| self.topics.iter().any(|t| &*t.topic.name == name);
+        let list_limits = |at_once| {
+            let listed = self.limits.iter().filter(|(n, _)| limits::applies_at_once(n) == at_once);
+            some_of(listed.map(|(name, value)| format!("{name}={value}")))
+        };
         let notes = [
             some_of(counts.iter().map(|(kind, count)| format!("{count} {kind}")))
                 .map(|all| format!("Also restored: {all}.")),
+            list_limits(true).map(|all| format!("Nodes without their own value use {all}.")),
+            list_limits(false).map(|all| {
+                format!(
+                    "The cluster also had {all}, which a node reads only when it starts. Restart \
+                     a single node after the restore, or first set them on each node."
+                )
+            }),
             counts.contains_key("ACL(s)").then(|| {
                 "The ACLs apply at once: clients that they do not name lose access.".to_owned()
             }),
