@@ -1,8 +1,10 @@
 """Copies of a data directory leave the bucket alone, and short logs continue from their archive."""
 
 import json
+import os
 import shutil
 import subprocess
+import time
 from contextlib import ExitStack
 
 import conftest
@@ -83,6 +85,18 @@ class Site(ExitStack):
             shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
         shutil.copytree(self.copy, self.data, dirs_exist_ok=True)
 
+    def disguise_as_release_0_4(self):
+        shutil.rmtree(next(self.bucket.glob("*/fence")))
+        (self.data / "tier.origin").unlink()
+        owner = self.data / "broker.process"
+        written = owner.stat()
+        owner.write_text(json.dumps(json.loads(owner.read_text()) | {"stores_settings": False}))
+        os.utime(owner, ns=(written.st_atime_ns, written.st_mtime_ns))
+
+        # File systems take birth times from a coarse clock, which must pass the last upload.
+        now_ns, probe = time.time_ns(), self.home / "probe"
+        until(lambda: probe.touch() or probe.stat().st_mtime_ns > now_ns + 20_000_000, WAIT_S)
+
     def objects(self):
         return {path: path.read_bytes() for path in self.bucket.rglob("*") if path.is_file()}
 
@@ -145,10 +159,20 @@ def test_a_claimed_copy_has_the_archived_records_and_offsets_and_uploads(site, n
     assert site.restored().read("t") == [*range(30)]
 
 
-def test_a_copy_that_starts_before_the_original_is_read_only(site):
+@pytest.mark.parametrize("kind", ["current", "0.4", "0.4 without file times"])
+def test_a_copy_that_starts_before_the_original_is_read_only(site, kind):
+    (volume := site.home / "volume").mkdir()
     site.with_backup().stop()
+    if kind != "current":
+        if subprocess.getoutput(f"stat -c %W {site.data}") == "0":
+            skip("the file system has no birth times")
+        site.disguise_as_release_0_4()
     site.data.rename(site.home / "original")
-    shutil.copytree(site.home / "original", site.data)
+    if kind == "0.4":
+        # This directory is older than the manifests, so only its files tell.
+        volume.rename(site.data)
+    copy = shutil.copy if kind == "0.4 without file times" else shutil.copy2
+    shutil.copytree(site.home / "original", site.data, copy_function=copy, dirs_exist_ok=True)
     before = site.objects()
     clone = site.start(DELETES_ALL)
     clone.wait_for_status("is read-only")
@@ -160,6 +184,37 @@ def test_a_copy_that_starts_before_the_original_is_read_only(site):
     node = site.start()
     node.write("t", [10])
     node.wait_for_upload("t")
+
+
+def test_the_original_reports_a_snapshot_that_took_the_bucket_and_uploads_again(site):
+    node = site.start()
+    node.write("t", range(10))
+    node.stop()
+    shutil.copytree(site.data, site.copy)
+    snapshot = site.start(DELETES_ALL)
+    until(lambda: not [*site.bucket.glob("*/*/0/data/*")], WAIT_S)
+    snapshot.stop()
+
+    site.roll_back()
+    node = site.start()
+    node.wait_for_log("has written to the bucket, and may have deleted records there")
+    node.wait_for_status("is read-only")
+    node.run("cluster claim --execute")
+    until(lambda: [*site.bucket.glob("*/*/0/data/*")], WAIT_S)
+    assert node.read("t") == [*range(10)]
+    node.stop()
+    assert site.restored().read("t") == [*range(10)]
+
+
+def test_each_command_says_that_a_moved_directory_has_no_backup(site):
+    node = site.start()
+    node.write("t", [0])
+    node.stop()
+    site.data.rename(site.copy)
+    command = [WELLHEAD, "-b", f"embedded://{site.copy}", "produce", "t"]
+    for _ in range(2):
+        done = subprocess.run(command, input="1\n", capture_output=True, text=True, timeout=WAIT_S)
+        assert done.returncode == 0 and "nothing is uploaded" in done.stderr, done.stderr
 
 
 @pytest.mark.parametrize("is_snapshot", [False, True])

@@ -29,7 +29,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_state::image::{Decision, MetadataImage, Record, Resource};
-use wellhead_tier::{Fence, FencingToken};
+use wellhead_tier::{Archive, Fence, FencingToken};
 
 /// The controller state that lets the next token replace any other, once nothing is read-only.
 const TAKEOVER: &str = "tier/takeover";
@@ -173,7 +173,8 @@ impl Tier {
                 None => !self.fence.is_confirmed() && self.is_older_than_bucket().await?,
             };
             if is_outdated {
-                let reason = "another copy of this cluster has written to the bucket";
+                let reason = "another copy of this cluster has written to the bucket, and may \
+                              have deleted records there";
                 return self.demote(reason, current, progress).await;
             }
             if let Some(token) = current.filter(|_| self.fence.origin() == Origin::Uncertain) {
@@ -200,7 +201,28 @@ impl Tier {
     /// For a bucket without a token, as release 0.4 leaves it.
     async fn is_older_than_bucket(&self) -> Result<bool> {
         let was_behind = !self.membership.is_member() && self.catch_ups.was_behind.load(Relaxed);
-        Ok(was_behind || self.has_unknown_archive().await?)
+        Ok(was_behind || self.has_unknown_archive().await? || self.was_created_later().await)
+    }
+
+    /// Whether a single node's directory is younger than its manifests. Each run claims the
+    /// archives with new ones, so another directory has written them.
+    async fn was_created_later(&self) -> bool {
+        let created_ms = self.fence.origin.lock().as_ref().and_then(OriginFile::created_ms);
+        let Some(created_ms) = created_ms.filter(|_| !self.membership.is_member()) else {
+            return false;
+        };
+        let archives: Vec<_> = self.local.metadata.image().archives().map(|(_, a)| a).collect();
+
+        let mut has_manifest = false;
+        for archive in archives.iter().filter(|archive| archive.partitions > 0) {
+            match Archive::unobserved(&self.store, archive.id, 0).load().await {
+                Ok(manifest) if manifest.committed_ms >= created_ms => return false,
+                Ok(_) => has_manifest = true,
+                // The partition's term reports it.
+                Err(_) => {}
+            }
+        }
+        has_manifest
     }
 
     /// Fails until the token's holder has had the time to answer.

@@ -148,7 +148,10 @@ impl Tier {
         if !self.has_connection {
             return;
         }
-        *self.fence.origin.lock() = origin::OriginFile::read(dir);
+        // A directory that was copied before it had archives shares nothing with its original.
+        let was_copied = self.local.upgrade.get().is_some_and(|upgrade| upgrade.was_copied)
+            && self.local.metadata.image().has_archives();
+        *self.fence.origin.lock() = origin::OriginFile::read(dir, was_copied);
         if !self.membership.is_member() {
             let (runtime, tier) = (&self.local.runtime, self.clone());
             let task = || Task::spawn_on(runtime, self.clone().run_catch_ups());

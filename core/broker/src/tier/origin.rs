@@ -26,6 +26,8 @@ pub(super) struct OriginFile {
     dir: PathBuf,
     actual: Identity,
     stored: Option<Identity>,
+    /// Decides for a directory of release 0.4, which has no such file.
+    was_copied: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +41,10 @@ struct Identity {
 }
 
 impl OriginFile {
-    /// All methods but [`Self::origin`] block on the disk.
-    pub fn read(dir: &Path) -> Option<OriginFile> {
+    /// This method and those that change the file block on the disk.
+    pub fn read(dir: &Path, was_copied: bool) -> Option<OriginFile> {
         let stored = fs::read(dir.join(FILE)).ok().and_then(|t| serde_json::from_slice(&t).ok());
-        Some(OriginFile { dir: dir.to_owned(), actual: Identity::of(dir)?, stored })
+        Some(OriginFile { dir: dir.to_owned(), actual: Identity::of(dir)?, stored, was_copied })
     }
 
     pub fn origin(&self) -> Origin {
@@ -51,8 +53,14 @@ impl OriginFile {
             Some(stored) if stored.host.is_some() && stored.host != self.actual.host => {
                 Origin::Uncertain
             }
+            None if self.was_copied => Origin::Copy,
             _ => Origin::Original,
         }
+    }
+
+    /// The directory's birth time, if its file system has one.
+    pub fn created_ms(&self) -> Option<i64> {
+        self.actual.created.map(|since| since.as_millis() as i64)
     }
 
     pub fn is_adopted(&self) -> bool {
