@@ -778,6 +778,7 @@ fn rules_can_fail() {
         bad_arrows("core/base", "[dev-dependencies]\nwellhead-log.workspace = true\n", &[])
             .is_empty()
     );
+
     let layers = |file: &str, text| layer_offences(&format!("core/broker/src/{file}"), text).len();
     assert_eq!(layers("authentication/mod.rs", "use crate::api::Body;\nuse crate::node::Node;"), 1);
     assert_eq!(layers("security/mod.rs", "use crate::node::Node;\nuse crate::Node;"), 2);
@@ -785,6 +786,7 @@ fn rules_can_fail() {
     assert_eq!(layers("cluster/roles.rs", "use super::{\n    Cluster, commands,\n};"), 1);
     assert_eq!(layers("partition/mod.rs", "use replica::LeaderHint;"), 1);
     assert_eq!(layers("new.rs", ""), 1);
+
     assert_eq!(unsafe_offences("core/log/src/x.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert_eq!(unsafe_offences("core/log/src/map.rs", "fn a() { unsafe { b() } }").len(), 1);
     assert!(
@@ -800,6 +802,7 @@ fn rules_can_fail() {
     assert!(
         !test_exists(&root(), &[], "no-such-program.c") && test_exists(&root(), &[], "table.c")
     );
+
     assert_eq!(env_offences("core/log/src/x.rs", "let t = Instant::now();").len(), 1);
     let system = |text| system_offences("core/log/src/x.rs", text).len();
     assert_eq!(system("use rustix::fs;\nuse std::os::unix::fs;\nread(\"/proc/self/stat\");"), 3);

@@ -29,6 +29,7 @@ fn fill(b: &mut BatchBuilder, keyed: bool, headers: bool) {
 fn benches(c: &mut Criterion) {
     let mut g = c.benchmark_group("record");
     g.throughput(Throughput::Elements(RECORDS as u64));
+
     for (name, keyed, headers) in
         [("plain", false, false), ("keyed", true, false), ("headers", true, true)]
     {
@@ -42,6 +43,7 @@ fn benches(c: &mut Criterion) {
                 black_box(out.len())
             });
         });
+
         fill(&mut b, keyed, headers);
         let bytes = b.finish().expect("it has records");
         let read = |bytes: &[u8], crc: bool| {
@@ -58,11 +60,13 @@ fn benches(c: &mut Criterion) {
             }
             sum
         };
+
         g.bench_function(format!("iterate/{name}"), |t| t.iter(|| read(black_box(&bytes), false)));
         g.bench_function(format!("iterate+crc/{name}"), |t| {
             t.iter(|| read(black_box(&bytes), true));
         });
     }
+
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let mut b = BatchBuilder::new(options(codec));
         g.bench_function(format!("build/{}", codec.name()), |t| {
@@ -74,6 +78,7 @@ fn benches(c: &mut Criterion) {
                 black_box(out.len())
             });
         });
+
         fill(&mut b, true, false);
         let bytes = b.finish().expect("it has records");
         let mut scratch = Vec::new();
@@ -89,6 +94,7 @@ fn benches(c: &mut Criterion) {
         });
     }
     g.finish();
+
     let data = vec![7u8; 100_000];
     let mut g = c.benchmark_group("crc32c");
     for n in [64, 1_000, 100_000] {

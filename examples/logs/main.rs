@@ -118,9 +118,11 @@ fn follow(bootstrap: &str, topic: &str, once: bool, paths: &[&str]) -> Anyhow<()
             _ => {}
         }
     }
+
     let producer = Producer::new([("bootstrap.servers", bootstrap), ("compression.type", "lz4")])?;
     let mut files: Vec<_> = paths.iter().map(|p| Followed::new(Path::new(p))).collect();
     let mut lines: HashMap<PathBuf, u64> = HashMap::new();
+
     loop {
         let mut any = false;
         for file in &mut files {
@@ -132,6 +134,7 @@ fn follow(bootstrap: &str, topic: &str, once: bool, paths: &[&str]) -> Anyhow<()
                 send(&producer, topic, key, line)
             })?;
         }
+
         reports(&producer, if any { Duration::ZERO } else { LOOK_AGAIN })?;
         if once && !any || is_stopping() {
             let left = producer.flush(Duration::from_secs(60));
@@ -200,12 +203,14 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
         .agg(&[count("lines"), sum("errors", "bad")]);
     let rates = per_minute.with([("rate", "errors / lines")]);
     rates.filter("lines >= 10 AND rate > 0.5").to("log-alerts");
+
     let app = App::start(
         &b.plan()?,
         Functions::default(),
         Config::new(format!("{topic}-rates"), bootstrap),
     )?;
     app.wait_running(Duration::from_secs(60))?;
+
     loop {
         let counted = app.metrics(Duration::from_secs(10))?.counters;
         if counted.records_in >= limit || limit == u64::MAX {
@@ -226,6 +231,7 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
                 counted.dead
             );
         }
+
         if counted.records_in >= limit || is_stopping() {
             return Ok(app.stop(Duration::from_secs(60))?);
         }

@@ -320,6 +320,7 @@ impl Batch {
             offset: WH_OFFSET_INVALID,
             ..wh_event::default()
         };
+
         match event {
             Event::Records(set) => return self.push_records(set, usize::MAX),
             Event::PartitionEof { topic, partition, offset } => {
@@ -352,6 +353,7 @@ impl Batch {
                     self.push_message(Some(e));
             }
         }
+
         self.events.push(row);
     }
 
@@ -425,6 +427,7 @@ impl Batch {
         let first = self.records.len();
         self.records.reserve(set.len());
         self.arena.reserve((set.key_bytes() + set.value_bytes()).min(max_bytes));
+
         for r in set.iter() {
             if self.arena.len() >= max_bytes && self.records.len() > first {
                 break;
@@ -440,6 +443,7 @@ impl Batch {
                     self.push_header(name, value);
                 }
             }
+
             self.records.push(wh_record {
                 offset: r.offset,
                 timestamp: r.timestamp,
@@ -452,6 +456,7 @@ impl Batch {
                 reserved: 0,
             });
         }
+
         let count = self.records.len() - first;
         self.events.push(wh_event {
             kind: WH_EVENT_RECORDS,

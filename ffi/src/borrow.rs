@@ -44,6 +44,7 @@ pub unsafe extern "C" fn wh_consumer_borrow(
         if back != 0 {
             handle::take_batch(back)?;
         }
+
         let mut b = Batch::default();
         if max_records > 0 {
             for loan in c.borrow_batches(max_records)? {
@@ -54,6 +55,7 @@ pub unsafe extern "C" fn wh_consumer_borrow(
                 b.push_borrowed(loan, max_bytes);
             }
         }
+
         let event = match max_records {
             0 => c.next_priority_event()?,
             _ if b.is_empty() => c.next_event()?,
@@ -62,6 +64,7 @@ pub unsafe extern "C" fn wh_consumer_borrow(
         if let Some(e) = &event {
             b.push_event(e);
         }
+
         if b.is_empty() {
             result.put_none();
             return Ok(());

@@ -213,6 +213,7 @@ pub unsafe extern "C" fn wh_consumer_poll(
         // SAFETY: guaranteed by the caller (tested: table.c).
         let result = unsafe { BatchOut::new(batch, view)? };
         let c = handle::consumer(consumer)?;
+
         let mut b = Batch::default();
         let mut wait = timeout(timeout_ms);
         loop {
@@ -231,6 +232,7 @@ pub unsafe extern "C" fn wh_consumer_poll(
             for e in &events {
                 b.push_event(e);
             }
+
             // Return other events at once, because the caller may have to respond to them.
             let only_records = events.iter().all(|e| matches!(e, Event::Records(_)));
             if events.is_empty()
@@ -242,6 +244,7 @@ pub unsafe extern "C" fn wh_consumer_poll(
             }
             wait = Duration::ZERO;
         }
+
         if b.is_empty() {
             result.put_none();
             return Ok(());

@@ -26,6 +26,7 @@ pub unsafe extern "C" fn wh_set_credentials(
         // SAFETY: guaranteed by the caller (tested: table.c).
         let given = unsafe { properties(properties_ptr, property_count)? };
         let client = handle::get(client)?;
+
         let get = |name: &str| given.iter().find(|(k, _)| k == name).map(|(_, v)| v.as_str());
         if let Some(value) = get("token") {
             let expires_ms = get("expires.ms")
@@ -39,6 +40,7 @@ pub unsafe extern "C" fn wh_set_credentials(
                 expires_ms,
                 extensions: given.iter().filter_map(extension).collect(),
             };
+
             return match client {
                 Object::Producer(p) => p.set_token(token),
                 Object::Consumer(c) => c.set_token(token),
@@ -47,6 +49,7 @@ pub unsafe extern "C" fn wh_set_credentials(
                 _ => not_a_client(),
             };
         }
+
         let (Some(user), Some(password)) = (get("sasl.username"), get("sasl.password")) else {
             return Err(Error::invalid_arg(
                 "expected either token, or sasl.username and sasl.password",

@@ -122,6 +122,7 @@ pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) ->
         serde_json::from_str(request)
             .map_err(|e| Error::invalid_arg(format!("the request is not JSON: {e}")))?
     };
+
     let r = RequestField(&parsed, "request");
     let admin = &client.admin;
     let response = match op {

@@ -281,6 +281,7 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             Arc::new(b.finish())
         }};
     }
+
     Ok(match ty {
         Type::Bool => {
             let mut b = BooleanBuilder::with_capacity(values.len());
@@ -297,6 +298,7 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             }
             Arc::new(b.finish())
         }
+
         Type::Int => filled!(Int64Builder::with_capacity(values.len()), i64),
         Type::Float => filled!(Float64Builder::with_capacity(values.len()), f64),
         Type::Decimal { precision, scale } => {
@@ -319,6 +321,7 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             }
             Arc::new(b.finish())
         }
+
         Type::String | Type::Json => {
             filled!(StringBuilder::with_capacity(values.len(), 0), pyo3::pybacked::PyBackedStr)
         }
@@ -457,6 +460,7 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
             PyList::new(py, rows.map(|i| a.is_valid(i).then(|| $value(a, i))).collect::<Vec<_>>())
         }};
     }
+
     match c.data_type() {
         DataType::Boolean => listed!(c.as_boolean(), |a: &arrow_array::BooleanArray, i| a.value(i)),
         DataType::Int64 => listed!(c.as_primitive::<Int64Type>(), |a: &Int64Array, i| a.value(i)),
@@ -480,6 +484,7 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
             };
             PyList::new(py, rows.map(one).collect::<PyResult<Vec<_>>>()?)
         }
+
         DataType::Utf8 => {
             listed!(c.as_string::<i32>(), |a: &arrow_array::StringArray, i| PyString::new(
                 py,
@@ -492,6 +497,7 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
                 a.value(i)
             ))
         }
+
         DataType::Struct(_) | DataType::Map(..) => to_dicts(py, c),
         DataType::List(_) => {
             let a = c.as_list::<i32>();

@@ -209,12 +209,14 @@ fn load<'py>(
     for (name, source) in sources {
         all.extend(inputs(name, source, &settings, listener.interruption.clone())?);
     }
+
     let out = PyDict::new(py);
     let Some(topic) = topic else {
         out.set_item("files", dry_run(py, all, &settings, &mut listener)?)?;
         out.set_item("understood", listener.inferred)?;
         return Ok(out);
     };
+
     let (key, time, format, partitions, again, replace) = shape;
     let format = match format.as_deref() {
         None => None,
@@ -227,6 +229,7 @@ fn load<'py>(
             )));
         }
     };
+
     let job = Job {
         topic,
         shape: Shape { key, time, format },
@@ -240,6 +243,7 @@ fn load<'py>(
         timeout: TIMEOUT,
     };
     let outcome = py.detach(|| run_job(&job, all, &mut listener)).map_err(|e| raise(&e))?;
+
     let files = PyList::empty(py);
     for f in &outcome.files {
         files.append(file(py, f)?)?;
@@ -254,6 +258,7 @@ fn load<'py>(
     out.set_item("appended", outcome.may_have_duplicated())?;
     out.set_item("created", outcome.topic_created)?;
     out.set_item("sql", outcome.statement(&job).map(|s| format!("{s};")))?;
+
     match outcome.files.iter().find_map(|f| f.why.as_ref()) {
         None => Ok(out),
         Some(e) => {

@@ -222,6 +222,7 @@ impl Producer {
             .iter()
             .map(|(n, v)| (n.as_str(), v.as_ref().map(BytesArg::as_slice)))
             .collect();
+
         let callback = match callback {
             Some(c) => Some(c.clone().unbind()),
             None if !inner.reports.load(Ordering::Relaxed) => None,
@@ -241,6 +242,7 @@ impl Producer {
                 })
             }
         };
+
         let sent = inner.engine.get().send(&ProducerRecord {
             topic: &name,
             partition,
@@ -250,6 +252,7 @@ impl Producer {
             timestamp_ms: timestamp,
             token,
         });
+
         if inner.flushing.load(Ordering::Relaxed) > 0 {
             PRODUCED.set(true);
         }
@@ -388,6 +391,7 @@ impl Producer {
             .map_err(|_| PyTypeError::new_err("messages must be a list of dicts"))?;
         check_batch(messages)?;
         default.iter().try_for_each(|c| callbacks::require_sync(c, "on_delivery"))?;
+
         let mut queued = 0;
         for item in messages.iter() {
             let d = item
@@ -404,6 +408,7 @@ impl Producer {
             let timestamp = get("timestamp")?.map_or(Ok(0), |t| t.extract())?;
             let partition = get("partition")?.map_or(Ok(partition), |p| p.extract())?;
             let cb = own.as_ref().or(default.as_ref());
+
             match self.send(
                 inner,
                 topic,

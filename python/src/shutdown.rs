@@ -23,6 +23,7 @@ pub fn _end_clients(
     let producers: Vec<_> = producers.iter().filter_map(|p| p.get().take_for_shutdown()).collect();
     let consumers: Vec<_> = consumers.iter().filter_map(|c| c.get().take_for_shutdown()).collect();
     let until = Instant::now() + wait::seconds(Some(timeout));
+
     wait::run(py, move || {
         let left = || until.saturating_duration_since(Instant::now());
         // Start all flushes before waiting for any.
@@ -30,12 +31,14 @@ pub fn _end_clients(
             p.set_reports(false);
             p.disable_linger();
         }
+
         let mut lost = 0;
         for p in &producers {
             lost += p.flush(left());
             p.close(Duration::ZERO);
         }
         lost += wellhead::flush_dropped_producers(left());
+
         std::thread::scope(|s| {
             for c in &consumers {
                 // If no thread can be spawned, close sequentially.

@@ -88,6 +88,7 @@ fn functions(
             }),
         );
     }
+
     for (name, function) in foreach {
         let (raised, name_of) = (raised.clone(), name.clone());
         f.foreach.insert(
@@ -99,6 +100,7 @@ fn functions(
             }),
         );
     }
+
     for (name, function) in process {
         let (raised, name_of) = (raised.clone(), name.clone());
         let called: BatchedFn = Arc::new(move |why, event_time, batch: &RecordBatch| {
@@ -115,6 +117,7 @@ fn functions(
         });
         f.process.insert(name.clone(), batched(name, called));
     }
+
     f
 }
 

@@ -84,6 +84,7 @@ impl Table {
         let past = as_of_ms.map(|ms| serde_json::from_str(&source).map(|s| PastTable::new(s, ms)));
         let past = past.transpose().map_err(|e| wrong(&e))?;
         let source: Value = serde_json::from_str(&source).map_err(|e| wrong(&e))?;
+
         let mut nodes = vec![json!({ "op": { "source": source }, "inputs": [] })];
         let plan = |nodes: &[Value]| {
             Plan::from_json(&json!({ "nodes": nodes }).to_string()).map_err(|e| raise(&e))
@@ -93,6 +94,7 @@ impl Table {
             let last = checked.of_plan.last().ok_or_else(|| wrong(&"the plan is empty"))?;
             Ok(checked.nodes[*last].schema.clone())
         };
+
         let declared = of(&plan(&nodes)?)?;
         let is_key = |c: &String| declared.key_fields().iter().any(|f| f.name == *c);
         let read: Vec<Value> = columns
@@ -107,6 +109,7 @@ impl Table {
         if has_null_keys && let Some(select) = plan.nodes.pop() {
             plan.push_standard(select.op, select.inputs);
         }
+
         let rows = Chunk::empty(&of(&plan)?).to_record_batch().map_err(|e| raise(&e))?;
         let rows = Frame::new(&rows).batch().schema();
         let (mut fields, mut typed) = (Vec::new(), Vec::new());
@@ -123,6 +126,7 @@ impl Table {
             });
             typed.push((at, ty));
         }
+
         let metadata: HashMap<_, _> =
             pandas.map(|json| ("pandas".to_owned(), json)).into_iter().collect();
         let (columns, schema) = (typed, Arc::new(Schema::new_with_metadata(fields, metadata)));
@@ -219,6 +223,7 @@ impl TopicBatchReader {
                 "the stream was started before a fork and works only in the parent process",
             ));
         }
+
         let mut query = lock(self.query.get());
         let mut keep_waiting = || !exit::is_finalizing() && !self.cancellation.is_cancelled();
         if let Some((plan, client, timeout)) = self.open.take() {
@@ -230,6 +235,7 @@ impl TopicBatchReader {
                     SelectionQuery::open(&admin, &plan, node, sources, &client, timeout)?;
                 let rows = query.read(true, &mut keep_waiting)?;
                 self.cancellation.check()?;
+
                 for warning in query.take_warnings() {
                     tracing::warn!("{warning}");
                 }
@@ -239,6 +245,7 @@ impl TopicBatchReader {
             }
             *query = Some(Query::open(&plan, node, &client, Until::Now, timeout)?);
         }
+
         while let Some(q) = &mut *query {
             if exit::is_finalizing() {
                 return Err(wellhead_base::Error::new(
@@ -246,6 +253,7 @@ impl TopicBatchReader {
                     "the interpreter is shutting down",
                 ));
             }
+
             let whole = q.is_table();
             let chunks = if whole {
                 q.finish(usize::MAX, keep_waiting)?.map(|c| vec![c])
@@ -259,6 +267,7 @@ impl TopicBatchReader {
             } else {
                 self.dropped.get().update(q.dropped_records());
             }
+
             let Some(chunks) = chunks else { break };
             for c in chunks.iter().filter(|c| !c.is_empty()) {
                 self.ready.push_back(self.export(c)?);

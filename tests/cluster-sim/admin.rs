@@ -107,6 +107,7 @@ impl Admin {
             (world.parts[part].topic.clone(), world.parts[part].index, world.now_ms);
         let passes = world.rng.below(4) == 0;
         let comes = world.rng.below(2) == 0;
+
         let Some(mut line) = world.line(slot) else { return Ok(()) };
         if passes {
             world.mark("topics that come and go");
@@ -127,6 +128,7 @@ impl Admin {
             self.line = Some(line);
             return Ok(());
         }
+
         world.trace.line(|| format!("{now} {name}-{index} to {replicas:?}, elects {elects}"));
         if elects {
             line.send(
@@ -151,6 +153,7 @@ impl Admin {
                 },
             )?;
         }
+
         // Kept, as the request would else go with its connection.
         self.line = Some(line);
         Ok(())

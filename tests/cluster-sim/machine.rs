@@ -131,6 +131,7 @@ impl Machine {
             .build()
             .map_err(|e| text(&e))?;
         let context = runtime.enter();
+
         let id = (self.slot + 1).to_string();
         let own = [
             ("node.id".to_owned(), id),
@@ -147,6 +148,7 @@ impl Machine {
                 config.joining_cluster_id = Some(cluster.to_owned());
             }
         }
+
         let env = Env {
             process: None,
             disk: self.disk.disk(),
@@ -160,6 +162,7 @@ impl Machine {
             tier: self.tier.clone(),
         };
         let node = Node::open(Path::new(DATA), config, env).map_err(|e| text(&e))?;
+
         let server = Arc::new(Server::new(
             Arc::new(NodeService(node.clone())),
             ServerOptions::default(),
@@ -168,6 +171,7 @@ impl Machine {
         // The process may run several seeds at once.
         let name = format!("sim-{seed}-{:?}-{life}", std::thread::current().id());
         server.listen_in_process(in_process::listen(&name).map_err(|e| text(&e))?);
+
         let shared = Arc::new(Shared::default());
         runtime.spawn(commits(
             node.clone(),
@@ -175,6 +179,7 @@ impl Machine {
             Rng::seeded(rng.next_u64()),
             plan.sync_ms,
         ));
+
         // A single node takes a new home for a copy of its data directory, and stops its uploads.
         let home = if self.tier.is_some() { DATA.to_owned() } else { name.clone() };
         let (starting, progress) = (node.clone(), shared.clone());
@@ -189,6 +194,7 @@ impl Machine {
             *lock(&progress.started) =
                 Some(listening.map(|()| starting.start()).map_err(|e| e.to_string()));
         });
+
         drop(context);
         self.incarnation =
             Some(Incarnation { node, name, server, shared, up: false, stopping: false, runtime });

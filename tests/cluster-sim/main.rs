@@ -97,6 +97,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     node_log::install(a.mode == "trace");
     let fine = match a.mode.as_str() {
         "trace" => {
@@ -111,6 +112,7 @@ fn main() -> ExitCode {
             println!("cluster regressions: {} passed, {failed} failed", REGRESSIONS.len() - failed);
             failed == 0
         }
+
         "bugs" => {
             seeds::note_panics();
             let all = [bugs::NODES, &transactions::injected_bugs(true)].concat();
@@ -132,5 +134,6 @@ fn main() -> ExitCode {
             seeds::report(&quietly, &a, "wellhead-cluster-sim", "cluster")
         }
     };
+
     if fine { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -154,6 +154,7 @@ impl Net {
                     Err(e) => break e == TryRecvError::Disconnected,
                 }
             };
+
             let answers_end = loop {
                 match p.server.responses.try_recv() {
                     Ok(frame) => match frame.into_bytes() {
@@ -169,6 +170,7 @@ impl Net {
                     Err(e) => break e == TryRecvError::Disconnected,
                 }
             };
+
             if p.silent || !own && self.firewalled == Some(p.to) {
                 return true;
             }
@@ -185,6 +187,7 @@ impl Net {
                         TrySendError::Closed(_) => TrySendError::Closed(Bytes::new()),
                     })
                 });
+
             // The end of a connection travels behind what was sent on it.
             let left = asks_end && there && p.there.queue.is_empty();
             let closed = answers_end && back && p.back.queue.is_empty();

@@ -55,6 +55,7 @@ impl Offsets {
         if world.rng.below(4) > 0 {
             return Ok(());
         }
+
         if self.line.is_none() {
             let slot = self
                 .coordinator
@@ -65,6 +66,7 @@ impl Offsets {
             self.coordinator = None;
             return Ok(());
         };
+
         let taken = if self.coordinator != Some(line.slot) {
             self.pending = PendingRequest::FindCoordinator;
             line.send(FIND, &FindCoordinatorRequest { key: GROUP.into(), ..Default::default() })?
@@ -98,6 +100,7 @@ impl Offsets {
                 &OffsetFetchRequest { group_id: GROUP.into(), topics, ..Default::default() },
             )?
         };
+
         if !taken {
             self.again();
         }
@@ -114,6 +117,7 @@ impl Offsets {
             }
             Received::Response(bytes) => bytes,
         };
+
         let slot = line.slot;
         let (now, asked) = (world.now_ms, self.pending);
         world.trace.line(|| format!("{now} offsets {asked:?} by {slot}: {} bytes", bytes.len()));
@@ -125,6 +129,7 @@ impl Offsets {
                 self.coordinator =
                     usize::try_from(r.node_id - 1).ok().filter(|_| r.error_code == 0);
             }
+
             PendingRequest::Commit(offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
                 let code = r
@@ -139,6 +144,7 @@ impl Offsets {
                     self.again();
                 }
             }
+
             PendingRequest::Fetch(known) => {
                 let r = decode::<OffsetFetchRequest>(&bytes, FETCH)?;
                 let p = r.topics.first().and_then(|t| t.partitions.first());
@@ -146,6 +152,7 @@ impl Offsets {
                     self.again();
                     return Ok(());
                 };
+
                 // An isolated or paused node may not know yet that the coordinator has moved.
                 if p.committed_offset < known && world.calm() {
                     return Err(format!(

@@ -135,6 +135,7 @@ impl Plan {
         if seed >= EVENT_STORE_FIRST {
             return Self::draw_event_store(seed);
         }
+
         let mut rng = Rng::seeded(seed ^ 0xc1a5_7e12);
         let mut rate = |percent: u64, most: u64| {
             if rng.below(100) < percent { 1 + rng.below(most) } else { 0 }
@@ -172,16 +173,19 @@ impl Plan {
             mac: (seed % MAC_STRIDE == MAC_FIRST).then_some((seed / MAC_STRIDE % 3) as usize),
             properties: Vec::new(),
         };
+
         if plan.months {
             let properties = crate::months::properties();
             return Self { troubled_join: false, step_ms: 12, properties, ..plan };
         }
+
         let has_guards = seed % GUARDS_STRIDE == GUARDS_FIRST;
         if !has_guards {
             plan.properties.push(("wellhead.clock.skew.max.ms".into(), "-1".into()));
         }
         let reserve_bytes = if has_guards { "131072" } else { "0" };
         plan.properties.push(("wellhead.disk.reserve.bytes".into(), reserve_bytes.into()));
+
         plan.nodes += usize::from(rng.below(5) == 0);
         plan.producers += rng.below(4) as usize;
         plan.in_flight += rng.below(4) as usize;
@@ -191,6 +195,7 @@ impl Plan {
             (plan.power_cuts, plan.blackouts, plan.crashes) = (0, 0, 0);
             plan.kills += 200;
         }
+
         let mut set = |k: &str, v: u64| plan.properties.push((k.to_owned(), v.to_string()));
         set("offsets.topic.num.partitions", 1 + rng.below(2));
         set("broker.session.timeout.ms", 400 + rng.below(600));
@@ -208,6 +213,7 @@ impl Plan {
             let class = if plan.page_cache { "page-cache" } else { "fsync" };
             plan.properties.push(("wellhead.durability".into(), class.into()));
         }
+
         if seed.is_multiple_of(TRANSACTION_STRIDE) {
             plan.transactions = Some(Options::draw(seed, &mut rng, &mut plan.properties));
             plan.stalls = [0, 5, 20][rng.below(3) as usize];

@@ -135,6 +135,7 @@ impl Producer {
                 if self.flying == 0 {
                     self.since = world.now_ms;
                 }
+
                 let part = &world.parts[self.part];
                 let data = PartitionProduceData {
                     index: part.index,
@@ -155,6 +156,7 @@ impl Producer {
                 self.flying += 1;
             }
         }
+
         if !taken {
             self.again();
         }
@@ -174,6 +176,7 @@ impl Producer {
                         self.again();
                     }
                 }
+
                 Received::Response(bytes) => {
                     self.since = world.now_ms;
                     let r = decode::<ProduceRequest>(&bytes, PRODUCE)?;
@@ -181,6 +184,7 @@ impl Producer {
                     else {
                         return Err("a produce response leaves out its partition".into());
                     };
+
                     let code = Code(p.error_code);
                     let (part, now) = (self.part, world.now_ms);
                     world.trace.line(|| {
@@ -189,6 +193,7 @@ impl Producer {
                             self.me, p.base_offset
                         )
                     });
+
                     if code == Code::NO_ERROR {
                         let batch = self.open.pop_front().ok_or("an answer to nothing")?;
                         self.flying -= 1;

@@ -33,6 +33,7 @@ impl Reader {
             }
             self.line = world.line_to_leader(self.part);
         }
+
         let Some(line) = &mut self.line else { return Ok(()) };
         let Some(since) = self.asked_at else {
             let part = &world.parts[self.part];
@@ -61,6 +62,7 @@ impl Reader {
             }
             return Ok(());
         };
+
         match line.answer()? {
             Received::Nothing if world.now_ms <= since + PATIENCE_MS => Ok(()),
             Received::Nothing | Received::Closed => {
@@ -75,6 +77,7 @@ impl Reader {
                     self.again();
                     return Ok(());
                 };
+
                 match Code(p.error_code) {
                     Code::NO_ERROR => {}
                     Code::OFFSET_OUT_OF_RANGE => {
@@ -89,6 +92,7 @@ impl Reader {
                         return Ok(());
                     }
                 }
+
                 let (records, next) = read(&p.records.unwrap_or_default())?;
                 let (now, at) = (world.now_ms, self.position);
                 world.trace.line(|| {
@@ -99,6 +103,7 @@ impl Reader {
                         p.high_watermark
                     )
                 });
+
                 for (offset, id) in records {
                     if offset >= p.high_watermark {
                         return Err(format!(
@@ -112,6 +117,7 @@ impl Reader {
                         id,
                     )?;
                 }
+
                 self.position = next.unwrap_or(self.position).max(self.position);
                 world.mark("pages read");
                 Ok(())

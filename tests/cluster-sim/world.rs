@@ -119,6 +119,7 @@ impl World {
             self.prepare_tier(options);
         }
         self.begin(&mut admin)?;
+
         if self.tier.is_some() {
             return self.run_tier(&mut admin);
         }
@@ -128,11 +129,13 @@ impl World {
         if self.plan.event_store {
             return self.run_event_store(&mut admin);
         }
+
         let options = self.plan.transactions.clone();
         self.transactions = options.map(|o| Workload::new(self.seed, self.plan.nodes, o));
         self.run_until("the transactional topics", |w| {
             w.transactions.iter().all(Workload::is_ready)
         })?;
+
         let count = self.plan.producers;
         let mut producers: Vec<Producer> =
             (0..count).map(|n| Producer::new(n, n % self.parts.len())).collect();
@@ -145,6 +148,7 @@ impl World {
                 self.go_wrong(&mut admin)?;
             }
         }
+
         self.settle(&mut producers, &mut readers, &mut offsets)?;
         if self.plan.one_way {
             self.firewall_one_node()?;
@@ -368,6 +372,7 @@ impl World {
         let (pause, isolate, stick, stop) =
             (happens(p.pauses), happens(p.isolations), happens(p.stuck_disks), happens(p.stops));
         let (moves, jump, heal) = (happens(p.moves), happens(p.jumps), happens(700));
+
         let count = self.machines.len();
         let slot = self.rng.below(count as u64) as usize;
         let (now, long) = (self.now_ms, 1 + self.rng.below(2_000) as i64);
@@ -380,6 +385,7 @@ impl World {
         {
             self.disturbed_at = now;
         }
+
         if isolate {
             self.mark("cuts");
             let other = self.rng.below(count as u64) as usize;
@@ -390,6 +396,7 @@ impl World {
             }
             self.trace.line(|| format!("{now} cut {slot}, {other}"));
         }
+
         if pause && self.machines[slot].alive() {
             self.mark("pauses");
             self.machines[slot].paused_until = now + long;
@@ -400,6 +407,7 @@ impl World {
             self.machines[slot].stuck_until = now + long;
             self.trace.line(|| format!("{now} the disk of {slot} is stuck for {long}"));
         }
+
         if jump {
             let by = self.rng.below(3_600_000) as i64 - 1_800_000;
             self.machines[slot].jump(by);
@@ -415,6 +423,7 @@ impl World {
         if moves {
             admin.disturb(self)?;
         }
+
         if (kill || cut) && self.machines[slot].alive() {
             self.mark(if cut { "power cuts" } else { "kills" });
             self.end(slot, cut);
@@ -444,6 +453,7 @@ impl World {
                 self.looked[slot][i] = 0;
                 continue;
             };
+
             let standing = held.leader_state();
             if standing.is_leader() {
                 part.leads(standing.leader_epoch(), slot)?;
@@ -467,6 +477,7 @@ impl World {
                         part.name()
                     ));
                 }
+
                 let alone =
                     image.partition(&part.topic, part.index).is_some_and(|p| p.isr.len() < 2);
                 if part.topic == TOPICS[0].0 && alone && standing.has_min_isr() {
@@ -476,6 +487,7 @@ impl World {
                     ));
                 }
             }
+
             let ends = held.log.ends();
             // A real follower's fetch rarely arrives at such a moment.
             let fetch = ReplicaFetch {
@@ -489,6 +501,7 @@ impl World {
             if ends.is_err() && held.on_follower_fetch(self.now_ms, &fetch).is_ok() {
                 return Err(format!("{}: an unusable log responds to a follower", part.name()));
             }
+
             let now = (ends.map_or(0, |e| e.appended), standing.is_leader());
             let before = std::mem::replace(&mut self.ends[slot][i], now);
             if now.0 < before.0 || now.1 != before.1 {
@@ -500,6 +513,7 @@ impl World {
                     )
                 });
             }
+
             // What a repair fetches again is checked again.
             let at = self.looked[slot][i].min(now.0);
             self.looked[slot][i] = at;
@@ -512,6 +526,7 @@ impl World {
             let Ok(bytes) = slice.to_bytes() else { continue };
             let (records, next) =
                 read(&bytes).map_err(|e| format!("{} on machine {slot}: {e}", part.name()))?;
+
             if next.is_some_and(|next| next - at > records.len() as i64) {
                 return Err(format!("{} has a hole after {at} on machine {slot}", part.name()));
             }
@@ -534,6 +549,7 @@ impl World {
         self.end_faults();
         self.transactions.iter().for_each(Workload::drain);
         self.plan.stalls = 0;
+
         let until = self.now_ms + QUIET_MS;
         let before: Vec<u64> = producers.iter().map(|p| p.acknowledged).collect();
         let mut quiet = false;
@@ -556,6 +572,7 @@ impl World {
                 return self.parts.iter().try_for_each(|p| p.complete(&self.sent));
             }
         }
+
         if let Some(what) = self.transactions.as_ref().and_then(Workload::pending) {
             return Err(format!("T-LIVE still waiting for {what}: {}", self.standing()));
         }
@@ -573,6 +590,7 @@ impl World {
         if nodes.len() < self.machines.len() {
             return false;
         }
+
         let first = nodes[0].metadata.image();
         let in_sync = |p: &wellhead_state::image::Partition| {
             p.leader >= 0 && p.isr.len() == p.replicas.len() && p.adding.is_empty()
@@ -580,6 +598,7 @@ impl World {
         let healthy = |i: &MetadataImage| {
             i.nodes().all(|b| b.active()) && i.topics().all(|t| t.partitions.iter().all(in_sync))
         };
+
         // Whose ids of producers these are is noted as each node's own.
         let content = |i: &MetadataImage| {
             (
@@ -594,6 +613,7 @@ impl World {
             n.metadata.applied() == nodes[0].metadata.applied()
                 && content(&n.metadata.image()) == content(&first)
         };
+
         let equal = |part: &Part| {
             let held = nodes
                 .iter()
@@ -605,6 +625,7 @@ impl World {
             });
             held.next().is_none()
         };
+
         // Nothing is left of a topic that is gone, nor of a replica that has moved.
         let tidy = |n: &Arc<wellhead_broker::Node>| {
             let here = |(topic, index): (String, i32)| {
@@ -616,11 +637,13 @@ impl World {
             };
             n.dirs.partitions_on_disk().into_iter().all(here)
         };
+
         // Each replica was read to its end, so that none is damaged or missing.
         let verified = |(i, part): (usize, &Part)| {
             let read = |id: &i32| self.looked[*id as usize - 1][i] == part.seen();
             first.partition(&part.topic, part.index).is_some_and(|p| p.replicas.iter().all(read))
         };
+
         healthy(&first)
             && self.parts.iter().enumerate().all(verified)
             && nodes[1..].iter().all(|n| same(n))

@@ -110,6 +110,7 @@ impl Cluster {
         let (controller, leader) = self.heads();
         let others = |id: usize| (1..=NODES).filter(move |other| *other != id);
         let everybody = |id: usize| others(id).chain([CLIENTS]);
+
         let cut = |what: &str, id: usize, ways: Vec<(usize, usize)>| {
             let begin = || ways.iter().for_each(|(from, to)| net.cut(*from, *to));
             let end = || {
@@ -120,6 +121,7 @@ impl Cluster {
             };
             self.outlives(what, id, begin, end);
         };
+
         match fault {
             Fault::CutOff => {
                 let ways = everybody(leader).flat_map(|other| [(leader, other), (other, leader)]);
@@ -141,6 +143,7 @@ impl Cluster {
                 let ways = others(controller).flat_map(|id| [(id, controller), (controller, id)]);
                 cut("a controller that only clients reach", controller, ways.collect());
             }
+
             Fault::ControllerStill => {
                 let process = &self.nodes.life(controller - 1).0;
                 let (stop, go_on) = (|| process.signal("STOP"), || process.signal("CONT"));

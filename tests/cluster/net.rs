@@ -124,6 +124,7 @@ impl Net {
         );
         run("ip", &["addr", "add", &format!("{}/24", address(CLIENTS)), "dev", "bridge"]);
         run("ip", &["link", "set", "bridge", "up"]);
+
         let mut net = Net { holders: Vec::new() };
         for id in 1..=nodes {
             let mut holder = std::process::Command::new("unshare");
@@ -138,6 +139,7 @@ impl Net {
             until("a network of its own", || {
                 std::fs::read_link(format!("/proc/{pid}/ns/net")).ok().filter(|n| *n != own)
             });
+
             let port = format!("node{id}");
             run(
                 "ip",
@@ -156,6 +158,7 @@ impl Net {
                     &pid,
                 ],
             );
+
             run("ip", &["link", "set", &port, "master", "bridge", "up"]);
             net.ip(id, &["addr", "add", &format!("{}/24", address(id)), "dev", "eth0"]);
             net.ip(id, &["link", "set", "eth0", "up"]);

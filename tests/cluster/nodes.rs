@@ -195,6 +195,7 @@ impl Process {
         if let Some(secret) = secret {
             command.env("WELLHEAD_TOKEN", secret);
         }
+
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("a process");
         let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
@@ -205,12 +206,14 @@ impl Process {
             .nth(1)
             .and_then(|rest| rest.split(',').next())
             .map(str::to_owned);
+
         let mut registry = String::new();
         if how.more.iter().any(|a| a == "--registry") {
             let url = |line: String| Some(line.strip_suffix(" is a schema registry")?.to_owned());
             registry = lines.by_ref().map_while(Result::ok).find_map(url).unwrap_or_default();
         }
         std::thread::spawn(move || lines.for_each(drop));
+
         let mut process = Process { child, address: String::new(), registry };
         process.address =
             address.unwrap_or_else(|| panic!("it says where it listens, and not {reply:?}"));

@@ -73,6 +73,7 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
     let (at, registered_ids) =
         (Arc::new(Mutex::new(urls(&nodes))), Arc::new(Mutex::new(Vec::new())));
     let enough = Arc::new(AtomicBool::new(false));
+
     // One client at each node, whatever becomes of it.
     let clients = [0, 1, 2].map(|i| {
         let (at, registered_ids, enough) = (at.clone(), registered_ids.clone(), enough.clone());
@@ -87,12 +88,14 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
             }
         })
     });
+
     let goes_on = || {
         let more = registered_ids.lock().len() + 10;
         until("more schemas are registered", || {
             (registered_ids.lock().len() >= more).then_some(())
         });
     };
+
     for hangs in [false, true, false] {
         goes_on();
         let leader = schemas::in_sync(&admin, NODES).leader as usize - 1;
@@ -107,6 +110,7 @@ fn an_id_stays_with_its_schema_while_the_registrys_leaders_die_and_hang() {
             *at.lock() = urls(&nodes);
         }
     }
+
     goes_on();
     enough.store(true, Ordering::Relaxed);
     clients.into_iter().for_each(|c| c.join().expect("no panic"));

@@ -130,6 +130,7 @@ fn many_of_the_smallest_elements_of_every_array() {
                 paths.push(mark.path);
             }
             paths.dedup();
+
             for path in paths {
                 // What lies below the array is empty; what lies beside it is as it was.
                 let of = |count: usize| {
@@ -148,6 +149,7 @@ fn many_of_the_smallest_elements_of_every_array() {
                         }
                     })
                 };
+
                 let (one, two) = (of(1).len(), of(2).len());
                 if one == two {
                     continue; // Not an array.
@@ -159,6 +161,7 @@ fn many_of_the_smallest_elements_of_every_array() {
             }
         }
     }
+
     println!("{arrays} arrays, {read} of them read");
     assert!(arrays > 500 && read > 0, "{arrays} {read}");
 }

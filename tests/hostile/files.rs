@@ -50,6 +50,7 @@ fn filled(dir: &Path) {
     {
         made.1.expect("a topic");
     }
+
     let p = Producer::new([
         ("bootstrap.servers", at.as_str()),
         ("enable.idempotence", "true"),
@@ -64,6 +65,7 @@ fn filled(dir: &Path) {
             assert_eq!(p.flush(PATIENCE), 0);
         }
     }
+
     let c = Consumer::new([
         ("bootstrap.servers", at.as_str()),
         ("group.id", "g"),
@@ -81,6 +83,7 @@ fn filled(dir: &Path) {
         assert!(Instant::now() < until, "no record came");
     }
     c.commit(None, PATIENCE).expect("committed");
+
     c.close(PATIENCE).expect("closed");
     drop((p, admin));
     broker.close().expect("closed");
@@ -194,12 +197,14 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
         std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
     println!("WELLHEAD_SEED={seed}");
     let mut rng = Rng::seeded(seed);
+
     let root = directory();
     let original = root.path().join("original");
     filled(&original);
     let victim = root.path().join("victim");
     let secret = b"nothing of this may be read, written or removed".to_vec();
     fs::write(&victim, &secret).expect("written");
+
     let all: Vec<PathBuf> = below(&original).into_iter().filter(|p| p.is_file()).collect();
     // Of segments the first, one in the middle and the last, with all that belongs to them.
     let bases: BTreeSet<&str> = all
@@ -225,6 +230,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
         })
         .collect();
     assert!(files.len() > 20, "{files:?}");
+
     let (mut whole, mut reported, mut worst) = (0, 0, (0, String::new()));
     for (n, file) in files.iter().enumerate() {
         for (m, what) in DAMAGES.iter().enumerate() {
@@ -239,6 +245,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
             }
             let story =
                 format!("{} {what}, {}", name.display(), if unclean { "unclean" } else { "clean" });
+
             let before = MEMORY.current_usage();
             MEMORY.reset_peak_usage();
             match open(&dir) {
@@ -257,6 +264,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
                         "{story}: {e}"
                     );
                 }
+
                 Ok(broker) => {
                     let mut good = true;
                     for topic in ["plain", "kept"] {
@@ -277,6 +285,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
                     let _ = broker.close();
                 }
             }
+
             let peak = MEMORY.peak_usage().saturating_sub(before);
             if peak > worst.0 {
                 worst = (peak, story.clone());
@@ -287,6 +296,7 @@ fn a_tampered_file_yields_correct_data_or_a_clear_error() {
             fs::remove_dir_all(&dir).expect("removed");
         }
     }
+
     println!(
         "{} files: {whole} times all records came, {reported} times damage was reported; the most memory {worst:?}",
         files.len()

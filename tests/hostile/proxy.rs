@@ -175,6 +175,7 @@ async fn pass(
         client.set_zero_linger(),
         server.set_zero_linger(),
     );
+
     let asked = Mutex::new(HashMap::<i32, (i16, i16)>::new());
     let (mut client_read, mut client_write) = client.split();
     let (mut server_read, mut server_write) = server.split();
@@ -188,6 +189,7 @@ async fn pass(
             server_write.write_all(&request).await?;
         }
     };
+
     let back = async {
         loop {
             let answer = frame(&mut server_read).await?;
@@ -203,6 +205,7 @@ async fn pass(
             }
         }
     };
+
     tokio::select! {
         r = there => r,
         r = back => r,
@@ -224,6 +227,7 @@ fn changed(
         s.seen.insert(key, (version, answer[head..].to_vec()));
         return None;
     };
+
     let m = definitions.iter().find(|m| m.kind == "response" && m.api_key == key)?;
     let body = &answer[head..];
     let with_length = |b: Vec<u8>| [&(b.len() as i32).to_be_bytes()[..], &b].concat();
@@ -254,6 +258,7 @@ fn changed(
         }
         ResponseFault::Hangup => ("the connection ends".into(), Vec::new()),
     };
+
     if bytes.get(4 + head..).is_some_and(|corrupt| redirects(m, version, body, corrupt)) {
         return None;
     }

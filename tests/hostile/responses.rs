@@ -131,6 +131,7 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
                 _ => {}
             }
         }
+
         if let Some(e) = c.fatal_error() {
             return Err(e);
         }
@@ -141,6 +142,7 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
             // connection.
             return Err(e);
         }
+
         if c.assignment().iter().any(|p| *p != TopicPartition::new("abc", 0)) {
             // The group assigned a nonexistent partition, so the consumer waits for it.
             return Err(Error::new(
@@ -155,6 +157,7 @@ fn read_one(c: &Consumer, proxy: &Proxy) -> Result<(), Error> {
             return Err(Error::new(Code::NO_OFFSET, "nothing is assigned"));
         }
     }
+
     panic!(
         "after \"{}\" no record came within {PATIENCE:?}; the last error: {last:?}; assigned {:?}, at {:?}, watermarks {:?}",
         proxy.words(),
@@ -297,12 +300,14 @@ fn cases(proxy: &Proxy, all: &[Message]) -> Vec<Case> {
             if before.get(&key) == Some(&(version, body.clone())) || !done.insert(key) {
                 continue;
             }
+
             let m = all
                 .iter()
                 .find(|m| m.kind == "response" && m.api_key == key)
                 .expect("a definition");
             let places = places(m, version, &body);
             assert!(!places.is_empty(), "{} v{version} cannot be walked", m.name);
+
             let mut add = |wrong| out.push(Case { what, run, key, wrong });
             for (i, place) in places.iter().enumerate() {
                 (0..lies(&body, place).len()).for_each(|lie| add(ResponseFault::Place(i, lie)));
@@ -354,6 +359,7 @@ fn clients_report_corrupt_responses_and_recover() {
     let seed: u64 =
         std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
     println!("WELLHEAD_SEED={seed} WELLHEAD_HOSTILE={every}");
+
     let all = Arc::new(definitions());
     let stop = Arc::new(AtomicBool::new(false));
     let lanes: Vec<_> = (0..4).map(|_| lane(&all, &stop)).collect();
@@ -365,6 +371,7 @@ fn clients_report_corrupt_responses_and_recover() {
         cases.swap(i, rng.below(i as u64 + 1) as usize);
     }
     cases.truncate(count / every);
+
     let before = MEMORY.current_usage();
     MEMORY.reset_peak_usage();
     let (at, applied, failed) = (AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0));
@@ -389,6 +396,7 @@ fn clients_report_corrupt_responses_and_recover() {
             });
         }
     });
+
     let peak = MEMORY.peak_usage().saturating_sub(before);
     stop.store(true, Ordering::SeqCst);
     for (proxy, feeder) in lanes {
@@ -396,6 +404,7 @@ fn clients_report_corrupt_responses_and_recover() {
         feeder.join().expect("the feeder");
         drop(proxy);
     }
+
     let (applied, failed) = (applied.into_inner(), failed.into_inner());
     println!(
         "{} of {count} mutations, {applied} applied, {failed} gave an error, {peak} bytes at most",

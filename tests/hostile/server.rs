@@ -273,6 +273,7 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
     let node = node();
     let definitions = definitions();
     let requests = served(&node, &definitions);
+
     // Warm up with valid requests, so that one-time initialization is done.
     let rt = runtime();
     for (m, version) in &requests {
@@ -281,6 +282,7 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
         let outcome = rt.block_on(node.send(frame.into(), PATIENCE));
         assert_ne!(outcome, Outcome::Waits, "{} v{version}", m.name);
     }
+
     let mut count = BTreeMap::<Outcome, usize>::new();
     let mut worst = (0, String::new());
     for (m, version) in &requests {
@@ -305,6 +307,7 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
             frames.push((format!("header cut at {n}"), head[..n].to_vec(), false));
         }
         frames.push(("bytes behind it".into(), [&head[..], &body, &[0xff; 1000]].concat(), false));
+
         // Some at a time, since most of the time is spent in waiting for each other's turn.
         for (n, some) in frames.chunks(TOGETHER).enumerate() {
             let bytes: usize = some.iter().map(|f| f.1.len()).sum();
@@ -331,6 +334,7 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
                 all(under_way).await
             });
             let peak = MEMORY.peak_usage().saturating_sub(before);
+
             for ((what, _, may_wait), outcome) in some.iter().zip(outcomes) {
                 assert!(
                     *may_wait || outcome != Outcome::Waits,
@@ -349,9 +353,11 @@ fn every_mutated_request_gets_a_response_or_a_disconnect() {
                 worst = (peak, format!("{} v{version}, {} and what follows", m.name, some[0].0));
             }
         }
+
         assert_eq!(alone.panics(), 0, "{} v{version}", m.name);
         node.healthy();
     }
+
     println!("{count:?}, the most memory {worst:?}");
     assert!(count[&Outcome::Answered] > 1_000 && count[&Outcome::Closed] > 1_000, "{count:?}");
     drop(node);
@@ -382,6 +388,7 @@ fn wrong_keys_versions_and_sizes() {
     let _alone = run_exclusively();
     let node = node();
     let rt = runtime();
+
     for key in [-1, 4, 7, 93, 1000, i16::MIN, i16::MAX] {
         for version in [-1, 0, 1, i16::MIN, i16::MAX] {
             let frame = [header(key, version), vec![0; 50]].concat();
@@ -392,6 +399,7 @@ fn wrong_keys_versions_and_sizes() {
             );
         }
     }
+
     for (m, _) in served(&node, &definitions()) {
         for version in [-1, i16::MIN, m.valid.hi + 1, 100, i16::MAX] {
             let frame = [header(m.api_key, version), vec![0; 50]].concat();
@@ -401,6 +409,7 @@ fn wrong_keys_versions_and_sizes() {
             assert_eq!(outcome, want, "{} v{version}", m.name);
         }
     }
+
     for size in [i32::MIN, -2, -1, 0, 1, 7, 104_857_601, i32::MAX, 0x1603_0100, 352_518_912] {
         let began = Instant::now();
         let bytes = [&size.to_be_bytes()[..], &[0; 100]].concat();
@@ -411,6 +420,7 @@ fn wrong_keys_versions_and_sizes() {
             began.elapsed()
         );
     }
+
     // The largest size that is accepted, and hardly any of it: nothing is allocated for what did
     // not come.
     let before = MEMORY.current_usage();
@@ -425,6 +435,7 @@ fn wrong_keys_versions_and_sizes() {
             c
         }));
     }
+
     while MEMORY.peak_usage().saturating_sub(before) < 20 * 5_000 {
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -444,6 +455,7 @@ fn many_small_elements_through_the_handlers() {
     let node = node();
     let all = definitions();
     let rt = runtime();
+
     let (mut worst, mut excessive) = (BTreeMap::new(), Vec::new());
     for (m, version) in served(&node, &all).into_iter().rev() {
         let sensible = sensible(node.topic);
@@ -455,6 +467,7 @@ fn many_small_elements_through_the_handlers() {
             .map(|p| p.path)
             .collect();
         paths.dedup();
+
         for path in paths {
             let of = |count: usize| {
                 build(&m, version, &|p, f| {
@@ -471,6 +484,7 @@ fn many_small_elements_through_the_handlers() {
                     }
                 })
             };
+
             let (one, two) = (of(1).len(), of(2).len());
             if one == two {
                 continue;
@@ -478,6 +492,7 @@ fn many_small_elements_through_the_handlers() {
             let elements = FRAME / (two - one);
             let frame = [header(m.api_key, version), of(elements)].concat();
             let len = frame.len();
+
             let measure = || {
                 let (frame, began) = (frame.clone(), Instant::now());
                 let before = MEMORY.current_usage();
@@ -486,6 +501,7 @@ fn many_small_elements_through_the_handlers() {
                 assert_ne!(outcome, Outcome::Waits, "{} v{version} many {path}", m.name);
                 (MEMORY.peak_usage().saturating_sub(before), began.elapsed())
             };
+
             // In proportion to the elements, of which there may be so many; not more than some
             // hundred bytes for each.
             let may = allowed(len) + 512 * elements.min(REQUEST_ELEMENTS_MAX);
@@ -506,6 +522,7 @@ fn many_small_elements_through_the_handlers() {
         }
         node.healthy();
     }
+
     assert!(excessive.is_empty(), "{excessive:#?}");
     let mut worst: Vec<_> = worst.into_iter().collect();
     worst.sort_by_key(|w| std::cmp::Reverse(w.1.0));

@@ -302,6 +302,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
             out.push(Mutation { what: format!("{} {:?} {what}", mark.path, mark.kind), bytes });
         }
     };
+
     let remaining = (body.len() - mark.at - mark.len) as i64;
     match mark.kind {
         Kind::Short => {
@@ -324,6 +325,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
                 lie(n.to_string(), &(n as i32).to_be_bytes());
             }
         }
+
         Kind::Compact | Kind::TagCount | Kind::TagSize => {
             let plus = u64::from(mark.kind == Kind::Compact);
             // What would be -2 and -1 in 32 bits, and the ends.
@@ -343,10 +345,12 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
                 uvarint(&mut by, (n + plus).min(u64::from(u32::MAX)));
                 lie(n.to_string(), &by);
             }
+
             lie("longer than a varint".into(), &[0xff; 11]);
             lie("five bytes with bits beyond the 32nd".into(), &[0xff, 0xff, 0xff, 0xff, 0x7f]);
             lie("zero in five bytes".into(), &[0x80, 0x80, 0x80, 0x80, 0]);
             lie("zero in six bytes".into(), &[0x80, 0x80, 0x80, 0x80, 0x80, 0]);
+
             if mark.kind == Kind::TagCount {
                 let at = mark.at + mark.len;
                 // The tags that are there are left over; what matters is what is done with those before them.
@@ -360,6 +364,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
                     let bytes = replaced(body, mark.at, body.len() - at + mark.len, tags);
                     out.push(Mutation { what: format!("{} {what}", mark.path), bytes });
                 }
+
                 let mut many = Vec::new();
                 uvarint(&mut many, 20_000);
                 (0..20_000).for_each(|tag| {
@@ -372,6 +377,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
                 });
             }
         }
+
         Kind::Tag => {
             for n in [0, 1, 1 << 20, u64::from(u32::MAX)] {
                 let mut by = Vec::new();
@@ -386,6 +392,7 @@ pub fn lies(body: &[u8], mark: &Mark) -> Vec<Mutation> {
                 lie(n.to_string(), &n.to_be_bytes()[8 - mark.len..]);
             }
         }
+
         Kind::Text => {
             lie("not UTF-8".into(), &vec![0xff; mark.len]);
             lie("cut UTF-8".into(), &[&vec![b'a'; mark.len - 1][..], &[0xe2]].concat());

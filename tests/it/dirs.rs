@@ -297,6 +297,7 @@ fn a_rejected_directory_is_reported_and_unchanged() {
             create(&broker, "t", 1);
             produce(&broker, "t", 0, "kept");
             broker.close().expect("a clean stop");
+
             if !clean {
                 fs::remove_file(a.join(".kafka_cleanshutdown")).expect("the marker");
                 let mut log = fs::read(a.join("t-0/00000000000000000000.log")).expect("the log");
@@ -306,6 +307,7 @@ fn a_rejected_directory_is_reported_and_unchanged() {
             change(&a, &b);
             let mut all = of(&[&a, &b]);
             all.extend(properties.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())));
+
             let before = files(root.path());
             let Err(inspected) = Broker::inspect(&a, &all) else {
                 panic!("{name}: inspect finds nothing")
@@ -322,6 +324,7 @@ fn a_rejected_directory_is_reported_and_unchanged() {
                     "{name}: {word:?} is missing in {refused}"
                 );
             }
+
             let after = files(root.path());
             let changed: Vec<_> = before
                 .keys()

@@ -185,6 +185,7 @@ fn against_kafka_the_admin_does_its_work() {
         .1
         .expect_err("it exists");
     assert_eq!(refused.code, Code::TOPIC_ALREADY_EXISTS);
+
     admin
         .create_partitions(&[(topic.as_str(), 3, Vec::new())], WAIT, false)
         .expect("grow")
@@ -196,6 +197,7 @@ fn against_kafka_the_admin_does_its_work() {
     {
         assert!(Instant::now() < end, "the third partition does not come");
     }
+
     let resource = ConfigResource { kind: ResourceType::Topic, name: topic.clone() };
     let change = ConfigChange {
         name: "max.message.bytes".into(),
@@ -208,6 +210,7 @@ fn against_kafka_the_admin_does_its_work() {
         .remove(0)
         .1
         .expect("altered");
+
     let configs = || {
         admin
             .describe_configs(std::slice::from_ref(&resource), WAIT)
@@ -221,6 +224,7 @@ fn against_kafka_the_admin_does_its_work() {
         assert!(Instant::now() < end, "the config does not change");
     }
     assert_eq!(value("retention.ms").as_deref(), Some("1234567"));
+
     let first = now_ms() - 100_000;
     produce(&topic, 0, 50, first, &[]);
     let here = TopicPartition::new(topic.as_str(), 0);
@@ -240,6 +244,7 @@ fn against_kafka_the_admin_does_its_work() {
             .expect("an offset");
         assert_eq!(listed.offset, offset, "{spec:?}");
     }
+
     let moved = admin.alter_group_offsets(&group, &[here.at(33)], WAIT).expect("alter offsets");
     assert!(moved[0].error.is_none(), "{moved:?}");
     assert_eq!(admin.list_group_offsets(&group, None, false, WAIT).expect("offsets")[0].offset, 33);
@@ -259,6 +264,7 @@ fn against_kafka_the_admin_does_its_work() {
             .any(|g| g.group_id == group)
     );
     admin.delete_groups(&[group.as_str()], WAIT).expect("delete").remove(0).1.expect("deleted");
+
     let cluster = admin.describe_cluster(WAIT).expect("cluster");
     assert_eq!((cluster.brokers.len(), cluster.cluster_id.len()), (1, 22));
     admin.delete_topics(&[topic.as_str()], WAIT).expect("delete").remove(0).1.expect("deleted");

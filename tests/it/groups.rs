@@ -165,6 +165,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
                 pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]),
             )
         };
+
         produce(&broker, 100);
         let a = member("a");
         board.wait_for_records(600);
@@ -175,6 +176,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
         board.wait_for_share(&["a", "b", "c"]);
         produce(&broker, 100);
         board.wait_for_records(1800);
+
         let described =
             admin.describe_groups(&["g"], WAIT).expect("describe").remove(0).1.expect("a group");
         assert_eq!(
@@ -182,6 +184,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
             ("Stable", strategy, 3)
         );
         assert_eq!(described.members.iter().map(|m| m.assignment.len()).sum::<usize>(), 6);
+
         // The leader goes, the others take over what it had.
         a.leave();
         board.wait_for_share(&["b", "c"]);
@@ -189,6 +192,7 @@ fn members_come_and_go_and_every_record_is_read_once() {
         board.wait_for_records(2400);
         b.leave();
         c.leave();
+
         let twice =
             board.seen.lock().expect("the board").records.values().filter(|n| **n > 1).count();
         assert_eq!(twice, 0, "{strategy}: {twice} records were read more than once");
@@ -306,6 +310,7 @@ fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
         &[0, 1, 0, 0, 0, 1, 0x7f, 0xff, b't'],
         &[0x55; 4096],
     ];
+
     for strategy in ["range", "roundrobin", "cooperative-sticky"] {
         let dir = tempfile::tempdir().expect("a directory");
         let broker = open(dir.path());
@@ -317,6 +322,7 @@ fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
             pairs(&broker, "g", &[("partition.assignment.strategy", strategy)]),
         );
         board.wait_for_share(&["a"]);
+
         let mut raw = Raw::connect(&broker);
         let mut id = String::new();
         for (i, metadata) in garbage.iter().enumerate() {
@@ -342,6 +348,7 @@ fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
                 joined.error_code == 0 && joined.leader != id,
                 "{strategy}, {i}: the reader stays the leader"
             );
+
             let generation_id = joined.generation_id;
             let sync = SyncGroupRequest {
                 group_id: "g".into(),
@@ -361,6 +368,7 @@ fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
             let got = wellhead_client::assignor::decode_assignment(&synced.assignment)
                 .expect("an assignment");
             assert!(got.is_empty(), "{strategy}, {i}: {got:?}");
+
             // The others continue without another rebalance.
             produce(&broker, 10);
             board.wait_for_records((i + 1) * 10 * PARTITIONS as usize);
@@ -372,6 +380,7 @@ fn an_undecodable_subscription_gets_no_partitions_and_blocks_no_member() {
             };
             assert_eq!(raw.call(4, &beat).error_code, 0, "{strategy}, {i}: the group is at rest");
         }
+
         a.leave();
     }
 }

@@ -130,11 +130,13 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
     let broker = open(dir.path());
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("lines", 3)]);
+
     let state = tempfile::tempdir().expect("a directory");
     let (plan, node) = words();
     let mut config = Config::new("words", bootstrap.clone());
     config.state_dir = Some(state.path().to_owned());
     let line = |i: i32| (i % 3, "the cat and the dog".to_owned(), i64::from(i) + 1);
+
     for round in 1..=3 {
         produce(&bootstrap, "lines", (0..100).map(line));
         let app = App::start(&plan, Functions::default(), config.clone()).expect("it starts");
@@ -146,6 +148,7 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
         until("every word", || {
             rows(&app.table(node, WAIT).expect("the table"), "word", "n") == want
         });
+
         let m = app.metrics(WAIT).expect("metrics");
         if round > 1 {
             assert_eq!(
@@ -156,6 +159,7 @@ fn a_word_count_goes_on_after_a_restart_and_counts_nothing_twice() {
         }
         app.stop(WAIT).expect("it stops");
     }
+
     // Without snapshots the changelogs alone must do.
     config.state_dir = None;
     let app = App::start(&plan, Functions::default(), config).expect("it starts");
@@ -178,6 +182,7 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     topics(&bootstrap, &[("lines", 4)]);
     let (plan, node) = words();
     let config = Config { purge_interval_ms: 0, ..Config::new("shared", bootstrap.clone()) };
+
     let names = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen"];
     let lines = |n: i64| {
         (0..n).map(move |i| {
@@ -188,6 +193,7 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
             )
         })
     };
+
     let start = || {
         let app = App::start(&plan, Functions::default(), config.clone()).expect("it starts");
         app.wait_running(WAIT).expect("it runs");
@@ -200,9 +206,11 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
             })
             .sum()
     };
+
     let one = start();
     produce(&bootstrap, "lines", lines(400));
     until("the words of the first", || counted(&[&one]) == 800);
+
     let two = start();
     let tasks = |a: &App| a.metrics(WAIT).expect("metrics").tasks;
     until("tasks of both", || tasks(&one) == 4 && tasks(&two) == 4);
@@ -212,12 +220,14 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
             .expect("metrics")
     };
     assert_eq!(kept(&one), (4, 0), "what stays with a process keeps its state");
+
     let read = |a: &App| a.metrics(WAIT).expect("metrics").counters.records_in;
     let before = read(&one) + read(&two);
     produce(&bootstrap, "lines", lines(400));
     until("the words of both", || counted(&[&one, &two]) == 1600);
     assert!(counted(&[&one]) > 0 && counted(&[&two]) > 0, "both have words");
     assert_eq!(read(&one) + read(&two) - before, 400 + 800, "lines and repartitioned words");
+
     // Rows went through a topic, and once they are committed nothing of them stays there.
     let admin = Admin::new([("bootstrap.servers", bootstrap.as_str())]).expect("an admin");
     let moves = admin
@@ -242,6 +252,7 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
         let ends = offsets(OffsetSpec::Latest);
         ends.iter().all(|end| *end > 0) && offsets(OffsetSpec::Earliest) == ends
     });
+
     one.stop(WAIT).expect("it stops");
     until("tasks of the second", || tasks(&two) == 8);
     let (stayed, restored) = kept(&two);
@@ -267,6 +278,7 @@ fn a_backlog_is_read_in_event_time_order() {
     let broker = open(dir.path());
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("backlog", 3)]);
+
     let now = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
         .expect("after 1970")
@@ -281,6 +293,7 @@ fn a_backlog_is_read_in_event_time_order() {
             (0..2_000).map(move |i| (p, format!("k{}", i % 10), at(i * 3 + i64::from(p))))
         }),
     );
+
     let b = Builder::new();
     let windows = b
         .stream(Source::text("backlog"))
@@ -290,6 +303,7 @@ fn a_backlog_is_read_in_event_time_order() {
     let counts = windows.agg(&[count("n")]);
     counts.to("windows");
     let plan = b.plan().expect("a plan");
+
     // A query reads the same backlog in its own way.
     let query = Query::open(
         &plan,
@@ -307,6 +321,7 @@ fn a_backlog_is_read_in_event_time_order() {
         (590, 5_900),
         "a window that is closed has all of its rows"
     );
+
     let config = Config { commit_interval_ms: 20, ..Config::new("backlog", bootstrap.clone()) };
     let app = App::start(&plan, Functions::default(), config).expect("it starts");
     app.wait_running(WAIT).expect("it runs");
@@ -375,6 +390,7 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
             .expect("the broker opens");
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("one", 1), ("two", 2)]);
+
     let start = || {
         Command::new(std::env::current_exe().expect("this program"))
             .args(["--ignored", "--exact", "streams::the_program_that_is_killed", "--nocapture"])
@@ -390,6 +406,7 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         let all = admin.list_group_offsets("killed", None, false, WAIT).unwrap_or_default();
         all.iter().filter(|o| &*o.topic == "one").map(|o| o.offset).sum()
     };
+
     let (mut evens, mut windows) = (BTreeMap::new(), BTreeMap::new());
     let mut child = start();
     let (mut ts, mut before, mut went_on) = (0, 0, 0);
@@ -410,6 +427,7 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
             w.0 += 1;
             w.1 += v;
         }
+
         produce(&bootstrap, "one", batch.iter().map(|(_, v, t)| (0, v.clone(), *t)));
         produce(&bootstrap, "two", batch);
         // However slow the machine is, some kills hit a program that has done something.
@@ -418,6 +436,7 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
             assert!(Instant::now() < end, "it commits nothing behind {before}");
             std::thread::sleep(Duration::from_millis(10));
         }
+
         std::thread::sleep(Duration::from_millis(rng.below(250)));
         child.kill().expect("it is killed");
         child.wait().expect("it ended");
@@ -427,10 +446,12 @@ fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
         before = now;
         child = start();
     }
+
     println!(
         "it committed in {went_on} of {ROUNDS} rounds, up to offset {before} of {}",
         ROUNDS as i64 * PER_ROUND
     );
+
     // A row that closes every window.
     let far = ts + 1_000_000;
     produce(&bootstrap, "one", [(0, format!("{{\"k\":\"end\",\"v\":1,\"ts\":{far}}}"), far)]);

@@ -26,12 +26,14 @@ fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
     for slot in 0..voters {
         world.start(slot, slot == 0)?;
     }
+
     // Long enough for all to vote, and then some part of a heartbeat.
     let until = 6_000 + (seed * 37 % 1_000) as i64;
     (world.plan.step_ms, world.plan.propose_ms) = (8, 100);
     while world.now_ms < until {
         world.step()?;
     }
+
     (world.plan.step_ms, world.plan.propose_ms) = (1, 5);
     let leader = world.leader().ok_or("there is no leader to lose")?;
     let began = world.now_ms;
@@ -46,11 +48,13 @@ fn one(seed: u64, times: QuorumTiming, voters: usize, how: End) -> Step<i64> {
             }
         }
     }
+
     world.end(leader, matches!(how, End::Silent));
     world.machines[leader].down_until = i64::MAX;
     if matches!(how, End::Notified) {
         world.gone(leader);
     }
+
     let acknowledged = lock(&world.history).acknowledged;
     while lock(&world.history).acknowledged == acknowledged {
         world.step()?;
@@ -75,12 +79,14 @@ pub fn measure(from: u64, seeds: u64) -> bool {
         election_ms_max: 1_000,
         ..QuorumTiming::default()
     };
+
     println!(
         "milliseconds without a commit, {seeds} runs each; 1 ms of network, syncs of 1 to 2 ms"
     );
     println!(
         "| heartbeat, election | voters | the leader is | median | 99% | longest |\n|---|---|---|---|---|---|"
     );
+
     let mut fine = true;
     for times in [QuorumTiming::default(), slow, kafka] {
         for (voters, how) in [
@@ -100,6 +106,7 @@ pub fn measure(from: u64, seeds: u64) -> bool {
                     }
                 }
             }
+
             all.sort_unstable();
             let at = |percent: usize| {
                 all.get(all.len().saturating_sub(1) * percent / 100).copied().unwrap_or(-1)

@@ -120,6 +120,7 @@ impl Machine {
             .start_paused(true)
             .build()
             .map_err(|e| e.to_string())?;
+
         let options = LogDirOptions {
             commit: CommitMode::Manual,
             journal_key: rng.next_u64() | 1,
@@ -131,6 +132,7 @@ impl Machine {
         let clock: Arc<dyn Clock> = self.clock.clone();
         let dir = LogDir::open(Path::new("/data"), self.disk.disk(), clock.clone(), options)
             .map_err(|e| text(&e))?;
+
         let config = LogConfig {
             segment_bytes: 4_000,
             segment_ms: i64::MAX,
@@ -142,6 +144,7 @@ impl Machine {
             dir.partition("__cluster_metadata", 0, TopicId::METADATA, config.clone())
                 .map_err(|e| text(&e))
         };
+
         if let Some(damage) =
             Quorum::check(&self.disk.disk(), &dir, &*open()?, &verify).map_err(|e| text(&e))?
         {
@@ -152,6 +155,7 @@ impl Machine {
                 .map_err(|e| text(&e))?;
             lock(history).repairs += 1;
         }
+
         let metadata = open()?;
         let who = format!("machine {}", self.slot);
         let image = Arc::new(Model {
@@ -173,11 +177,13 @@ impl Machine {
             peers: wire.clone(),
             times: plan.times,
         };
+
         if begin {
             release(&metadata, &image, plan.released_records, clock.wall_ms())?;
             Quorum::begin(&o, None).map_err(|e| text(&e))?;
         }
         let quorum = Arc::new(runtime.block_on(Quorum::open(o)).map_err(|e| text(&e))?);
+
         let (stuck, failed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let committed = dir.clone();
         let (is_stuck, has_failed, mut rng, sync_ms) =
@@ -196,6 +202,7 @@ impl Machine {
                 }
             }
         });
+
         self.incarnation = Some(Incarnation {
             quorum,
             image,

@@ -90,6 +90,7 @@ impl Plan {
                 ..QuorumTiming::default()
             },
         };
+
         plan.voters += 2 * usize::from(rng.below(4) == 0);
         plan.machines = plan.voters + rng.below(3) as usize;
         plan.times.snapshot_entries += rng.below(100);

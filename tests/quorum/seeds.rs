@@ -70,6 +70,7 @@ pub fn sweep(
         Mutex::new(Vec::new()),
         Mutex::new(Marks::new()),
     );
+
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
@@ -87,6 +88,7 @@ pub fn sweep(
                         r.result =
                             Err("it does not repeat: two runs of it took different courses".into());
                     }
+
                     for (what, n) in r.marks {
                         *lock(&met).entry(what).or_default() += n;
                     }
@@ -101,6 +103,7 @@ pub fn sweep(
             });
         }
     });
+
     let mut failed = std::mem::take(&mut *lock(&failed));
     failed.sort();
     let met = std::mem::take(&mut *lock(&met));

@@ -167,6 +167,7 @@ impl World {
             Payload::Response(b) => format!("{now} {from}>{to} answers {id:x} {:x}", figure(0, b)),
             Payload::Refused => format!("{now} {from}>{to} refuses {id:x}"),
         });
+
         let moved =
             matches!(&payload, Payload::Request(_, host) if host != self.machines[to].host());
         let Some(life) = self.machines[to].incarnation.as_ref().filter(|_| !moved) else {
@@ -176,6 +177,7 @@ impl World {
             }
             return;
         };
+
         match payload {
             Payload::Response(bytes) => {
                 if bytes[..] == MALFORMED {
@@ -372,6 +374,7 @@ impl World {
         if self.healing.is_some() || self.damage() {
             return;
         }
+
         // Scale the per-second probabilities (in thousandths) to the step length.
         let step = self.plan.step_ms.div_ceil(2);
         let mut happens = |rate: u64| self.rng.below(1_000_000) < rate * step;
@@ -383,6 +386,7 @@ impl World {
         let (wipe, change, hand_over, heal) =
             (happens(p.wipes), happens(p.changes), happens(p.hand_overs), happens(1_000));
         let (moves, leave) = (happens(p.moves), happens(p.changes));
+
         let slot = match self.leader() {
             // Leaders have most to lose.
             Some(leader) if self.rng.below(2) == 0 => leader,
@@ -390,6 +394,7 @@ impl World {
         };
         let (now, long) = (self.now_ms, 1 + self.rng.below(1_500) as i64);
         let up = self.machines[slot].incarnation.is_some();
+
         if heal {
             self.net.cut.clear();
         }
@@ -403,6 +408,7 @@ impl World {
         if stick {
             self.machines[slot].stuck_until = now + long;
         }
+
         if crash && up {
             let after = self.rng.below(60);
             self.machines[slot].disk.power_off_at(self.machines[slot].disk.changes() + after);
@@ -413,6 +419,7 @@ impl World {
             // And somewhere else somebody is wrong about it.
             self.gone(slot);
         }
+
         if (kill || cut) && up {
             self.end(slot, cut);
         }
@@ -421,6 +428,7 @@ impl World {
                 self.end(slot, true);
             }
         }
+
         if (wipe || change || moves || leave)
             && self.members_are_right()
             && self.machines.iter().all(|m| m.runs(now))
@@ -461,6 +469,7 @@ impl World {
         {
             return false;
         }
+
         let backup = self.backup.take().and_then(|(of, files)| {
             Some((self.machines.iter().position(|m| m.member == of)?, files))
         });
@@ -474,11 +483,13 @@ impl World {
             ));
             return false;
         }
+
         let all = self.rng.below(2) == 0;
         for other in (0..self.machines.len()).filter(|other| all || *other == slot) {
             self.end(other, false);
             self.machines[other].down_until = self.now_ms + self.rng.below(100) as i64;
         }
+
         let machine = &mut self.machines[slot];
         let what = if backup.is_some() { "restored" } else { "damaged" };
         let files = backup.map_or_else(

@@ -84,11 +84,13 @@ impl Admin {
             configs,
             ..Default::default()
         };
+
         let is_twin = |other: &String| other != name && other.eq_ignore_ascii_case(name);
         let has_twin = self.topics.iter().any(|(other, t)| t.id.is_some() && is_twin(other));
         let t = self.topics.entry(name.to_owned()).or_default();
         t.partitions = partitions;
         t.unsure = Some(Change::Create);
+
         let r = world.call(
             7,
             &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, validate_only: false },
@@ -237,6 +239,7 @@ impl Admin {
         there.retain(|name, _| {
             DATA.iter().chain([&DEAD_LETTERS]).all(|partition| partition.0 != name)
         });
+
         if let Some(name) = there.keys().find(|n| !self.topics.contains_key(*n)) {
             return broken(format!("metadata: there is a topic {name} that nobody made"));
         }
@@ -244,6 +247,7 @@ impl Admin {
             // A command that failed may come to be by the next start.
             return Ok(());
         }
+
         for (name, t) in &mut self.topics {
             let actual = there.get(name);
             let unsure = t.unsure.take();
@@ -265,6 +269,7 @@ impl Admin {
                     ));
                 }
             }
+
             let Some((_, partitions)) = actual else { continue };
             match unsure {
                 Some(Change::Partitions(n)) if *partitions == n => t.partitions = n,
@@ -276,6 +281,7 @@ impl Admin {
                     ));
                 }
             }
+
             let resources = vec![describe_configs_request::DescribeConfigsResource {
                 resource_type: 2,
                 resource_name: name.clone(),
@@ -295,6 +301,7 @@ impl Admin {
                 .filter(|c| c.config_source == 1)
                 .and_then(|c| c.value.as_ref())
                 .and_then(|v| v.parse::<u64>().ok());
+
             match unsure {
                 Some(Change::Config(v)) if value == Some(v) => t.config = Some(v),
                 _ if value == t.config => {}

@@ -228,6 +228,7 @@ impl Sim {
         if plan.page_cache {
             topics.push(("cache", 1, false, false));
         }
+
         for (name, partitions, compact, durable) in topics {
             let mut configs = vec![
                 ("segment.bytes".to_owned(), plan.segment_bytes.to_string()),
@@ -252,6 +253,7 @@ impl Sim {
             if shrinks {
                 configs.push(("retention.bytes".to_owned(), (plan.segment_bytes * 3).to_string()));
             }
+
             let id = loop {
                 match self.admin.create(&mut self.world, name, partitions, &configs) {
                     Ok(Some(id)) => break id,
@@ -264,6 +266,7 @@ impl Sim {
                 self.add_part(Part::new(name, id, index, durable, compact, shrinks));
             }
         }
+
         for n in 0..plan.producers {
             let idempotent = self.world.chance(60);
             let lanes = (0..self.parts.len())
@@ -278,6 +281,7 @@ impl Sim {
                     open: VecDeque::new(),
                 })
                 .collect();
+
             let acks =
                 if idempotent { -1 } else { [-1, -1, 1, 0][self.world.rng.below(4) as usize] };
             let in_flight_max = if acks == 0 { 1 } else { 1 + self.world.rng.below(5) as usize };
@@ -346,6 +350,7 @@ impl Sim {
         let (rate, clean, slow) = (plan.end_rate, plan.clean_ends, plan.slow);
         let any =
             plan.eio_reads || plan.eio_writes || plan.eio_syncs || plan.eio_entries || plan.full;
+
         if self.world.rng.below(1000) < rate {
             match self.world.rng.below(4) {
                 0 if clean && !self.world.tainted => {
@@ -371,6 +376,7 @@ impl Sim {
                 }
             }
         }
+
         if self.world.plan.log_rot && self.world.rng.below(1000) < 4 {
             self.rot_a_log();
         }
@@ -378,6 +384,7 @@ impl Sim {
             let ms = self.world.rng.below(300) as i64;
             self.world.slow_disk(ms);
         }
+
         match self.chaos_until {
             Some(until) if self.step >= until => self.calm(),
             Some(_) => {}
@@ -397,6 +404,7 @@ impl Sim {
                     // Disk-full errors are expected from here on.
                     self.world.tainted = true;
                 }
+
                 self.marks.hit("disks in trouble");
                 self.chaos_until = Some(self.step + 5 + self.world.rng.below(20));
                 let seed = self.world.rng.next_u64();
@@ -487,6 +495,7 @@ impl Sim {
         if high <= start {
             return Ok(());
         }
+
         let before = start + self.world.rng.below((high - start) as u64 / 2 + 1) as i64;
         self.parts[part].start_asked = self.parts[part].start_asked.max(before);
         let p = &self.parts[part];
@@ -496,6 +505,7 @@ impl Sim {
         }];
         let topics =
             vec![delete_records_request::DeleteRecordsTopic { name: p.topic.clone(), partitions }];
+
         let r = self.world.call(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 })?;
         let r = &r.topics[0].partitions[0];
         match Code(r.error_code) {

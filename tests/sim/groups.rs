@@ -109,6 +109,7 @@ impl GroupsClient {
         if self.asked.values().any(|a| matches!(a, GroupRequest::Commit(g, ..) if *g == group)) {
             return Ok(());
         }
+
         let lasting: Vec<usize> = (0..parts.len())
             .filter(|p| parts[*p].alive && !parts[*p].topic.starts_with("come"))
             .collect();
@@ -116,6 +117,7 @@ impl GroupsClient {
         let c = self.committed.entry((group, part)).or_default();
         let offset = c.tried.last().map_or(0, |l| l + 1).max(positions[part]);
         c.tried.insert(offset);
+
         let p = offset_commit_request::OffsetCommitRequestPartition {
             partition_index: parts[part].index,
             committed_offset: offset,
@@ -134,6 +136,7 @@ impl GroupsClient {
             topics,
             ..Default::default()
         };
+
         let tag = world.send(0, COMMIT, &request)?;
         self.asked.insert(tag, GroupRequest::Commit(group, part, offset));
         Ok(())
@@ -171,6 +174,7 @@ impl GroupsClient {
                 self.asked.insert(tag, GroupRequest::Sync(n, id, generation));
                 Ok(())
             }
+
             Member::Stable(id, generation) => match world.rng.below(10) {
                 0 => {
                     marks.hit("members left");
@@ -189,6 +193,7 @@ impl GroupsClient {
                     self.asked.insert(tag, GroupRequest::Leave);
                     Ok(())
                 }
+
                 // It goes away without a word.
                 1 => {
                     self.members[n] = Member::Out;
@@ -248,6 +253,7 @@ impl GroupsClient {
                 return broken(format!("a group request closed its connection: {why}"));
             }
         };
+
         let trouble = world.tainted || world.disk.chaos_errors() > 0;
         let check = |code: Code, what: &str| {
             if code == Code::NO_ERROR || passing(code) || trouble {
@@ -256,6 +262,7 @@ impl GroupsClient {
                 broken(format!("{what}: {code:?}"))
             }
         };
+
         match ask {
             GroupRequest::Commit(group, part, offset) => {
                 let r = decode::<OffsetCommitRequest>(&bytes, COMMIT)?;
@@ -268,6 +275,7 @@ impl GroupsClient {
                     c.known = c.known.max(Some(offset));
                 }
             }
+
             GroupRequest::Join(n) => {
                 let r = decode::<JoinGroupRequest>(&bytes, JOIN)?;
                 let code = Code(r.error_code);
@@ -282,6 +290,7 @@ impl GroupsClient {
                     _ => Member::Out,
                 };
             }
+
             GroupRequest::Sync(n, id, generation) => {
                 let code = Code(decode::<SyncGroupRequest>(&bytes, SYNC)?.error_code);
                 check(code, "SyncGroup")?;
@@ -294,6 +303,7 @@ impl GroupsClient {
                     _ => Member::Out,
                 };
             }
+
             GroupRequest::Beat(n, id, generation) => {
                 let code = Code(decode::<HeartbeatRequest>(&bytes, BEAT)?.error_code);
                 check(code, "Heartbeat")?;
@@ -316,6 +326,7 @@ impl GroupsClient {
             if mine.is_empty() {
                 continue;
             }
+
             let topics = mine
                 .iter()
                 .map(|p| offset_fetch_request::OffsetFetchRequestTopics {
@@ -330,6 +341,7 @@ impl GroupsClient {
                 ..Default::default()
             };
             let request = OffsetFetchRequest { groups: vec![g], ..Default::default() };
+
             let mut response = None;
             for _ in 0..500 {
                 let r = world.call(8, &request)?;
@@ -349,6 +361,7 @@ impl GroupsClient {
             let Some(response) = response else {
                 return broken(format!("the offsets of {group} cannot be fetched"));
             };
+
             for (p, t) in mine.iter().zip(&response.groups[0].topics) {
                 let c = self.committed.entry((group, *p)).or_default();
                 let got = Some(t.partitions[0].committed_offset).filter(|o| *o >= 0);

@@ -141,6 +141,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
     let busy: Vec<Mutex<Option<(u64, Instant)>>> =
         (0..a.threads).map(|_| Mutex::new(None)).collect();
     let running = AtomicU64::new(a.threads as u64);
+
     std::thread::scope(|scope| {
         for slot in &busy {
             let (next, stop, failed, marks, running) = (&next, &stop, &failed, &marks, &running);
@@ -150,6 +151,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
                     if n >= seeds || stop.load(Ordering::SeqCst) {
                         break;
                     }
+
                     let seed = from + n * a.stride;
                     *slot.lock().expect("held shortly") = Some((seed, Instant::now()));
                     let (mut result, trace, hit, plan) = run(seed, a.steps, false);
@@ -162,6 +164,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
                             );
                         }
                     }
+
                     marks.lock().expect("held shortly").add(&hit);
                     if let Err(why) = result {
                         failed.lock().expect("held shortly").push((seed, why, plan));
@@ -174,6 +177,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
                 running.fetch_sub(1, Ordering::SeqCst);
             });
         }
+
         // A seed that does not end says which it is.
         let (busy, running) = (&busy, &running);
         scope.spawn(move || {
@@ -190,6 +194,7 @@ fn sweep(a: &Args, from: u64, seeds: u64, first_only: bool) -> (Vec<(u64, String
             }
         });
     });
+
     let mut failed = failed.into_inner().expect("all threads are done");
     failed.sort();
     (failed, marks.into_inner().expect("all threads are done"))
@@ -227,6 +232,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+
     std::panic::set_hook(Box::new(|info| PANICS.with(|p| p.borrow_mut().push(info.to_string()))));
     if a.bugs {
         return find_bugs(&a);
@@ -240,6 +246,7 @@ fn main() -> ExitCode {
         };
         bugs::switch_on(Some(*bug));
     }
+
     if a.trace {
         tracing_subscriber::fmt()
             .without_time()
@@ -250,6 +257,7 @@ fn main() -> ExitCode {
         println!("{marks:?}\ntrace {:016x} {result:?}", trace.digest());
         return if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
+
     let began = Instant::now();
     let (mut failed, marks) = sweep(&a, a.from, a.seeds, false);
     let mut passed = a.seeds - failed.len() as u64;
@@ -261,6 +269,7 @@ fn main() -> ExitCode {
             }
         }
     }
+
     for (what, n) in &marks.0 {
         println!("  {n:>8} {what}");
     }

@@ -216,6 +216,7 @@ impl Part {
                 page.before.high, page.high_watermark
             ));
         }
+
         self.high = self.high.max(page.high_watermark);
         self.start_seen = self.start_seen.max(page.log_start);
         let mut next = page.asked;
@@ -240,6 +241,7 @@ impl Part {
                     r.offset, r.id
                 ));
             }
+
             if r.offset < page.asked {
                 // The beginning of a batch that reaches into what was asked for.
                 continue;
@@ -259,6 +261,7 @@ impl Part {
                     r.offset
                 ));
             }
+
             next = r.offset + 1;
             self.seen.insert(r.offset, r.id);
             self.place(r.id, r.offset, sent)?;
@@ -277,6 +280,7 @@ impl Part {
                 page.records.len()
             ));
         }
+
         let there: BTreeMap<i64, u64> = page.records.iter().map(|r| (r.offset, r.id)).collect();
         let mut newest: HashMap<u64, i64> = HashMap::new();
         for (offset, id) in &there {
@@ -284,6 +288,7 @@ impl Part {
                 newest.insert(k, *offset);
             }
         }
+
         let mut known: BTreeMap<i64, u64> = self.seen.clone();
         known.extend(&self.acked);
         known.extend(&self.appended);
@@ -306,6 +311,7 @@ impl Part {
                 *at = (*at).max(*offset);
             }
         }
+
         for (&offset, id) in known.range(from.max(0)..) {
             if offset >= to && self.acked.get(&offset).or(self.seen.get(&offset)).is_none() {
                 // Acknowledged with acks=1 and not visible yet.
@@ -319,6 +325,7 @@ impl Part {
             if there.contains_key(&offset) {
                 continue;
             }
+
             let replaced = self.compact
                 && sent[*id as usize].key.is_some_and(|k| {
                     newest.get(&k).is_some_and(|n| *n > offset)
@@ -332,6 +339,7 @@ impl Part {
             }
             self.gone.entry(offset).or_insert(tag);
         }
+
         self.order(&there, sent)
     }
 

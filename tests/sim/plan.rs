@@ -69,6 +69,7 @@ impl Plan {
         if !kills && !cuts {
             kills = true;
         }
+
         let mut plan = Plan {
             kills,
             cuts,
@@ -92,6 +93,7 @@ impl Plan {
             page_cache: p(40),
             ..Plan::default()
         };
+
         plan.end_rate = [8, 20, 40, 80][rng.below(4) as usize];
         plan.producers = 2 + rng.below(4) as usize;
         plan.connections = 2 + rng.below(3) as usize;
@@ -102,6 +104,7 @@ impl Plan {
         plan.segment_bytes = plan.segment_bytes.max(4 * (values + 60) + 200);
         plan.index_interval = [0, 100, 400, 4_096][rng.below(4) as usize];
         plan.keys = 1 + rng.below(6);
+
         let mut set = |k: &str, v: u64| plan.properties.push((k.to_owned(), v.to_string()));
         set("offsets.topic.num.partitions", 1 + rng.below(2));
         set("offsets.topic.segment.bytes", [500, 1_500, 100_000][rng.below(3) as usize]);
@@ -117,12 +120,14 @@ impl Plan {
         // Off, a ring that comes round often, one that does not.
         set("wellhead.journal.bytes", [0, 131_072, 4 << 20][rng.below(3) as usize]);
         set("num.recovery.threads.per.data.dir", 1);
+
         // Its writes would change the course of the regression seeds.
         let is_regression = crate::regressions::SEEDS.iter().any(|known| known.1 == seed);
         let has_reserve = seed % RESERVE_STRIDE == 1 && !is_regression;
         set("wellhead.disk.reserve.bytes", if has_reserve { 131_072 } else { 0 });
         plan.ignores_case = seed % CASE_STRIDE == 2 && !is_regression;
         plan.drive_cache = seed % DRIVE_CACHE_STRIDE < 2 && !is_regression;
+
         // Drawn last, so that existing seeds keep their behaviour.
         plan.log_rot = rng.below(100) < 20;
         if seed.is_multiple_of(TRANSACTION_STRIDE) {

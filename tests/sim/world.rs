@@ -195,6 +195,7 @@ impl World {
             .build()
             .map_err(|e| Stop::Broken(format!("no runtime: {e}")))?;
         let context = runtime.enter();
+
         let clock = Arc::new(SimClock {
             life_ms: self.now_ms,
             start: tokio::time::Instant::now(),
@@ -213,6 +214,7 @@ impl World {
             dial: Arc::new(TcpDialer),
             tier: None,
         };
+
         let config = Config::read(self.plan.properties.iter().map(|(k, v)| (k, v)))
             .map_err(|e| Stop::Broken(e.to_string()))?;
         let opened = Node::open(Path::new("/data"), config, env);
@@ -223,6 +225,7 @@ impl World {
             Err(e) => return broken(format!("the node does not start: {e}")),
             Ok(_) => return Err(Stop::Crash),
         };
+
         let tasks = node.start();
         let server =
             (self.transactions.is_some() || self.plan.months).then(|| serve(&node, &runtime));
@@ -232,6 +235,7 @@ impl World {
         for n in 0..self.plan.connections {
             self.connect(n);
         }
+
         self.tainted = false;
         self.slow_until = 0;
         self.step_transactions()?;
@@ -307,6 +311,7 @@ impl World {
                 // restarted.
                 power = true;
             }
+
             if power {
                 let seed = self.rng.next_u64();
                 self.disk.power_cut(seed);
@@ -321,6 +326,7 @@ impl World {
                     self.disk.digest()
                 )
             });
+
             self.now_ms += 1 + self.rng.below(200) as i64;
             if self.plan.rot && self.chance(40) {
                 self.rot();
@@ -336,6 +342,7 @@ impl World {
                 let n = self.disk.changes() + self.rng.below(40);
                 self.disk.power_off_at(n);
             }
+
             match self.start() {
                 Err(Stop::Crash) => {}
                 Err(e) => return Err(e),
@@ -363,6 +370,7 @@ impl World {
                 }
             }
         });
+
         self.now_ms = {
             let _context = life.runtime.enter();
             life.clock.mono_ms()
@@ -373,6 +381,7 @@ impl World {
         self.step_transactions()?;
         self.requests_during_commit.lock().expect("one thread").clear();
         self.inbox.lock().expect("one thread").clear();
+
         if self.disk.is_off() {
             return Err(Stop::Crash);
         }
@@ -384,6 +393,7 @@ impl World {
             Ok(Err(e)) => return broken(format!("the node does not close cleanly: {e}")),
             Err(e) => return broken(format!("closing the node: {e}")),
         }
+
         self.disk.kill();
         self.now_ms += 1;
         self.start()

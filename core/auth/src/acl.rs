@@ -193,10 +193,12 @@ mod tests {
             "ALLOW eve READ TOPIC orders",
             "ALLOW bob ALTER_CONFIGS CLUSTER kafka-cluster",
         ]);
+
         use Operation::*;
         let may = |user: &str, host: &str, o, name: &str| {
             all.authorize(&Principal::user(user), host, o, Kind::Topic, name, false)
         };
+
         for (user, host, operation, name, want) in [
             ("ann", "h", Read, "orders", true),
             ("ann", "h", Describe, "orders", true),
@@ -212,6 +214,7 @@ mod tests {
         ] {
             assert_eq!(may(user, host, operation, name), want, "{user} {operation:?} {name}");
         }
+
         let bob = Principal::user("bob");
         assert!(all.authorize(&bob, "h", DescribeConfigs, Kind::Cluster, CLUSTER, false));
         assert!(!all.authorize(&bob, "h", Describe, Kind::Cluster, CLUSTER, false));

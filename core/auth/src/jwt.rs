@@ -102,6 +102,7 @@ pub fn check(
 ) -> Result<ValidatedToken, String> {
     let TokenData { header, claims } = parse_token(&token.0)?;
     keys.verify(&token.0, &header)?;
+
     let number = |name: &str| claims.get(name).and_then(|v| v.as_f64()).map(|n| n as i64);
     let expires_s = number("exp").ok_or("the token has no expiry time (exp)")?;
     if now_s >= expires_s.saturating_add(rules.skew_s) {
@@ -118,17 +119,20 @@ pub fn check(
             ));
         }
     }
+
     if let Some(issuer) = &rules.issuer
         && claims.get("iss").and_then(Value::as_str) != Some(issuer)
     {
         return Err(format!("the token is not from the issuer {issuer}"));
     }
     check_audience(&claims["aud"], &rules.audience)?;
+
     let scope: Vec<_> =
         strings(&claims[&rules.scope_claim]).into_iter().flat_map(str::split_whitespace).collect();
     if let Some(lacking) = rules.scope.iter().find(|s| !scope.contains(&s.as_str())) {
         return Err(format!("the token lacks the scope {lacking}"));
     }
+
     let subject =
         claims.get(&rules.subject_claim).and_then(Value::as_str).filter(|s| !s.is_empty());
     let subject = subject
@@ -244,11 +248,13 @@ mod tests {
             "scope": "write read"
         });
         let es256 = json!({ "alg": "ES256", "kid": "k" });
+
         let with = |name: &str, value: Value| {
             let mut claims = claims.clone();
             claims[name] = value;
             check(&provider.sign(es256.clone(), claims), &keys, &rules, 950).unwrap_err()
         };
+
         let token = provider.sign(es256.clone(), claims.clone());
         assert_eq!(
             check(&token, &keys, &rules, 950),
@@ -258,6 +264,7 @@ mod tests {
             read(&write(&token.0, &[("logicalCluster".into(), "lkc".into())])).unwrap(),
             token
         );
+
         for (name, value, part) in [
             ("exp", 900.into(), "expired"),
             ("exp", Value::Null, "no expiry time"),
@@ -274,14 +281,17 @@ mod tests {
             let message = with(name, value);
             assert!(message.contains(part), "{message}");
         }
+
         let other = Provider::new().sign(es256, claims.clone());
         assert!(check(&other, &keys, &rules, 950).unwrap_err().contains("signature"));
         let plain = Secret(unsigned("sub", "an\\n\"", Some("read"), 900, 1000));
         assert!(check(&plain, &keys, &rules, 950).unwrap_err().contains("no signature"));
+
         let (signed, _) = token.0.rsplit_once('.').unwrap();
         for bad in ["", "a.b.c", &format!("{signed}."), &format!("{signed}.AAAA"), signed] {
             assert!(check(&Secret(bad.into()), &keys, &rules, 950).is_err(), "{bad}");
         }
+
         for bad in [
             &b""[..],
             b"n,,\x01\x01",

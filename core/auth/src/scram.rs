@@ -497,6 +497,7 @@ mod tests {
         );
         let last = String::from_utf8(client.prove(&server_message).unwrap()).unwrap();
         assert!(server.finish(last.as_bytes()).is_ok());
+
         let swap = |from: &str, to: &str| server.finish(last.replacen(from, to, 1).as_bytes());
         assert!(swap("c=biws", "c=eSws").is_err());
         assert!(swap("r=", "r=x").is_err());
@@ -505,6 +506,7 @@ mod tests {
         for n in 0..last.len() {
             assert!(server.finish(&last.as_bytes()[..n]).is_err(), "{n}");
         }
+
         let server_message = String::from_utf8(server_message).unwrap();
         for (from, to) in [
             ("i=4096", "i=4095"),
@@ -518,6 +520,7 @@ mod tests {
                 "{from} {to}"
             );
         }
+
         for bad in [
             &b""[..],
             b"n,,",
@@ -529,6 +532,7 @@ mod tests {
         ] {
             assert!(ClientFirst::read(bad).is_err(), "{bad:?}");
         }
+
         assert!(ClientFirst::read(b"n,,n=id,r=b,tokenauth=true").unwrap().by_token);
         assert!(
             ClientFirst::read(&Client::begin_by_token(m, "id", "x", &[1; 24]).1).unwrap().by_token

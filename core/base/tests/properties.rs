@@ -188,6 +188,7 @@ fn forgiven(kind: Kind, probe: &str) -> bool {
 fn property_tables_accept_kafkas_values() {
     let (probes, all) = kafka();
     assert!(all.len() > 300, "{} properties", all.len());
+
     let mut wrong = String::new();
     let mut needless: Vec<&str> = DIFFERENCES.iter().map(|d| d.0).collect();
     for k in all.iter().filter(|k| !k.changes.contains("internal") || k.side == "broker") {
@@ -197,6 +198,7 @@ fn property_tables_accept_kafkas_values() {
             writeln!(wrong, "{} is unknown", k.name).unwrap();
             continue;
         };
+
         let same = |p: &&String| {
             checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
         };
@@ -208,6 +210,7 @@ fn property_tables_accept_kafkas_values() {
         let probes =
             if TOGETHER.contains(&p.name) || is_group_limit(p) { &[] } else { &probes[..] };
         let other: Vec<&String> = probes.iter().filter(|p| !same(p) && !more(p)).collect();
+
         let text = |d: &str| p.check(d).unwrap_or_default();
         let default = text(&k.default) == text(p.default);
         let dynamic = k.side == "topic"
@@ -216,6 +219,7 @@ fn property_tables_accept_kafkas_values() {
         if other.is_empty() && default && dynamic {
             continue;
         }
+
         needless.retain(|n| !matches(n, p.name));
         if !DIFFERENCES.iter().any(|d| matches(d.0, p.name)) {
             writeln!(
@@ -226,6 +230,7 @@ fn property_tables_accept_kafkas_values() {
             .unwrap();
         }
     }
+
     assert!(wrong.is_empty(), "{wrong}");
     assert!(needless.is_empty(), "no difference any more: {needless:?}");
 }

@@ -114,6 +114,7 @@ impl LocalNode {
             process,
             key_index_memory,
         } = parts;
+
         config.apply_dynamic(&metadata.image());
         LocalNode {
             incarnation: crate::processes::with_process(new_id(&mut rng), process),
@@ -257,6 +258,7 @@ impl LocalNode {
             .ok()
             .and_then(|p| topic.partitions.get(p))
             .ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
+
         let open = || {
             let assigned = ReplicaDir::of(state, self.config.node_id);
             if let Some(dir) = self.dir_ignoring_case(topic, partition, assigned) {
@@ -270,6 +272,7 @@ impl LocalNode {
                 self.log_config(image, topic),
             )
         };
+
         let found = if let Some(found) = self.partitions.get(topic.id, partition) {
             Ok(found)
         } else if self.roles_assigned.load(Ordering::Acquire) {
@@ -293,6 +296,7 @@ impl LocalNode {
                 self.partitions.get_or_open(topic.id, partition, state.leader_epoch, open)
             }
         };
+
         found.map_err(|e| {
             tracing::error!(topic = &*topic.name, partition, "a partition cannot be opened: {e}");
             e.code()

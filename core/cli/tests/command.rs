@@ -283,6 +283,7 @@ fn errors_are_reported_in_one_sentence() {
             Command::new(BIN).args(args).stdin(Stdio::null()).output().expect("the binary runs");
         text(&o, args, 1)
     };
+
     // A port that was free a moment ago.
     let port = std::net::TcpListener::bind("127.0.0.1:0")
         .expect("a port")
@@ -297,6 +298,7 @@ fn errors_are_reported_in_one_sentence() {
             "{output}"
         );
     }
+
     let data = data.to_str().expect("text");
     let output = run(&["serve", "--data", data, "--listen", "127.0.0.1:0"]);
     assert!(output.contains(data) && output.contains("in use"), "{output}");
@@ -307,10 +309,12 @@ fn errors_are_reported_in_one_sentence() {
     let output =
         run(&["serve", "--data", other, "--listen", "127.0.0.1:0", "-c", "num.partition=3"]);
     assert!(output.contains("num.partitions"), "{output}");
+
     let file = dir.path().join("file");
     std::fs::write(&file, "x").expect("a file");
     let output = run(&["serve", "--data", file.to_str().expect("text"), "--listen", "127.0.0.1:0"]);
     assert!(output.contains("file") && output.contains("--data"), "{output}");
+
     let output = s.fails(&["produce", "t", "-X", "linger.mss=5"]);
     assert!(output.contains("linger.ms"), "{output}");
     let output = s.fails(&["topic", "create", "a b"]);
@@ -403,10 +407,12 @@ fn benchmarks_report_their_workload() {
             "{output}"
         );
     }
+
     let args = ["bench", "consume", "--embedded", "--rate", "1000"];
     assert!(
         text(&Command::new(BIN).args(args).output().expect("it runs"), &args, 1).contains("--rate")
     );
+
     // At a rate, which the run cannot be faster than.
     let args =
         ["bench", "produce", "--embedded", "-n", "300", "--rate", "1000", "-p", "3", "--json"];

@@ -220,6 +220,7 @@ fn broker_loss_ends_bounded_commands() {
                 child
             })
             .collect();
+
     let mut writes = s
         .command(&["produce", "t", "-X", "message.timeout.ms=1000"])
         .stdin(Stdio::piped())
@@ -228,10 +229,12 @@ fn broker_loss_ends_bounded_commands() {
     let mut input = writes.stdin.take().expect("piped");
     input.write_all(b"b\n").expect("it reads");
     while s.lines("t").len() < 2 {}
+
     s.process.kill().expect("it runs");
     s.process.wait().expect("it ends");
     input.write_all(b"c\nd\n").expect("it reads");
     drop(input);
+
     let o = writes.wait_with_output().expect("it ends");
     assert_eq!(o.status.code(), Some(1));
     sentence(&o, &["2 of 3 records", "not delivered", &s.address]);
@@ -256,11 +259,13 @@ fn invalid_input_does_not_affect_other_lines() {
         std::fs::write(&path, bytes).expect("a file");
         path.to_str().expect("text").to_owned()
     };
+
     let (one, two) = (file("one", b"1\n2\n"), file("two", b"3\n"));
     let (none, folder) = (dir.path().join("none"), dir.path().to_str().expect("text").to_owned());
     let none = none.to_str().expect("text");
     let long = [b"1\n2\n".as_slice(), &vec![b'x'; 2_000_000], b"\n3\n"].concat();
     let large = [b"1\n2\n".as_slice(), &vec![b'x'; 20_000], b"\n3\n"].concat();
+
     type Case<'a> = (&'a str, Vec<&'a str>, &'a [u8], Vec<&'a str>);
     let cases: [Case; 7] = [
         ("a missing file", vec![&one, none, &two], b"", vec![none, "No such file"]),
@@ -286,6 +291,7 @@ fn invalid_input_does_not_affect_other_lines() {
         ("a partition that is not there", vec!["-p", "7"], b"1\n", vec!["no partition 7"]),
         ("bytes that are no text", vec![], b"\xff\xfd\n\0\n", vec![]),
     ];
+
     for (i, (what, args, input, parts)) in cases.into_iter().enumerate() {
         let topic = format!("t{i}");
         assert!(
@@ -293,6 +299,7 @@ fn invalid_input_does_not_affect_other_lines() {
         );
         let o = s.produce(&topic, &[&["-X", "linger.ms=200"], &args[..]].concat(), input);
         let there = s.run(&["consume", &topic, "-e"]).stdout;
+
         if parts.is_empty() {
             assert_eq!(
                 (o.status.code(), there.as_slice()),
@@ -302,6 +309,7 @@ fn invalid_input_does_not_affect_other_lines() {
             );
             continue;
         }
+
         assert_eq!(o.status.code(), Some(1), "{what}: {}", stderr_text(&o));
         sentence(&o, &parts);
         let lines: &[u8] = match what {

@@ -82,6 +82,7 @@ fn secrets_are_never_logged() {
         assert!(!output.contains(SECRET), "{args:?}: {output}");
         (o.status.code(), output)
     };
+
     // Those of a server: on its command line and in its file.
     let names = [
         "ssl.keystore.password",
@@ -101,12 +102,14 @@ fn secrets_are_never_logged() {
         assert!(!log(dir.path()).contains(SECRET));
     }
     refused(&["doctor", "--config", file]);
+
     // A startup error names the secret property but not its value.
     let data = dir.path().join("none");
     let serve =
         ["serve", "--listen", "SSL://127.0.0.1:0", "--data", data.to_str().expect("text"), "-c"];
     let (code, output) = refused(&[&serve[..], &[&format!("ssl.keystore.key={SECRET}")]].concat());
     assert!(code == Some(1) && output.contains("ssl.keystore"), "{code:?} {output}");
+
     // Those of a client.
     let server = logged(dir.path(), &[]);
     for name in [
@@ -131,6 +134,7 @@ fn secrets_are_never_logged() {
         ]);
     }
     refused(&["topic", "list", "-b", &server.address, "-X", &format!("sasl.pasword={SECRET}")]);
+
     // Topic configuration must not leak secrets either: unknown names are rejected without their
     // value.
     let (code, output) = refused(&[
@@ -143,6 +147,7 @@ fn secrets_are_never_logged() {
         &format!("ssl.key.password={SECRET}"),
     ]);
     assert!(code == Some(1) && output.contains("ssl.key.password"), "{output}");
+
     drop(server);
     assert!(!log(dir.path()).contains(SECRET));
 }

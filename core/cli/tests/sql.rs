@@ -99,6 +99,7 @@ fn run_one_off_queries(s: &Server) {
              WHERE amount < 10;
          SELECT * FROM people WHERE id = 'bob'"
     );
+
     let out = s.ok(&script);
     let mut lines: Vec<&str> = out.lines().collect();
     // A stream's rows come in the order of their partitions.
@@ -108,6 +109,7 @@ fn run_one_off_queries(s: &Server) {
         .position(|l| l.contains("\"name\"") && l.contains("\"amount\""))
         .expect("the join");
     lines[joined..joined + 2].sort_unstable();
+
     assert_eq!(
         lines,
         [
@@ -130,6 +132,7 @@ fn run_one_off_queries(s: &Server) {
 fn run_continuous_queries(s: &Server) {
     let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
                     (timestamp = 'at');";
+
     // Continuous queries: one fills a table and another reads it. Pull queries see all earlier
     // input.
     let queries = format!(
@@ -141,6 +144,7 @@ fn run_continuous_queries(s: &Server) {
         "{queries} SELECT * FROM totals; INSERT INTO orders VALUES ('cyd', 9, 14000); SELECT * \
          FROM totals WHERE customer = 'cyd'; SHOW QUERIES"
     ));
+
     let lines: Vec<&str> = out.lines().collect();
     assert_eq!(
         lines[..4],
@@ -156,6 +160,7 @@ fn run_continuous_queries(s: &Server) {
             && lines[5].contains("create_large_1"),
         "{out}"
     );
+
     // A table without a key is one row, and its changes stay in order in a topic of several
     // partitions.
     let all = format!(
@@ -166,11 +171,13 @@ fn run_continuous_queries(s: &Server) {
         s.ok(&format!("{all} INSERT INTO orders VALUES ('dan', 1, 15000); SELECT n FROM whole")),
         "{\"n\":5}\n{\"n\":6}\n"
     );
+
     // The same statements in another session go on: nothing is counted twice.
     assert_eq!(
         s.ok(&format!("{queries} SELECT total FROM totals WHERE customer = 'cyd'")).trim(),
         r#"{"total":10}"#
     );
+
     let out = s.ok(&format!(
         "{queries} TERMINATE made_large_1; DROP STREAM large DELETE TOPIC; SHOW TABLES; SHOW \
          STREAMS; SHOW TOPICS; DESCRIBE totals"
@@ -236,11 +243,13 @@ fn rows_stream_until_stopped() {
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 1, 1000)"));
     let declared = "CREATE STREAM orders (customer string KEY, amount int, at timestamp) WITH \
                     (timestamp = 'at');";
+
     // LIMIT ends it.
     assert_eq!(
         s.ok(&format!("{declared} SELECT amount FROM orders EMIT CHANGES LIMIT 1")),
         "{\"customer\":\"ann\",\"amount\":1}\n"
     );
+
     // Rows that are written while it reads, and Ctrl-C, after which the script goes no further and
     // ends well.
     let query = format!(
@@ -256,6 +265,7 @@ fn rows_stream_until_stopped() {
     signal(&reader, "-INT");
     assert_eq!(next(), None);
     assert_eq!(reader.wait().expect("it ends").code(), Some(0));
+
     // A script from standard input whose query is to run on: its rows come, and SIGTERM ends it in
     // order.
     let mut running =
@@ -263,6 +273,7 @@ fn rows_stream_until_stopped() {
     let text =
         format!("{declared} CREATE STREAM doubled AS SELECT amount * 2 AS twice FROM orders;");
     running.stdin.take().expect("piped").write_all(text.as_bytes()).expect("it reads");
+
     let doubled = "CREATE STREAM doubled (customer string KEY, twice int)";
     loop {
         // The topic is there once the query has begun.
@@ -281,6 +292,7 @@ fn rows_stream_until_stopped() {
         );
         assert_eq!(running.try_wait().expect("it is ours"), None, "it ended by itself");
     }
+
     signal(&running, "-TERM");
     assert_eq!(running.wait().expect("it ends").code(), Some(0));
 }
@@ -409,6 +421,7 @@ fn without_a_server_and_as_tables() {
         assert_eq!(o.status.code(), Some(0), "{}", String::from_utf8_lossy(&o.stderr));
         String::from_utf8(o.stdout).expect("text")
     };
+
     let out = run("CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s VALUES (1), (2); \
                    SELECT sum(n) AS n FROM s GROUP BY n % 1; EXPLAIN SELECT n FROM s");
     assert!(out.starts_with("{\"n\":3}\n{\"plan\":\""), "{out}");
@@ -417,6 +430,7 @@ fn without_a_server_and_as_tables() {
         "{\"n\":1}\n",
         "the directory keeps it"
     );
+
     // A file is a script too.
     let file = dir.path().join("q.sql");
     std::fs::write(

@@ -139,6 +139,7 @@ fn range(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
 fn copartitioned(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     let mut out = empty(members);
     let n = counts.values().copied().max().unwrap_or(0).max(0) as usize;
+
     // The claim from the newest generation wins, and within a generation the first.
     let mut claims: Vec<Option<(i32, usize)>> = vec![None; n];
     for (i, m) in members.iter().enumerate() {
@@ -151,6 +152,7 @@ fn copartitioned(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignm
             }
         }
     }
+
     let (each, mut more) = (n / members.len().max(1), n % members.len().max(1));
     let mut load = vec![0; members.len()];
     let mut owners: Vec<Option<usize>> = vec![None; n];
@@ -162,11 +164,13 @@ fn copartitioned(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignm
             *owner = Some(i);
         }
     }
+
     for owner in &mut owners {
         if owner.is_none() {
             *owner = (0..members.len()).min_by_key(|&i| load[i]).inspect(|&i| load[i] += 1);
         }
     }
+
     for (topic, &count) in counts {
         let subscribers: Vec<usize> =
             (0..members.len()).filter(|&i| members[i].topics.contains(topic)).collect();
@@ -207,6 +211,7 @@ fn round_robin(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignmen
 fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
     let subscribed: Vec<BTreeSet<&str>> =
         members.iter().map(|m| m.topics.iter().map(String::as_str).collect_btree()).collect();
+
     // The claim from the newest generation wins. Two claims in one generation cancel out (KIP-429).
     let mut claims: HashMap<&Partition, (i32, Option<usize>)> = HashMap::new();
     for (i, m) in members.iter().enumerate() {
@@ -226,6 +231,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
             }
         }
     }
+
     let mut load: Vec<BTreeSet<Partition>> = vec![BTreeSet::new(); members.len()];
     let mut free: Vec<Partition> = Vec::new();
     for (topic, &count) in counts {
@@ -239,6 +245,7 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
             }
         }
     }
+
     // Assign partitions with the fewest subscribers first, before those members fill up.
     let subscribers = |topic: &str| subscribed.iter().filter(|s| s.contains(topic)).count();
     free.sort_by_cached_key(|p| (subscribers(&p.0), p.clone()));
@@ -250,11 +257,13 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>) -> Assignments {
             load[i].insert(p);
         }
     }
+
     // Each move lowers the sum of squares of the loads, so this ends.
     while let Some((from, to, p)) = balancing_move(&load, &subscribed) {
         load[from].remove(&p);
         load[to].insert(p);
     }
+
     members.iter().zip(load).map(|(m, l)| (m.id.clone(), l.into_iter().collect())).collect_btree()
 }
 
@@ -524,6 +533,7 @@ mod tests {
             ]);
             let mut members: Vec<Member> =
                 (0..=rng.below(5)).map(|i| member(&format!("m{i}"), &topics)).collect();
+
             for generation in 0..20 {
                 // Rounds until nothing has to be given up any more; two are enough.
                 for round in 0..3 {
@@ -533,10 +543,12 @@ mod tests {
                     let unique = all.len();
                     all.dedup();
                     assert_eq!(unique, all.len(), "seed {seed}: a partition has two owners");
+
                     for m in &mut members {
                         m.owned = got[&m.id].clone();
                         m.generation = generation;
                     }
+
                     if round == 2 {
                         let sizes: Vec<_> = got.values().map(Vec::len).collect();
                         assert_eq!(
@@ -556,6 +568,7 @@ mod tests {
                         );
                     }
                 }
+
                 if rng.below(2) == 0 && members.len() > 1 {
                     members.swap_remove(rng.below(members.len() as u64) as usize);
                 } else {
@@ -578,6 +591,7 @@ mod tests {
                 } else if members.len() > 1 {
                     members.remove(rng.below(members.len() as u64) as usize);
                 }
+
                 let got = Assignor::Copartitioned.assign(&members, &rows);
                 let mut owner: BTreeMap<i32, &str> = BTreeMap::new();
                 for (m, list) in &got {
@@ -596,6 +610,7 @@ mod tests {
                     "seed {seed}: {}",
                     text(&got)
                 );
+
                 let of = |m: &str| owner.values().filter(|o| **o == m).count();
                 let (each, more) = (n / members.len(), n % members.len());
                 assert!(
@@ -605,6 +620,7 @@ mod tests {
                     "seed {seed}: {}",
                     text(&got)
                 );
+
                 // A member with at most its even share loses no partition.
                 for m in &members {
                     let had: BTreeSet<i32> = m.owned.iter().map(|(_, p)| *p).collect();
@@ -616,12 +632,14 @@ mod tests {
                         text(&got)
                     );
                 }
+
                 for m in &mut members {
                     m.owned = got[&m.id].clone();
                     m.generation = generation;
                 }
             }
         }
+
         // A topic unknown to its owner moves to a member that knows it.
         let rolled = [member("new", &["a", "c"]), member("old", &["a"])];
         let got = Assignor::Copartitioned.assign(&rolled, &counts(&[("a", 2), ("c", 2)]));

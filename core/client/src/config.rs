@@ -238,6 +238,7 @@ impl Config {
                 "the backoff is always reconnect.backoff.ms",
             );
         }
+
         let protocol = self.text("security.protocol");
         let tls = protocol.ends_with("ssl");
         let plain = |a: Address| match a {
@@ -251,6 +252,7 @@ impl Config {
             .into_iter()
             .map(plain)
             .collect::<Result<Vec<_>>>()?;
+
         let response_bytes_max =
             self.int("receive.message.max.bytes").max(self.int("fetch.max.bytes") + 512) as usize;
         let refresh = self.int("topic.metadata.refresh.interval.ms");
@@ -329,6 +331,7 @@ impl Config {
         let retries = self.int("retries");
         let asked_in_flight = self.int("max.in.flight.requests.per.connection") as usize;
         let in_flight_set = self.is_set("max.in.flight.requests.per.connection");
+
         // Conflicting settings disable default idempotence, but are an error if it is explicit.
         let excluded = if acks != -1 {
             Some("acks=all")
@@ -348,6 +351,7 @@ impl Config {
             let needs = excluded.unwrap_or("enable.idempotence=true");
             return Err(Error::invalid_arg(format!("transactional.id needs {needs}")));
         }
+
         let in_flight_bound =
             if idempotent { 5 } else { wellhead_base::limits::IN_FLIGHT_PER_CONNECTION_MAX };
         let queue_bytes_max = if self.is_set("buffer.memory") {
@@ -357,6 +361,7 @@ impl Config {
         };
         let records_max = self.int("queue.buffering.max.messages") as usize;
         let message_bytes_max = self.int("message.max.bytes") as usize;
+
         let mut linger: f64 = self.text("linger.ms").parse().expect("the table checked it");
         let message_timeout_ms = match &transaction {
             Some(t) if !self.is_set("message.timeout.ms") => i64::from(t.timeout_ms),
@@ -370,10 +375,12 @@ impl Config {
             );
             linger = message_timeout_ms as f64 / 2.0;
         }
+
         if self.flag("enable.gapless.guarantee") && !idempotent {
             let reason = excluded.unwrap_or("enable.idempotence=true");
             warn_once(format!("enable.gapless.guarantee=true has no effect: it needs {reason}"));
         }
+
         Ok(ProducerConfig {
             acks,
             idempotent,
@@ -404,6 +411,7 @@ impl Config {
     pub fn consumer(&self) -> Result<ConsumerConfig> {
         let consumer_protocol = self.consumer_protocol()?;
         let non_empty = |name: &str| Some(self.text(name)).filter(|s| !s.is_empty());
+
         let mut assignors = Vec::new();
         for word in self.text("partition.assignment.strategy").split(',').filter(|s| !s.is_empty())
         {
@@ -417,6 +425,7 @@ impl Config {
                 assignors.push(a);
             }
         }
+
         if assignors.is_empty() {
             return Err(Error::invalid_arg("partition.assignment.strategy is empty"));
         }
@@ -425,6 +434,7 @@ impl Config {
                 "partition.assignment.strategy: eager and cooperative assignors must not be mixed",
             ));
         }
+
         if self.int("fetch.max.bytes") < self.int("message.max.bytes") {
             self.contradiction(
                 "fetch.max.bytes",
@@ -438,6 +448,7 @@ impl Config {
                 "max.poll.interval.ms must be at least session.timeout.ms",
             ));
         }
+
         Ok(ConsumerConfig {
             group_id: non_empty("group.id"),
             instance_id: non_empty("group.instance.id"),

@@ -85,6 +85,7 @@ pub(crate) async fn list(
     timeout: Duration,
 ) -> Result<Vec<(TopicPartition, Result<Listed>)>> {
     ensure_topics(cluster, asked.iter().map(|(tp, _)| &tp.topic), timeout).await?;
+
     let mut out = Vec::with_capacity(asked.len());
     // A request may list a partition only once, so repeats go into later rounds.
     let mut rounds: HashMap<&TopicPartition, usize> = HashMap::with_capacity(asked.len());
@@ -112,6 +113,7 @@ pub(crate) async fn list(
             }
         }
     }
+
     let chunks = by_leader.into_iter().flat_map(|((_, node), mut rows)| {
         let mut chunks = Vec::new();
         while !rows.is_empty() {
@@ -123,6 +125,7 @@ pub(crate) async fn list(
     for (node, rows) in chunks {
         list_chunk(cluster, node, rows, read_committed, timeout, &mut out).await;
     }
+
     if out.iter().any(|(_, r)| r.as_ref().is_err_and(Error::retriable)) {
         let mut topics: Vec<&str> = asked.iter().map(|(tp, _)| &*tp.topic).collect();
         topics.sort_unstable();
@@ -161,6 +164,7 @@ async fn list_chunk(
         topics: topics.collect(),
         timeout_ms: timeout.as_millis().min(60_000) as i32,
     };
+
     let response = tokio::select! {
         biased;
         response = cluster.call(Target::Node(node), RequestClass::Control, timeout, &request) => {
@@ -168,6 +172,7 @@ async fn list_chunk(
         }
         reason = cluster.broker_departed(node) => Err(reason),
     };
+
     match response {
         Ok(r) => {
             let mut responses: HashMap<(String, i32), Result<Listed>> = HashMap::new();
@@ -186,6 +191,7 @@ async fn list_chunk(
                     responses.insert((t.name.clone(), p.partition_index), outcome);
                 }
             }
+
             for (tp, _, _) in rows {
                 let a = responses.remove(&(tp.topic.to_string(), tp.partition));
                 out.push((
@@ -213,6 +219,7 @@ pub(crate) async fn epoch_ends(
 ) -> Result<HashMap<TopicPartition, Result<(i32, i64)>>> {
     /// Earlier versions are restricted to brokers.
     const CLIENTS_FROM: i16 = 3;
+
     let connection = cluster.connection(Target::Node(node), RequestClass::Control).await?;
     let version = connection.versions.newest::<OffsetForLeaderEpochRequest>(i16::MAX)?;
     if version < CLIENTS_FROM {
@@ -221,6 +228,7 @@ pub(crate) async fn epoch_ends(
             "the broker does not support OffsetForLeaderEpoch for clients",
         ));
     }
+
     let mut out = HashMap::with_capacity(asked.len());
     for chunk in asked.chunks(CLIENT_REQUEST_ELEMENTS_MAX) {
         let topics = by_topic(
@@ -236,6 +244,7 @@ pub(crate) async fn epoch_ends(
                     })
                     .collect(),
             });
+
         let request = OffsetForLeaderEpochRequest { replica_id: -1, topics: topics.collect() };
         let (_, r) = cluster.call_on(&connection, version, timeout, &request).await?;
         for (t, p) in r.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p))) {
@@ -291,6 +300,7 @@ async fn fetch_chunk(
     let node = cluster.coordinator(CoordinatorType::Group, group, timeout).await?;
     let named = partitions.map(|ps| by_topic(ps.iter().map(|p| (p.clone(), ()))));
     let indexes = |ps: &[(i32, ())]| ps.iter().map(|p| p.0).collect::<Vec<_>>();
+
     let make = |version: i16| {
         if version >= 8 {
             let topics = named.as_ref().map(|n| {
@@ -325,6 +335,7 @@ async fn fetch_chunk(
             }
         }
     };
+
     let (_, r) = cluster
         .while_coordinator(
             CoordinatorType::Group,
@@ -361,6 +372,7 @@ fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
         o.error = crate::cluster::error_of(code);
         out.push(o);
     };
+
     let code = match r.groups.pop() {
         Some(g) => {
             for t in g.topics {
@@ -393,6 +405,7 @@ fn committed(mut r: OffsetFetchResponse) -> Result<Vec<TopicPartitionOffset>> {
             r.error_code
         }
     };
+
     match Code(code) {
         Code::NO_ERROR => Ok(out),
         code => Err(Error::code(code)),
@@ -456,6 +469,7 @@ async fn commit_chunk(
     } else {
         topic_ids::find_deleted(cluster, &connection, ids).await?
     };
+
     let key_of = |o: &TopicPartitionOffset| {
         if by_id { (String::new(), id_of(o)) } else { (o.topic.to_string(), TopicId::ZERO) }
     };
@@ -471,6 +485,7 @@ async fn commit_chunk(
     let topics = topics.into_iter().map(|((name, topic_id), partitions)| {
         OffsetCommitRequestTopic { name, topic_id, partitions }
     });
+
     let request = OffsetCommitRequest {
         group_id: committer.group.clone(),
         generation_id_or_member_epoch: committer.generation,
@@ -480,12 +495,14 @@ async fn commit_chunk(
         topics: topics.collect(),
     };
     let (_, r) = cluster.call_on(&connection, version, timeout, &request).await?;
+
     let mut codes = HashMap::new();
     for t in r.topics {
         for p in t.partitions {
             codes.insert(((t.name.clone(), t.topic_id), p.partition_index), Code(p.error_code));
         }
     }
+
     let outcome = |o: &TopicPartitionOffset| {
         let code = codes.get(&(key_of(o), o.partition)).copied().unwrap_or(Code::BAD_MSG);
         let error = if code == Code::UNKNOWN_TOPIC_ID || deleted.contains_key(&o.tp()) {

@@ -142,6 +142,7 @@ impl Drop for Handle {
         if core.cluster.check_not_forked().is_err() {
             return; // a forked child: the tasks run in the parent
         }
+
         let finished = |core: &ProducerCore| {
             core.closing.load(Ordering::Acquire)
                 || (core.abandon_transaction(Duration::ZERO) && core.reports.outstanding() == 0)
@@ -150,6 +151,7 @@ impl Drop for Handle {
             core.stop();
             return;
         }
+
         let mut left = DROPPED.get_or_init(Mutex::default).lock();
         left.retain(|core| core.strong_count() > 0);
         left.push(Arc::downgrade(core));
@@ -157,6 +159,7 @@ impl Drop for Handle {
         core.reports.set_wanted(false);
         core.flushing.fetch_add(1, Ordering::AcqRel);
         core.notify.notify_one();
+
         let core = core.clone();
         Task::spawn_on(&core.cluster.handle.clone(), async move {
             let polls = DROP_FLUSH_TIMEOUT.as_millis() / DROP_POLL_INTERVAL.as_millis();
@@ -166,6 +169,7 @@ impl Drop for Handle {
                 }
                 tokio::time::sleep(DROP_POLL_INTERVAL).await;
             }
+
             let lost = core.reports.outstanding();
             if lost > 0 && !core.closing.load(Ordering::Acquire) {
                 let (client, after) =
@@ -333,12 +337,14 @@ impl Producer {
         if let Some(transaction) = &core.transaction {
             transaction.check_open().inspect_err(|_| core.reports.undo_admit(1, size))?;
         }
+
         let clock = &*core.cluster.clock;
         // A record with its own timestamp and partition needs no clock read.
         let wall = known_ms.or_else(|| (record.timestamp_ms == 0).then(|| clock.wall_ms()));
         let timestamp_ms =
             if record.timestamp_ms == 0 { wall.unwrap_or_default() } else { record.timestamp_ms };
         let wall_ms = || wall.unwrap_or_else(|| clock.wall_ms());
+
         match topic
             .send(&core.partitioning(), record, size, timestamp_ms, wall_ms, || clock.mono_us())
         {

@@ -87,11 +87,13 @@ impl SaslAuthenticator {
         if !props.text("security.protocol").starts_with("sasl") {
             return Ok(None);
         }
+
         let line = props.non_empty("sasl.jaas.config").map(|l| jaas::parse(&l)).transpose();
         let line = line.map_err(|e| Error::invalid_arg(format!("sasl.jaas.config: {e}")))?;
         let of = |name: &str, option: &str| {
             props.non_empty(name).or_else(|| line.as_ref()?.get(option).map(str::to_owned))
         };
+
         let requested = props.text("sasl.mechanisms").to_ascii_uppercase();
         let mechanism = match requested.as_str() {
             "PLAIN" => Mechanism::Plain,
@@ -106,6 +108,7 @@ impl SaslAuthenticator {
                 }
             },
         };
+
         let user = (
             of("sasl.username", "username").unwrap_or_default(),
             of("sasl.password", "password").unwrap_or_default(),
@@ -115,6 +118,7 @@ impl SaslAuthenticator {
                 "sasl.mechanism={requested} needs sasl.username and sasl.password"
             )));
         }
+
         let token = (mechanism == Mechanism::Bearer
             && props.text("enable.sasl.oauthbearer.unsecure.jwt") == "true")
             .then(|| unsigned(&props.text("sasl.oauthbearer.config")))
@@ -123,6 +127,7 @@ impl SaslAuthenticator {
             Mechanism::Bearer if token.is_none() => Source::read(props, line.as_ref())?,
             _ => None,
         };
+
         let by_token = line
             .as_ref()
             .and_then(|l| l.get("tokenauth"))
@@ -198,6 +203,7 @@ impl SaslAuthenticator {
         let name = self.mechanism.name();
         let token =
             if self.mechanism == Mechanism::Bearer { Some(self.token().await?) } else { None };
+
         let handshake = round_trip(
             connection,
             client_id,
@@ -207,12 +213,14 @@ impl SaslAuthenticator {
         )
         .await?;
         check_handshake(name, &handshake)?;
+
         let (user, password) = self.user.read().clone();
         let last = match self.mechanism {
             Mechanism::Plain => {
                 sasl_authenticate(connection, client_id, id(), plain::write(&user, &password.0))
                     .await?
             }
+
             Mechanism::Scram(m) => {
                 let mut random = [0; 24];
                 getrandom::fill(&mut random).map_err(|e| {
@@ -227,6 +235,7 @@ impl SaslAuthenticator {
                 };
                 let (mut exchange, first) = begin(m, &user, &password.0, &random);
                 let response = sasl_authenticate(connection, client_id, id(), first).await?;
+
                 // PBKDF2 takes milliseconds, and would block other tasks.
                 let proven = Task::spawn_blocking(&tokio::runtime::Handle::current(), move || {
                     exchange.prove(&response.auth_bytes).map(|proof| (exchange, proof))
@@ -238,6 +247,7 @@ impl SaslAuthenticator {
                 exchange.finish(&response.auth_bytes).map_err(NetError::Login)?;
                 response
             }
+
             Mechanism::Bearer => {
                 let token =
                     token.ok_or_else(|| NetError::Login("there is no OAuth token".into()))?;
@@ -262,6 +272,7 @@ impl SaslAuthenticator {
                 response
             }
         };
+
         Ok(u64::try_from(last.session_lifetime_ms)
             .ok()
             .filter(|ms| *ms > 0)

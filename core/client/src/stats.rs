@@ -249,6 +249,7 @@ impl BrokerCounters {
             .filter(|s| s.0 == connected)
             .map_or(if w.state.is_some() { now } else { self.since }, |s| s.1);
         w.state = Some((connected, changed));
+
         let (responses, throttled, queued) = (
             std::mem::take(&mut w.round_trips),
             std::mem::take(&mut w.throttled),
@@ -257,6 +258,7 @@ impl BrokerCounters {
         let mut requests: Vec<_> = w.requests.iter().map(|(k, n)| (*k, *n)).collect();
         drop(w);
         requests.sort_unstable();
+
         let get = |n: &AtomicU64| n.load(Ordering::Relaxed);
         let idle = |last: u64| {
             (last > 0).then(|| Duration::from_micros(self.micros(now).saturating_sub(last)))

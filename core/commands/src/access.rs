@@ -95,6 +95,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
             admin
                 .set_password(&name, &password, cluster.timeout)
                 .map_err(|e| cluster.failure(&e))?;
+
             if all {
                 let kinds = [(2, "*"), (3, "*"), (4, "kafka-cluster"), (5, "*"), (6, "*")];
                 let user_principal = format!("User:{name}");
@@ -106,12 +107,14 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
                     .collect();
                 create(&cluster, &admin, &wanted)?;
             }
+
             if out.json {
                 out.value(&json!({ "user": name, "admin": all }))?;
             } else {
                 out.line(&format!("Set the password of {name}."))?;
             }
         }
+
         UserCommand::List { own } => {
             let (cluster, admin) = connect_as_owner(global, &own)?;
             let users =
@@ -129,6 +132,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
                 }
             }
         }
+
         UserCommand::Delete { name, own } => {
             let name = strip_principal_type(name);
             let (cluster, admin) = connect_as_owner(global, &own)?;
@@ -140,6 +144,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
                 .next()
                 .map_or(Ok(Vec::new()), |(_, c)| c)
                 .map_err(|e| cluster.failure(&e))?;
+
             let changes: Vec<_> = credentials
                 .iter()
                 .map(|c| (name.clone(), ScramChange::Delete { mechanism: c.mechanism }))
@@ -149,6 +154,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
             {
                 done.map_err(|e| cluster.failure(&e))?;
             }
+
             note(format!(
                 "{name} is deleted. By default, Wellhead brokers also close the user's connections \
                  and revoke its delegation tokens. Its ACLs (`wellhead acl revoke {name}`) and \
@@ -157,6 +163,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
             ));
         }
     }
+
     out.flush()
 }
 
@@ -239,6 +246,7 @@ fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandRes
     for filter in name.map_or_else(|| vec![any.clone()], |name| for_user(&any, name)) {
         all.extend(admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?);
     }
+
     let resource = |a: &Acl| {
         format!(
             "{}:{}{}",
@@ -248,6 +256,7 @@ fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandRes
         )
     };
     let may = |a: &Acl| if a.permission == DENY { "may not" } else { "may" };
+
     if out.json {
         for a in &all {
             out.value(&json!({
@@ -318,10 +327,12 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
         Failure::new(format!("There is no operation \"{asked}\""))
             .hint(format!("The operations are {}.", known()))
     })?;
+
     if g.resources.is_empty() {
         return Err(Failure::new("No resource is given")
             .hint("Name a topic (orders, or orders-* for a prefix), group:NAME, or cluster."));
     }
+
     let one = |resource: &String| {
         let (kind, name) = match resource.split_once(':') {
             _ if resource == "cluster" => (4, "kafka-cluster"),
@@ -337,6 +348,7 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
             },
             None => (2, resource.as_str()),
         };
+
         let (name, pattern) = match name.strip_suffix('*') {
             Some(beginning) if !beginning.is_empty() => (beginning, PREFIXED),
             _ => (name, LITERAL),
@@ -350,6 +362,7 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
             if g.deny { DENY } else { ALLOW },
         ))
     };
+
     g.resources.iter().map(one).collect()
 }
 

@@ -180,6 +180,7 @@ impl Setup {
         producer
             .metadata(Some(&self.topic), self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?;
+
         let mut m = Measurement {
             records,
             bytes: records * u64::from(args.size),
@@ -189,6 +190,7 @@ impl Setup {
         };
         let (cpu, start) = (cpu_time(), Instant::now());
         let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
+
         while done < records {
             let mut is_full = false;
             while sent < records && !is_full {
@@ -202,6 +204,7 @@ impl Setup {
                     break;
                 }
             }
+
             let all_sent = sent == records;
             if all_sent && done == 0 {
                 // Nothing more comes that would fill the last batches.
@@ -210,6 +213,7 @@ impl Setup {
             // Spinning on a full queue would take a core from a broker on the same machine.
             let wait =
                 if all_sent || is_full { Duration::from_millis(200) } else { Duration::ZERO };
+
             let before = done;
             for report in producer.poll_reports(4_096, wait) {
                 if let Some(e) = report.error {
@@ -219,6 +223,7 @@ impl Setup {
                 done += n;
                 m.latencies.push((report.latency.as_micros() as u64, n));
             }
+
             if done > before {
                 progress_at = Instant::now();
                 bar.set_position(done);
@@ -230,6 +235,7 @@ impl Setup {
                 )));
             }
         }
+
         m.elapsed = start.elapsed();
         m.cpu = cpu.zip(cpu_time()).map(|(a, b)| b.saturating_sub(a));
         bar.finish_and_clear();
@@ -251,6 +257,7 @@ impl Setup {
             cpu: None,
             latencies: Vec::new(),
         };
+
         producer
             .metadata(Some(&self.topic), self.cluster.timeout)
             .map_err(|e| self.cluster.failure(&e))?;
@@ -265,6 +272,7 @@ impl Setup {
         if producer.flush(self.cluster.timeout) > 0 {
             return Err(Failure::new("The first records were not acknowledged"));
         }
+
         let bar = progress("produced", Some(records));
         let (cpu, start) = (cpu_time(), Instant::now());
         let due = |n: u64| {
@@ -272,6 +280,7 @@ impl Setup {
         };
         let (mut sent, mut done, mut progress_at) = (0u64, 0u64, start);
         let mut send_delays = Vec::new();
+
         while done < records {
             let now = Instant::now();
             while sent < records && due(sent) <= now {
@@ -286,6 +295,7 @@ impl Setup {
                     Err(e) => return Err(self.cluster.failure(&e)),
                 }
             }
+
             let wait = if sent < records {
                 due(sent).saturating_duration_since(Instant::now())
             } else {
@@ -304,6 +314,7 @@ impl Setup {
                     done += 1;
                 }
             }
+
             if progress_at.max(due(sent)).elapsed() > STALL_TIMEOUT {
                 return Err(Failure::new(format!(
                     "{} of {} records were not acknowledged",
@@ -313,6 +324,7 @@ impl Setup {
             }
             bar.set_position(done);
         }
+
         m.elapsed = start.elapsed();
         m.cpu = cpu.zip(cpu_time()).map(|(a, b)| b.saturating_sub(a));
         bar.finish_and_clear();
@@ -338,6 +350,7 @@ impl Setup {
                 ..args.clone()
             })?;
         }
+
         let ends = topic::bounds(&self.cluster, &self.admin, &partitions)?;
         let consumer = Consumer::new(
             self.cluster
@@ -347,6 +360,7 @@ impl Setup {
             partitions.iter().zip(&ends).map(|(tp, (first, _))| tp.at(*first)).collect();
         let mut at_end =
             partitions.iter().zip(&ends).filter(|(_, (first, next))| first == next).count();
+
         let bar = progress("consumed", Some(wanted));
         let mut m = Measurement {
             records: 0,
@@ -358,6 +372,7 @@ impl Setup {
         let (cpu, start) = (cpu_time(), Instant::now());
         let mut progress_at = start;
         consumer.assign(&start_at)?;
+
         while m.records < wanted && at_end < partitions.len() {
             let asked = Instant::now();
             let mut got = 0u64;
@@ -379,6 +394,7 @@ impl Setup {
                     _ => {}
                 }
             }
+
             if got > 0 {
                 m.records += got;
                 m.latencies.push((asked.elapsed().as_micros() as u64, got));
@@ -392,6 +408,7 @@ impl Setup {
                 )));
             }
         }
+
         m.elapsed = start.elapsed();
         m.cpu = cpu.zip(cpu_time()).map(|(a, b)| b.saturating_sub(a));
         bar.finish_and_clear();
@@ -406,6 +423,7 @@ impl Setup {
         let payload = Payload::new(args.size as usize);
         let partition = TopicPartition::new(self.topic.as_str(), 0);
         consumer.assign(&[partition.at(OFFSET_END)])?;
+
         let none = || Measurement {
             records,
             bytes: records * u64::from(args.size),
@@ -415,6 +433,7 @@ impl Setup {
         };
         let (mut ack, mut received) = (none(), none());
         let bar = progress("sent", Some(records));
+
         // Warm-up records (metadata, producer id, consumer position) are not counted.
         let warm = 10.min(records);
         let mut start = Instant::now();
@@ -424,12 +443,14 @@ impl Setup {
                 start = Instant::now();
                 cpu = cpu_time();
             }
+
             let t = Instant::now();
             producer
                 .send(
                     &ProducerRecord::to(&self.topic).partition(0).value(payload.value(n)).token(n),
                 )
                 .map_err(|e| self.cluster.failure(&e))?;
+
             let mut offset = None;
             while offset.is_none() {
                 for report in producer.poll_reports(16, Duration::from_secs(1)) {
@@ -443,6 +464,7 @@ impl Setup {
                 }
             }
             let acknowledged = t.elapsed();
+
             // acks=0 returns no offset. Any record then matches, as only one is in flight.
             let offset = offset.unwrap_or(-1);
             let mut seen = false;
@@ -468,12 +490,14 @@ impl Setup {
                     return Err(Failure::new("A record did not reach the consumer"));
                 }
             }
+
             if n >= warm {
                 ack.latencies.push((acknowledged.as_micros() as u64, 1));
                 received.latencies.push((t.elapsed().as_micros() as u64, 1));
                 bar.set_position(n + 1 - warm);
             }
         }
+
         for m in [&mut ack, &mut received] {
             m.elapsed = start.elapsed();
             m.cpu = cpu.zip(cpu_time()).map(|(a, b)| b.saturating_sub(a));
@@ -503,6 +527,7 @@ impl Setup {
         };
         let summaries: Vec<(&str, Summary)> =
             measured.iter().map(|(name, m)| (*name, summary(&m.latencies))).collect();
+
         if global.json {
             let latency: serde_json::Map<String, serde_json::Value> = summaries
                 .iter()
@@ -536,6 +561,7 @@ impl Setup {
             }))?;
             return out.flush();
         }
+
         out.line(&format!(
             "{what}: {} records of {} bytes, {} partition{}, acks={}, codec {}, durability {}, \
              {place}",
@@ -547,6 +573,7 @@ impl Setup {
             args.codec,
             self.durability
         ))?;
+
         let cpu = cpu_us.map_or(String::new(), |us| {
             format!(
                 ", {us:.2} \u{b5}s CPU per record ({})",

@@ -246,6 +246,7 @@ impl Cluster {
                 };
                 let failure =
                     Failure::new(format!("The broker does not respond{at}: {}", e.message()));
+
                 // Some errors already name a more specific cause.
                 if e.typed_cause() == Some(Cause::SecurityProtocol) {
                     return failure;
@@ -259,6 +260,7 @@ impl Cluster {
                      shows details; --timeout SECONDS waits longer.",
                 )
             }
+
             Code::AUTHENTICATION => {
                 let failure = Failure::new(format!("Authentication failed: {}", e.message()));
                 if self

@@ -126,6 +126,7 @@ impl NodeConsole {
                 security.sasl && !password_mechanisms(&security.mechanisms).is_empty();
             (!takes_passwords, !security.sasl, security.tls().is_none())
         });
+
         let access = match listener.map(|((security, _), _)| security) {
             Some(security) if security.sasl => {
                 Access::Password(password_mechanisms(&security.mechanisms))
@@ -140,6 +141,7 @@ impl NodeConsole {
                  can run `wellhead console` with their own credentials",
             ));
         }
+
         let connection = NodeConnection {
             bootstrap: match listener {
                 Some(((_, at), _)) if at.ip().is_unspecified() => {
@@ -154,6 +156,7 @@ impl NodeConsole {
             registry: broker.registry_url(),
             has_sign_in: matches!(access, Access::Password(_)),
         };
+
         let node = Arc::downgrade(broker.node());
         let tls = move || node.upgrade()?.config.listener_security.iter().find_map(|s| s.tls());
         let console = Console::start(Options {

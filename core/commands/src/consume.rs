@@ -123,6 +123,7 @@ fn plan(
     if start == Start::Stored {
         return Err(Failure::new("Stored offsets belong to a group").hint("Name it with -G GROUP."));
     }
+
     let mut partitions = Vec::new();
     for name in &args.topics {
         let t = topic::one(cluster, &admin, name)?;
@@ -139,6 +140,7 @@ fn plan(
             .filter(|p| args.partition.is_empty() || args.partition.contains(&p.id));
         partitions.extend(wanted.map(|p| TopicPartition::new(t.name.clone(), p.id)));
     }
+
     let mut bounds = if matches!(start, Start::Beginning | Start::Stored) {
         topic::bounds(cluster, &admin, &partitions)?
     } else {
@@ -153,6 +155,7 @@ fn plan(
             tp.topic
         ));
     }
+
     let read_committed = is_read_committed(cluster);
     let at_time = |ms| {
         topic::list_offsets(cluster, &admin, &partitions, OffsetSpec::Timestamp(ms), read_committed)
@@ -160,6 +163,7 @@ fn plan(
     let starts =
         if let Start::Time(ms) = start { at_time(ms)? } else { vec![-1; partitions.len()] };
     let ends = range.end_time.map(at_time).transpose()?;
+
     if (args.exit || ends.is_some())
         && ProbeResult::probe(&admin, cluster.timeout) == ProbeResult::NoController
     {
@@ -171,6 +175,7 @@ fn plan(
     if let Start::At(n) = start {
         warn_out_of_range(n, partitions.iter().zip(&bounds));
     }
+
     Ok(partitions
         .into_iter()
         .enumerate()
@@ -377,6 +382,7 @@ fn by_assignment(
     let mut partitions = plan(cluster, args, range)?;
     let stop = stop::listen(|_| {})?;
     key::print_indexed(cluster, &mut partitions, &mut printer, &|| !stop.requested())?;
+
     for (tp, from, span) in partitions {
         if from < span.end {
             assignment.push(tp.at(from));
@@ -386,6 +392,7 @@ fn by_assignment(
     if open.is_empty() {
         return Ok(());
     }
+
     let consumer = Consumer::new(cluster.properties(&[
         ("enable.partition.eof", "true"),
         ("enable.auto.commit", "false"),
@@ -393,6 +400,7 @@ fn by_assignment(
     ]))?;
     let mut watch = ErrorTracker::new(cluster, args);
     consumer.assign(&assignment)?;
+
     let mut caught_up = BTreeSet::new();
     while !open.is_empty() && printer.left > 0 && !stop.requested() {
         watch.check()?;
@@ -402,6 +410,7 @@ fn by_assignment(
                 open.keys().filter(|tp| !caught_up.contains(*tp)).cloned().collect();
             watch.check_bucket(consumer.position(&behind))?;
         }
+
         for event in events {
             match event {
                 Event::Records(set) => {
@@ -414,6 +423,7 @@ fn by_assignment(
                         consumer.incremental_unassign(&[tp])?;
                     }
                 }
+
                 // Transaction markers and compaction leave gaps, so the last offset may have no
                 // record.
                 Event::PartitionEof { topic, partition, offset } => {
@@ -424,6 +434,7 @@ fn by_assignment(
                     }
                     caught_up.insert(tp);
                 }
+
                 Event::Error(e) if e.code == Code::AUTO_OFFSET_RESET => {
                     catch_up(cluster, &consumer, &open)?;
                 }
@@ -445,6 +456,7 @@ fn by_assignment(
         }
         printer.out.flush()?;
     }
+
     printer.out.flush()?;
     let _ = consumer.close(Duration::from_secs(1));
     if watch.bounded && printer.left > 0 && !open.is_empty() {
@@ -465,6 +477,7 @@ fn in_group(
     consumer.set_rebalance_events(true);
     let topics: Vec<&str> = args.topics.iter().map(String::as_str).collect();
     consumer.subscribe(&topics)?;
+
     let mut member = Member {
         consumer: &consumer,
         group,
@@ -474,6 +487,7 @@ fn in_group(
         joined: false,
     };
     let done = |member: &Member| args.exit && member.at_end();
+
     // A rebalance can block a new member for minutes while it waits for an unresponsive one.
     let give_up = Instant::now() + cluster.timeout;
     while printer.left > 0 && !stop.requested() && !done(&member) {
@@ -489,6 +503,7 @@ fn in_group(
                  --timeout waits longer."
             )));
         }
+
         member.errors.check()?;
         let events = consumer.poll(printer.poll_max(), POLL).map_err(|e| cluster.failure(&e))?;
         if events.is_empty() {
@@ -496,6 +511,7 @@ fn in_group(
             let behind: Vec<_> = behind.map(|(tp, _)| tp.clone()).collect();
             member.errors.check_bucket(consumer.position(&behind))?;
         }
+
         for event in events {
             member.event(event, &mut printer)?;
         }
@@ -504,6 +520,7 @@ fn in_group(
             break;
         }
     }
+
     printer.out.flush()?;
     // Otherwise closing would wait for this loop to handle the revocation.
     consumer.set_rebalance_events(false);
@@ -588,6 +605,7 @@ impl Member<'_> {
                     self.printed.insert(tp);
                 }
             }
+
             Event::PartitionEof { topic, partition, offset } => {
                 self.errors.on_response();
                 let tp = TopicPartition::new(topic, partition);
@@ -597,6 +615,7 @@ impl Member<'_> {
                 }
                 self.assigned.insert(tp, true);
             }
+
             Event::Assign(partitions) => {
                 self.joined = true;
                 self.assigned.extend(partitions.iter().map(|p| (p.tp(), false)));
@@ -606,6 +625,7 @@ impl Member<'_> {
                     consumer.assign(&partitions)?;
                 }
             }
+
             Event::Revoke { partitions, lost } => {
                 let gone: Vec<TopicPartition> =
                     partitions.iter().map(TopicPartitionOffset::tp).collect();
@@ -619,12 +639,14 @@ impl Member<'_> {
                     consumer.unassign()?;
                 }
             }
+
             Event::Committed { error: Some(e), offsets }
                 if offsets.iter().any(|o| o.offset != OFFSET_INVALID) =>
             {
                 note(format_args!("offsets were not committed: {}", e.message()));
             }
             Event::Committed { .. } => {}
+
             Event::Error(e) => {
                 let past = |tp: &TopicPartition, offset| {
                     let to = format!("--topic {}:{} --to-offset {offset}", tp.topic, tp.partition);

@@ -36,11 +36,13 @@ impl Format {
         let mut pieces = Vec::new();
         let mut text = Vec::new();
         let mut it = bytes.iter().copied();
+
         while let Some(b) = it.next() {
             if b != b'%' {
                 text.push(b);
                 continue;
             }
+
             let piece = match it.next() {
                 Some(b'%') => {
                     text.push(b'%');
@@ -62,11 +64,13 @@ impl Format {
                         .hint("The specifiers are %t %p %o %k %K %s %S %R %T %h and %%."));
                 }
             };
+
             if !text.is_empty() {
                 pieces.push(Piece::Text(std::mem::take(&mut text)));
             }
             pieces.push(piece);
         }
+
         if !text.is_empty() {
             pieces.push(Piece::Text(text));
         }

@@ -360,6 +360,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
     let time = args.to_datetime.as_deref().map(time::given).transpose()?;
     let wanted: Vec<(&str, Vec<i32>)> =
         args.topic.iter().map(|t| parse_topic(t)).collect::<Result<_>>()?;
+
     // A group that has never committed may be given its first offsets.
     let (share, members, committed) = match find(cluster, admin, &args.name)? {
         Some((g, offsets)) => (g.group_type == GroupType::Share, g.members.len(), offsets),
@@ -372,6 +373,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
     if members > 0 && args.execute {
         return Err(has_members(&args.name));
     }
+
     let partitions = if wanted.is_empty() {
         committed.iter().map(TopicPartitionOffset::tp).collect()
     } else {
@@ -381,12 +383,14 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
         return Err(Failure::new(format!("Group {} has committed nothing", args.name))
             .hint("Name what to set with --topic TOPIC."));
     }
+
     let bounds = topic::bounds(cluster, admin, &partitions)?;
     let at_time = time
         .map(|ms| topic::offsets(cluster, admin, &partitions, OffsetSpec::Timestamp(ms)))
         .transpose()?;
     let committed: HashMap<TopicPartition, i64> =
         committed.iter().map(|o| (o.tp(), o.offset)).collect();
+
     let mut plan = Vec::new();
     for (i, tp) in partitions.iter().enumerate() {
         let (first, next) = bounds[i];
@@ -410,6 +414,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
         };
         plan.push((tp.at(to.clamp(first, next)), now));
     }
+
     if args.execute {
         let offsets: Vec<TopicPartitionOffset> = plan.iter().map(|(o, _)| o.clone()).collect();
         let alter =
@@ -420,6 +425,7 @@ fn reset(cluster: &Cluster, admin: &Admin, out: &mut Out, args: &Reset) -> Comma
             return Err(group_failure(cluster, admin, &args.name, e));
         }
     }
+
     print_reset(out, args, &plan)
 }
 

@@ -122,6 +122,7 @@ fn log(command: &Command) {
 fn dispatch(cli: Cli) -> CommandResult {
     log(&cli.command);
     wellhead_base::compat::check()?;
+
     let mut global = cli.global;
     let file = global.client_config.clone().or_else(|| {
         std::env::var_os("WELLHEAD_CLIENT_CONFIG").filter(|f| !f.is_empty()).map(Into::into)
@@ -139,6 +140,7 @@ fn dispatch(cli: Cli) -> CommandResult {
         all.append(&mut global.property);
         global.property = all;
     }
+
     match cli.command {
         Command::Serve(a) => serve::run(&a),
         Command::Console(a) => {

@@ -23,12 +23,14 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
         let admin = cluster.admin()?;
         return Ok((cluster, admin));
     };
+
     if has_credentials(&global.property) {
         note(
             "--data authenticates as the directory's owner, which overrides the credentials of -X \
              and -F. To use them, pass -b HOST:PORT without --data.",
         );
     }
+
     let recorded = Broker::owner_access(dir)?.map(|access| {
         Ok(cluster.clone().with(access.properties.iter().map(|(k, v)| (k.as_str(), v.clone()))))
     });
@@ -39,6 +41,7 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
         .into_iter()
         .filter(|protocol| has_ca || !protocol.ends_with("ssl"))
         .map(|protocol| with_protocol(&cluster, dir, protocol));
+
     // The first candidate is the likeliest, so its error explains the failure best.
     let mut rejection = None;
     for candidate in recorded.into_iter().chain(guessed) {
@@ -52,6 +55,7 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
             Err(e) => _ = rejection.get_or_insert((candidate, e)),
         }
     }
+
     let failure = rejection.map_or_else(
         || Failure::new("The broker does not respond"),
         |(candidate, e)| candidate.failure(&e),

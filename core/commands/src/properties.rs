@@ -17,6 +17,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
     let given = |name: &str| all.iter().rev().find(|p| p.name == name).map(|p| p.value.clone());
     let providers =
         Providers::read(given).map_err(|why| Failure::new(format!("{}: {why}", path.display())))?;
+
     let mut last: BTreeMap<String, Pair> = BTreeMap::new();
     for mut pair in all {
         if pair.name.starts_with("config.providers") {
@@ -26,6 +27,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
             |path: &Path| Ok(load(path)?.into_iter().map(|p| (p.name, p.value)).collect());
         pair.value = providers.resolve(&pair.value, elsewhere).map_err(|why| at(pair.line, why))?;
         let name = check(&pair).map_err(|why| at(pair.line, why))?;
+
         match last.get(&name) {
             Some(before) if before.value != pair.value && before.name != pair.name => {
                 let why = format!(
@@ -52,6 +54,7 @@ pub fn read(path: &Path) -> Result<Vec<(String, String)>> {
         }
         last.insert(name, pair);
     }
+
     let mut pairs: Vec<Pair> = last.into_values().collect();
     pairs.sort_by_key(|p| p.line);
     Ok(pairs.into_iter().map(|p| (p.name, p.value)).collect())
@@ -341,6 +344,7 @@ mod tests {
             config.providers.dir.class=\
             org.apache.kafka.common.config.provider.DirectoryConfigProvider\n";
         let message = |text: &str| diagnostics(format!("{classes}{text}").as_bytes());
+
         assert_eq!(
             message(&format!("num.partitions=${{file:{here}/more.properties:parts}}")),
             "num.partitions=12\n"
@@ -353,6 +357,7 @@ mod tests {
             message("log.dirs=${env:CARGO_MANIFEST_DIR}/x"),
             format!("log.dirs={}/x\n", env!("CARGO_MANIFEST_DIR"))
         );
+
         assert_eq!(
             message("log.dirs=${env:NO_SUCH_NAME}"),
             "F, line 5: the environment has no NO_SUCH_NAME."

@@ -67,11 +67,13 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
         execute,
         ..options
     };
+
     let (connection, mut out) = (Connection::open(global, target)?, Out::stdout(global.json));
     let job = connection.request(&Request::Start(Box::new(options.clone())))?;
     let job = serde_json::from_slice(&job).map_err(|e| unexpected(&e))?;
     let status = connection.poll(job, true, &mut |status| status.plan.is_some())?;
     let Some(mut plan) = status.plan else { return list(&mut out, &status.candidates) };
+
     let topic = options.new_name.as_ref().or(options.topic.as_ref());
     if let Some(topic) = topic {
         let lines = connection.prepare_readers(topic, true)?;
@@ -81,10 +83,12 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
             plan.notes.push(TRIMMED.to_owned());
         }
     }
+
     if !out.json {
         describe(&mut out, &plan, &options)?;
         out.flush()?;
     }
+
     let partitions = plan.topics.iter().flat_map(|topic| &topic.partitions);
     let bytes = partitions.map(|partition| partition.bytes).sum();
     if execute {
@@ -99,6 +103,7 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
         connection.poll(job, false, &mut |_| false)?;
         connection.await_leaders(&plan);
     }
+
     if out.json {
         let Plan { cluster, topics, notes } = plan;
         out.value(

@@ -28,8 +28,10 @@ pub fn run(args: &Serve) -> CommandResult {
     wellhead_sys::crash::promise_clean_exit();
     raise_open_files_limit();
     disable_core_dumps();
+
     let broker = open(&plan, &signal)?;
     let console = args.console.start(&broker)?;
+
     let listens = broker.bootstrap_servers();
     let others: Vec<String> =
         broker.listen_addrs().iter().skip(1).map(|a| format!(", {a}")).collect();
@@ -43,6 +45,7 @@ pub fn run(args: &Serve) -> CommandResult {
         data.display(),
         plan.durability
     ));
+
     if args.tls || args.sasl {
         for line in security::client_settings(&broker, plan.ca_file.as_deref()) {
             let _ = out.line(&line);
@@ -64,6 +67,7 @@ pub fn run(args: &Serve) -> CommandResult {
     if let Some(note) = BUILD_NOTE {
         let _ = out.line(note);
     }
+
     if std::io::stdout().is_terminal() {
         let at = if listens.ends_with(":9092") && plan.listen.starts_with("127.0.0.1") {
             String::new()
@@ -77,6 +81,7 @@ pub fn run(args: &Serve) -> CommandResult {
     }
     let _ = out.flush();
     drop(out);
+
     broker.when_failed(signal.shutdown_trigger());
     signal.wait()?;
     drop(console);
@@ -142,6 +147,7 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     }
     let of_file = properties.len();
     properties.extend(args.property.iter().cloned());
+
     let data = data(args, &mut properties, of_file);
     if args.config.is_none()
         && !properties.iter().any(|(k, _)| k.starts_with("log.retention."))
@@ -156,6 +162,7 @@ pub fn plan(args: &Serve) -> Result<Plan> {
             data.display()
         );
     }
+
     let listen = match &args.listen {
         Some(l) => l.clone(),
         None => last(&properties, &["listeners"]).unwrap_or_else(|| "127.0.0.1:9092".to_owned()),
@@ -163,12 +170,14 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     let listen = security::apply_flags(args, listen, &mut properties)?;
     properties.retain(|(k, _)| k != "listeners");
     properties.push(("listeners".to_owned(), listen.clone()));
+
     let joins = join(args, &data, &mut properties)?;
     let ca_file = security::provide_certificate(args, &data, &mut properties)?;
     properties.extend(args.admin.iter().map(|a| ("wellhead.admin.listener".to_owned(), a.clone())));
     properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
     properties
         .extend(args.ingest.iter().map(|a| ("wellhead.ingest.listeners".to_owned(), a.clone())));
+
     let name = "wellhead.durability";
     let durability = last(&properties, &[name])
         .or_else(|| props::find(broker::TABLE, name).map(|p| p.default.to_owned()))

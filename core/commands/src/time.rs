@@ -59,6 +59,7 @@ mod tests {
         ] {
             assert_eq!(parse(text), Some(ms), "{text}");
         }
+
         for bad in [
             "",
             "yesterday",

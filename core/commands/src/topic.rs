@@ -68,6 +68,7 @@ fn create(
     let defaulted = new.iter().all(|topic| topic.replication < 0);
     let sample =
         outcomes.iter().find(|(_, o)| defaulted && o.is_ok()).map(|(name, _)| name.clone());
+
     for (name, outcome) in outcomes {
         let created = match outcome {
             Ok(()) => true,
@@ -83,6 +84,7 @@ fn create(
                 continue;
             }
         };
+
         if out.json {
             out.value(&json!({ "topic": name, "created": created }))?;
         } else if created {
@@ -91,6 +93,7 @@ fn create(
             out.line(&format!("Topic {name} exists already."))?;
         }
     }
+
     out.flush()?;
     if let Some(name) = sample {
         note_single_replica(cluster, admin, &name);
@@ -325,6 +328,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
         .iter()
         .flat_map(|t| t.partitions.iter().map(|p| TopicPartition::new(t.name.clone(), p.id)))
         .collect();
+
     // A partition without a leader has no known offsets.
     let led: HashSet<(&str, i32)> = topics
         .iter()
@@ -336,6 +340,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
     let mut bounds = partitions
         .iter()
         .map(|tp| if led.contains(&(&*tp.topic, tp.partition)) { known.next() } else { None });
+
     let configs = configs(cluster, admin, &topics)?;
     let mut values = Vec::new();
     for (n, (t, entries)) in topics.iter().zip(&configs).enumerate() {
@@ -349,6 +354,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
             values.push(value);
             continue;
         }
+
         if n > 0 {
             out.line("")?;
         }
@@ -362,6 +368,7 @@ fn describe(cluster: &Cluster, admin: &Admin, out: &mut Out, names: &[String]) -
             None => {}
         }
     }
+
     if out.json {
         // A single requested topic is printed as an object.
         if names.len() == 1 { out.one_or_many(values) } else { out.value(&Value::Array(values)) }
@@ -451,6 +458,7 @@ fn print_described(
     for (k, v) in set_of(entries) {
         out.line(&format!("  {k}={v}"))?;
     }
+
     let ids = |v: &[i32]| v.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let rows: Vec<Vec<String>> = rows
         .iter()
@@ -482,6 +490,7 @@ fn alter(
     delete_config: Vec<String>,
 ) -> CommandResult {
     one(cluster, admin, name)?;
+
     let mut changes: Vec<ConfigChange> = configs
         .into_iter()
         .map(|(name, value)| ConfigChange { name, op: AlterOp::Set, value: Some(value) })
@@ -495,6 +504,7 @@ fn alter(
         return Err(Failure::new("There is nothing to change")
             .hint("Give --partitions, --replicas, --config or --delete-config."));
     }
+
     if !changes.is_empty() {
         let resource = ConfigResource { kind: ResourceType::Topic, name: name.to_owned() };
         let answers = admin
@@ -504,6 +514,7 @@ fn alter(
             answer.map_err(|e| cluster.topic_failure(admin, name, &e))?;
         }
     }
+
     if let Some(total) = partitions {
         let answers = admin
             .create_partitions(&[(name, total, Vec::new())], cluster.timeout, false)
@@ -512,9 +523,11 @@ fn alter(
             answer.map_err(|e| cluster.topic_failure(admin, name, &e))?;
         }
     }
+
     if let Some(factor) = replicas {
         reassignment::replicate(cluster, admin, out, name, usize::from(factor))?;
     }
+
     if out.json {
         out.value(&json!({ "topic": name, "changed": true }))
     } else {

@@ -78,6 +78,7 @@ impl Console {
         };
         let listener = listener.map_err(failed)?;
         let mut address = listener.local_addr().map_err(failed)?;
+
         let is_local = address.ip().is_loopback();
         if options.access == Access::Anonymous && !(is_local && options.hosts.is_empty()) {
             options.access = Access::Token;
@@ -89,6 +90,7 @@ impl Console {
         if address.ip().is_unspecified() {
             address.set_ip(Ipv4Addr::LOCALHOST.into());
         }
+
         let tls = options.tls.take();
         let scheme = if tls.is_some() { "https" } else { "http" };
         let sessions = Sessions::new(options)?;
@@ -99,6 +101,7 @@ impl Console {
         let server = Arc::new(Server { sessions, pools, polled });
         runtime.spawn(expire_leases(Arc::downgrade(&server.polled)));
         runtime.spawn(expire_sessions(Arc::downgrade(&server)));
+
         let (checker, responder) = (server.clone(), server.clone());
         let service = HttpService {
             name: "the console",
@@ -112,6 +115,7 @@ impl Console {
             response_headers: &guard::RESPONSE_HEADERS,
             handler: Box::new(move |request| Box::pin(respond(responder.clone(), request))),
         };
+
         let acceptor = service.start(&runtime, listener).map_err(failed)?;
         Ok(Console { url, server, runtime, acceptor })
     }

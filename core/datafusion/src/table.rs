@@ -94,6 +94,7 @@ impl TableProvider for TopicTable {
         let schema = Arc::new(self.schema.project(&columns)?);
         let needs_width = self.row_bytes.get().is_none()
             && schema.fields().iter().any(|f| !f.data_type().is_primitive());
+
         let (cluster, topic, range) =
             (self.cluster.clone(), self.topic.clone(), self.range.clone());
         // A scan with a limit usually ends within its first fetch.
@@ -114,6 +115,7 @@ impl TableProvider for TopicTable {
         if let Some(bytes) = row_bytes {
             RowWidth::of(session.config()).report(*self.row_bytes.get_or_init(|| bytes));
         }
+
         let threads = session.config().target_partitions();
         let rows = parts.iter().map(|p| (p.end - p.from) as usize).fold(0, usize::saturating_add);
         let lane = |reads: ReadMode| -> Arc<dyn PartitionStream> {
@@ -129,6 +131,7 @@ impl TableProvider for TopicTable {
                 limit,
             })
         };
+
         let apart = self.in_order || self.topic.source.kind != SourceKind::Stream;
         let lanes: Vec<_> = if let Some(scan) = cached {
             let lane = |chunks| -> Arc<dyn PartitionStream> {
@@ -154,6 +157,7 @@ impl TableProvider for TopicTable {
             let shared = Arc::new(Shared { parts, runs: Mutex::default() });
             (0..threads).map(|_| lane(ReadMode::Shared(shared.clone()))).collect()
         };
+
         let scan = Arc::new(StreamingTableExec::try_new(schema, lanes, None, None, false, limit)?);
         // A table's offsets say little about its rows.
         if apart || limit.is_some() {
@@ -279,6 +283,7 @@ impl PartitionStream for TopicPartitionStream {
             self.test.as_ref(),
             self.warnings.clone(),
         );
+
         stream.spawn_blocking(move || {
             let mut decoding = decoding.map_err(external)?;
             let next = || {
@@ -288,6 +293,7 @@ impl PartitionStream for TopicPartitionStream {
             let send = |batch| {
                 split(batch, schema.clone(), batch_rows).all(|part| tx.blocking_send(part).is_ok())
             };
+
             if topic.source.kind != SourceKind::Stream {
                 let held =
                     MemoryConsumer::new(format!("the latest rows of {}", topic.source.topic))
@@ -305,6 +311,7 @@ impl PartitionStream for TopicPartitionStream {
                 }
                 return Ok(());
             }
+
             let mut rows = 0;
             while limit.is_none_or(|n| rows < n)
                 && let Some(set) = next()?
@@ -317,6 +324,7 @@ impl PartitionStream for TopicPartitionStream {
             }
             Ok(())
         });
+
         stream.build()
     }
 }

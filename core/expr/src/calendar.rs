@@ -99,6 +99,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     if !(1..=12).contains(&month) || day < 1 || day > 28 && day > days_in(year, month) {
         return None;
     }
+
     let midnight = days_of(year, month, day) * DAY_MS;
     if t.0.is_empty() {
         return Some(midnight);
@@ -106,6 +107,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     if t.eat(b"Tt ").is_none() && !t.0.eq_ignore_ascii_case(b"Z") {
         return None;
     }
+
     let clock = t.0.first().is_some_and(u8::is_ascii_digit);
     let (mut hour, mut minute, mut second, mut ms) = (0, 0, 0, 0);
     if clock {
@@ -128,6 +130,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     } else if !lenient {
         return None;
     }
+
     // Unix time has no leap seconds, so one maps to the last millisecond of its minute.
     if hour > 23 || minute > 59 || second > 60 {
         return None;
@@ -135,10 +138,12 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
     if second == 60 {
         (second, ms) = (59, 999);
     }
+
     let local = midnight + ((hour * 60 + minute) * 60 + second) * 1000 + ms;
     if t.0.is_empty() || (t.eat(b"Zz").is_some() && t.0.is_empty()) {
         return Some(local);
     }
+
     t.eat(b" ");
     let sign = if t.eat(b"+-")? == b'+' { 1 } else { -1 };
     let hours = t.digits(2)?;

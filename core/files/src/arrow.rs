@@ -174,6 +174,7 @@ impl JsonColumnWriter {
         let same = |array: &ArrayRef, ty: DataType| {
             JsonColumnWriter::of(&cast(array, &ty)?, &ArrowField::new("", ty, true))
         };
+
         Ok(match field.data_type() {
             _ if is_uuid(field) => JsonColumnWriter::Leaf(Type::String, uuids(array)),
             DataType::Null => JsonColumnWriter::Null,

@@ -108,6 +108,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         from.read_exact(&mut sync)
     };
     header().map_err(read_error)?;
+
     let mut fields = AvroBlocks::columns(&schema)?;
     fields.iter_mut().for_each(|f| objects_as_json(&mut f.ty));
     for (name, reported) in &options.types {
@@ -120,6 +121,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         };
         fields[i].ty = ty.clone();
     }
+
     let columns = fields.iter().map(|f| Column { field: f.clone(), date: false }).collect();
     let decoder = AvroBlocks::new(&schema, &fields)?;
     let mut found = if codec == "null" {

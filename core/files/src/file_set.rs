@@ -55,6 +55,7 @@ impl FileSet {
         let mut not_dates: HashSet<_> =
             given.base.types.iter().map(|(name, _)| name.clone()).collect();
         let working_dir = WorkingDir::current();
+
         for path in paths {
             let mut options = given.clone();
             options.sampling.memo = Some(Arc::default());
@@ -72,6 +73,7 @@ impl FileSet {
             files.push((path, options, reader.format(), reader.columns().to_vec()));
             row_bytes = row_bytes.max(reader.sample_row_bytes());
         }
+
         let files = files.into_iter().map(|(path, mut options, format, own)| {
             // A table of text has the values as they are written, whatever they look like there.
             if format == Some(Format::Csv) {
@@ -87,11 +89,13 @@ impl FileSet {
             (path, options)
         });
         let files: Vec<(PathBuf, ReadOptions)> = files.collect();
+
         let folders = HivePartitioning::of(files.iter().map(|(path, _)| path.as_path()));
         fields.retain(|f| folders.columns.iter().all(|(name, _)| *name != f.name));
         fields.extend(folders.columns.iter().map(|(name, ty)| Field::new(name, ty.clone())));
         not_dates.extend(folders.columns.iter().map(|(name, _)| name.clone()));
         not_dates.retain(|name| !given.date_columns.contains(name));
+
         let has_dates = !Case::InferredTypes.is_restored();
         let logical = |f: &Field| match &f.ty {
             Type::Timestamp if has_dates && !not_dates.contains(&f.name) => SqlType::Date,

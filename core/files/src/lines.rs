@@ -62,6 +62,7 @@ impl RowSource for LineSource {
                     break;
                 }
             }
+
             self.line += 1;
             if line.len() == LINE_BYTES_MAX {
                 return Err(Error::new(
@@ -76,6 +77,7 @@ impl RowSource for LineSource {
             if self.line <= self.skip as u64 {
                 continue;
             }
+
             let end = line.iter().rposition(|b| !matches!(b, b'\n' | b'\r')).map_or(0, |i| i + 1);
             bytes += end;
             match std::str::from_utf8(&line[..end]) {
@@ -90,6 +92,7 @@ impl RowSource for LineSource {
                 }
             }
         }
+
         let column: ArrayRef = Arc::new(StringArray::from_iter_values(&texts));
         Ok(Some((texts.len(), vec![column; self.wanted])))
     }

@@ -65,6 +65,7 @@ fn normalize_formatted(text: &str, decimal: Decimal) -> Option<String> {
             c => c,
         })
         .collect();
+
     let mut negative = false;
     if let Some(inner) = t.strip_prefix('(').and_then(|t| t.strip_suffix(')')) {
         let inner = inner.to_owned();
@@ -82,12 +83,14 @@ fn normalize_formatted(text: &str, decimal: Decimal) -> Option<String> {
     if let Some(rest) = t.strip_prefix('-').filter(|_| !negative) {
         (t, negative) = (rest, true);
     }
+
     let sign = if negative { "-" } else { "" };
     match t.to_ascii_lowercase().as_str() {
         "nan" => return Some("NaN".to_owned()),
         "inf" | "infinity" => return Some(format!("{sign}inf")),
         _ => {}
     }
+
     let (mantissa, exponent) = match t.find(['e', 'E']) {
         Some(at) => (&t[..at], Some(t[at + 1..].parse::<i32>().ok().filter(|e| e.abs() <= 300)?)),
         None => (t, None),
@@ -101,6 +104,7 @@ fn normalize_formatted(text: &str, decimal: Decimal) -> Option<String> {
     if !fraction.bytes().all(|b| b.is_ascii_digit()) || (whole.is_empty() && fraction.is_empty()) {
         return None;
     }
+
     let mut out = format!("{sign}{}", if whole.is_empty() { "0" } else { &whole });
     if !fraction.is_empty() {
         out.push('.');

@@ -44,6 +44,7 @@ fn stored_text(options: &Options) -> String {
         Order::MonthFirst => "MonthFirst",
         Order::YearFirst => "YearFirst",
     });
+
     let fields = [
         ("format", optional(format)),
         ("encoding", optional(encoding)),
@@ -119,6 +120,7 @@ mod tests {
              header: None, skip: None, names: [], types: [], dates: None, member: None, nulls: [], \
              spaces: false, strict: false, rows: 0 }"
         );
+
         let all = [
             ("file_format", "csv"),
             ("encoding", "cp1252"),
@@ -140,6 +142,7 @@ mod tests {
             ("time_unit", "s"),
             ("sheet", "Q1"),
         ];
+
         let expected = concat!(
             r#"Options { format: Some(Csv), encoding: Some(Encoding { name: "windows-1252", "#,
             r#".. }), separator: Some(59), quote: Some(Some(39)), decimal: Some(Comma), header: "#,
@@ -152,6 +155,7 @@ mod tests {
             "spaces: true, strict: false, rows: 0 } comment=35 units=false time_unit=s sheet=Q1",
         );
         assert_eq!(fingerprint(&all), expected);
+
         for (name, value, text) in [
             ("file_format", "json", "format: Some(Json)"),
             ("file_format", "parquet", "format: Some(Parquet)"),

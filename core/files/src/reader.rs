@@ -401,6 +401,7 @@ fn open_format(
     if all.sheet.is_some() {
         return Err(Error::invalid_arg("sheet is an option of .xlsx workbooks only"));
     }
+
     let options = &all.base;
     let magic = [(&b"PAR1"[..], Format::Parquet), (&b"Obj\x01"[..], Format::Avro)];
     let binary = magic.iter().find(|(m, _)| source.head.starts_with(m)).map(|(_, f)| *f);
@@ -417,6 +418,7 @@ fn open_format(
         Some(Format::Avro) => return Ok((Format::Avro, avro::open(source, options)?)),
         _ => {}
     }
+
     let marked = options.encoding.is_some() || encoding::is_wide(&source.head);
     if let Some(what) = unsupported::binary(&source.head).filter(|_| !marked) {
         return Err(Error::new(Code::FS, what));
@@ -439,9 +441,11 @@ fn open_format(
             _ => Finding::sure("encoding", name, "encoding"),
         });
     }
+
     if let Some(what) = unsupported::text(&head).filter(|_| options.format.is_none()) {
         return Err(Error::new(Code::FS, what));
     }
+
     // The extension decides the format unless the content contradicts it.
     let named = Format::of(&source.extension);
     let format = options.format.or(named.filter(|f| match f {
@@ -463,6 +467,7 @@ fn open_format(
         found.push(Finding::open("format", format!("{}{why}", format.name()), "file_format"));
         format
     });
+
     let carriage_returns = head.contains('\r') && !head.contains('\n');
     let head = if carriage_returns { head.replace('\r', "\n") } else { head };
     let decode = |source: Source, late| -> Text {
@@ -476,6 +481,7 @@ fn open_format(
         let text = StoppableText(text, all.sampling.stop.clone());
         Some(Box::new(BufReader::with_capacity(64 * 1024, text)))
     };
+
     let from = decode(source, late.clone());
     let opened = match format {
         Format::Json => json::open(&head, whole, from, &reopen, all)?,

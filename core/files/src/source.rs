@@ -117,10 +117,12 @@ impl Source {
         let cannot = |e: io::Error| {
             Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
         };
+
         let mut magic = Vec::new();
         from.by_ref().take(8).read_to_end(&mut magic).map_err(cannot)?;
         let mut compression = Compression::of(&magic);
         let raw = Cursor::new(magic).chain(from);
+
         let (mut inner, mut archive_details) = (name.clone(), String::new());
         let from: Box<dyn Read + Send> = match compression {
             None => Box::new(raw),
@@ -145,6 +147,7 @@ impl Source {
             }
             Some(stream) => stream.decoder(raw).map_err(cannot)?,
         };
+
         let mut rest = Rest { from, failed: None };
         let mut head = Vec::new();
         // The error is reported after the rows that precede it.

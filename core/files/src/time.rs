@@ -49,6 +49,7 @@ fn date(text: &str, order: Order) -> Option<(i64, &str)> {
     {
         return None;
     }
+
     let (year, month, day) = match (first, second, third) {
         (Part::Number(d, _), Part::Month(m), Part::Number(y, n))
             if matches!(between, ' ' | '-' | '.' | '/') =>
@@ -80,6 +81,7 @@ fn date(text: &str, order: Order) -> Option<(i64, &str)> {
         }
         _ => return None,
     };
+
     let sound = (1..=12).contains(&month) && (1..=calendar::days_in(year, month)).contains(&day);
     sound.then(|| (calendar::days_of(year, month, day) * calendar::DAY_MS, rest))
 }

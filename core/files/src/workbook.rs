@@ -78,6 +78,7 @@ fn choose_sheet(
     let list = |sheets: &[calamine::Sheet]| {
         sheets.iter().map(|s| format!("\"{}\"", short(&s.name))).collect::<Vec<_>>().join(", ")
     };
+
     let mut candidates = Vec::new();
     if let Some(wanted) = wanted {
         let named = sheets.iter().find(|s| s.name.to_lowercase() == wanted.to_lowercase());
@@ -98,6 +99,7 @@ fn choose_sheet(
             }
         }
     }
+
     Ok(candidates.split_at_checked(1).map(|(first, others)| {
         let found = match others {
             [] => Finding::sure("sheet", list(first), "sheet"),

@@ -43,6 +43,7 @@ pub fn open_single_table(
     let broken = |e: rawzip::Error| format!("it is not a complete zip file: {e}");
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipArchive::from_file(file, &mut buffer).map_err(broken)?;
+
     let mut entries = archive.entries(&mut buffer);
     let (mut names, mut count, mut tables, mut one) = (Vec::new(), 0u64, 0u64, None);
     while let Some(entry) = entries.next_entry().map_err(broken)? {
@@ -57,6 +58,7 @@ pub fn open_single_table(
                 "it is an office document other than .xlsx: save it as .xlsx or CSV".to_owned()
             );
         }
+
         count += 1;
         let table = is_table(&name);
         tables += u64::from(table);
@@ -73,6 +75,7 @@ pub fn open_single_table(
             names.push(name);
         }
     }
+
     let more = if count > NAMED as u64 { ", ..." } else { "" };
     let (name, wayfinder, method, sum, encrypted) = match one {
         None => return Err("the zip has no file in it".to_owned()),
@@ -90,6 +93,7 @@ pub fn open_single_table(
     if encrypted {
         return Err("the zip needs a password: unpack it first".to_owned());
     }
+
     let (from, to) = archive.get_entry(wayfinder).map_err(broken)?.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
     file.seek(SeekFrom::Start(from)).map_err(|e| e.to_string())?;

@@ -121,6 +121,7 @@ pub(crate) fn prepare(
     if spans.is_empty() {
         return Err(AppendError::new(Code::INVALID_RECORD, "there is no record batch to append"));
     }
+
     for &(at, len, change) in &spans {
         if let BatchFixup::MaxTimestamp(t) = change {
             set_max_timestamp(&mut bytes[at..at + len], TimestampType::CreateTime, t);
@@ -130,6 +131,7 @@ pub(crate) fn prepare(
     let mut replaced =
         if rewrite { Some(rewrite_batches(bytes, &mut spans, config)?) } else { None };
     let bytes: &mut [u8] = replaced.as_deref_mut().unwrap_or(bytes);
+
     if client && bytes.len() as u64 > config.segment_bytes {
         let message = format!(
             "the append of {} bytes exceeds the segment size: segment.bytes is {}",
@@ -138,6 +140,7 @@ pub(crate) fn prepare(
         );
         return Err(AppendError::new(Code::RECORD_LIST_TOO_LARGE, message));
     }
+
     let log_append_time = if client && config.log_append_time { info.now_ms } else { -1 };
     let mut batches = Vec::with_capacity(spans.len());
     for (at, len, _) in spans {
@@ -278,6 +281,7 @@ fn check_produced(
         // A CRC mismatch takes precedence over an invalid header.
         return Err(batch_error(batch.verify_crc().err().unwrap_or(e)));
     }
+
     let bounded = !config.log_append_time;
     let rules = ValidationRules {
         keys_required: config.cleanup.compact,
@@ -293,6 +297,7 @@ fn check_produced(
         },
         bytes_max: DECOMPRESSED_BATCH_BYTES_MAX,
     };
+
     let validated = batch.validate_produced(&rules).map_err(|(e, record)| {
         let mut error = batch_error(e);
         if let Some(i) = record {
@@ -305,6 +310,7 @@ fn check_produced(
     if !validated.violations.is_empty() {
         return Err(record_errors(&validated, &rules));
     }
+
     let has_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
     if has_append_time && config.log_append_time {
         let message = "A producer must not set the timestamp type LogAppendTime";
@@ -318,6 +324,7 @@ fn check_produced(
             record_errors,
         });
     }
+
     let codec = target_codec(config.compression).map_or(batch.codec(), |c| c.0);
     if codec == Codec::None && codec != batch.codec() {
         check_size(
@@ -326,6 +333,7 @@ fn check_produced(
             config,
         )?;
     }
+
     Ok(if validated.needs_rewrite || codec != batch.codec() {
         BatchFixup::Rewrite
     } else if has_append_time || validated.max_timestamp != batch.max_timestamp() {

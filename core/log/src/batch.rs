@@ -325,6 +325,7 @@ mod tests {
             base_sequence: i32::MAX,
             ..BuilderOptions::default()
         };
+
         let appended = TimestampType::LogAppendTime;
         for (options, first) in [
             (plain.clone(), 1_000),
@@ -338,6 +339,7 @@ mod tests {
                 builder.append(time, None, Some(b"v"), NO_HEADERS).unwrap();
             }
             let bytes = builder.finish().unwrap();
+
             let b = BatchRef::parse(&bytes).unwrap();
             let h = BatchHeader::parse(&bytes[..HEADER_LEN]).unwrap();
             let whole = BatchHeader {
@@ -353,6 +355,7 @@ mod tests {
                 base_sequence: b.base_sequence(),
                 record_count: b.record_count(),
             };
+
             assert_eq!(h, whole);
             assert_eq!(
                 (h.is_control(), h.is_transactional()),

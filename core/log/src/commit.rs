@@ -120,6 +120,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     let store = &*shared.store;
     // Before the journal's lock is released.
     let failed = |e: LogError| store.go_offline(&e);
+
     let mut journal = shared.journal.lock();
     // Under the lock: a partition that is deleted later finds its entries and voids them.
     let costs: Vec<SyncCost> = group.iter().map(|p| p.sync_cost()).collect();
@@ -129,6 +130,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
         // The journal would add a second flush, which costs more than all the write-backs.
         chosen.fill(false);
     }
+
     if chosen.contains(&true) {
         journal.reserve(store, bytes).map_err(failed)?;
         let jobs: Vec<_> = group
@@ -138,6 +140,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
             .map(|(p, _)| (p.clone(), p.take_job()))
             .collect();
         let written = journal.write(store, &jobs).map_err(failed)?;
+
         let mut to_notify = Vec::with_capacity(jobs.len());
         for (p, job) in jobs {
             if written {
@@ -154,6 +157,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     } else {
         drop(journal);
     }
+
     // Producers wait for the first kind, and not for the sync of a segment that was rolled.
     let mut direct = [Vec::new(), Vec::new()];
     for ((p, cost), _) in group.iter().zip(&costs).zip(&chosen).filter(|c| !c.1) {
@@ -163,6 +167,7 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<(), LogError>
     for partitions in direct.iter().flat_map(|kind| kind.chunks(together)) {
         sync_together(shared, partitions)?;
     }
+
     let mut journal = shared.journal.lock();
     journal.maintain(store).map_err(failed)
 }

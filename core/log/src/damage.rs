@@ -50,6 +50,7 @@ pub(crate) fn corrupt_ranges(
                 Err(ScanError::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
             }
         };
+
         let Some(at) = bad else { break };
         let later = find_batch(&*file, at + 1, s.size(), next, next_base)
             .map_err(|e| LogError::io("reading", s.log.path(), e))?;
@@ -62,6 +63,7 @@ pub(crate) fn corrupt_ranges(
         found.push(CorruptRange { from: at, to, first: next, next: resume_offset.max(next) });
         (pos, next) = (to, resume_offset.max(next));
     }
+
     if !compacted && let Some(next_base) = next_base.filter(|f| *f > next) {
         found.push(CorruptRange { from: s.size(), to: s.size(), first: next, next: next_base });
         next = next_base;

@@ -492,6 +492,7 @@ impl LogDir {
         if let Some(e) = store.offline() {
             return Err(e);
         }
+
         let mut failed = None;
         if store.unclean() {
             // Unused partitions must be recovered before the marker declares them clean.
@@ -501,6 +502,7 @@ impl LogDir {
             );
             failed = self.load_all(threads).into_iter().next().map(|f| f.2);
         }
+
         // From here on nothing is appended; what is under way finishes before `seal` gets its lock.
         store.close();
         // Before they are sealed: another thread may still finish one.
@@ -510,6 +512,7 @@ impl LogDir {
                 failed = Some(e);
             }
         }
+
         {
             let mut journal = shared.journal.lock();
             journal
@@ -518,6 +521,7 @@ impl LogDir {
                 .map_err(|e| store.go_offline(&e))?;
         }
         shared.checkpoint()?;
+
         if let Some(e) = failed {
             return Err(e);
         }
@@ -528,6 +532,7 @@ impl LogDir {
             );
             return Ok(());
         }
+
         if store.had_sync_failure() {
             remove_if_exists(&*store.disk, &store.path.join(files::SYNC_FAILED))?;
         }

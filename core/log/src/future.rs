@@ -92,10 +92,12 @@ impl FutureLog {
         let source = self.source.clone();
         let Some(frozen) = source.try_freeze()? else { return Ok(None) };
         self.copy_rest()?;
+
         let key = [(source.topic().to_owned(), source.partition())];
         // A disk that was offline may have brought back an outdated copy.
         self.destination.clear(&key)?;
         self.destination.store().claim_name(source.topic(), source.partition())?;
+
         self.is_marked = true;
         if let Err(e) = self.mark_source() {
             unmark(self.disk(), source.path()).map_err(|e| source.folder().fail(e))?;
@@ -105,6 +107,7 @@ impl FutureLog {
             let _ = self.destination.store().checkpoints.forget(&key);
             return Err(e);
         }
+
         let (shared, name) = (self.destination.shared(), source.folder().dir_name());
         let store = &shared.store;
         let renamed = store.disk.rename(&self.path, &store.path.join(name));
@@ -113,6 +116,7 @@ impl FutureLog {
             .and_then(|()| store.disk.sync_dir(&store.path))
             .map_err(|e| source.folder().fail(LogError::io("renaming", &self.path, e)))?;
         store.add_dir(name);
+
         let config = (*source.config()).clone();
         let mut folder = PartitionDir::new(
             store.clone(),
@@ -125,6 +129,7 @@ impl FutureLog {
         let (log, _) = shared.get_or_create(name, || {
             Ok(PartitionLog::new(folder, shared.queue.clone(), shared.clone()))
         })?;
+
         log.set_first_offset(source.first_offset());
         frozen.close();
         Ok(Some(log))

@@ -46,6 +46,7 @@ pub(crate) fn fill_gap(
         );
         return Ok(end);
     };
+
     let disk = &*p.store.disk;
     let active = segments.last().expect("a log that is loaded has a segment").clone();
     let far = next - 1 - active.base > i64::from(i32::MAX)
@@ -60,6 +61,7 @@ pub(crate) fn fill_gap(
     } else {
         active
     };
+
     let file = s.log.open()?;
     let at = s.size();
     if let Err(e) = file.write_all_at(&batch, at) {
@@ -69,9 +71,11 @@ pub(crate) fn fill_gap(
     }
     file.sync_data().map_err(|e| p.store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
     disk.sync_dir(path).map_err(|e| p.store.go_offline(&LogError::io("syncing", path, e)))?;
+
     let header = crate::batch::BatchHeader::parse(&batch).expect("a batch that was just built");
     s.add_batch(disk, p.config().index_interval_bytes, at, &header);
     s.set_size(at + batch.len() as u64);
+
     p.store.findings.report(Finding {
         severity: Severity::Missing,
         partition: Some((p.topic().to_owned(), p.partition())),

@@ -342,6 +342,7 @@ impl Index {
         if inner.written == 0 {
             return Ok(None);
         }
+
         let width = self.kind.width();
         if let Some(map) = &inner.map {
             let bytes = map.bytes();
@@ -353,6 +354,7 @@ impl Index {
             }
             return Ok(lo.checked_sub(1).map(entry));
         }
+
         let file = self.file.get().map_err(|e| self.io("opening", e))?;
         // Below `lo` the predicate holds, from `hi` on it does not.
         let (mut lo, mut hi) = (0u32, inner.written);
@@ -370,6 +372,7 @@ impl Index {
                 hi = mid;
             }
         }
+
         let mut block = vec![0; (hi - lo) as usize * width];
         file.read_exact_at(&mut block, lo as u64 * width as u64)
             .map_err(|e| self.io("reading", e))?;

@@ -68,6 +68,7 @@ fn check(p: &PartitionLog, found: &mut Vec<Finding>) {
             way_out: Some(remedy.to_owned()),
             passable,
         };
+
         let path = s.log.path().display();
         match corrupt_ranges(s, segments.get(i + 1).map(|n| n.base), s.base < cleaner_point) {
             Ok((places, _)) => {

@@ -213,6 +213,7 @@ impl Journal {
                 if from >= to {
                     continue;
                 }
+
                 put_header(&mut self.buf, DATA, p.folder().dir_name(), p.folder().topic_id());
                 self.buf.extend_from_slice(&d.segment.base.to_be_bytes());
                 self.buf.extend_from_slice(&from.to_be_bytes());
@@ -222,6 +223,7 @@ impl Journal {
                     self.buf.extend_from_slice(bytes);
                     continue;
                 }
+
                 let at = self.buf.len();
                 self.buf.resize(at + (to - from) as usize, 0);
                 let read = d.segment.log.open().and_then(|f| {
@@ -234,9 +236,11 @@ impl Journal {
                 }
             }
         }
+
         if !self.commit(store)? {
             return Ok(false);
         }
+
         let now_ms = store.clock.mono_ms();
         for (p, job) in jobs {
             let bytes =
@@ -283,15 +287,18 @@ impl Journal {
             // The group outgrew its reservation.
             return Ok(false);
         }
+
         self.buf[16..24].copy_from_slice(&self.seq.to_be_bytes());
         let crc = crc32c(&self.buf[8..GROUP_HEADER + entries]);
         self.buf[4..8].copy_from_slice(&crc.to_be_bytes());
+
         let path = path(store, self.current);
         let file = match self.file(store) {
             Ok(f) => f,
             Err(e) if is_full(&e) || is_resource_exhausted(&e) => return Ok(false),
             Err(e) => return Err(LogError::io("making", &path, e)),
         };
+
         let end = self.at + self.buf.len() as u64;
         if self.is_busy() && end > self.allocated[self.current] && entries < PREALLOCATE_BYTES / 4 {
             self.buf.resize((self.capacity - self.at).min(PREALLOCATE_BYTES as u64) as usize, 0);
@@ -310,9 +317,11 @@ impl Journal {
             }
             Err(e) => return Err(LogError::io("writing", &path, e)),
         }
+
         if !bugs::on(Bug::JournalNotSynced) {
             file.sync_data().map_err(|e| LogError::io("syncing", &path, e))?;
         }
+
         let allocated = &mut self.allocated[self.current];
         *allocated = (*allocated).max(self.at + self.buf.len() as u64);
         self.at = end;

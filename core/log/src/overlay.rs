@@ -86,6 +86,7 @@ impl Disk for OverlayDisk {
             Some(Node::Dir) => return Err(io::ErrorKind::IsADirectory.into()),
             None => {}
         }
+
         let there = if changes.shows(path) {
             // Open for writing to get the same permission errors. The handle is never written.
             let as_if = if mode == OpenMode::Read { OpenMode::Read } else { OpenMode::ReadWrite };
@@ -106,6 +107,7 @@ impl Disk for OverlayDisk {
             }
             (Err(e), _) => return Err(e),
         };
+
         let file = Arc::new(OverlayFile {
             below: below.is_some().then(|| path.to_owned()),
             over: Mutex::new(OverlayWrites { len, below_len: len, writes: Vec::new() }),

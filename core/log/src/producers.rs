@@ -402,6 +402,7 @@ impl ProducerStateManager {
         let mut out = Vec::with_capacity(10 + self.map.len() * ENTRY_BYTES);
         out.extend_from_slice(&1i16.to_be_bytes());
         out.extend_from_slice(&[0; 8]);
+
         let mut count = 0i32;
         let mut ids: Vec<_> = self.map.keys().copied().collect();
         ids.sort_unstable();
@@ -419,6 +420,7 @@ impl ProducerStateManager {
             } else {
                 e.last_timestamp
             };
+
             let last = e.batches.len().saturating_sub(1);
             for (i, b) in e.batches.iter().chain(e.batches.is_empty().then_some(&none)).enumerate()
             {
@@ -435,6 +437,7 @@ impl ProducerStateManager {
                 count += 1;
             }
         }
+
         for (base, checksum) in checksums {
             let mut entry = [0xff; ENTRY_BYTES];
             entry[10..14].copy_from_slice(&checksum.count.to_be_bytes());
@@ -444,6 +447,7 @@ impl ProducerStateManager {
             out.extend_from_slice(&entry);
             count += 1;
         }
+
         out[6..10].copy_from_slice(&count.to_be_bytes());
         let crc = crc32c(&out[6..]);
         out[2..6].copy_from_slice(&crc.to_be_bytes());
@@ -461,6 +465,7 @@ impl ProducerStateManager {
         if usize::try_from(count).ok()?.checked_mul(ENTRY_BYTES)? != entries.len() {
             return None;
         }
+
         let mut map: HashMap<i64, ProducerEntry> = HashMap::with_capacity(count as usize);
         let mut checksums = TxnIndexChecksums::new();
         for b in entries.chunks_exact(ENTRY_BYTES) {
@@ -471,6 +476,7 @@ impl ProducerStateManager {
                 checksums.insert(i64_at(14), TxnIndexChecksum { count, crc_sum });
                 continue;
             }
+
             let last = BatchMetadata {
                 last_sequence: i32_at(10),
                 last_offset: i64_at(14),
@@ -492,6 +498,7 @@ impl ProducerStateManager {
                 entry.batches.push_back(last);
             }
         }
+
         let open =
             map.iter().map(|(id, e)| (e.txn_first_offset, *id)).filter(|o| o.0 >= 0).collect();
         Some((Self { map, open, unverified: HashMap::new() }, checksums))

@@ -166,6 +166,7 @@ impl LogReader {
             abort_markers: Vec::new(),
             upper_bound: offset,
         };
+
         let limit = match up_to {
             ReadUpTo::LastStable if last_stable < view.hw.offset => {
                 if offset >= last_stable {
@@ -176,6 +177,7 @@ impl LogReader {
             ReadUpTo::LastStable | ReadUpTo::HighWatermark => view.hw,
             ReadUpTo::LogEnd => view.end,
         };
+
         let segments = &view.segments;
         if offset >= limit.offset {
             if offset == limit.offset {
@@ -184,6 +186,7 @@ impl LogReader {
             }
             return Ok(slice);
         }
+
         let next = self.gather(segments, offset, limit, max_bytes, min_one, &mut slice)?;
         slice.more = next.is_none_or(|n| n.offset < limit.offset);
         if let Some(next) = next
@@ -191,6 +194,7 @@ impl LogReader {
         {
             self.remember(segments, next);
         }
+
         if slice.is_empty() {
             slice.base_offset = offset;
         } else if up_to == ReadUpTo::LastStable {
@@ -237,6 +241,7 @@ impl LogReader {
             // Everything in that segment from there on is at or after the offset.
             (i, pos, known) = (at, hint.pos, true);
         }
+
         let mut left = max_bytes;
         while i < segments.len() && slice.parts.len() < PARTS_MAX {
             let segment = &segments[i];
@@ -246,6 +251,7 @@ impl LogReader {
             let end = visible_end(segments, i, limit);
             let last =
                 end < segment.size() || segments.get(i + 1).is_none_or(|s| s.base > limit.offset);
+
             if pos < end {
                 let file = segment.log.open()?;
                 if !known {
@@ -258,6 +264,7 @@ impl LogReader {
                     }
                 }
             }
+
             if pos < end {
                 let file = segment.log.open()?;
                 if known && slice.parts.is_empty() {
@@ -278,6 +285,7 @@ impl LogReader {
                     return Ok(behind);
                 }
             }
+
             if last {
                 return Ok(Some(limit));
             }
@@ -288,6 +296,7 @@ impl LogReader {
                 }
                 break;
             }
+
             i += 1;
             pos = 0;
             // A later segment is read from its beginning, unless the batch has not been found yet.
@@ -356,6 +365,7 @@ impl LogReader {
             {
                 continue;
             }
+
             let file = segment.log.open()?;
             let from = segment
                 .floor_time(disk, &*file, timestamp_ms, interval, sealed)?
@@ -364,6 +374,7 @@ impl LogReader {
             let Some((at, _)) = segment.locate(disk, &*file, from, end, interval)? else {
                 continue;
             };
+
             let mut scan = HeaderScan::new(&*file, at, end, segment.base);
             while let Some((pos, h)) = scan.next().map_err(|e| segment.scan_error(e))? {
                 let is_aborted = || {
@@ -376,6 +387,7 @@ impl LogReader {
                 {
                     continue;
                 }
+
                 match find_record(segment, &*file, pos, h.len, |offset, ts| {
                     offset >= view.log_start && ts >= timestamp_ms
                 }) {
@@ -413,6 +425,7 @@ impl LogReader {
                 best = Some((max.0, i, max.1));
             }
         }
+
         let Some((timestamp, i, last_offset)) = best else { return Ok(None) };
         let segment = &view.segments[i];
         let file = segment.log.open()?;
@@ -420,6 +433,7 @@ impl LogReader {
         let Some((pos, h)) = segment.locate(disk, &*file, last_offset, end, interval)? else {
             return Ok(None);
         };
+
         let kept = Cell::<TimestampMatch>::new(None);
         match find_record(segment, &*file, pos, h.len, |offset, ts| {
             if offset >= view.log_start && ts > kept.get().map_or(-1, |(_, newest, _)| newest) {
@@ -530,6 +544,7 @@ fn take_batches(
             .map_err(|e| segment.scan_error(e))?;
         take = first.map_or(0, |(_, h)| h.len);
     }
+
     let valid_end =
         segment.verified.check(&*file, pos..pos + take).map_err(|e| segment.scan_error(e))?;
     if valid_end < pos + take {
@@ -541,10 +556,12 @@ fn take_batches(
         // Serve the data before the corruption. The next read gets the error.
         return Ok(SegmentRead::Part(None));
     }
+
     if take > 0 {
         slice.parts.push(FileRange { file, position: pos, len: take });
         *left = left.saturating_sub(take);
     }
+
     if take < have {
         let mut next = None;
         if take > 0

@@ -65,6 +65,7 @@ pub(crate) fn recover(
     let first = segments.partition_point(|s| s.base <= recovery_point).saturating_sub(1);
     let RecoveryScan { found, cut, orphans, suspect_from, unsynced } =
         scan(p, &config, segments, first, recovery_point, older)?;
+
     if let Some((i, pos)) = cut {
         truncate_tail(p, segments, i, pos, found.end, older)?;
     }
@@ -72,12 +73,14 @@ pub(crate) fn recover(
         o.retire();
         o.remove_files(disk)?;
     }
+
     if p.store.had_sync_failure() {
         for (i, s) in segments.iter().enumerate().skip(first) {
             rewrite_pages(s, if i == first { suspect_from } else { 0 })?;
         }
     }
     segments.retain(|s| !orphans.iter().any(|o| Arc::ptr_eq(o, s)));
+
     if unsynced || cut.is_some() {
         // The data may have come from the page cache; it becomes visible, so it must be durable.
         for s in &segments[first.min(segments.len() - 1)..] {
@@ -115,6 +118,7 @@ fn scan(
     let mut orphans: Vec<Arc<Segment>> = Vec::new();
     let mut suspect_from = 0;
     let mut trimmed = false;
+
     for i in first..segments.len() {
         let segment = segments[i].clone();
         let file = segment.log.open()?;
@@ -130,6 +134,7 @@ fn scan(
             orphans.push(segment);
             continue;
         }
+
         let mut entries = IndexEntries::new(config.index_interval_bytes);
         let mut pos = 0;
         if i == first {
@@ -142,6 +147,7 @@ fn scan(
             entries.seal();
         }
         segment.install_indexes(disk, entries);
+
         if let Some(pos) = bad
             && segments.get(i + 1).is_some_and(|next| next.base == found.end)
         {
@@ -157,6 +163,7 @@ fn scan(
             trimmed = true;
             continue;
         }
+
         if let Some(pos) = bad {
             if (config.durability == Durability::Fsync || older)
                 && let Some(why) = damaged_not_torn(&segments[i..], &*file, pos, found.end)?
@@ -171,6 +178,7 @@ fn scan(
         }
         found.end = found.end.max(segment.base);
     }
+
     Ok(RecoveryScan { found, cut, orphans, suspect_from, unsynced: read_any || trimmed })
 }
 
@@ -219,6 +227,7 @@ fn check_batches(
                 return Err(LogError::Gone);
             }
         }
+
         match scan.next(found.end.max(segment.base)) {
             Ok(Some((pos, h)))
                 if h.base_offset > found.end.max(segment.base) && p.forbids_gaps() =>
@@ -336,6 +345,7 @@ fn skip_durable(
     if recovery_point <= segment.base {
         return Ok(0);
     }
+
     let mut from = 0;
     if !segment.index.needs_rebuild()?
         && let Some(e) = segment.index.floor_key(recovery_point - 1)?
@@ -363,6 +373,7 @@ fn skip_durable(
             entries.seen.first = h.max_timestamp;
         }
     }
+
     let mut scan = HeaderScan::new(file, from, size, segment.base);
     loop {
         match scan.next() {

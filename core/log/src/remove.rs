@@ -42,6 +42,7 @@ pub(crate) fn remove_partitions(
     // Locks of several partitions are taken in name order.
     all.sort_by(|a, b| a.folder().dir_name().cmp(b.folder().dir_name()));
     all.dedup_by(|a, b| Arc::ptr_eq(a, b));
+
     // Mark before locking, so that a running recovery or compaction stops early.
     let first: Vec<bool> = all.iter().map(|p| p.folder().mark_deleted()).collect();
     for p in &all {
@@ -53,6 +54,7 @@ pub(crate) fn remove_partitions(
     if removing.is_empty() {
         return Ok(());
     }
+
     let have_files: Vec<bool> =
         removing.iter().map(|p| p.retire_segments() || mode == RemovalMode::Damaged).collect();
     let keys: Vec<_> = removing.iter().map(|p| (p.topic().to_owned(), p.partition())).collect();
@@ -61,6 +63,7 @@ pub(crate) fn remove_partitions(
     let forgotten = store.checkpoints.forget(&keys);
     let mut done =
         shared.invalidate_journal(removing.iter().map(|p| p.syncer()), forgotten.is_err());
+
     let mut gone = Vec::new();
     if done.is_ok() {
         for p in removing.iter().zip(&have_files).filter(|p| *p.1).map(|p| p.0) {
@@ -81,6 +84,7 @@ pub(crate) fn remove_partitions(
             done = done.and(synced);
         }
     }
+
     for p in &removing {
         shared.remove(p.folder().dir_name());
     }
@@ -88,6 +92,7 @@ pub(crate) fn remove_partitions(
     for p in &removing {
         p.syncer().wake_all();
     }
+
     match mode {
         RemovalMode::Deleted => gone.iter().for_each(|folder| shared.trash.remove_folder(folder)),
         RemovalMode::DeletedLater => shared.trash.schedule(gone),
@@ -108,6 +113,7 @@ fn rename_away(
             .ok()
             .flatten();
     let id = known.unwrap_or(p.topic_id());
+
     if mode == RemovalMode::Damaged {
         store.rename_stray(p.topic(), p.partition(), id, "the replica is fetched again")?;
         return Ok(None);
@@ -116,6 +122,7 @@ fn rename_away(
         store.rename_stray(p.topic(), p.partition(), id, "it no longer belongs to any topic")?;
         return Ok(None);
     }
+
     if !p.topic_id().is_zero() && id != p.topic_id() {
         store.rename_stray(
             p.topic(),
@@ -125,6 +132,7 @@ fn rename_away(
         )?;
         return Ok(None);
     }
+
     if let Some(twin) = store.twin(p.topic(), p.partition()) {
         store.rename_stray(
             p.topic(),
@@ -134,6 +142,7 @@ fn rename_away(
         )?;
         return Ok(None);
     }
+
     let new_path = store.free_name(p.topic(), p.partition(), id, "delete");
     match store.disk.rename(p.path(), &new_path) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => Err(LogError::io("renaming", p.path(), e)),

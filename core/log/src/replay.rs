@@ -76,6 +76,7 @@ pub(crate) fn replay(
         key: if key == 0 { new_key() } else { key },
         damaged: HashMap::new(),
     };
+
     let paths = JOURNAL_FILES.map(|f| root.join(f));
     if was_clean {
         let stale: Vec<_> = paths.iter().filter(|p| disk.exists(p)).collect();
@@ -89,6 +90,7 @@ pub(crate) fn replay(
         }
         return Ok(out);
     }
+
     for (file, path) in out.files.iter_mut().zip(&paths) {
         *file = match disk.open(path, OpenMode::ReadWrite) {
             Ok(f) => Some(f),
@@ -98,6 +100,7 @@ pub(crate) fn replay(
     }
     let groups;
     (groups, out.seq) = find_groups(&out.files, &paths)?;
+
     let mut voids: HashMap<String, u64> = HashMap::new();
     let mut latest: BTreeMap<String, u64> = BTreeMap::new();
     for g in &groups {
@@ -114,6 +117,7 @@ pub(crate) fn replay(
         latest.retain(|name, seq| voids.get(name).is_none_or(|void| void <= seq));
         case_folding::check_journal(disk, root, latest.into_keys())?;
     }
+
     let mut target = ReplayTarget {
         disk,
         root,
@@ -133,6 +137,7 @@ pub(crate) fn replay(
         })?;
     }
     target.sync(lock)?;
+
     if entries > 0 {
         tracing::info!(
             "{} was not closed cleanly: replayed {bytes} bytes in {entries} entries from the \
@@ -141,6 +146,7 @@ pub(crate) fn replay(
         );
     }
     out.damaged = target.damaged;
+
     for (file, path) in out.files.iter().zip(&paths) {
         if let Some(f) = file {
             f.write_all_at(&file_header(out.seq, out.key), 0)
@@ -225,6 +231,7 @@ fn find_chain(
         });
         chain.end += (GROUP_HEADER + entries).next_multiple_of(PAGE) as u64;
     }
+
     if chain.end + PAGE as u64 <= len
         && begins_group(
             f,
@@ -240,6 +247,7 @@ fn find_chain(
             path.display()
         );
     }
+
     // Only obsolete groups may follow. A newer one means that the chain is broken.
     let newest = chain.groups.last().map_or(header.seq - 1, |g| g.seq);
     let mut at = chain.end;
@@ -415,6 +423,7 @@ impl ReplayTarget<'_> {
         if !fits || self.damaged.contains_key(e.name) {
             return Ok(());
         }
+
         if e.base < 0 || e.pos + e.bytes.len() as u64 > i32::MAX as u64 {
             let path = self.root.join(e.name);
             self.damaged.insert(
@@ -423,6 +432,7 @@ impl ReplayTarget<'_> {
             );
             return Ok(());
         }
+
         let path = self.root.join(e.name).join(file_name(e.base, "log"));
         let file = match self.files.get(&path) {
             Some(f) => f.clone(),
@@ -441,6 +451,7 @@ impl ReplayTarget<'_> {
                 f
             }
         };
+
         let len = file.len().map_err(|e| LogError::io("measuring", &path, e))?;
         if len < e.pos {
             let what =

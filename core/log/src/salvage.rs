@@ -115,6 +115,7 @@ impl PartitionSalvage<'_> {
         if let Some(twin) = store.twin(self.topic, self.partition) {
             return Err(crate::case_folding::conflict(&self.path, &twin));
         }
+
         let disk = &*store.disk;
         let key = (self.topic.to_owned(), self.partition);
         if disk.exists(&self.path)
@@ -131,6 +132,7 @@ impl PartitionSalvage<'_> {
             )?;
             self.dir.shared().remove(&format!("{}-{}", self.topic, self.partition));
         }
+
         let durable = store
             .checkpoints
             .recovery_point(&key.0, key.1)
@@ -151,10 +153,12 @@ impl PartitionSalvage<'_> {
             }
             Err(e) => return Err(LogError::io("listing", &self.path, e)),
         };
+
         let mut segments = Vec::with_capacity(bases.len());
         for base in bases {
             segments.push(Segment::existing(&store.pool, &self.path, base, 0)?);
         }
+
         // A cluster member fetches the skipped records from another replica if it can.
         let member = self
             .dir
@@ -170,6 +174,7 @@ impl PartitionSalvage<'_> {
         if segments.iter().all(|s| s.size() == 0) {
             return self.begin_at(durable, &segments);
         }
+
         let mut skipped = Vec::new();
         for (i, s) in segments.iter().enumerate() {
             let compacted = s.base < store.checkpoints.cleaner_offset(&key.0, key.1);
@@ -186,6 +191,7 @@ impl PartitionSalvage<'_> {
                 skipped.extend(self.rewrite_segment(s, &found)?);
             }
         }
+
         if !self.apply {
             return Ok(skipped);
         }
@@ -230,6 +236,7 @@ impl PartitionSalvage<'_> {
         let io = |e| LogError::io("writing", &path, e);
         let output = disk.open(&path, OpenMode::Create).map_err(io)?;
         output.set_len(0).map_err(io)?;
+
         let aborted = s.aborted.read_file(disk)?;
         let (mut at, mut from, mut epoch) = (0, 0, 0);
         let mut skipped = Vec::new();
@@ -242,6 +249,7 @@ impl PartitionSalvage<'_> {
                 at += batch.len() as u64;
                 first = next;
             }
+
             let kept = if d.to > d.from {
                 Some(keep_copy(disk, &s.log, s.base, d.from, d.to)?)
             } else {
@@ -250,9 +258,11 @@ impl PartitionSalvage<'_> {
             skipped.push(Passed { first: d.first, next: d.next, kept });
             from = d.to;
         }
+
         copy_intact(s, &*input, from..s.size(), &*output, at, &mut epoch)?;
         output.sync_data().map_err(io)?;
         drop((input, output));
+
         s.retire();
         disk.rename(&path, s.log.path()).map_err(|e| LogError::io("renaming", &path, e))?;
         // The transaction index holds no positions, so it stays valid.

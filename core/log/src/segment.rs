@@ -179,6 +179,7 @@ impl Segment {
                 format!("its size of {size} bytes exceeds the segment limit of 2 GiB"),
             ));
         }
+
         Ok(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             base,
@@ -465,16 +466,19 @@ impl Segment {
         if let Some(t) = *self.times.lock() {
             return Ok(t);
         }
+
         let file = self.log.open()?;
         self.ready_indexes(disk, interval, sealed)?;
         if let Some(t) = *self.times.lock() {
             return Ok(t);
         }
+
         let mut seen = SegmentTimestamps::NONE;
         let mut scan = HeaderScan::new(&*file, 0, self.size(), self.base);
         if let Some((_, h)) = scan.next().map_err(|e| self.scan_error(e))? {
             seen.add_batch(&h);
         }
+
         let mut from = 0;
         if let Some(max) = self.time.last()? {
             match self.locate(disk, &*file, max.1, self.size(), interval)? {
@@ -491,6 +495,7 @@ impl Segment {
                 }
             }
         }
+
         let mut scan = HeaderScan::new(&*file, from, self.size(), self.base);
         while let Some((_, h)) = scan.next().map_err(|e| self.scan_error(e))? {
             seen.add_batch(&h);

@@ -697,6 +697,7 @@ impl Disk for SimDisk {
             }
             _ => {}
         }
+
         let id = match (found, mode) {
             (Some(_), OpenMode::CreateNew) => return Err(io::ErrorKind::AlreadyExists.into()),
             (Some(id), _) => {
@@ -718,6 +719,7 @@ impl Disk for SimDisk {
                 id
             }
         };
+
         if matches!(w.nodes.get(&id), Some(Node::Dir { .. })) {
             return Err(io::ErrorKind::IsADirectory.into());
         }

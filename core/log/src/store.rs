@@ -84,6 +84,7 @@ impl Store {
             clock.clone(),
             options.reserve_bytes,
         ));
+
         let mut store = Self {
             folder_names: None,
             checkpoints: OffsetCheckpoints::read(path, &disk, space.clone())?,
@@ -108,6 +109,7 @@ impl Store {
             clock,
             options,
         };
+
         if opened.ignores_case {
             let missing = store.partitions_missing();
             let names = FolderNames::new(store.on_disk.lock().iter().map(String::as_str), missing);

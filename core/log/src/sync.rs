@@ -211,6 +211,7 @@ impl Syncer {
     ) -> PendingNotify {
         let SegmentWrite { segment, segments, at, bytes, batches, next, first_open } = written;
         let (first, pos) = (batches[0].header.base_offset, at + bytes.len() as u64);
+
         let mut sync = self.sync.lock();
         sync.first_open = first_open;
         let transactional = batches.iter().any(|b| b.header.is_transactional());
@@ -219,6 +220,7 @@ impl Syncer {
         } else if bugs::on(Bug::PlainAppendPassesTransaction) {
             sync.transactional = 0..0;
         }
+
         // A later append cannot expose records that await a sync: it sees at least as many unsynced
         // ones.
         let at_once = (config.durability == Durability::PageCache
@@ -230,6 +232,7 @@ impl Syncer {
         if !at_once && self.folder.store.options.journal_bytes > 0 {
             sync.recent.record(segment, at, bytes);
         }
+
         let mut view = self.view.write();
         if let Some(segments) = segments {
             view.segments = segments;
@@ -245,6 +248,7 @@ impl Syncer {
             // Also where a leader's gap was too wide for the segment to begin before it.
             view.log_start = view.log_start.max(first);
         }
+
         if !at_once {
             sync.want_sync = true;
         } else if sync.batch_ends.is_none() {
@@ -254,6 +258,7 @@ impl Syncer {
         sync.assert_consistent(&view);
         let log_start = view.log_start;
         drop(view);
+
         let replicated = sync.batch_ends.is_some();
         if let Some(batch_ends) = &mut sync.batch_ends {
             let mut pos = at;
@@ -266,6 +271,7 @@ impl Syncer {
                 });
             }
         }
+
         sync.mark_dirty(segment, at);
         let queue = sync.want_sync && !std::mem::replace(&mut sync.queued, true);
         PendingNotify { log_start, queue, at_once, replicated }

@@ -22,6 +22,7 @@ pub(crate) fn damaged_not_torn(
     let got = read_up_to(file, &mut rest, pos)
         .map_err(|e| LogError::io("reading", segment.log.path(), e))?;
     rest.truncate(got);
+
     let later = later_batch(&rest, offset);
     let mut hole_end = later.unwrap_or(rest.len());
     if later.is_none() {
@@ -42,6 +43,7 @@ pub(crate) fn damaged_not_torn(
             return Ok(None);
         }
     }
+
     // A sector that was never written reads as zeros. The one that the batch begins in may hold the
     // end of the batch before it, and then what is missing are the first bytes of this one: its
     // offset, which is known, and its length, which is not 0.
@@ -55,6 +57,7 @@ pub(crate) fn damaged_not_torn(
     {
         return Ok(None);
     }
+
     let mut at = (first - pos) as usize;
     while at < hole_end {
         // The last one may have the first bytes of the batch that follows, which are zeros anyhow:
@@ -69,6 +72,7 @@ pub(crate) fn damaged_not_torn(
         }
         at += SECTOR;
     }
+
     Ok(Some("is damaged, and valid batches follow it".into()))
 }
 

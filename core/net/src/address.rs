@@ -69,6 +69,7 @@ impl Address {
                 Ok(Address::Embedded(unescaped(name)))
             };
         }
+
         let (t, tls) = match t.split_once("://") {
             Some((scheme, rest)) => match scheme.to_ascii_uppercase().as_str() {
                 "PLAINTEXT" | "SASL_PLAINTEXT" => (rest, false),
@@ -82,6 +83,7 @@ impl Address {
             },
             None => (t, false),
         };
+
         let (host, port) = if let Some(rest) = t.strip_prefix('[') {
             match rest.split_once(']') {
                 Some((h, "")) => (h, None),
@@ -101,6 +103,7 @@ impl Address {
         if host.is_empty() || host.contains(char::is_whitespace) {
             return bad("no host name");
         }
+
         let port = match port {
             None => DEFAULT_PORT,
             Some(p) => match p.parse::<u16>() {
@@ -108,6 +111,7 @@ impl Address {
                 _ => return bad("expected a port from 1 to 65535"),
             },
         };
+
         let host = host.to_owned();
         Ok(if tls { Address::Tls { host, port } } else { Address::Tcp { host, port } })
     }

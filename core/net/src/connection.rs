@@ -201,6 +201,7 @@ impl Connection {
                 let connected = tokio::time::timeout(options.setup_timeout, connecting).await;
                 connected.map_err(|_| NetError::Timeout)?
             }
+
             Address::Tls { .. } if options.tls.is_none() => Err(NetError::Tls(format!(
                 "{address} uses TLS, but this client is configured for plaintext"
             ))),
@@ -209,6 +210,7 @@ impl Connection {
                 let stream = tokio::time::timeout_at(until, dial(host, *port, options.family))
                     .await
                     .map_err(|_| NetError::Timeout)??;
+
                 stream.set_nodelay(options.nagle_disable).map_err(|e| NetError::io(&e))?;
                 if options.keepalive {
                     socket2::SockRef::from(&stream)
@@ -218,6 +220,7 @@ impl Connection {
                 if let Some(absence) = options.dead_peer_timeout {
                     detect_dead_peer(&stream, absence).map_err(|e| NetError::io(&e))?;
                 }
+
                 let Some(tls) = &options.tls else {
                     return Ok(Self::tcp(stream, options, address.to_string()));
                 };
@@ -457,12 +460,14 @@ pub(crate) async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStr
             addresses.push(a);
         }
     }
+
     if addresses.is_empty() {
         return Err(resolve("no address matches broker.address.family".into()));
     }
     if let [only] = addresses[..] {
         return TcpStream::connect(only).await.map_err(|e| NetError::io(&e));
     }
+
     let mut attempts = JoinSet::new();
     for (i, a) in addresses.into_iter().enumerate() {
         let delay = if a.ip().is_loopback() { Duration::ZERO } else { ATTEMPT_DELAY * i as u32 };
@@ -473,6 +478,7 @@ pub(crate) async fn dial(host: &str, port: u16, family: Family) -> Result<TcpStr
             TcpStream::connect(a).await
         });
     }
+
     // Report "refused" only if all addresses refuse: callers infer that no process is listening.
     let mut why: Option<io::Error> = None;
     while let Some(done) = attempts.join_next().await {
@@ -559,6 +565,7 @@ async fn read_loop(
     let mut buf = BytesMut::with_capacity(READ_AHEAD_BYTES);
     let mut believed = READ_AHEAD_BYTES;
     let mut answered = false;
+
     loop {
         // Deliver complete frames first, then read more.
         let want = loop {
@@ -580,6 +587,7 @@ async fn read_loop(
             if buf.len() < 4 + len {
                 break 4 + len;
             }
+
             buf.advance(4);
             answered = true;
             believed = believed.max(len.saturating_mul(2));
@@ -587,12 +595,14 @@ async fn read_loop(
                 return e;
             }
         };
+
         let missing = want - buf.len();
         // A response keeps its buffer alive. Small responses share a buffer until it is nearly
         // full.
         if buf.capacity() - buf.len() < missing.max(SPARE_CAPACITY_MIN) {
             buf.reserve(missing.min(believed.max(buf.len())).max(READ_AHEAD_BYTES));
         }
+
         // No timeout between responses: a request may legitimately wait for minutes.
         let come = if buf.is_empty() {
             read.read_buf(&mut buf).await
@@ -607,6 +617,7 @@ async fn read_loop(
                 }
             }
         };
+
         match come {
             Ok(0) => return NetError::Closed,
             Ok(_) => {}

@@ -138,6 +138,7 @@ impl RecordDecoder {
         let of_time = time.filter(|_| wants_time);
         let mut all: Vec<usize> =
             columns.iter().copied().filter(|c| *c < topic.declared()).chain(of_time).collect();
+
         let computed = s
             .time
             .as_deref()
@@ -153,12 +154,14 @@ impl RecordDecoder {
         all.extend(&operands);
         all.sort_unstable();
         all.dedup();
+
         let (keys, wanted): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|c| *c < n);
         let wanted: Vec<usize> = wanted.into_iter().map(|c| c - n).collect();
         let keys = if keys.is_empty() { Vec::new() } else { parsed(&s.key_format, &s.key, &keys) };
         let wanted = parsed(&s.format, &s.fields, &wanted);
         let fields =
             |of: &[Field], at: &[usize]| at.iter().map(|i| of[*i].clone()).collect::<Vec<_>>();
+
         let from = |c: usize| {
             let at =
                 |list: &[usize], c: usize| list.iter().position(|i| *i == c).expect("it is parsed");
@@ -175,6 +178,7 @@ impl RecordDecoder {
                 _ => Origin::Offset,
             }
         };
+
         let operand_schema = Schema::new(fields(topic.fields(), &operands), 0)?;
         let computed = computed.map(|e| Bound::new(&e, &operand_schema)).transpose()?;
         Ok(RecordDecoder {
@@ -228,6 +232,7 @@ impl RecordDecoder {
             let why = format!("{}-{} at offset {at}: {}", set.topic, set.partition, e.message());
             Error::new(e.code, why)
         };
+
         if let Some(d) = &mut self.key {
             let got = d.decode(&pick(set.keys().collect(), rows));
             if let Some(e) = got.stop {
@@ -236,6 +241,7 @@ impl RecordDecoder {
             keys = got.columns;
             bad.extend(got.bad.into_iter().map(|(i, why)| (i, format!("key: {why}"))));
         }
+
         if let Some(d) = &mut self.value {
             let got = d.decode(payloads);
             if let Some(e) = got.stop {
@@ -246,6 +252,7 @@ impl RecordDecoder {
                 bad.entry(i).or_insert(why);
             }
         }
+
         let of = |f: Origin| -> Option<&ArrayRef> {
             match f {
                 Origin::Key(i) => keys.get(i),
@@ -265,6 +272,7 @@ impl RecordDecoder {
                 ))
             })
             .transpose()?;
+
         let ints = |v: Vec<i64>| Arc::new(Int64Array::from(v)) as ArrayRef;
         let column = |f: &Origin| -> ArrayRef {
             match f {
@@ -283,6 +291,7 @@ impl RecordDecoder {
                 Origin::Offset => ints(pick(set.offsets().to_vec(), rows)),
             }
         };
+
         let columns: Vec<ArrayRef> = self.columns.iter().map(column).collect();
         let options = RecordBatchOptions::new().with_row_count(Some(n));
         Ok((

@@ -26,6 +26,7 @@ impl<'a> BatchRef<'a> {
         let Some(head) = buf.first_chunk::<HEADER_LEN>() else {
             return Err(BatchError::Incomplete { need: HEADER_LEN });
         };
+
         let length = i32::from_be_bytes(field(head, AT_LENGTH));
         let total = match usize::try_from(length) {
             Ok(n) if n >= HEADER_LEN - LOG_OVERHEAD && n <= i32::MAX as usize - LOG_OVERHEAD => {
@@ -36,9 +37,11 @@ impl<'a> BatchRef<'a> {
         let Some(bytes) = buf.get(..total) else {
             return Err(BatchError::Incomplete { need: total });
         };
+
         let batch = Self { head, bytes };
         let bits = (batch.attributes() & ATTR_CODEC) as u8;
         let codec = Codec::from_bits(bits).ok_or(BatchError::UnknownCodec(bits))?;
+
         let (records, last_offset_delta) = (batch.record_count(), batch.last_offset_delta());
         let bad_count = BatchError::BadCount { records, last_offset_delta };
         // Compaction leaves gaps, so that the count may be below the offsets spanned, down to an
@@ -52,6 +55,7 @@ impl<'a> BatchRef<'a> {
         if codec == Codec::None && records as usize > batch.body().len() / RECORD_LEN_MIN {
             return Err(bad_count);
         }
+
         // The next offset must not overflow either.
         if batch.base_offset().checked_add(i64::from(last_offset_delta) + 1).is_none() {
             return Err(BatchError::BadHeader("the offsets overflow"));

@@ -193,11 +193,13 @@ impl BatchBuilder {
         if offset_delta <= self.last_offset_delta {
             return Err(BatchError::BadRecord("its offset is not above the last one's"));
         }
+
         self.start();
         if self.count == 0 {
             self.base_timestamp = self.options.delete_horizon_ms.unwrap_or(timestamp_ms);
         }
         let timestamp_delta = timestamp_ms.wrapping_sub(self.base_timestamp);
+
         let len = [
             1 + varint::size(timestamp_delta)
                 + varint::size(i64::from(offset_delta))
@@ -212,6 +214,7 @@ impl BatchBuilder {
         if len > MAX || self.buf.len() + 5 + len > MAX {
             return Err(BatchError::TooLarge { max: MAX });
         }
+
         self.buf.reserve(5 + len);
         varint::put(&mut self.buf, len as i64);
         self.buf.push(0);
@@ -220,6 +223,7 @@ impl BatchBuilder {
         put_sized(&mut self.buf, key);
         put_sized(&mut self.buf, value);
         varint::put(&mut self.buf, header_count.into());
+
         self.last_offset_delta = offset_delta;
         self.max_timestamp =
             if self.count == 0 { timestamp_ms } else { self.max_timestamp.max(timestamp_ms) };
@@ -301,6 +305,7 @@ impl BatchBuilder {
         if o.delete_horizon_ms.is_some() {
             attributes |= ATTR_DELETE_HORIZON;
         }
+
         let max_timestamp = if o.timestamp_type == TimestampType::LogAppendTime {
             o.log_append_time_ms
         } else {
@@ -311,6 +316,7 @@ impl BatchBuilder {
         } else {
             self.base_timestamp
         };
+
         let length = (batch.len() - LOG_OVERHEAD) as i32;
         let h = &mut batch[..HEADER_LEN];
         let mut put = |at: usize, v: &[u8]| h[at..at + v.len()].copy_from_slice(v);
@@ -326,6 +332,7 @@ impl BatchBuilder {
         put(AT_PRODUCER_EPOCH, &o.producer_epoch.to_be_bytes());
         put(AT_BASE_SEQUENCE, &o.base_sequence.to_be_bytes());
         put(AT_RECORD_COUNT, &self.count.to_be_bytes());
+
         let crc = crc32c(&batch[AT_ATTRIBUTES..]);
         batch[AT_CRC..AT_CRC + 4].copy_from_slice(&crc.to_be_bytes());
     }

@@ -111,6 +111,7 @@ impl<'a> LegacyMessage<'a> {
             last = Some(m.offset);
             rest = &rest[m.len()..];
         }
+
         let last = last.ok_or(BatchError::BadRecord("it is compressed and holds no messages"))?;
         let relative = self.timestamp_type.is_some();
         let base = if relative { self.offset - last } else { 0 };
@@ -121,6 +122,7 @@ impl<'a> LegacyMessage<'a> {
             .timestamp_type
             .filter(|t| *t == TimestampType::LogAppendTime)
             .map(|_| self.timestamp);
+
         let mut rest = set;
         Ok(std::iter::from_fn(move || {
             if rest.is_empty() {

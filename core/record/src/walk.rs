@@ -236,6 +236,7 @@ impl RecordWalker {
                 self.seen += 1;
                 continue;
             }
+
             let len = s.take_i32()?;
             let end = s.position()
                 + u64::try_from(len)
@@ -249,6 +250,7 @@ impl RecordWalker {
             let value = s.take_i32()?;
             s.skip(value.max(0) as usize)?;
             let headers = s.take_i32()?;
+
             let mut needs_rewrite = offset_delta != self.seen as i32 || key < -1 || value < -1;
             if headers != 0 {
                 needs_rewrite |= walk_headers(s, headers)?;
@@ -256,6 +258,7 @@ impl RecordWalker {
             if s.position() != end {
                 return Err(BatchError::BadRecord("its length does not match its fields"));
             }
+
             each(RecordSummary { index: self.seen, timestamp, keyless: key < 0, needs_rewrite });
             self.seen += 1;
         }

@@ -42,6 +42,7 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
         text(request, name)
             .ok_or_else(|| invalid_association(format!("'{name}' cannot be null or empty")))
     };
+
     let association_type = text(info, "associationType").unwrap_or_else(|| "value".to_owned());
     if !["key", "value"].contains(&&*association_type) {
         return Err(invalid_association("'associationType' must be either 'key' or 'value'"));
@@ -50,6 +51,7 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
     if resource_type != TOPIC {
         return Err(invalid_association(format!("'resourceType' must be '{TOPIC}'")));
     }
+
     let lifecycle = match text(info, "lifecycle").as_deref() {
         None => None,
         Some(STRONG) => Some(true),
@@ -60,12 +62,14 @@ fn parse_request(request: &Json, info: &Json, id: &str) -> RegistryResult<Associ
     if frozen && lifecycle != Some(true) {
         return Err(invalid_association("'frozen' requires the lifecycle STRONG"));
     }
+
     let (name, namespace) = (need("resourceName")?, need("resourceNamespace")?);
     let own = || format!(":.{namespace}:{name}-{association_type}");
     let subject = subject::normalize(&text(info, "subject").unwrap_or_else(own));
     if !subject::is_valid(&subject, false) {
         return Err(crate::error::invalid_subject(&subject));
     }
+
     let key = AssociationKey { name, namespace, resource_type, association_type, subject };
     let guid = guid_text(Md5::digest(format!("{id}\n{}", key.text())).into());
     Ok(AssociationRequest {
@@ -122,6 +126,7 @@ impl Session<'_> {
             return Err(invalid_association("'resourceId' cannot be null or empty"));
         }
         let resource = resource.unwrap_or_default();
+
         let infos = request.get("associations").map_or(&[][..], Json::items);
         if infos.is_empty() {
             return Err(invalid_association("'associations' cannot be null or empty"));
@@ -132,6 +137,7 @@ impl Session<'_> {
             .take(3)
             .map(|i| parse_request(request, i, &resource))
             .collect::<RegistryResult<Vec<_>>>()?;
+
         // Each entry sees the effects of the previous ones, because a schema among them takes an
         // id.
         let mut after = self.state.clone();
@@ -143,6 +149,7 @@ impl Session<'_> {
                     "'associations' has two entries of type '{part}'"
                 )));
             }
+
             let mut new = Session { state: &after, ..*self }.plan_association(one, id.is_some())?;
             if let Some(created) = new.1.take() {
                 responses.push(created);
@@ -153,6 +160,7 @@ impl Session<'_> {
             }
             records.append(&mut new.0);
         }
+
         let first = &all[0].association;
         let answer = ObjectBuilder::default()
             .text("resourceName", &*first.key.name)
@@ -194,6 +202,7 @@ impl Session<'_> {
             }
             created = Association { strong, ..old.clone() };
         }
+
         let others = self
             .associations()
             .filter(|a| a.key.subject == *subject && a.resource_id != *resource_id);
@@ -207,6 +216,7 @@ impl Session<'_> {
                 return Err(association_conflict(40904, why));
             }
         }
+
         let mut records = Vec::new();
         if let Some(schema) = &request.schema {
             let options = RegisterOptions { normalize: request.normalize, force: false };
@@ -219,6 +229,7 @@ impl Session<'_> {
         if existing != Some(&created) {
             records.push(created.record());
         }
+
         let response = ObjectBuilder::default()
             .text("subject", &**subject)
             .text("associationType", &*key.association_type)

@@ -65,6 +65,7 @@ impl Session<'_> {
         if requested.schema.trim().is_empty() {
             return Err(invalid_schema("Empty schema"));
         }
+
         let imports = self.mode_in_scope(&requested.subject).imports();
         let invalid = |why: String| {
             invalid_schema(format!("Invalid schema of type {}, details: {why}", requested.kind))
@@ -72,6 +73,7 @@ impl Session<'_> {
         let resolved =
             self.resolve(&requested.subject, &requested.references, !new).map_err(invalid)?;
         let normalize = normalize && !imports;
+
         // Older Confluent releases accepted invalid Avro, so such schemas are in use.
         let config = self.config_in_scope(&requested.subject);
         let loose = config.get("validateNewSchemas").and_then(Json::as_bool) == Some(false);
@@ -79,6 +81,7 @@ impl Session<'_> {
         let read = |text, validation| {
             Schema::read(&requested.kind, text, &resolved.texts, validation, self.budget)
         };
+
         let schema = if strict {
             let validated = read(&requested.schema, Validation::Strict).and_then(|schema| {
                 self.check_shadowed(&resolved)?;
@@ -97,12 +100,14 @@ impl Session<'_> {
         let is_known = [AVRO, JSON, PROTOBUF].contains(&&*requested.kind);
         let schema =
             schema.map_err(|why| if is_known { invalid(why) } else { invalid_schema(why) })?;
+
         let text = if normalize { schema.normalized(self.budget) } else { schema.canonical() }
             .map_err(invalid)?;
         // A .proto file with nothing but comments.
         if text.trim().is_empty() {
             return Err(invalid_schema("Empty schema"));
         }
+
         let mut lookup_fingerprints =
             vec![fingerprint([&*schema.lookup_text().map_err(invalid)?])];
         match schema {
@@ -118,11 +123,13 @@ impl Session<'_> {
             Schema::Avro(_) => drop(Json::read(&text).map_err(invalid)?),
             Schema::Json(_) => {}
         }
+
         let has_options = matches!(schema, Schema::Protobuf(_))
             && (text.contains('(') || text.contains("extensions "));
         let normalized_fingerprint = (normalize && has_options).then(|| fingerprint([&*text]));
         let texts = resolved.texts.iter().flat_map(|(name, text)| [&**name, text]);
         let fingerprint = fingerprint(texts.chain([&*requested.kind, &requested.schema]));
+
         let mut references = resolved.pinned;
         if normalize {
             references.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));

@@ -70,6 +70,7 @@ impl Session<'_> {
         {
             return ok_decision(Vec::new(), &response::registered(found, &format_schema(found)?));
         }
+
         let mode = self.mode_in_scope(&subject);
         self.check_writable(&subject)?;
         let context = subject::prefix(subject::context_of(&subject));
@@ -83,6 +84,7 @@ impl Session<'_> {
                 "Subject {subject} in context {context} is not in read-write mode"
             )));
         }
+
         let next =
             self.versions(&subject).next_back().map_or(1, |s| s.version.version.saturating_add(1));
         let mut new = requested;
@@ -98,6 +100,7 @@ impl Session<'_> {
             }
             apply_metadata_and_rules(&mut new, &config, latest, Some(next));
         }
+
         let validate =
             new.id < 0 && config.get("validateNewSchemas").and_then(Json::as_bool) != Some(false);
         let new = self.parse_requested(&new, validate, options.normalize)?;
@@ -109,6 +112,7 @@ impl Session<'_> {
         {
             return ok_decision(Vec::new(), &response::registered(found, &format_schema(found)?));
         }
+
         if !mode.imports() && !options.force {
             let incompatibilities =
                 self.incompatibilities(&new, &config, self.versions(&subject).rev());
@@ -116,6 +120,7 @@ impl Session<'_> {
                 return Err(error::incompatible(&subject, &incompatibilities));
             }
         }
+
         if new.version.id >= 0 {
             self.check_import(&new.version, options.force)?;
         }
@@ -160,6 +165,7 @@ impl Session<'_> {
                 new.version, new.subject, old.id
             )));
         }
+
         new.id = match known {
             Some(id) => id,
             None if new.id >= 0 => new.id,
@@ -168,17 +174,20 @@ impl Session<'_> {
                 .checked_add(1)
                 .ok_or_else(|| not_permitted("all schema ids of this context are in use"))?,
         };
+
         let mut records = Vec::new();
         if !self.has_context(context) {
             let value = ObjectBuilder::default().text("tenant", "default").text("context", context);
             records.push(Key::Context(context.to_owned()).with(value.build()));
         }
+
         // Purge soft-deleted versions of the same schema, unless they are still referenced.
         let old = self
             .versions(&new.subject)
             .filter(|s| s.deleted && s.id == new.id && s.version.version < new.version);
         let old = old.filter(|s| self.referring(&s.subject, s.version.version).next().is_none());
         records.extend(old.map(|s| s.key().tombstone()));
+
         records.push(new.record());
         let stored = StoredVersion::new(new, 0);
         ok_decision(records, &response::registered(&stored, &format_schema(&stored)?))

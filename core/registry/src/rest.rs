@@ -75,6 +75,7 @@ impl Session<'_> {
             "HEAD" => "GET",
             method => method,
         };
+
         let (parts, query) = parse_target(request.target)?;
         let mut parts: Vec<&str> = parts.iter().map(|p| &**p).collect();
         let mut scope = String::new();
@@ -84,6 +85,7 @@ impl Session<'_> {
             scope = subject::of_path(context).ok_or_else(invalid)?;
             parts.drain(..2);
         }
+
         let call = RequestContext { state: self, method, query, body: request.body, scope };
         match parts[..] {
             [] if method == "POST" => Ok(RestResponse::ok(&Json::Object(Vec::new())).into()),
@@ -301,6 +303,7 @@ impl RequestContext<'_> {
                 {
                     return Err(error::subject_not_found(subject));
                 }
+
                 let versions = self
                     .state
                     .versions(subject)
@@ -312,6 +315,7 @@ impl RequestContext<'_> {
                 Ok(RestResponse::ok(&Json::List(numbers.into_iter().map(Json::int).collect()))
                     .into())
             }
+
             "POST" => {
                 if !subject::is_valid(subject, false) {
                     return Err(error::invalid_subject(subject));
@@ -320,6 +324,7 @@ impl RequestContext<'_> {
                 if let Some(Err(why)) = requested.rules.as_ref().map(|r| r.check()) {
                     return Err(error::invalid_rules(why));
                 }
+
                 let options = RegisterOptions {
                     normalize: self.query.is("normalize"),
                     force: self.query.is("force"),
@@ -494,6 +499,7 @@ impl RequestContext<'_> {
                 let id: i32 = id.parse().map_err(|_| no_such_path())?;
                 let subject = self.qualify(self.query.text("subject"));
                 let found = self.state.by_id(id, &subject);
+
                 match what {
                     [] => self.get(|| {
                         let stored =
@@ -516,6 +522,7 @@ impl RequestContext<'_> {
                             found.ok_or_else(|| error::schema_not_found(&id.to_string()))?;
                         Ok(RestResponse::text(self.format_schema(stored)?).into())
                     }
+
                     ["subjects" | "versions"] => self.get(|| {
                         let stored = found.ok_or_else(|| error::schema_not_found(""))?;
                         let all = self.state.with_id(subject::context_of(&stored.subject), id);

@@ -81,6 +81,7 @@ impl State {
         if key != Key::Other {
             self.spellings.observe(&key.text(), &spelling, value.is_none());
         }
+
         let value = match value {
             Some(bytes) => {
                 let text = std::str::from_utf8(bytes).map_err(|_| "its value is not UTF-8")?;
@@ -88,6 +89,7 @@ impl State {
             }
             None => None,
         };
+
         match (key, value) {
             (Key::Schema { subject, version }, None) => self.remove_version(&subject, version),
             (Key::Schema { subject, version }, Some(value)) => {
@@ -102,6 +104,7 @@ impl State {
             (Key::ReservedId { context, id }, None) => {
                 self.reserved_ids.remove(&(context, id));
             }
+
             (Key::Config(subject), None) => drop(self.configs.remove(&subject)),
             (Key::Config(subject), Some(value)) => {
                 drop(self.configs.insert(subject, Config::read(&value)));
@@ -111,6 +114,7 @@ impl State {
                 let mode = value.get("mode").and_then(Json::as_str).and_then(Mode::of);
                 self.modes.insert(subject, mode.ok_or("its mode is not known")?);
             }
+
             (Key::DeleteSubject(subject), Some(value)) => {
                 let last =
                     value.get("version").and_then(Json::as_int).ok_or("it has no version")?;
@@ -128,6 +132,7 @@ impl State {
                     .collect();
                 removed.iter().for_each(|s| self.remove_version(&s.subject, s.version.version));
             }
+
             (Key::Context(context), None) => drop(self.contexts.remove(&context)),
             (Key::Context(context), Some(_)) => drop(self.contexts.insert(context)),
             (Key::Association(place), None) => drop(self.associations.remove(&place)),

@@ -22,6 +22,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             .iter()
             .map(|(n, t)| (n.clone(), t.as_str().unwrap().to_owned()))
             .collect();
+
         let mut differ = |what: &str, ours: &dyn std::fmt::Debug, theirs: &dyn std::fmt::Debug| {
             let (ours, theirs) = (format!("{ours:?}"), format!("{theirs:?}"));
             if ours != theirs {
@@ -32,6 +33,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                 ));
             }
         };
+
         let new = match Schema::read(
             kind,
             text(&line, "new").unwrap(),
@@ -49,6 +51,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
             differ("refusal", &"none", &"one");
             continue;
         }
+
         differ("text", &new.canonical().unwrap(), &text(&line, "canonical").unwrap());
         for kept in [new.canonical().unwrap(), new.normalized(budget).unwrap()] {
             let again = Schema::read(kind, &kept, &references, Validation::Relaxed, budget);
@@ -60,6 +63,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
         if let Some(form) = text(&line, "format") {
             differ(form, &new.formatted(form, budget).unwrap(), &text(&line, "formatted").unwrap());
         }
+
         if let Some(old) = line.get("old") {
             let level = CompatibilityLevel::of(text(&line, "level").unwrap_or("BACKWARD")).unwrap();
             let read: Vec<_> = old
@@ -76,6 +80,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                     .unwrap()
                 })
                 .collect();
+
             let texts: Vec<_> = read.iter().map(|o| o.canonical().unwrap()).collect();
             let earlier = read.into_iter().zip(&texts).rev();
             let earlier = earlier.map(|(schema, text)| PreviousVersion {
@@ -89,6 +94,7 @@ fn differences(kind: &str, lines: &str) -> Vec<String> {
                 .find(|clashes| !clashes.is_empty())
                 .unwrap_or_default();
             ours.retain(|m| !m.starts_with("{oldSchemaVersion"));
+
             let mut theirs: Vec<_> = line
                 .get("messages")
                 .unwrap()

@@ -150,6 +150,7 @@ impl RowDecoder {
                 unreadable.insert(offsets[row], format!("its {part} is unreadable: {reason}"));
             }
         }
+
         if let Some(max_ms) = self.timestamp_max_ms {
             let mut reject = |row: usize, what: &str| {
                 let reason = || format!("{what} is out of range: a number counts milliseconds");
@@ -164,6 +165,7 @@ impl RowDecoder {
                 reject(row, "its timestamp");
             }
         }
+
         let is_readable = |row: &usize| !unreadable.contains_key(&offsets[*row]);
         if !unreadable.is_empty() {
             let keep: BooleanArray = (0..offsets.len()).map(|i| Some(is_readable(&i))).collect();
@@ -171,6 +173,7 @@ impl RowDecoder {
                 *column = arrow_select::filter::filter(column, &keep).expect("equal lengths");
             }
         }
+
         let deleted = self.value.deleted();
         let metadata = (0..offsets.len())
             .filter(is_readable)
@@ -182,12 +185,14 @@ impl RowDecoder {
                 is_tombstone: values[row].is_none() || deleted.binary_search(&row).is_ok(),
             })
             .collect();
+
         let last = offsets.len() - 1;
         let span = offsets[0]..offsets[last] + 1;
         let [key, value] = [keys, values].map(|all| all[last].unwrap_or_default());
         let last_checksum = fnv::hash(&[&timestamps[last].to_be_bytes(), key, value]) as u32;
         let table_keys = if self.is_table && self.partitions > 1 { keys } else { &[] };
         let placement = Placement::of(table_keys, partition, self.partitions);
+
         let mut rows = Rows {
             partition,
             leader_epoch,

@@ -170,10 +170,12 @@ impl World {
             format: Format::Text,
             time: None,
         };
+
         let (world, writer) = (self.clone(), self.rng.borrow_mut().next_u64());
         let (relation, mut mode) = (Relation::from(schema), WriteMode::Append);
         let columns = relation.columns().unwrap();
         let database = Box::new(Database { world: self.clone(), rows: Vec::new(), stored: None });
+
         let target: Box<dyn Target> = match self.kind {
             Kind::Parquet | Kind::ParquetByDay => {
                 let partitioning = (self.kind == Kind::ParquetByDay).then_some(Partitioning::Day);
@@ -194,6 +196,7 @@ impl World {
             }
             _ => database,
         };
+
         let decoder = RowDecoder::new(&relation).unwrap();
         let (positions, started, restores) = Default::default();
         let source = Consumer { world: self.clone(), decoder, positions, started, restores };
@@ -523,11 +526,13 @@ fn check(world: &World) -> Option<&'static str> {
         log.partitions.iter().flat_map(|p| p.records.iter().zip(&p.headers).skip(p.start));
     let readable = records.filter_map(|(n, header)| n.or(is_repaired.then_some(header.1)));
     let mut retained = readable.filter(|n| !world.is_rejected(*n));
+
     let storage = world.storage.borrow();
     let metadata = |is_empty| {
         let files = storage.files.iter().filter(|(name, _)| name.contains('_'));
         files.filter(|(_, content)| content.is_empty() == is_empty).count()
     };
+
     // A row that was sent may leave the log before its offset is committed.
     let is_sent = world.kind == Kind::Webhook;
     // A replay clears the warning.
@@ -538,6 +543,7 @@ fn check(world: &World) -> Option<&'static str> {
     let has_duplicates = unique.len() < output.len();
     let must_warn =
         log.id > 0 || status.dropped > 0 || has_duplicates || !unique.is_subset(&in_log);
+
     let guarantees = [
         (status.state == State::Running, "the sink did not recover"),
         (

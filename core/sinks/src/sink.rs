@@ -37,11 +37,13 @@ impl Sink {
         if source.columns()?.is_empty() {
             return Err(Error::invalid_arg("a sink needs at least one column"));
         }
+
         let mut options = Options::new(options.iter().map(|(name, value)| (name, value)))?;
         let connection = options.require("connection")?.to_owned();
         let target = connections.get(&connection, owner)?;
         let source = if target.upserts() { &source.with_constant_key() } else { source };
         let (destination, columns) = (target.destination(&mut options, source)?, source.columns()?);
+
         let default = destination.default_policy();
         // Old alerts must not page anyone.
         let prefers_end = source.from_latest || matches!(default.mode, WriteMode::Send { .. });
@@ -65,6 +67,7 @@ impl Sink {
             ..default
         };
         options.finish()?;
+
         let starts_at_end = from == Some("latest");
         let mut source = source.clone();
         if policy.strict {

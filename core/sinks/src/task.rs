@@ -263,6 +263,7 @@ impl Task {
                 stored.topic
             )));
         }
+
         let mut next = stored.clone();
         if stored.writer != self.writer {
             // A lower epoch means that the target was restored from a backup.
@@ -279,6 +280,7 @@ impl Task {
         {
             next.offsets.clone_from(&own.offsets);
         }
+
         // Described after the load: an earlier description could be older than the checkpoint.
         let topic = self.source.describe()?;
         if stored.former_topic_id.as_ref() == Some(&topic.id) {
@@ -289,6 +291,7 @@ impl Task {
             );
             return Err(Error::new(Code::UNKNOWN_TOPIC_ID, message));
         }
+
         if stored.topic_id != topic.id {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
             next.offsets.clear();
@@ -405,6 +408,7 @@ impl Task {
         let position = next.offsets.entry(partition).or_default();
         let history = next.histories.entry(partition).or_default();
         let is_first = self.unvalidated.contains(&partition);
+
         let (needs_epoch_check, fetched_epoch) = match input {
             Input::Rows(Rows { leader_epoch, .. }) => {
                 (history.leader_epoch() != Some(*leader_epoch), Some(*leader_epoch))
@@ -420,6 +424,7 @@ impl Task {
             history.truncate(offset);
             return self.reset_offset(next, partition, offset).map(|()| false);
         }
+
         let reset_to = match (input, history.last) {
             // The log ends just before the last record, unless the leader's high watermark lags.
             (Input::Position { offset, .. }, Some(last))
@@ -431,6 +436,7 @@ impl Task {
                 *position = (*position).max(*offset);
                 return Ok(true);
             }
+
             (Input::Rows(rows), Some(last)) if is_first && rows.span.start < *position => {
                 if rows.last_record() == last || bugs::on(Bug::ChecksumUnchecked) {
                     // Only transaction markers and aborted records followed it.
@@ -445,6 +451,7 @@ impl Task {
                 self.unvalidated.remove(&partition);
                 return self.append(next, rows);
             }
+
             (Input::OutOfRange { diverged_at, .. }, last) => {
                 let log = self.source.bounds(partition)?;
                 match last {
@@ -458,6 +465,7 @@ impl Task {
                 }
             }
         };
+
         self.reset_offset(next, partition, reset_to).map(|()| false)
     }
 
@@ -469,12 +477,14 @@ impl Task {
         if position > rows.span.start {
             return Err(self.topic_changed());
         }
+
         let changed = self.filter.as_mut().map(|filter| filter.select(rows, next));
         let (read, rows) = (rows.metadata.len(), changed.as_ref().unwrap_or(rows));
         let check_may_drop = |offset: i64, reason: &str| {
             self.policy.check_may_drop(partition, offset, &next.cause(partition, offset, reason))
         };
         rows.unreadable.iter().try_for_each(|(offset, reason)| check_may_drop(*offset, reason))?;
+
         let appended = match rows.metadata[..] {
             [] => Appended::Accepted,
             _ => self.target.append(rows, &next.topic_id)?,
@@ -494,6 +504,7 @@ impl Task {
                 return Ok(false);
             }
         }
+
         let grown = self.poll_records + read.div_ceil(2);
         self.poll_records = grown.min(poll_records_max(&self.policy));
         for (offset, reason) in &rows.unreadable {

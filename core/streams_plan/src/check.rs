@@ -92,11 +92,13 @@ impl Checker<'_> {
         if node.is_marker() {
             return Ok(input);
         }
+
         let from = self.nodes[input].clone();
         let edge = vec![Edge { node: input, port: 0 }];
         if from.shape == Kind::Global {
             return Err(Error::invalid_arg("a global table can only be the right side of a join"));
         }
+
         // Start from the input's properties. Each operator overrides what differs.
         let same = CheckedNode {
             kind: NodeKind::Plan(node.op.clone()),
@@ -106,6 +108,7 @@ impl Checker<'_> {
             ..from.clone()
         };
         let schema = from.schema.clone();
+
         Ok(match &node.op {
             NodeOp::Source(_) | NodeOp::Marker | NodeOp::Unsupported { .. } => {
                 unreachable!("these are handled above")
@@ -134,6 +137,7 @@ impl Checker<'_> {
                 let all = [schema.key_fields(), fields].concat();
                 self.add(CheckedNode { schema: Schema::new(all, schema.key_len())?, ..same })
             }
+
             NodeOp::Process { fields, .. } => self.process(input, fields, same)?,
             NodeOp::Foreach { .. } => self.add(same),
             NodeOp::Merge => self.merge(node, same)?,
@@ -153,6 +157,7 @@ impl Checker<'_> {
             NodeOp::ProcessingTime { column } => {
                 self.add_columns(same, column.as_deref().as_slice(), &Type::Timestamp)?
             }
+
             NodeOp::ToTable => self.table(input, same)?,
             NodeOp::ToStream => {
                 if from.shape != Kind::Table {
@@ -349,6 +354,7 @@ impl Checker<'_> {
                 )));
             }
         }
+
         let mut s = s.clone();
         if s.kind == SourceKind::Global {
             // It is read whole and has no event time (`Checked::warnings`).
@@ -362,6 +368,7 @@ impl Checker<'_> {
                 s.topic
             )));
         }
+
         if self
             .nodes
             .iter()
@@ -372,6 +379,7 @@ impl Checker<'_> {
                 s.topic
             )));
         }
+
         let shape = match s.kind {
             SourceKind::Stream => Kind::Stream,
             SourceKind::Table => Kind::Table,
@@ -393,11 +401,13 @@ impl Checker<'_> {
         if shape == Kind::Stream {
             return Ok(at);
         }
+
         if is_single_row {
             // Producers may put records without a key into any partition.
             let gathered = self.ensure_partitioned(id, at, 0)?;
             return Ok(self.materialize(id, gathered));
         }
+
         let materialized = self.materialize(id, at);
         self.nodes[materialized].store = Some(StoreSpec {
             name: self.names.store(id, "source"),

@@ -47,6 +47,7 @@ impl StoreNames {
                         .collect();
                     format!("key({};{})", list.join(","), of(0))
                 }
+
                 NodeOp::Rank(Rank { by, order, .. }) | NodeOp::Over(Over { by, order, .. }) => {
                     let order: Vec<String> = order.iter().map(ToString::to_string).collect();
                     format!("{}({};{};{})", node.op.word(), by.join(","), order.join(","), of(0))
@@ -82,6 +83,7 @@ impl StoreNames {
             };
             content.push(text);
         }
+
         let explicit: Vec<Option<String>> = plan.nodes.iter().map(|n| n.name.clone()).collect();
         let operators = plan.nodes.iter().map(|n| n.op.word()).collect();
         StoreNames {

@@ -99,6 +99,7 @@ impl ChunkContext {
                 break;
             }
             batch.verify_crc()?;
+
             if blocks.last().is_none_or(|block| len - block.bytes.start >= self.block_bytes) {
                 blocks.push(Block { bytes: len..len, end: 0, max_timestamp: -1, crc: 0 });
             }
@@ -108,18 +109,21 @@ impl ChunkContext {
             if has_data(&batch) {
                 block.max_timestamp = block.max_timestamp.max(max_timestamp(&batch));
             }
+
             if epochs.last().is_none_or(|(epoch, _)| *epoch != batch.leader_epoch()) {
                 epochs.push((batch.leader_epoch(), batch.base_offset()));
             }
             track_transaction(&mut open, &batch);
             (newest_ms, last_crc) = (newest_ms.max(max_timestamp(&batch)), Some(batch.crc()));
         }
+
         let Some(end) = blocks.last().map(|block| block.end) else { return Ok(None) };
         for block in &mut blocks {
             block.crc = crc32c(&batches[block.bytes.start as usize..block.bytes.end as usize]);
         }
         let max_timestamp = blocks.iter().map(|block| block.max_timestamp).max().unwrap_or(-1);
         let footer = Footer { blocks, aborted: aborted_within(self.start..end), open: self.open };
+
         batches.truncate(len as usize);
         let data_end = data_end(&batches, &footer.aborted);
         let keys = self.has_key_table.then(|| KeyTableBuilder::of_chunk(&batches, &footer.blocks));
@@ -127,6 +131,7 @@ impl ChunkContext {
         batches.reserve_exact(keys.len() + footer.len());
         batches.extend_from_slice(&keys);
         batches.extend_from_slice(&footer);
+
         let entry = Entry {
             object: self.object,
             offsets: self.start..end,

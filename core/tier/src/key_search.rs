@@ -193,6 +193,7 @@ impl<'a> Search<'a> {
         let entries = self.reader.manifest.entries.iter();
         let mut next: Steps =
             entries.map(|e| (e.offsets.clone(), Step::Entry(e.clone()))).collect();
+
         // The steps do not overlap, and the first is the next in the direction of the search.
         let mut steps = BTreeMap::new();
         loop {
@@ -203,6 +204,7 @@ impl<'a> Search<'a> {
                     steps.insert(rank, (within, step));
                 }
             }
+
             while let Some(first) = steps.first_entry() {
                 self.continue_at(&first.get().0);
                 if !matches!(first.get().1, Step::Done(_)) {
@@ -214,6 +216,7 @@ impl<'a> Search<'a> {
                     return Ok(());
                 }
             }
+
             if steps.is_empty() {
                 self.remaining.start = self.remaining.end;
                 return Ok(());
@@ -221,6 +224,7 @@ impl<'a> Search<'a> {
             if examined_bytes >= self.read.max_examined_bytes && self.remaining != offsets {
                 return Ok(());
             }
+
             let round = self.next_round(&mut steps);
             examined_bytes += round.iter().map(|(_, step)| step.cost_bytes()).sum::<u64>();
             let search = &*self;

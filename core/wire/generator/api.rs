@@ -7,6 +7,7 @@ pub fn api_key(protocol: &[&Message]) -> String {
     let mut requests: Vec<_> =
         protocol.iter().filter(|m| m.kind == "request" && !m.valid.is_empty()).collect();
     requests.sort_by_key(|m| m.api_key);
+
     let mut out = String::from(super::rust::HEADER);
     out.push_str(
         "//! Which APIs there are, in which versions, and from which version on their messages are flexible.\n\n\
@@ -17,6 +18,7 @@ pub fn api_key(protocol: &[&Message]) -> String {
         let _ = writeln!(out, "    {} = {},", api_name(m), m.api_key);
     }
     out.push_str("}\n\n");
+
     out.push_str(
         "/// One row: name, versions that Kafka 4.3.1 serves (an unstable newest one left out), the first flexible version of the request\n\
          /// and of the response (`i16::MAX`: none), whether a broker's listener serves it, \
@@ -24,6 +26,7 @@ pub fn api_key(protocol: &[&Message]) -> String {
          #[derive(Debug, Clone, Copy, PartialEq, Eq)]\npub struct Api {\n    pub key: ApiKey,\n    pub name: &'static str,\n    pub min: i16,\n    pub max: i16,\n    \
          pub request_flexible: i16,\n    pub response_flexible: i16,\n    pub broker: bool,\n    pub clients_from: i16,\n}\n\n/// Every API, by key.\npub const APIS: &[Api] = &[\n",
     );
+
     let flex = |v: i16| if v == i16::MAX { "i16::MAX".to_owned() } else { v.to_string() };
     for m in &requests {
         let response = protocol
@@ -53,6 +56,7 @@ fn api_name(m: &Message) -> &str {
 pub fn metadata_record(records: &[&Message]) -> String {
     let mut records: Vec<_> = records.iter().filter(|m| !m.valid.is_empty()).collect();
     records.sort_by_key(|m| m.api_key);
+
     let mut out = String::from(super::rust::HEADER);
     out.push_str("//! Any record of the metadata log.\n\nuse super::*;\nuse crate::generated::*;\n\n#[derive(Debug, Clone, PartialEq)]\npub enum MetadataRecord {\n");
     let short =
@@ -60,10 +64,12 @@ pub fn metadata_record(records: &[&Message]) -> String {
     for m in &records {
         let _ = writeln!(out, "    {}({}),", short(m), m.name);
     }
+
     out.push_str("}\n\nimpl MetadataRecord {\n    /// The record type: Kafka's api key of the record.\n    pub fn api_key(&self) -> i16 {\n        match self {\n");
     for m in &records {
         let _ = writeln!(out, "            Self::{}(_) => {},", short(m), m.api_key);
     }
+
     out.push_str("        }\n    }\n    /// The newest version of this record.\n    pub fn version_max(&self) -> i16 {\n        match self {\n");
     for m in &records {
         let _ = writeln!(
@@ -73,6 +79,7 @@ pub fn metadata_record(records: &[&Message]) -> String {
             m.valid.hi - i16::from(m.unstable)
         );
     }
+
     out.push_str("        }\n    }\n    /// Reads the body; `None` for a record type that is not known.\n    pub fn decode_body(r: &mut Reader<'_>, api_key: i16, version: i16) -> Result<Option<Self>, DecodeError> {\n        Ok(Some(match api_key {\n");
     for m in &records {
         let _ = writeln!(
@@ -83,11 +90,13 @@ pub fn metadata_record(records: &[&Message]) -> String {
             m.name
         );
     }
+
     out.push_str("            _ => return Ok(None),\n        }))\n    }\n    /// Writes the body, without the frame.\n    pub fn encode_body(&self, w: &mut Writer, version: i16) -> Result<(), EncodeError> {\n        match self {\n");
     for m in &records {
         let _ = writeln!(out, "            Self::{}(m) => m.encode(w, version),", short(m));
     }
     out.push_str("        }\n    }\n}\n\n");
+
     for m in &records {
         let _ = writeln!(
             out,

@@ -127,6 +127,7 @@ fn message(json: &str) -> Message {
         ..served
     };
     let flexible = text(&v, "flexibleVersions").map_or(Range::NONE, Range::parse);
+
     let mut m = Message {
         kind: text(&v, "type").expect("a kind").to_owned(),
         api_key: v
@@ -143,6 +144,7 @@ fn message(json: &str) -> Message {
         valid,
         name,
     };
+
     let common = v.get("commonStructs").and_then(Value::as_array).cloned().unwrap_or_default();
     let name = m.name.clone();
     add_struct(&mut m, &name, valid, &v["fields"]);
@@ -151,6 +153,7 @@ fn message(json: &str) -> Message {
             Range::parse(text(c, "versions").expect("versions of a common struct")).and(valid);
         add_struct(&mut m, text(c, "name").expect("a name"), versions, &c["fields"]);
     }
+
     // The definitions may name a common struct that no field uses in a valid version; it would be
     // dead code.
     let mut used = BTreeSet::from([m.name.clone()]);

@@ -151,6 +151,7 @@ fn run(
     )? {
         made?;
     }
+
     let producer = Producer::new([("bootstrap.servers", bootstrap)])?;
     for a in airlines {
         send(&producer, "airlines", Some(field(a, 0)), a)?;
@@ -159,12 +160,14 @@ fn run(
         send(&producer, "weather", Some(field(w, 0)), w)?;
     }
     assert_eq!(producer.flush(PATIENCE), 0, "all flights are delivered");
+
     let app = App::start(
         &program()?,
         Functions::default(),
         Config::new("flight-delays-rust", bootstrap),
     )?;
     app.wait_running(PATIENCE)?;
+
     for d in departures {
         send(&producer, "departures", None, d)?;
     }
@@ -178,12 +181,14 @@ fn run(
         return Err("not every departure was delivered".into());
     }
     delivered(&producer, Duration::ZERO)?;
+
     let consumer = Consumer::new([
         ("bootstrap.servers", bootstrap),
         ("group.id", "flight-delays-rust-check"),
         ("auto.offset.reset", "earliest"),
     ])?;
     consumer.subscribe(&["delays-per-hour"])?;
+
     let (mut got, begun) = (Hours::new(), Instant::now());
     while got.len() < n && begun.elapsed() < PATIENCE {
         for event in consumer.poll(10_000, Duration::from_millis(200))? {
@@ -204,6 +209,7 @@ fn run(
             }
         }
     }
+
     consumer.close(PATIENCE)?;
     app.stop(PATIENCE)?;
     Ok(got)

@@ -90,6 +90,7 @@ pub(super) fn call(
                 .map(|d| json!({"acls": acls(&d.acls), "error": optional_error(d.error.as_ref())}))
                 .collect()
         }
+
         "describe_scram" => {
             let users = r.get("users");
             let names = users.texts()?;
@@ -112,6 +113,7 @@ pub(super) fn call(
                 .map(|(user, o)| json!({"name": user, "error": optional_error(o.as_ref().err())}))
                 .collect()
         }
+
         "elect_leaders" => {
             let wanted = r.get("partitions");
             let partitions = wanted.list(|p| p.tp())?;

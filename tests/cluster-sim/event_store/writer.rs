@@ -92,6 +92,7 @@ impl<'a> Writer<'a> {
             timeout_ms: TIMEOUT_MS,
             ..ReadKeyRequest::default()
         };
+
         let (invoked, mut events, mut version) = (self.tick(), Vec::new(), None);
         loop {
             let Some(page) = self.read_page(account, &request).await? else { return Ok(()) };
@@ -110,6 +111,7 @@ impl<'a> Writer<'a> {
                 break;
             }
         }
+
         let last_event = events.last().copied().or(known.last_event);
         self.snapshots.insert(account, Snapshot { last_event, version });
         self.client.mark("reads by key");

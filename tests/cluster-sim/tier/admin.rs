@@ -67,6 +67,7 @@ impl Clients {
         let mut all = self.options.topic_configs(name, policy);
         all.retain(|(name, _)| configs.iter().all(|config| config.0 != *name));
         all.extend(configs.iter().map(|(name, value)| (*name, (*value).to_owned())));
+
         let config = |(name, value): (&str, String)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value),
@@ -79,6 +80,7 @@ impl Clients {
             ..Default::default()
         }];
         let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };
+
         loop {
             let slot = self.client.any_slot();
             let response = self.client.call(slot, (7, request.clone())).await?;
@@ -87,6 +89,7 @@ impl Clients {
             {
                 return Err(format!("cannot create {name}: {:?}", result.error_message));
             }
+
             self.client.sleep_up_to(20).await;
             let topic = self.client.node(slot).and_then(|node| node.topic(name));
             let history = &mut *self.history.borrow_mut();

@@ -175,6 +175,7 @@ impl Archive {
                 self.manifest.leader_epoch, previous.leader_epoch
             ));
         }
+
         let previous_chunks = std::mem::take(&mut self.chunks);
         self.list(objects, marks)?;
         let Manifest { start, end, .. } = self.manifest;
@@ -182,6 +183,7 @@ impl Archive {
         if self.chunks.iter().try_fold(start, follow) != Some(end) {
             return Err(format!("R-ARCHIVE the chunks do not cover {start}..{end}"));
         }
+
         let Some(partition) = partition else { return Ok(()) };
         if std::mem::replace(&mut self.generation, partition.generation) != partition.generation {
             self.verified.clear();
@@ -191,6 +193,7 @@ impl Archive {
             let cut = previous_chunks.iter().filter(|chunk| chunk.offsets.end > end);
             self.diverged.extend(cut.map(|chunk| chunk.object));
         }
+
         if !self.chunks.is_empty() && start > partition.deletable {
             return Err(format!(
                 "R-KEEP the archive starts at {start}, but only {} may be deleted",
@@ -200,6 +203,7 @@ impl Archive {
         if !self.chunks.is_empty() && start < partition.deleted.0 {
             return Err(format!("R-GONE the archive starts at {start}: {:?}", partition.deleted));
         }
+
         for chunk in &self.chunks {
             if !self.verified.contains_key(&chunk.object) {
                 let content = self.content(objects, chunk.object)?;
@@ -208,6 +212,7 @@ impl Archive {
                 self.verified.insert(chunk.object, records);
             }
         }
+
         if !partition.policy.is_compacted {
             return Ok(());
         }

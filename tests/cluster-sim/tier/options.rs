@@ -56,6 +56,7 @@ impl Options {
             properties.retain(|property| property.0 != name);
             properties.push((name.into(), value.to_string()));
         }
+
         let none = Policy::default();
         let (local_ms, total_ms) = if lasts_months {
             (24 * HOUR_MS, 7 * 24 * HOUR_MS)
@@ -68,6 +69,7 @@ impl Options {
             0 => Policy { retention_ms: Some(total_ms), ..expiring },
             _ => Policy { retention_bytes: Some(5_000), ..expiring },
         };
+
         Self {
             lasts_months,
             limits: Limits {

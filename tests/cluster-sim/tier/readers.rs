@@ -98,6 +98,7 @@ impl Clients {
         (request.isolation_level, request.max_wait_ms) = (position.is_committed.into(), 100);
         request.topics[0].topic_id = target.topic_id;
         request.topics[0].partitions[0].last_fetched_epoch = position.last_epoch;
+
         let view = self.leader_view(target, slot);
         let response = self.client.call(slot, (FETCH_VERSION, request)).await?;
         let data = response.and_then(|mut r| r.responses.pop()?.partitions.pop());
@@ -105,6 +106,7 @@ impl Clients {
             self.client.sleep_up_to(20).await;
             return Ok(Code::REQUEST_TIMED_OUT);
         };
+
         let (offset, code) = (position.offset, Code(data.error_code));
         let is_cold = view.as_ref().is_some_and(|view| offset < view.offsets.log_start);
         let batches = match decode(data.records.as_deref().unwrap_or_default()) {
@@ -118,6 +120,7 @@ impl Clients {
         let batches = checked.map_err(|e| {
             format!("{e} (a fetch of {} at {offset} from machine {slot})", target.name)
         })?;
+
         if let Some(last) = batches.last() {
             (position.offset, position.last_epoch) = (last.offsets.end, last.leader_epoch);
         }

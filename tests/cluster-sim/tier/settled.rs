@@ -28,6 +28,7 @@ impl Tier {
         if state.leader < 0 || state.isr.len() < state.replicas.len() || !state.adding.is_empty() {
             return Err(format!("R-LIVE {state:?}"));
         }
+
         let archive = self.archives.of(partition).ok_or("R-LIVE there is no archive")?;
         let manifest = &archive.manifest;
         if manifest.leader_epoch != state.leader_epoch
@@ -38,6 +39,7 @@ impl Tier {
                 manifest.end, manifest.leader_epoch, state.leader_epoch
             ));
         }
+
         let Policy { retention_ms, retention_bytes, .. } = policy;
         if let Some((first, rest)) = archive.chunks.split_first()
             && (retention_ms.is_some_and(|ms| first.newest_ms < wall_ms - ms - EXPIRY_DELAY_MS)
@@ -45,6 +47,7 @@ impl Tier {
         {
             return Err(format!("R-EXPIRE the archive keeps {first:?}"));
         }
+
         let newest_ms = partition.batches.iter().map(|batch| batch.max_timestamp).max();
         let has_aged = policy.local_retention_ms.is_some_and(|ms| newest_ms < Some(wall_ms - ms));
         let log_of = |id: i32| {
@@ -59,6 +62,7 @@ impl Tier {
             if (offsets.last_stable, offsets.log_end) != (end, end) {
                 return Err(format!("R-LIVE node {id} has {offsets:?}"));
             }
+
             // The leader's segments decide, and only whole ones are deleted.
             let after_first = log.size_from(offsets.log_start + 1);
             let (bytes, limit) = (log.size_bytes(), policy.local_retention_bytes);
@@ -69,6 +73,7 @@ impl Tier {
                 return Err(format!("R-EXPIRE node {id} keeps {bytes} bytes: {offsets:?}"));
             }
         }
+
         match archive.leak(&self.bucket.objects, state.leader as usize - 1) {
             Some(name) => Err(format!("R-LEAK manifest {} does not list {name}", manifest.number)),
             None => Ok(()),

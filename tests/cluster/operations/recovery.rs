@@ -64,6 +64,7 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
         cluster.run(line);
     }
     cluster.write("t", 0..50);
+
     for (id, folder, suffix) in [
         (1, "__cluster_quorum-0", ".log"),
         (2, "", "quorum.state"),
@@ -75,11 +76,13 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
         flip_last_byte(files(&node.data.join(folder), suffix).iter().max().unwrap());
         let canary = node.data.join("t-0/canary");
         fs::write(&canary, "").unwrap();
+
         let refused = offline(node, "doctor --skip-corrupt __cluster_quorum-0 --execute");
         assert!(!refused.ok && refused.stderr.contains("cluster recover"), "{refused:?}");
         let line = format!("doctor --data {}", node.data.display());
         let advice = cluster.try_run(&line).stdout;
         assert!(advice.contains("is damaged") && !advice.contains("--skip-corrupt"), "{advice}");
+
         let node = cluster.node(id);
         let logged = node.log().len();
         node.start();
@@ -88,6 +91,7 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
         assert!(canary.exists() && !files(&node.data, "-stray").is_empty());
         cluster.wait_in_sync("t", 3);
     }
+
     // Without its topic id, the folder may belong to either topic.
     let node = cluster.node(2);
     node.stop();
@@ -96,6 +100,7 @@ fn damaged_metadata_is_fetched_again_and_partitions_stay() {
     node.start();
     node.wait_ready();
     cluster.wait_in_sync("t", 3);
+
     let data = &cluster.node(2).data;
     let mut kept = [files(data, "t-0"), files(data, "-stray")].concat();
     kept.retain(|folder| folder.join("canary").exists());

@@ -365,6 +365,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
     let list = i.partitions();
     let (ps, ps_len) = table(i, &list);
     let wait = i.wait();
+
     match what {
         0 | 1 => {
             let code = new_client(i, address, |at, n| call!(wh_producer_new(at, n, &mut out)));
@@ -382,6 +383,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             let code = call!(wh_admin_of(h, &mut out));
             hs.made(code, out);
         }
+
         6 => {
             // The directory is taken, or is a file's child; another one opens.
             let path =
@@ -408,6 +410,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             let code = call!(wh_metadata(h, bytes, bytes_len.min(1), wait, &mut out, &mut view));
             hs.batch(code, out, &view);
         }
+
         12 => drop(call!(wh_admin_close(h))),
         13 => drop(call!(wh_consumer_subscribe(h, ps, ps_len, bytes, bytes_len))),
         14 => {
@@ -447,6 +450,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             ));
             hs.batch(code, out, &view);
         }
+
         22 => drop(call!(wh_consumer_store_offsets(h, ps, ps_len, bytes, bytes_len))),
         23 => {
             let code = call!(wh_consumer_offsets(
@@ -492,6 +496,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             }
             call!(wh_batch_free(h));
         }
+
         30 | 31 => {
             let records = i.sends();
             let mut results = vec![0i16; records.len()];
@@ -531,6 +536,7 @@ fn one_call(i: &mut Input<'_>, hs: &mut Handles, dir: &std::path::Path, address:
             call!(wh_fatal_error(h));
             call!(wh_event_fd(h, &mut a));
         }
+
         // A null output pointer.
         _ => match i.below(4) {
             0 => drop(call!(wh_producer_new(ptr::null(), 0, ptr::null_mut()))),

@@ -60,12 +60,14 @@ impl Sim {
             self.producers[n].in_flight_max,
             self.producers[n].id,
         );
+
         let l = &mut self.producers[n].lanes[lane];
         let compact = self.parts[l.part].compact;
         let mut b = BatchBuilder::new(BuilderOptions { codec, ..BuilderOptions::default() });
         if idempotent {
             b.set_producer(id, 0, l.next_sequence);
         }
+
         let mut ids = Vec::new();
         for i in 0..count {
             let id = self.sent.len() as u64;
@@ -85,6 +87,7 @@ impl Sim {
                 ordered: idempotent || (in_flight_max == 1 && acks != 0),
             };
             l.next_index += 1;
+
             let (key, value) =
                 (record.key.map(key_bytes), record.value.map(|len| value_bytes(id, len)));
             let header = id.to_be_bytes();
@@ -98,6 +101,7 @@ impl Sim {
             self.sent.push(record);
             ids.push(id);
         }
+
         l.next_sequence += count as i32;
         l.open.push_back(Batch {
             ids,
@@ -128,6 +132,7 @@ impl Sim {
                 lanes.push((i, b.ids[0]));
             }
         }
+
         if lanes.is_empty() {
             return Ok(());
         }
@@ -141,6 +146,7 @@ impl Sim {
             .collect();
         let request =
             ProduceRequest { transactional_id: None, acks: p.acks, timeout_ms: 30_000, topic_data };
+
         let (connection, acks) = (p.connection, p.acks);
         if acks == 0 {
             for (lane, _) in &lanes {
@@ -162,6 +168,7 @@ impl Sim {
                 return broken(format!("a produce request closed its connection: {why}"));
             }
         };
+
         for (lane, first) in lanes {
             let part = self.producers[n].lanes[*lane].part;
             let (topic, index) = (&self.parts[part].topic, self.parts[part].index);
@@ -180,11 +187,13 @@ impl Sim {
             else {
                 continue;
             };
+
             let code = Code(r.error_code);
             let name = self.parts[part].name();
             self.world.trace.line(|| {
                 format!("{name} producer {n} record {first}: {code:?} at {}", r.base_offset)
             });
+
             if code == Code::NO_ERROR {
                 let batch = self.producers[n].lanes[*lane].open.remove(at).expect("just found");
                 self.producers[n].lanes[*lane].known = true;
@@ -198,6 +207,7 @@ impl Sim {
                 }
                 continue;
             }
+
             let tainted = self.world.tainted || self.world.disk.chaos_errors() > 0;
             if self.parts[part].rotten && code == Code::KAFKA_STORAGE_ERROR {
                 // Out of service: this is the end of it for everybody.
@@ -208,6 +218,7 @@ impl Sim {
                 self.producers[n].lanes[*lane].open.remove(at);
                 continue;
             }
+
             // Its predecessor failed, so it does too.
             let follows = at > 0 && code == Code::OUT_OF_ORDER_SEQUENCE_NUMBER;
             if !tainted && !follows {
@@ -221,6 +232,7 @@ impl Sim {
                     "I-ACK {name}: record {first} of producer {n} is out of order, and nothing is open before it"
                 ));
             }
+
             self.marks.hit("batches refused");
             let p = &mut self.producers[n];
             if p.idempotent {

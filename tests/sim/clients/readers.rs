@@ -80,6 +80,7 @@ impl Sim {
                 response.error_code
             ));
         };
+
         match Code(p.error_code) {
             Code::NO_ERROR => {}
             Code::OFFSET_OUT_OF_RANGE
@@ -101,6 +102,7 @@ impl Sim {
                 return broken(format!("I-READ {name}: offset {asked} cannot be read: {code:?}"));
             }
         }
+
         let (records, next) = match read_batches(&p.records.unwrap_or_default(), &self.sent) {
             // A client of Kafka's checks the CRC, too.
             Err(_) if self.parts[part].rotten => {
@@ -109,6 +111,7 @@ impl Sim {
             }
             read => read?,
         };
+
         let page = Page {
             asked,
             before,

@@ -176,6 +176,7 @@ impl Months<'_> {
         }
         let session = self.init('f', Protocol::V2)?;
         self.produce(REUSED, &session.produce(REUSED, 0, &[Record::default()]))?;
+
         let all = !self.is_cluster() || self.rng.below(3) > 0;
         for slot in (0..self.machines.count()).filter(|other| all || *other == slot) {
             // Different amounts leave uncommitted records on some replicas.
@@ -187,6 +188,7 @@ impl Months<'_> {
         } else {
             self.fill_one_disk(slot)?;
         }
+
         if !self.is_cluster() && self.rng.below(2) == 0 {
             // The kernel has long written the reserve back, and another process takes what the
             // crash frees.
@@ -198,6 +200,7 @@ impl Months<'_> {
         } else if !self.is_cluster() {
             self.exhaust_transaction_reserve(slot)?;
         }
+
         match self.rng.below(4) {
             0 => self.delete_topic(REUSED)?,
             // DeleteRecords needs min.insync.replicas.
@@ -209,6 +212,7 @@ impl Months<'_> {
         self.until("M-SPACE on every disk", &mut |months| {
             Ok(months.nodes().iter().all(|(_, node)| node.dirs.full().is_none()))
         })?;
+
         (0..self.machines.count()).for_each(|slot| self.limit_disk(slot, None));
         self.until_in_sync()?;
         self.init('f', Protocol::V2)?;

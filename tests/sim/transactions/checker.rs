@@ -139,6 +139,7 @@ fn lifecycles(logs: &Logs) -> Checked<Lifecycles<'_>> {
             if before == Some(state) {
                 continue;
             }
+
             let status = state.transaction_status;
             let bumped = before.is_some_and(|b| b.producer_epoch != state.producer_epoch);
             let mut open = false;
@@ -161,6 +162,7 @@ fn lifecycles(logs: &Logs) -> Checked<Lifecycles<'_>> {
                     _ => return Err(format!("T-DECIDE {id}: {state:?} follows {last:?}")),
                 }
             }
+
             if status != ONGOING {
                 continue;
             }

@@ -69,11 +69,13 @@ async fn fetch(
         let response = if lists { client.call(slot, request).await? } else { None };
         Ok(response.map(|r| r.topics[0].partitions[0].offset).filter(|offset| *offset >= 0))
     };
+
     let loaded_end = client.logs().partitions[&partition].replicas.get(&slot).map(|r| r.loaded_end);
     let before = list().await?;
     let response = client.call(slot, requests::fetch(partition, offset, max_bytes)).await?;
     let data = response.and_then(|mut r| r.responses.pop()?.partitions.pop());
     let Some(data) = data.filter(|data| data.error_code == 0) else { return Ok(None) };
+
     let (received, end) = (client.tick(), client.logs().partitions[&partition].end());
     let listed = [before, list().await?];
     let current = client.logs().is_current(partition, slot, sent);
@@ -81,6 +83,7 @@ async fn fetch(
         // The node's plain records may be lost, and their offsets reused.
         return Ok(None);
     }
+
     let aborted = data.aborted_transactions.unwrap_or_default();
     let fetch = Fetch {
         partition,
@@ -95,6 +98,7 @@ async fn fetch(
         aborted: aborted.iter().map(|a| (a.producer_id, a.first_offset)).collect(),
         batches: batch::decode(partition, &data.records.unwrap_or_default())?,
     };
+
     let next = fetch.batches.last().map(|b| b.next_offset);
     client.mark("read_committed fetches");
     client.trace(format_args!(

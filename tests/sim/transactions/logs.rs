@@ -117,6 +117,7 @@ impl Log {
                 1 => node.partition(partition.0, partition.1).ok(),
                 _ => node.partitions.get(node.metadata.image().topic(partition.0)?.id, partition.1),
             });
+
             let known = self.replicas.remove(&slot);
             let (Some(host), Some(hosted)) = (host, hosted) else { continue };
             let known = known.filter(|r| Arc::ptr_eq(&r.log, &hosted.log));
@@ -128,6 +129,7 @@ impl Log {
                 seen_watermark: 0,
                 seen_end: 0,
             });
+
             replica.leader_epoch = hosted.leader_epoch();
             self.leader_epoch = self.leader_epoch.max(replica.leader_epoch);
             if hosted.leader_state().is_leader() {
@@ -140,10 +142,12 @@ impl Log {
             }
             self.replicas.insert(slot, replica);
         }
+
         for replica in self.replicas.values_mut().filter(|r| r.leader_epoch < self.leader_epoch) {
             replica.current_since = tick + 1;
         }
         self.copy_committed(partition, tick);
+
         let end = self.end();
         for (slot, replica) in &mut self.replicas {
             let Ok(offsets) = replica.log.offsets() else { continue };
@@ -153,6 +157,7 @@ impl Log {
                 self.stable_offsets.entry(pair).or_insert((*slot, tick));
             }
         }
+
         for (leader, node) in leaders {
             let image = node.metadata.image();
             let Some(state) = image.partition(partition.0, partition.1) else { continue };

@@ -82,6 +82,7 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
             topics: vec![FetchTopic { topic_id, partitions: vec![partition] }],
             ..Default::default()
         };
+
         let accepted = decided.iter().filter(|d| d.1 == ACCEPT).map(|d| d.0);
         client.history.borrow_mut().queue.accepted.extend(accepted);
         let sent = client.tick();
@@ -89,6 +90,7 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
         let Some(data) = response.and_then(|mut r| r.responses.pop()?.partitions.pop()) else {
             break;
         };
+
         let (codes, acquired) =
             ([data.acknowledge_error_code, data.error_code].map(Code), data.acquired_records);
         client.trace(format_args!(
@@ -105,6 +107,7 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
                     return Err(format!("S-ONCE offset {offset} was confirmed twice"));
                 }
             }
+
             for offset in acquired.iter().flat_map(|a| a.first_offset..=a.last_offset) {
                 let confirmed = queue.confirmed.get(&offset).is_some_and(|tick| *tick < sent);
                 if confirmed && client.logs().is_current(FSYNC, slot, sent) {
@@ -117,6 +120,7 @@ async fn run_session(client: &Client, slot: usize, topic_id: TopicId) -> Checked
                 break;
             }
         }
+
         client.sleep_up_to(if client.fault(2) { 2_000 } else { 10 }).await;
     }
     Ok(())

@@ -68,6 +68,7 @@ pub fn generate(
     topic(bootstrap, name, partitions)?;
     let users = format!("{name}-users");
     topic(bootstrap, &users, partitions)?;
+
     let p = producer(bootstrap)?;
     for user in 0..keys {
         let key = format!("u{user:06}");
@@ -84,6 +85,7 @@ pub fn generate(
             },
         )?;
     }
+
     let mut seed = 1u64;
     for i in 0..records {
         seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
@@ -104,5 +106,6 @@ pub fn generate(
             eprintln!("a record has {} bytes: {value}", value.len());
         }
     }
+
     delivered(&p)
 }

@@ -21,6 +21,7 @@ pub fn latency(
 ) -> Result<()> {
     let (rate, seconds) = (number(rate)?.max(1) as u64, number(seconds)?.max(1) as u64 + WARM);
     let begun = Instant::now();
+
     let read = Consumer::new([
         ("bootstrap.servers", bootstrap),
         ("group.id", "latency"),
@@ -31,6 +32,7 @@ pub fn latency(
     read.assign(
         &(0..n).map(|p| TopicPartition::new(to, p).at(OFFSET_BEGINNING)).collect::<Vec<_>>(),
     )?;
+
     let wanted = rate * seconds;
     let reader = std::thread::spawn(move || -> Result<Vec<u64>> {
         let mut took = Vec::with_capacity(wanted as usize);
@@ -54,6 +56,7 @@ pub fn latency(
         }
         Ok(took)
     });
+
     let p = Producer::new([("bootstrap.servers", bootstrap), ("linger.ms", "0"), ("acks", "all")])?;
     // The reader's first fetch is on its way by then.
     let first = begun.elapsed() + Duration::from_millis(500);
@@ -71,6 +74,7 @@ pub fn latency(
         p.send(&ProducerRecord::to(from).key(key.as_bytes()).value(value.as_bytes()))?;
         drop(p.poll_reports(10_000, Duration::ZERO));
     }
+
     let mut took = reader.join().map_err(|_| Error::invalid_arg("the reader panicked"))??;
     took.sort_unstable();
     let counted = took.len() as u64;
@@ -80,6 +84,7 @@ pub fn latency(
             rate * (seconds - WARM)
         )));
     }
+
     let at = |q: f64| took[((counted as f64 * q) as usize).min(took.len() - 1)] as f64 / 1000.0;
     println!(
         "{}",

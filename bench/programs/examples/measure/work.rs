@@ -15,6 +15,7 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
     let out = format!("{topic}-{workload}");
     let out = out.as_str();
     let ten = Duration::from_secs(10);
+
     let all = |more: &[(&str, Type)]| {
         let columns = [("user", Type::String), ("amount", Type::Int), ("ts", Type::Timestamp)];
         Source::json(topic, &[&columns, more].concat()).time("ts")
@@ -25,6 +26,7 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
         )
         .group_by(&["user"])
     };
+
     match workload {
         "stateless" => b
             .stream(all(&[]))
@@ -78,6 +80,7 @@ pub fn plan(workload: &str, topic: &str) -> Result<Plan> {
         }
         _ => return Err(Error::invalid_arg(format!("no workload \"{workload}\""))),
     }
+
     b.plan()
 }
 

@@ -93,6 +93,7 @@ mod tests {
             };
             acls.add(TopicId([i; 16]), acl);
         }
+
         let any = Filter {
             kind: None,
             name: None,
@@ -114,6 +115,7 @@ mod tests {
                 ..any.clone()
             }));
         }
+
         let index = FilterIndex::new(&acls);
         for filter in &filters {
             let mut visited = index.candidates(filter).concat();

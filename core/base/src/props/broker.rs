@@ -82,17 +82,20 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         Err(_) if ignorable => Ok(PropertyLookup::Invalid(p)),
         outcome => outcome.map(|_| PropertyLookup::Row(p)),
     };
+
     if let Some(p) = super::find(TABLE, name) {
         // Releases without the new group protocols started with any value of their properties.
         let was_ignored = !name.starts_with("errors.") && super::find(groups::ROWS, name).is_some();
         return checked(p, ignored_by_first_release(p) || was_ignored);
     }
+
     if let Some((_, _, property)) = parse_listener_property(name) {
         if !value.is_empty() {
             property.check(value)?;
         }
         return Ok(PropertyLookup::Listener);
     }
+
     if name.starts_with(CONNECTION_PREFIX) {
         return parse_connection_property(name).map(|_| PropertyLookup::Connection).ok_or_else(|| {
  Error::invalid_arg(format!(
@@ -100,6 +103,7 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
                  with lower-case letters, digits, _ and - in NAME"
  ))});
     }
+
     let unused = super::find(UNUSED, name);
     if security_relevant(name)
         && !value.is_empty()
@@ -112,6 +116,7 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
     if let Some(p) = unused {
         return checked(p, true);
     }
+
     let former = |f: &&str| if f.ends_with('.') { name.starts_with(*f) } else { name == *f };
     if OBSOLETE.iter().any(former) || security_relevant(name) || is_plugin_property(name) {
         return Ok(PropertyLookup::Foreign);

@@ -145,6 +145,7 @@ mod tests {
                 .unwrap_or_else(|e| panic!("{name}={given}: {e}"));
             assert_eq!(p.get(canonical), Some(value), "{name}={given}");
         }
+
         for (name, given) in [
             ("message.timeout.ms", "soon"),
             ("message.timeout.ms", "inf"),
@@ -157,6 +158,7 @@ mod tests {
         ] {
             assert!(Properties::read(&[TABLE], [(name, given)]).is_err(), "{name}={given}");
         }
+
         let e = Properties::read(&[TABLE], [("session.timeout.ms", "-5.5")])
             .err()
             .expect("below its least")
@@ -166,6 +168,7 @@ mod tests {
             e.starts_with("Invalid value for configuration property \"session.timeout.ms\": -5.5"),
             "{e}"
         );
+
         assert!(
             Properties::read(&[super::super::topic::TABLE], [("retention.ms", "5.0")]).is_err(),
             "Kafka's brokers read whole numbers only"

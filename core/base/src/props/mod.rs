@@ -101,6 +101,7 @@ impl Property {
                 self.name
             )))
         };
+
         let v = value.trim();
         match self.kind {
             Kind::Str | Kind::Secret | Kind::Host => Ok(value.to_owned()),

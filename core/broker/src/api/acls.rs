@@ -83,6 +83,7 @@ pub(super) fn describe(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let r: DescribeAclsRequest = body.decode(&context)?;
+
     // Version 0 has only literal patterns.
     let pattern =
         if context.version() == 0 { Pattern::Literal as i8 } else { r.pattern_type_filter };
@@ -97,6 +98,7 @@ pub(super) fn describe(
             r.permission_type,
         )
     });
+
     let wanted = match wanted {
         Ok(wanted) => wanted,
         Err(e) => {
@@ -108,6 +110,7 @@ pub(super) fn describe(
             }));
         }
     };
+
     let mut resources: BTreeMap<(Kind, String, Pattern), Vec<AclDescription>> = BTreeMap::new();
     for (_, a) in node.metadata.image().acls().iter().filter(|(_, a)| wanted.matches(a)) {
         let description = AclDescription {
@@ -118,6 +121,7 @@ pub(super) fn describe(
         };
         resources.entry((a.kind, a.name.clone(), a.pattern)).or_default().push(description);
     }
+
     let resources =
         resources.into_iter().map(|((kind, resource_name, pattern), acls)| DescribeAclsResource {
             resource_type: kind as i8,
@@ -200,6 +204,7 @@ pub(super) fn delete(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: DeleteAclsRequest = body.decode(&context)?;
+
     let refused = |e: &Error| DeleteAclsFilterResult {
         error_code: wire_code(e).get(),
         error_message: Some(e.message().to_owned()),
@@ -209,6 +214,7 @@ pub(super) fn delete(
         let filter_results = request.filters.iter().map(|_| refused(&e)).collect();
         return Ok(context.respond(&DeleteAclsResponse { throttle_time_ms: 0, filter_results }));
     }
+
     let literal = context.version() == 0;
     let filters: Vec<Result<Filter, Error>> = request
         .filters
@@ -226,6 +232,7 @@ pub(super) fn delete(
             )
         })
         .collect();
+
     let node = node.clone();
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
@@ -233,6 +240,7 @@ pub(super) fn delete(
         let deleted_acls =
             audited::command(&node, &peer, move |image, _| image.delete_acls(&known)).await;
         let mut deleted_acls = deleted_acls.and_then(|deleted| deleted).map(Vec::into_iter);
+
         let filter_results = filters
             .iter()
             .map(|f| match (f, &mut deleted_acls) {

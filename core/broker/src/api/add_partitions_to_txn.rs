@@ -74,11 +74,13 @@ fn add(
         verify_only,
         topics,
     } = transaction;
+
     let (producer, v2) =
         (ProducerEpoch { id: producer_id, epoch: producer_epoch }, client.is_none());
     let added = partitions.map(|partitions| {
         node.transactions.add_locally(&transactional_id, producer, partitions, verify_only, v2)
     });
+
     async move {
         let codes = match added {
             Ok(added) => added.await,

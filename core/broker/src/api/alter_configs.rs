@@ -21,6 +21,7 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: AlterConfigsRequest = body.decode(&context)?;
+
     let authorizer = context.authorizer(node);
     let (allowed, refused): (Vec<_>, Vec<_>) = request
         .resources
@@ -30,6 +31,7 @@ pub(super) fn handle(
         .into_iter()
         .map(|r| (authorize_alter(&authorizer, r.resource_type, &r.resource_name), r))
         .collect();
+
     let requested: Vec<(i8, String)> =
         allowed.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
     let resources: Vec<_> = allowed
@@ -41,6 +43,7 @@ pub(super) fn handle(
             ))
         })
         .collect();
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.respond_exclusive(async move {
         let responses = apply_changes(&node, authorizer, requested, validate_only, move |image| {

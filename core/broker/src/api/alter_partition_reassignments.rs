@@ -26,6 +26,7 @@ pub(super) fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: AlterPartitionReassignmentsRequest = body.decode(&context)?;
     let factor_may_change = request.allow_replication_factor_change;
+
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
         return Ok(context.respond(&AlterPartitionReassignmentsResponse {
             allow_replication_factor_change: factor_may_change,
@@ -34,6 +35,7 @@ pub(super) fn handle(
             ..AlterPartitionReassignmentsResponse::default()
         }));
     }
+
     let Some(cluster) = node.cluster().cloned() else {
         let image = node.metadata.image();
         let results = reassignments(&request.topics)
@@ -43,6 +45,7 @@ pub(super) fn handle(
         drop(image);
         return Ok(context.respond(&response(request, results)));
     };
+
     Ok(context.respond_exclusive(async move {
         let moves = reassignments(&request.topics);
         match cluster

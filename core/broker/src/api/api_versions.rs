@@ -25,6 +25,7 @@ pub(super) fn handle(
         || name_valid(&request.client_software_name)
             && name_valid(&request.client_software_version);
     let code = if valid { Code::NONE } else { Code::INVALID_REQUEST };
+
     tracing::debug!(
         peer = %context.peer,
         client = context.client_id(),
@@ -32,6 +33,7 @@ pub(super) fn handle(
         version = request.client_software_version,
         "client"
     );
+
     let mut response = response(code, node.is_cluster_peer(&context.peer));
     if code.is_ok() {
         if let Some(cluster) = node.cluster() {
@@ -40,6 +42,7 @@ pub(super) fn handle(
         if let Some(software) = software(&request) {
             let _ = context.peer.software.set(software);
         }
+
         // Other clients may index an array by API key.
         if software(&request) == Some(ClientSoftware::Wellhead) {
             let extension = node.extension.get().map(|_| EXTENSION_API_KEY);
@@ -48,6 +51,7 @@ pub(super) fn handle(
                 response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version: 0 });
             }
         }
+
         let features = node.metadata.image().features();
         response.finalized_features_epoch = node.metadata.offset();
         for f in features {
@@ -71,6 +75,7 @@ pub(super) fn handle(
             }));
         }
     }
+
     Ok(context.respond(&response))
 }
 

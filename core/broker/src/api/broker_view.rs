@@ -41,6 +41,7 @@ impl BrokerView {
         let me = node.node_id();
         let by_gateway =
             |id| Some((Gateway::address(peer.impersonation.get()?.gateway, id).to_string(), 0));
+
         // A member without metadata lists no brokers, so clients retry.
         let has_metadata = !node.member() || image.topics().len() > 0;
         if image.is_standalone() && has_metadata {
@@ -59,6 +60,7 @@ impl BrokerView {
                 controller: me,
             };
         }
+
         let listener = node.config.listeners.get(peer.listener).map(|l| &*l.text);
         let listener = listener
             .and_then(|text| text.split_once("://"))
@@ -71,6 +73,7 @@ impl BrokerView {
             .filter(|_| software == Some(ClientSoftware::Librdkafka))
             .map(|c| c.recently_fenced(image, peer.id))
             .unwrap_or_default();
+
         for broker in image.nodes() {
             let address = match &peer.local {
                 _ if peer.impersonation.get().is_some() => by_gateway(broker.id),
@@ -91,6 +94,7 @@ impl BrokerView {
                 None => view.without_listener.push(broker.id),
             }
         }
+
         let leads = node.cluster().map_or(Some(me), |c| {
             c.controller().filter(|_| !c.is_isolated()).map(|address| address.node)
         });
@@ -188,10 +192,12 @@ mod tests {
         ];
         let open = crate::Broker::start(dir.path(), properties).unwrap();
         let node = open.node();
+
         let local = || Endpoint::Tcp("127.0.0.1:7".parse().unwrap());
         let by = |listener| Peer::new(1, local(), local(), listener);
         let embedded =
             Peer::new(1, Endpoint::Embedded("x".into()), Endpoint::Embedded("a b".into()), 0);
+
         let mut image = MetadataImage::new(ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
@@ -199,6 +205,7 @@ mod tests {
             default_replication_factor: 1,
             groups: GroupDefaults::default(),
         });
+
         let response = |image: &MetadataImage, peer: &Peer| {
             let view = BrokerView::for_client(node, image, peer);
             let partition = |leader| view.leader(&Partition { leader, ..Partition::default() });
@@ -211,9 +218,11 @@ mod tests {
                     .collect::<Vec<_>>(),
             )
         };
+
         // Standalone: only this broker, at the address that the client connected to.
         let alone = response(&image, &by(0));
         assert_eq!((alone.0[0], alone.2), (Ok(1), vec!["1 127.0.0.1:7".to_owned()]));
+
         for r in [
             broker(1, &[("INTERNAL", 1), ("EXTERNAL", 2)], false),
             broker(2, &[("INTERNAL", 3), ("EXTERNAL", 4)], false),
@@ -222,6 +231,7 @@ mod tests {
         ] {
             image.replay(&r).unwrap();
         }
+
         let (gone, deaf) = (Err(Code::LEADER_NOT_AVAILABLE), Err(Code::LISTENER_NOT_FOUND));
         let text = |list: &[&str]| list.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>();
         assert_eq!(
@@ -234,6 +244,7 @@ mod tests {
         );
         assert_eq!(response(&image, &embedded).2[0], "1 embedded:a b:0");
         assert_eq!(BrokerView::for_client(node, &image, &by(0)).all().count(), 4);
+
         let external = BrokerView::for_client(node, &image, &by(1));
         let controller = |best: &[i32]| external.first_active(best.iter().copied());
         assert_eq!([controller(&[2, 1]), controller(&[3, 4, 2]), controller(&[4])], [2, 2, 1]);

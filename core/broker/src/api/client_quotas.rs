@@ -36,6 +36,7 @@ pub(super) fn describe(
         .authorizer(node)
         .cluster(Operation::DescribeConfigs)
         .map_err(|code| (code, default_message(code)));
+
     let response = match allowed.and_then(|()| check(&request.components)) {
         Ok(()) => {
             let image = node.metadata.image();
@@ -68,6 +69,7 @@ pub(super) fn describe(
             ..DescribeClientQuotasResponse::default()
         },
     };
+
     Ok(context.respond(&response))
 }
 
@@ -93,6 +95,7 @@ pub(super) fn alter(
         .iter()
         .map(|e| e.entity.iter().map(|p| (p.entity_type.clone(), p.entity_name.clone())).collect())
         .collect();
+
     let respond = move |results: Vec<Result<(), Error>>| {
         let entry = |(entity, r): (EntityParts, Result<(), Error>)| {
             let (error_code, error_message) = code_and_message(&r);
@@ -111,12 +114,14 @@ pub(super) fn alter(
             entries: entities.into_iter().zip(results).map(entry).collect(),
         }
     };
+
     let count = request.entries.len();
     if let Err(code) = context.authorizer(node).cluster(Operation::AlterConfigs) {
         return Ok(
             context.respond(&respond(vec![Err(Error::new(code, default_message(code))); count]))
         );
     }
+
     let change = |o: &wellhead_wire::messages::alter_client_quotas_request::OpData| AlterQuota {
         key: o.key.clone(),
         value: (!o.remove).then_some(Rate(o.value)),
@@ -134,6 +139,7 @@ pub(super) fn alter(
             )
         })
         .collect();
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {

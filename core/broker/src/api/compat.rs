@@ -26,11 +26,13 @@ pub(super) fn refuse_forwarding(
     if is_upgraded && node.config.kafka_controllers.is_empty() {
         return None;
     }
+
     let resources = match key {
         ApiKey::AlterConfigs => replaced(body.decode(context).ok()?),
         ApiKey::IncrementalAlterConfigs => altered(&image, body.decode(context).ok()?),
         _ => return None,
     };
+
     let authorizer = context.authorizer(node);
     let error = resources.iter().find_map(|(type_id, name, next)| {
         let Resource::Group(group) = Resource::from_type(*type_id, name.clone())? else {
@@ -39,6 +41,7 @@ pub(super) fn refuse_forwarding(
         let may_alter = authorizer.permits(Operation::AlterConfigs, Kind::Group, &group);
         may_alter.then(|| authorize(&authorizer, &image, &group, next))?.err()
     })?;
+
     let (error_code, message) = code_and_message(&Err::<(), _>(error));
     let rows = resources.into_iter().map(|(type_id, name, _)| (type_id, name, message.clone()));
     Some(if key == ApiKey::AlterConfigs {

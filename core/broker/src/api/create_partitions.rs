@@ -20,11 +20,13 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: CreatePartitionsRequest = body.decode(&context)?;
+
     let authorizer = context.authorizer(node);
     let (requested, refused): (Vec<_>, Vec<_>) = request
         .topics
         .into_iter()
         .partition(|t| authorizer.topic(Operation::Alter, &t.name).is_ok());
+
     let topics: Vec<GrowTopic> = requested
         .into_iter()
         .map(|t| GrowTopic {
@@ -33,6 +35,7 @@ pub(super) fn handle(
             assignments: t.assignments.map(|a| a.into_iter().map(|b| b.broker_ids).collect()),
         })
         .collect();
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
@@ -58,12 +61,14 @@ pub(super) fn handle(
                 })
                 .collect(),
         };
+
         let created: usize = results
             .iter()
             .filter(|r| r.error_code == 0 && !validate_only)
             .filter_map(|r| new.get(&r.name))
             .sum();
         let throttle_time_ms = node.charge(&peer, &client, QuotaType::Mutation, created as f64);
+
         let code = Code::TOPIC_AUTHORIZATION_FAILED;
         let refusal = |name| CreatePartitionsTopicResult {
             name,

@@ -26,6 +26,7 @@ pub(super) fn handle(
     body: RequestBody,
 ) -> Result<ServiceReply, DecodeError> {
     let request: CreateTopicsRequest = body.decode(&context)?;
+
     let authorizer = context.authorizer(node);
     let everything = authorizer.permits(Operation::Create, acl::Kind::Cluster, CLUSTER);
     let (requested, refused): (Vec<_>, Vec<_>) = request
@@ -35,6 +36,7 @@ pub(super) fn handle(
     let (protected, requested): (Vec<_>, Vec<_>) = requested
         .into_iter()
         .partition(|t| t.name == CATALOG_TOPIC && context.peer.node.get().is_none());
+
     let topics: Vec<NewTopic> = requested
         .into_iter()
         .map(|t| NewTopic {
@@ -49,6 +51,7 @@ pub(super) fn handle(
             configs: t.configs.into_iter().map(|c| (c.name, c.value)).collect(),
         })
         .collect();
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
@@ -67,6 +70,7 @@ pub(super) fn handle(
             let (error_code, error_message) = code_and_message(&Err(catalog_protected()));
             CreatableTopicResult { error_code, error_message, ..refusal(t.name) }
         }));
+
         match node.create_topics(CreateTopics { topics, validate_only }).await {
             Ok(created) => results.extend(created.into_iter().map(|t| {
                 let (error_code, error_message) =
@@ -100,6 +104,7 @@ pub(super) fn handle(
                 ..CreatableTopicResult::default()
             })),
         }
+
         let created: i32 = results
             .iter()
             .filter(|r| r.error_code == 0 && !validate_only)

@@ -63,6 +63,7 @@ pub(super) fn create(
         (kind, Some(name)) => Principal::of(kind.as_deref().unwrap_or("User"), &name),
         (_, None) => requester.clone(),
     };
+
     let authorizer = context.authorizer(node);
     let renewers: Vec<_> =
         request.renewers.iter().map(|r| (r.principal_type.as_str(), &r.principal_name)).collect();
@@ -81,12 +82,14 @@ pub(super) fn create(
         }
         if renewers.len() > RENEWERS_MAX { Err(Code::POLICY_VIOLATION) } else { Ok(()) }
     });
+
     let new = NewToken {
         owner: owner.as_str().to_owned(),
         requester: requester.as_str().to_owned(),
         renewers: renewers.iter().map(|(kind, name)| format!("{kind}:{name}")).collect(),
         lifetime_ms: request.max_lifetime_ms,
     };
+
     // The requester fields exist from version 3.
     let requester_fields =
         if context.version() >= 3 { (requester.kind(), requester.name()) } else { ("", "") };
@@ -100,11 +103,13 @@ pub(super) fn create(
         max_timestamp_ms: -1,
         ..CreateDelegationTokenResponse::default()
     };
+
     if let Err(code) = checked {
         return Ok(
             context.respond(&CreateDelegationTokenResponse { error_code: code.get(), ..empty })
         );
     }
+
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
         let created = match tokens::secret(&node).await {
@@ -121,6 +126,7 @@ pub(super) fn create(
                     .map(|(id, token)| (token_password(&secret, &id), id, token))
             }
         };
+
         match created {
             Ok((password, token_id, token)) => CreateDelegationTokenResponse {
                 issue_timestamp_ms: token.issued_ms,
@@ -214,6 +220,7 @@ pub(super) fn describe(
         context.authorizer(node),
         context.version() >= 3,
     );
+
     Ok(context.respond_exclusive(async move {
         let refused = |code: Code| DescribeDelegationTokenResponse {
             error_code: code.get(),
@@ -226,6 +233,7 @@ pub(super) fn describe(
         let Some(secret) = tokens::secret(&node).await else {
             return refused(Code::DELEGATION_TOKEN_AUTH_DISABLED);
         };
+
         let owners: Option<HashSet<String>> = request.owners.map(|all| {
             all.into_iter().map(|o| format!("{}:{}", o.principal_type, o.principal_name)).collect()
         });
@@ -236,6 +244,7 @@ pub(super) fn describe(
                     || authorizer.permits(Operation::Describe, Kind::DelegationToken, id)
                     || authorizer.permits(Operation::DescribeTokens, Kind::User, &t.owner))
         });
+
         let described = tokens.map(|(id, t)| {
             let ((principal_type, principal_name), requester) =
                 (split_principal(&t.owner), split_principal(&t.requester));
@@ -258,6 +267,7 @@ pub(super) fn describe(
                 renewers: t.renewers.iter().map(renewer).collect(),
             }
         });
+
         DescribeDelegationTokenResponse {
             tokens: described.collect(),
             ..DescribeDelegationTokenResponse::default()

@@ -111,11 +111,13 @@ async fn delete_one(
 ) -> Result<i64, Code> {
     let partition = node.partition(topic, partition)?;
     partition.check_leader()?;
+
     // As in Kafka, a compact-only topic is protected; one without a cleanup policy is not.
     let cleanup = partition.log.config().cleanup;
     if cleanup.compact && !cleanup.delete {
         return Err(Code::POLICY_VIOLATION);
     }
+
     if offset < -1 {
         return Err(Code::OFFSET_OUT_OF_RANGE);
     }
@@ -123,6 +125,7 @@ async fn delete_one(
     if before > partition.log.high_watermark() {
         return Err(Code::OFFSET_OUT_OF_RANGE);
     }
+
     let delete_archived = || async {
         let deleted = timeout_at(deadline, node.tier.delete_records(&partition, before)).await;
         deleted.map_err(|_| Code::REQUEST_TIMED_OUT)?.map_err(|error| {
@@ -130,6 +133,7 @@ async fn delete_one(
             error.code
         })
     };
+
     // The archive goes first, or the deleted records would be read from there.
     let had_archive = delete_archived().await?;
     let log = partition.log.clone();
@@ -137,6 +141,7 @@ async fn delete_one(
     let start = deleted.map_err(|_| Code::UNKNOWN_SERVER_ERROR)?.map_err(|e| e.code())?;
     // Followers must learn the new start even if nothing more is appended.
     partition.followers.wake();
+
     // The topic may have become tiered meanwhile.
     if !had_archive {
         delete_archived().await?;

@@ -29,6 +29,7 @@ pub(super) fn handle(
             .map(|n| DeleteTopic { name: Some(n), id: TopicId::ZERO })
             .collect()
     };
+
     if !node.config.delete_topics {
         let code = if context.version() < 3 {
             Code::INVALID_REQUEST
@@ -41,6 +42,7 @@ pub(super) fn handle(
             .collect();
         return Ok(context.respond(&DeleteTopicsResponse { throttle_time_ms: 0, responses }));
     }
+
     // A topic's name is revealed only with the Describe permission.
     let authorizer = context.authorizer(node);
     let mut refused = Vec::new();
@@ -59,6 +61,7 @@ pub(super) fn handle(
                 refused.push(result(Some(name), t.id, code, &default_message(code)));
                 return false;
             }
+
             let mut outcome = authorizer.topic(Operation::Delete, &name);
             // As in Kafka, deleting by name also needs Describe, which a DENY can take away.
             if t.name.is_some() {
@@ -70,10 +73,12 @@ pub(super) fn handle(
             }
             outcome.is_ok()
         };
+
         let mut topics = topics;
         topics.retain(allowed);
         topics
     };
+
     let (node, version) = (node.clone(), context.version());
     let (client, peer) = (context.client_id().to_owned(), context.peer.clone());
     Ok(context.respond_exclusive(async move {
@@ -94,6 +99,7 @@ pub(super) fn handle(
                 .map(|t| result(t.name, t.id, wire_code(&e), e.message()))
                 .collect(),
         };
+
         let gone: usize = responses
             .iter()
             .filter(|r| r.error_code == 0)

@@ -40,6 +40,7 @@ pub(super) fn handle(
     let authorizer = context.authorizer(node);
     let is_schema =
         matches!(&request.resources[..], [r] if r.resource_type == topic_schemas::RESOURCE_TYPE);
+
     let results = request
         .resources
         .into_iter()
@@ -50,6 +51,7 @@ pub(super) fn handle(
                     .as_ref()
                     .is_none_or(|keys| keys.is_empty() || keys.iter().any(|k| k == name))
             };
+
             let allowed = match r.resource_type {
                 _ if is_schema => Ok(()),
                 TOPIC if topic_purposes::checks_retention(&authorizer, &r) => Ok(()),
@@ -58,6 +60,7 @@ pub(super) fn handle(
                 GROUP => authorizer.group(Operation::DescribeConfigs, &r.resource_name),
                 _ => authorizer.cluster(Operation::DescribeConfigs),
             };
+
             let configs = match r.resource_type {
                 _ if is_schema => topic_schemas::describe(node, &context, &r.resource_name),
                 _ if allowed.is_err() => allowed
@@ -78,6 +81,7 @@ pub(super) fn handle(
                     format!("Unsupported resource type: {other}"),
                 )),
             };
+
             let mut out = DescribeConfigsResult {
                 resource_type: r.resource_type,
                 resource_name: r.resource_name,
@@ -93,6 +97,7 @@ pub(super) fn handle(
             out
         })
         .collect();
+
     Ok(context.respond(&DescribeConfigsResponse { throttle_time_ms: 0, results }))
 }
 
@@ -178,6 +183,7 @@ fn describe_broker(
             .filter_map(describe)
             .collect());
     }
+
     if name == MetadataImage::CONTROLLER_STATE {
         let entry = |(name, value)| DescribeConfigsResourceResult {
             name,
@@ -188,11 +194,13 @@ fn describe_broker(
         let entries = image.describe_desired_state()?.into_iter();
         return Ok(entries.filter(|(key, _)| wanted(key)).map(entry).collect());
     }
+
     check_broker(node, name)?;
     let describe = |p: &'static Property| {
         let value = broker_synonyms(&node.config, &image, p);
         config_entry(p, value, !p.dynamic, options)
     };
+
     // Dynamically configured listener keys and certificates.
     let of_listeners = image
         .broker_configs(Some(node.config.node_id))
@@ -211,6 +219,7 @@ fn describe_broker(
                 ..config_entry(p, vec![set], false, options)
             })
         });
+
     Ok(broker_properties().filter(|p| wanted(p.name)).map(describe).chain(of_listeners).collect())
 }
 

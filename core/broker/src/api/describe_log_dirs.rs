@@ -58,6 +58,7 @@ fn describe_one(
             ..DescribeLogDirsResult::default()
         };
     }
+
     let size = |name: &str, partition_index: i32| {
         let p = node.partition(name, partition_index).ok()?;
         if p.log.path().parent() != Some(&*dir.path) {
@@ -70,6 +71,7 @@ fn describe_one(
                 is_future_key: true,
             });
         }
+
         let partition_size = p.log.size_bytes() as i64;
         Some(DescribeLogDirsPartition {
             partition_index,
@@ -78,12 +80,14 @@ fn describe_one(
             is_future_key: false,
         })
     };
+
     let topics = wanted.iter().map(|(name, partitions)| DescribeLogDirsTopic {
         name: name.clone(),
         partitions: partitions.iter().filter_map(|p| size(name, *p)).collect(),
     });
     // With a single directory, topics without readable partitions are listed too.
     let topics = topics.filter(|t| !node.dirs.is_jbod() || !t.partitions.is_empty()).collect();
+
     let (total_bytes, usable_bytes) = space(&dir.path);
     DescribeLogDirsResult {
         error_code: 0,

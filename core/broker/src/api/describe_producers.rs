@@ -21,6 +21,7 @@ pub(super) fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: DescribeProducersRequest = body.decode(&context)?;
     let authorizer = context.authorizer(node);
+
     let topics = request
         .topics
         .iter()
@@ -37,6 +38,7 @@ pub(super) fn handle(
                     let found = valid
                         .and_then(|()| node.partition(&t.name, partition_index))
                         .and_then(|p| p.log.active_producers().map_err(|e| e.code()));
+
                     let mut out =
                         PartitionResponse { partition_index, ..PartitionResponse::default() };
                     match found {
@@ -64,5 +66,6 @@ pub(super) fn handle(
             TopicResponse { name: t.name.clone(), partitions }
         })
         .collect();
+
     Ok(context.respond(&DescribeProducersResponse { throttle_time_ms: 0, topics }))
 }

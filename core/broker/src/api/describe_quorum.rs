@@ -35,12 +35,14 @@ pub(super) fn handle(
             ..DescribeQuorumResponse::default()
         }));
     }
+
     let is_the_log = |t: &Asked| {
         t.topic_name == METADATA_TOPIC && matches!(&t.partitions[..], [p] if p.partition_index == 0)
     };
     if !matches!(&request.topics[..], [t] if is_the_log(t)) {
         return Ok(context.respond(&unknown_topics(request.topics)));
     }
+
     let now = node.clock.wall_ms();
     let (mut partition, mut nodes) = match node.cluster() {
         // An isolated leader may not know that it was replaced.
@@ -50,12 +52,14 @@ pub(super) fn handle(
         ),
         None => describe_standalone(node, &context, now),
     };
+
     if context.version() < VERSION_WITH_NODES {
         nodes.clear();
         for r in partition.current_voters.iter_mut().chain(&mut partition.observers) {
             r.replica_directory_id = ReplicaState::default().replica_directory_id;
         }
     }
+
     Ok(context.respond(&DescribeQuorumResponse {
         error_message: None,
         topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions: vec![partition] }],
@@ -108,6 +112,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
         };
         return (partition, Vec::new());
     };
+
     let end = offset(status.last);
     let replica = |m: &Member| {
         let log_end_offset = if m == leader {
@@ -125,6 +130,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
             last_caught_up_timestamp: caught_up,
         }
     };
+
     // Omits voters that are still being added: three listed voters must mean that any one may fail.
     let settled = |m: &&Member| !status.pending_voters.contains(m);
     let partition = PartitionData {
@@ -136,6 +142,7 @@ fn describe_quorum(status: &QuorumStatus, now: i64) -> (PartitionData, Vec<Quoru
         observers: status.pending_voters.iter().chain(&status.learners).map(replica).collect(),
         ..PartitionData::default()
     };
+
     let listener = |a: &wellhead_quorum::Address| Listener {
         name: decode_listener_name(&a.listener).to_owned(),
         host: a.host.clone(),

@@ -63,6 +63,7 @@ async fn elect(
             .collect();
         controller.elect(image, &requested, election).map(|results| (topics, results, all))
     });
+
     let (topics, results, all) = match done.await {
         Ok(done) => done,
         Err(e) => {
@@ -72,6 +73,7 @@ async fn elect(
             };
         }
     };
+
     let mut results = results.into_iter();
     // A request for all partitions omits those that need no election.
     let is_reported = |r: &PartitionResult| !all || r.error_code != Code::ELECTION_NOT_NEEDED.get();
@@ -85,6 +87,7 @@ async fn elect(
             .collect();
         ReplicaElectionResult { topic: t.topic, partition_result }
     };
+
     ElectLeadersResponse {
         throttle_time_ms: 0,
         error_code: 0,

@@ -87,6 +87,7 @@ pub(super) fn handle(
     let Some(cluster) = node.cluster().filter(|c| c.is_controller()).cloned() else {
         return Ok(respond(id, &ForwardResult::NotController));
     };
+
     let ip = match request.client_host_address.len() {
         4 => <[u8; 4]>::try_from(&request.client_host_address[..]).ok().map(IpAddr::from),
         _ => <[u8; 16]>::try_from(&request.client_host_address[..]).ok().map(IpAddr::from),
@@ -105,6 +106,7 @@ pub(super) fn handle(
             client.impersonation.get_or_init(|| Arc::new(terms));
         }
     }
+
     let client = Arc::new(client);
     let answered = super::handle_forwarded(node, &client, BytesMut::from(request.request_data));
     // Forwarded requests run concurrently, and finish even if the connection closes.
@@ -119,6 +121,7 @@ pub(super) fn handle(
             }
         }
     });
+
     Ok(ServiceReply::Later(Box::pin(async move {
         respond(id, &task.await.unwrap_or(ForwardResult::Rejected(Code::UNKNOWN_SERVER_ERROR)))
     })))

@@ -34,6 +34,7 @@ pub fn handle(
     let request: FindCoordinatorRequest = body.decode(&context)?;
     let version = context.version();
     let keys = if version < BATCHED_FROM { vec![request.key] } else { request.coordinator_keys };
+
     let authorizer = context.authorizer(node);
     let described = |code: Code| (code, code.description());
     let load = |key: &String| -> Result<BoxFuture<'static, _>, _> {
@@ -63,12 +64,14 @@ pub fn handle(
             _ => Err((Code::INVALID_REQUEST, "This coordinator type is not supported.")),
         }
     };
+
     let ready: Vec<_> = keys.iter().map(load).collect();
     let topic = match request.key_type {
         GROUP => OFFSETS_TOPIC,
         SHARE => SHARE_STATE_TOPIC,
         _ => TRANSACTIONS_TOPIC,
     };
+
     let (node, peer) = (node.clone(), context.peer.clone());
     Ok(context.respond_later(async move {
         let mut requested = Vec::with_capacity(keys.len());
@@ -78,6 +81,7 @@ pub fn handle(
         if let Some(cluster) = node.cluster() {
             cluster.wait_until_settled().await;
         }
+
         let image = node.metadata.image();
         let brokers = BrokerView::for_client(&node, &image, &peer);
         let found =
@@ -106,10 +110,12 @@ pub fn handle(
                     }
                 }
             };
+
         let mut coordinators: Vec<Coordinator> = requested.into_iter().map(found).collect();
         if version >= BATCHED_FROM {
             return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
         }
+
         let c = coordinators.pop().unwrap_or_default();
         FindCoordinatorResponse {
             error_code: c.error_code,

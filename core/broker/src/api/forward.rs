@@ -41,12 +41,14 @@ pub(super) fn to_controller(
         if let Some(refusal) = compat::refuse_forwarding(&node, &context, body) {
             return refusal;
         }
+
         let began = Instant::now();
         let mut until = None;
         loop {
             if cluster.is_controller() {
                 break;
             }
+
             let status = cluster.quorum.status();
             // This node may have been elected and not be ready yet.
             if let Some(leader) = cluster.controller().filter(|l| l.node != cluster.node_id) {
@@ -67,6 +69,7 @@ pub(super) fn to_controller(
                     }
                 }
             }
+
             let own = || {
                 request_timeout(&context, &frame, start)
                     .unwrap_or(CONTROLLER_WAIT)
@@ -83,6 +86,7 @@ pub(super) fn to_controller(
                 break;
             }
         }
+
         let name = ApiKey::from_i16(context.header.api_key).map_or("?", ApiKey::name);
         let version = context.version();
         handler(&node, context, RequestBody::of(frame, start)).unwrap_or_else(|e| {

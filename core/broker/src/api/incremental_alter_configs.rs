@@ -43,6 +43,7 @@ pub(super) fn handle(
         .resources
         .into_iter()
         .partition(|r| authorize_alter(&authorizer, r.resource_type, &r.resource_name).is_ok());
+
     let (of_log, others): (Vec<_>, Vec<_>) =
         allowed.into_iter().partition(|r| r.resource_type == BROKER_LOGGER);
     let mut leveled: Vec<_> = of_log
@@ -56,6 +57,7 @@ pub(super) fn handle(
             r.resource_name,
         )
     }));
+
     let requested: Vec<(i8, String)> =
         others.iter().map(|r| (r.resource_type, r.resource_name.clone())).collect();
     let (mut resources, mut refused) = (Vec::new(), HashSet::new());
@@ -79,6 +81,7 @@ pub(super) fn handle(
             None => drop(refused.insert((r.resource_type, r.resource_name))),
         }
     }
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.respond_exclusive(async move {
         let decided = if requested.is_empty() {
@@ -89,6 +92,7 @@ pub(super) fn handle(
             })
             .await
         };
+
         let responses = decided
             .into_iter()
             .chain(

@@ -23,6 +23,7 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             "inter-node request from a peer that is not authenticated as a node".into(),
         )
     };
+
     if context.version() == RpcKind::Voter as i16 {
         if peer.node.get().is_none() && !Node::has_unknown_directory(peer) {
             return unauthenticated();
@@ -43,18 +44,21 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             Bytes::new()
         });
     }
+
     if context.version() == RpcKind::Join as i16 {
         if peer.node.get().is_none() && peer.joining_directory.get().is_none() {
             return unauthenticated();
         }
         return run_detached(node, &context, node.join(peer.clone(), message));
     }
+
     if context.version() == RpcKind::ReplicaReport as i16 {
         let Some((from, cluster)) = peer.node.get().zip(node.cluster()) else {
             return unauthenticated();
         };
         return run_detached(node, &context, cluster.clone().receive_report(*from, message));
     }
+
     if context.version() == RpcKind::Ping as i16 {
         let Some(from) = peer.node.get() else { return unauthenticated() };
         if message.is_empty() {
@@ -65,12 +69,14 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             node.cluster().and_then(|c| c.handle_ping(node.clock.mono_ms(), *from, &message));
         return context.respond_raw(response.unwrap_or_default());
     }
+
     if context.version() == RpcKind::FollowedEpoch as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
         }
         return context.respond_raw(leadership::handle_request(node, &message).unwrap_or_default());
     }
+
     if context.version() == RpcKind::ConsumerLag as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
@@ -81,17 +87,20 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
             crate::server::admin::lag::handle_request(node.clone(), message),
         );
     }
+
     if context.version() == RpcKind::Extension as i16 {
         let Some(from) = peer.node.get() else { return unauthenticated() };
         let result = extension::run(node.clone(), Caller::Node(*from), message, None);
         return run_detached(node, &context, result);
     }
+
     if context.version() == RpcKind::Impersonate as i16 {
         return match impersonation::begin(peer, &message) {
             Ok(()) => context.respond_raw(Bytes::new()),
             Err(reason) => ServiceReply::Close(reason.into()),
         };
     }
+
     if context.version() == RpcKind::Restore as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
@@ -99,12 +108,14 @@ pub(super) fn handle(node: &Arc<Node>, context: RequestContext, message: Bytes) 
         let result = super::restore::handle_forwarded(node.clone(), message);
         return run_detached(node, &context, result);
     }
+
     if context.version() == RpcKind::Schemas as i16 {
         if peer.node.get().is_none() {
             return unauthenticated();
         }
         return run_detached(node, &context, node.schemas.clone().handle_forwarded(message));
     }
+
     ServiceReply::Close(
         format!(
             "unknown inter-node request type {}: run the same version of Wellhead on all nodes",

@@ -26,6 +26,7 @@ pub fn handle(
     let client =
         MemberClient { id: context.client_id().to_owned(), host: context.client_host(node) };
     let (group, member) = (request.group_id.clone(), request.member_id.clone());
+
     if request.protocols.iter().map(|p| p.name.len() + p.metadata.len()).sum::<usize>()
         > GROUP_MEMBER_METADATA_BYTES_MAX
     {
@@ -34,6 +35,7 @@ pub fn handle(
     if let Err(code) = context.authorizer(node).group(Operation::Read, &group) {
         return Ok(context.respond(&error_response(member, version, code)));
     }
+
     // An invalid request must not create the offsets topic.
     let create = !group.is_empty();
     let others_starting = node.other_clients_starting();
@@ -46,6 +48,7 @@ pub fn handle(
             fx,
         );
     });
+
     Ok(context.respond_later(async move {
         match joined.await {
             Ok(Reply::Join(r)) => {

@@ -28,6 +28,7 @@ pub(super) fn handle(
             ..ListConfigResourcesResponse::default()
         }));
     }
+
     // Version 0 lists only client metrics resources. From version 1, an empty list selects all
     // types.
     let types = match context.version() {
@@ -44,6 +45,7 @@ pub(super) fn handle(
             ..ListConfigResourcesResponse::default()
         }));
     }
+
     let mut config_resources = Vec::new();
     let mut add = |resource_type, resource_name| {
         config_resources.push(ConfigResource { resource_name, resource_type });
@@ -59,6 +61,7 @@ pub(super) fn handle(
             add(t, node.node_id().to_string());
         }
     }
+
     Ok(context.respond(&ListConfigResourcesResponse {
         throttle_time_ms: 0,
         error_code: 0,

@@ -28,6 +28,7 @@ pub fn handle(
     let authorizer = context.authorizer(node);
     let all_of_them = authorizer.permits(Operation::Describe, Kind::Cluster, CLUSTER);
     let (listed, queues) = (node.coordinator.list(), coordinated_queues(node));
+
     Ok(context.respond_later(async move {
         let all = match listed.await {
             Ok(all) => with_queues(all, queues),
@@ -38,6 +39,7 @@ pub fn handle(
                 };
             }
         };
+
         let wanted = |filter: &[String], is: &str| {
             filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(is))
         };

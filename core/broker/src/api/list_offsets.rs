@@ -171,6 +171,7 @@ fn respond(
         1 => ReadUpTo::LastStable,
         _ => ReadUpTo::HighWatermark,
     };
+
     // A duplicate partition gets a single error.
     let (mut seen, mut duplicates, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
     for t in &request.topics {
@@ -180,6 +181,7 @@ fn respond(
             }
         }
     }
+
     let topics = request
         .topics
         .iter()
@@ -218,6 +220,7 @@ fn respond(
                             Ok(found)
                         })
                     };
+
                     let mut out = ListOffsetsPartitionResponse {
                         partition_index: p.partition_index,
                         timestamp: -1,
@@ -240,6 +243,7 @@ fn respond(
             ListOffsetsTopicResponse { name: t.name.clone(), partitions }
         })
         .collect();
+
     ListOffsetsResponse { throttle_time_ms: 0, topics }
 }
 

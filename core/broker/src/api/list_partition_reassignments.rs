@@ -95,6 +95,7 @@ mod tests {
             default_replication_factor: 1,
             groups: GroupDefaults::default(),
         };
+
         let topic = TopicId([1; 16]);
         let still =
             Partition { replicas: [1].into(), isr: [1].into(), leader: 1, ..Partition::default() };
@@ -111,6 +112,7 @@ mod tests {
             partition(1, moving),
         ];
         let image = MetadataImage::restore(settings, &records).unwrap();
+
         let indexes = |requested| {
             ongoing(&image, requested)
                 .into_iter()
@@ -122,12 +124,14 @@ mod tests {
             name: name.into(),
             partition_indexes: partitions.to_vec(),
         };
+
         assert_eq!(indexes(None), [1]);
         assert_eq!(
             indexes(Some(vec![ask("t", &[1, 1, 0, -1, 7]), ask("u", &[0]), ask("t", &[1])])),
             [1]
         );
         assert_eq!(indexes(Some(vec![ask("t", &[0])])), [0; 0]);
+
         let response = ongoing(&image, None);
         assert_eq!(
             (

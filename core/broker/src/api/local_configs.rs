@@ -36,6 +36,7 @@ pub(super) fn find(
     if row.key != ApiKey::IncrementalAlterConfigs {
         return None;
     }
+
     let request = IncrementalAlterConfigsRequest::decode(
         &mut Reader::from_slice(&body.frame[body.start..]).of_request(),
         context.version(),
@@ -45,6 +46,7 @@ pub(super) fn find(
     if !resources.is_empty() && resources.iter().all(|r| r.resource_type == BROKER_LOGGER) {
         return Some(LocalChange::LogLevels);
     }
+
     let me = node.node_id();
     let mine =
         |r: &&AlterConfigsResource| r.resource_type == BROKER && r.resource_name.parse() == Ok(me);
@@ -54,6 +56,7 @@ pub(super) fn find(
     {
         return None;
     }
+
     let mut settings = node.metadata.image().broker_configs(Some(me)).cloned().unwrap_or_default();
     for c in changes {
         match (AlterOp::from_id(c.config_operation), &c.value) {
@@ -63,6 +66,7 @@ pub(super) fn find(
             _ => drop(settings.remove(&c.name)),
         }
     }
+
     Some(LocalChange::Certificates(
         settings,
         resources.into_iter().map(|r| (r.resource_type, r.resource_name)).collect(),
@@ -81,6 +85,7 @@ impl LocalChange {
         let LocalChange::Certificates(settings, resources) = self else {
             return handle(node, row, context, body);
         };
+
         let node = node.clone();
         ServiceReply::Exclusive(Box::pin(async move {
             let trying = node.clone();
@@ -96,6 +101,7 @@ impl LocalChange {
             let Err(reason) = tried.unwrap_or_else(|e| Err(e.to_string())) else {
                 return route(&node, row, context, body);
             };
+
             let message = format!(
                 "Nothing was changed, because broker {} cannot use the new configuration: {reason}",
                 node.node_id()

@@ -115,9 +115,11 @@ fn response(
             operations::TOPIC,
         )
     };
+
     let image = node.metadata.image();
     let brokers = BrokerView::for_client(node, &image, &context.peer);
     let found = |t: &Topic| topic(t, &brokers, version, topic_operations(&t.name));
+
     let mut seen = HashSet::new();
     let topics = match &request.topics {
         // In version 0, an empty list selects all topics. Unauthorized topics are omitted.
@@ -162,6 +164,7 @@ fn response(
             })
             .collect(),
     };
+
     let cluster_asked =
         request.include_cluster_authorized_operations && (8..=10).contains(&version);
     MetadataResponse {
@@ -201,6 +204,7 @@ fn topic(
             .filter(|b| version > 0 || brokers.broker(*b).is_some())
             .collect::<Vec<_>>()
     };
+
     let partition = |(i, p): (usize, &Partition)| {
         let (replica_nodes, isr_nodes) = (named(&p.replicas), named(&p.isr));
         let whole = replica_nodes.len() == p.replicas.len() && isr_nodes.len() == p.isr.len();
@@ -221,6 +225,7 @@ fn topic(
             offline_replicas: brokers.offline(&p.replicas),
         }
     };
+
     let partitions = t.partitions.iter().enumerate().map(partition).collect();
     MetadataResponseTopic {
         error_code: 0,

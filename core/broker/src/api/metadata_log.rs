@@ -110,9 +110,11 @@ async fn read(
     if request.cluster_id.as_deref().is_some_and(|id| id != node.dirs.cluster_id()) {
         return Err(Code::INCONSISTENT_CLUSTER_ID);
     }
+
     let cluster = cluster_of(node, peer).await?;
     let wait = Duration::from_millis(request.max_wait_ms.max(0) as u64).min(WAIT_MAX);
     let until = Instant::now() + wait;
+
     loop {
         let status = cluster.quorum.status();
         let mut found = match check_leadership(&cluster, &status, requested.current_leader_epoch)? {
@@ -128,6 +130,7 @@ async fn read(
         };
         (found.current_leader.leader_id, found.current_leader.leader_epoch) =
             (status.leader.as_ref().map_or(-1, |l| l.node_id), epoch(&status));
+
         let leaderless =
             found.error_code == Code::NOT_LEADER_OR_FOLLOWER.get() && status.leader.is_none();
         let changed = found.records.as_ref().is_some_and(|r| !r.is_empty())
@@ -180,6 +183,7 @@ async fn read_log(
         log.report(e);
         Code::KAFKA_STORAGE_ERROR
     };
+
     let offsets = log.offsets().map_err(|e| failed(&e))?;
     let (from, end) = (requested.fetch_offset, offsets.log_end);
     let mut out = Partition {
@@ -188,6 +192,7 @@ async fn read_log(
         records: Some(Bytes::new()),
         ..Partition::default()
     };
+
     let ours = log.offset_for_leader_epoch(requested.last_fetched_epoch).map_err(|e| failed(&e))?;
     // At the log start there is no earlier record to compare.
     let other = from > offsets.log_start
@@ -202,10 +207,12 @@ async fn read_log(
         (out.snapshot_id.end_offset, out.snapshot_id.epoch) = (newest.offset, newest.epoch);
         return Ok(out);
     }
+
     if other {
         (out.diverging_epoch.epoch, out.diverging_epoch.end_offset) = (ours.epoch, ours.end_offset);
         return Ok(out);
     }
+
     if from < end {
         let slice =
             log.read(from, bytes_max as usize, ReadUpTo::LogEnd, true).map_err(|e| e.code())?;
@@ -219,6 +226,7 @@ async fn read_log(
         }
         out.records = Some(bytes.slice(..whole));
     }
+
     Ok(out)
 }
 
@@ -269,6 +277,7 @@ async fn snapshot_chunk(
     if request.cluster_id.as_deref().is_some_and(|id| id != node.dirs.cluster_id()) {
         return Err(Code::INCONSISTENT_CLUSTER_ID);
     }
+
     let cluster = node.cluster().ok_or(Code::BROKER_NOT_AVAILABLE)?;
     let status = cluster.quorum.status();
     let mut out = fetch_snapshot_response::PartitionSnapshot::default();
@@ -280,6 +289,7 @@ async fn snapshot_chunk(
         out.error_code = code.get();
         return Ok((status.leader, out));
     }
+
     let newest = cluster.quorum.newest_snapshot().await.map_err(|e| {
         tracing::warn!("the newest snapshot of the metadata cannot be read: {e}");
         Code::KAFKA_STORAGE_ERROR
@@ -292,11 +302,13 @@ async fn snapshot_chunk(
         out.error_code = Code::SNAPSHOT_NOT_FOUND.get();
         return Ok((status.leader, out));
     };
+
     let Some(from) = usize::try_from(requested.position).ok().filter(|at| *at < newest.bytes.len())
     else {
         out.error_code = Code::POSITION_OUT_OF_RANGE.get();
         return Ok((status.leader, out));
     };
+
     let to =
         from.saturating_add(request.max_bytes.clamp(1, BYTES_MAX) as usize).min(newest.bytes.len());
     (out.size, out.position) = (newest.bytes.len() as i64, requested.position);

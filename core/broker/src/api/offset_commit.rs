@@ -28,6 +28,7 @@ pub fn handle(
 ) -> Result<ServiceReply, DecodeError> {
     let request: OffsetCommitRequest = body.decode(&context)?;
     let version = context.version();
+
     let authorizer = context.authorizer(node);
     let group = authorizer.group(Operation::Read, &request.group_id);
     let (offsets, pending) = validate(
@@ -40,6 +41,7 @@ pub fn handle(
     if offsets.is_empty() {
         return Ok(context.respond(&pending.response));
     }
+
     let group = request.group_id.clone();
     let (generation, member_id, instance_id) =
         (request.generation_id_or_member_epoch, request.member_id, request.group_instance_id);
@@ -61,6 +63,7 @@ pub fn handle(
             groups.commit(now, token, &commit, fx);
         },
     );
+
     let (node, client) = (node.clone(), context.client_id().to_owned());
     Ok(context.respond_later(async move {
         let codes = pending.wait(&node, &request.group_id, &client, committed).await;
@@ -120,6 +123,7 @@ pub(super) fn validate(
     let mut response = OffsetCommitResponse::default();
     let (mut offsets, mut response_indexes) = (Vec::new(), Vec::new());
     let unknown = if by_id { Code::UNKNOWN_TOPIC_ID } else { Code::UNKNOWN_TOPIC_OR_PARTITION };
+
     for requested in topics.into_iter().filter(|t| !t.partitions.is_empty()) {
         let topic = if by_id {
             image.topic_by_id(requested.topic_id)
@@ -131,6 +135,7 @@ pub(super) fn validate(
         let allowed =
             group.and_then(|()| name.map_or(Ok(()), |n| authorizer.topic(Operation::Read, n)));
         let topic = allowed.and(topic.ok_or(unknown));
+
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for p in requested.partitions {
             let code = match topic {
@@ -156,11 +161,13 @@ pub(super) fn validate(
                 error_code: code.get(),
             });
         }
+
         response.topics.push(OffsetCommitResponseTopic {
             name: requested.name,
             topic_id: requested.topic_id,
             partitions,
         });
     }
+
     (offsets, PendingResponse { response, response_indexes })
 }

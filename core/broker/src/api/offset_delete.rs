@@ -26,11 +26,13 @@ pub fn handle(
         response.error_code = Code::INVALID_GROUP_ID.get();
         return Ok(context.respond(&response));
     }
+
     let authorizer = context.authorizer(node);
     if let Err(code) = authorizer.group(Operation::Delete, &request.group_id) {
         response.error_code = code.get();
         return Ok(context.respond(&response));
     }
+
     let (mut wanted, mut response_indexes) = (Vec::new(), Vec::new());
     {
         let image = node.metadata.image();
@@ -54,6 +56,7 @@ pub fn handle(
             response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions });
         }
     }
+
     let group = request.group_id.clone();
     let (codes_to, codes) = oneshot::channel();
     let done = node.coordinator.write(&request.group_id, false, move |groups, _, token, _, fx| {
@@ -67,6 +70,7 @@ pub fn handle(
         drop(codes_to.send(codes));
         fx.replies.push((token, Reply::Done(code)));
     });
+
     Ok(context.respond_exclusive(async move {
         let code = match done.await {
             Ok(Reply::Done(code)) => code,
@@ -79,6 +83,7 @@ pub fn handle(
                 ..OffsetDeleteResponse::default()
             };
         }
+
         let codes = codes.await.unwrap_or_default();
         for ((topic, partition), code) in response_indexes.into_iter().zip(codes) {
             response.topics[topic].partitions[partition].error_code = code.get();

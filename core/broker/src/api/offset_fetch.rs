@@ -45,6 +45,7 @@ pub fn handle(
     let request: OffsetFetchRequest = body.decode(&context)?;
     let (version, authorizer) = (context.version(), context.authorizer(node));
     let require_stable = request.require_stable;
+
     if version >= BATCHED_FROM {
         let groups: Vec<GroupFuture> = request
             .groups
@@ -59,6 +60,7 @@ pub fn handle(
             response
         }));
     }
+
     let topics = request.topics.map(|topics| {
         topics
             .into_iter()
@@ -80,6 +82,7 @@ pub fn handle(
         require_stable,
         &authorizer,
     );
+
     Ok(context.respond_later(async move {
         let group = group.await;
         let topics = group.topics.into_iter().map(|t| OffsetFetchResponseTopic {
@@ -113,6 +116,7 @@ fn fetch(
 ) -> GroupFuture {
     let OffsetFetchRequestGroup { group_id, topics, member_id, member_epoch } = requested;
     let member = (member_id, member_epoch);
+
     if let Err(code) = authorizer.group(Operation::Describe, &group_id) {
         let refused = |t: OffsetFetchRequestTopics| OffsetFetchResponseTopics {
             partitions: t.partition_indexes.iter().map(|p| partition(*p, Err(code))).collect(),
@@ -131,6 +135,7 @@ fn fetch(
             error_code: code.get(),
         }));
     }
+
     let markers = pending_markers(node, &group_id);
     let confirmed = require_stable.then(|| node.coordinator.confirm_leadership(&group_id));
     let (node, authorizer) = (node.clone(), authorizer.clone());
@@ -148,6 +153,7 @@ fn fetch(
             None => Box::pin(fetch_all(&node, group_id, member, require_stable, authorizer)),
         }
     };
+
     if let Some(confirmed) = confirmed.flatten() {
         // This also waits for the markers, which are earlier in the log.
         return Box::pin(async move {
@@ -155,6 +161,7 @@ fn fetch(
             OffsetFetchResponseGroup { group_id, topics: Vec::new(), error_code: code.get() }
         });
     }
+
     let Some(markers) = markers else { return read(group_id) };
     Box::pin(async move {
         markers.wait_committed().await;
@@ -200,6 +207,7 @@ fn fetch_named(
             })
             .collect()
     };
+
     let partitions: Vec<Vec<i32>> = requested.iter().map(|t| t.partition_indexes.clone()).collect();
     let group = group_id.clone();
     let wanted = names.clone();
@@ -215,6 +223,7 @@ fn fetch_named(
         });
         Ok(each.collect::<Vec<_>>())
     });
+
     async move {
         let found: CoordinatorResult<Vec<Vec<Fetched>>> =
             found.await.and_then(|validated| validated);
@@ -224,6 +233,7 @@ fn fetch_named(
             out.error_code = error.get();
             return out;
         }
+
         let mut found = found.unwrap_or_default().into_iter();
         for (topic, name) in requested.into_iter().zip(names) {
             let allowed =
@@ -267,6 +277,7 @@ fn fetch_all(
         let stable = |topic: &str, p| check_stable(groups, require_stable, &group, topic, p);
         Ok(offsets.map(|(t, p, c)| (t.clone(), p, c.clone(), stable(t, p))).collect::<Vec<_>>())
     });
+
     async move {
         let mut out = OffsetFetchResponseGroup { group_id, ..OffsetFetchResponseGroup::default() };
         match found.await.and_then(|validated| validated) {
@@ -281,6 +292,7 @@ fn fetch_all(
                     else {
                         continue;
                     };
+
                     if out.topics.last().is_none_or(|t| t.name != *name) {
                         out.topics.push(OffsetFetchResponseTopics {
                             name: name.to_string(),

@@ -23,6 +23,7 @@ pub(super) fn handle(
     let request: OffsetForLeaderEpochRequest = body.decode(&context)?;
     let from_replica = request.replica_id >= 0 && node.is_broker(&context.peer, request.replica_id);
     let authorizer = context.authorizer(node);
+
     let topics = request
         .topics
         .iter()
@@ -51,6 +52,7 @@ pub(super) fn handle(
                             }
                             .map_err(|e| e.code())
                         });
+
                     match found {
                         Ok(end) => EpochEndOffset {
                             error_code: 0,
@@ -70,6 +72,7 @@ pub(super) fn handle(
             OffsetForLeaderTopicResult { topic: t.topic.clone(), partitions }
         })
         .collect();
+
     Ok(context.respond(&OffsetForLeaderEpochResponse { throttle_time_ms: 0, topics }))
 }
 

@@ -200,6 +200,7 @@ fn produce(
     let Some(producer) = request.producer.take().filter(|_| request.rejection.is_none()) else {
         return append_all(node, context, request, throttle_ms);
     };
+
     let authorizer = context.authorizer(node);
     let (mut writes, mut positions) = (Vec::new(), Vec::new());
     for (t, topic) in request.topics.iter_mut().enumerate() {
@@ -219,6 +220,7 @@ fn produce(
             }
         }
     }
+
     let (verification, v2) =
         (verify(node, &producer, &writes), producer.protocol == TxnProtocol::V2);
     let (connection, bytes, owned) = (context.peer.id, request.frame.len(), node.clone());
@@ -586,6 +588,7 @@ fn encode_detailed(
         batch_index: e.batch_index,
         batch_index_error_message: Some(truncate_message(&e.message).to_owned()),
     };
+
     let partition = |p: &PartitionAppend| match &p.outcome {
         Ok(a) => PartitionProduceResponse {
             index: p.index,
@@ -607,6 +610,7 @@ fn encode_detailed(
             }),
         },
     };
+
     let responses = topics
         .iter()
         .map(|t| TopicProduceResponse {
@@ -615,6 +619,7 @@ fn encode_detailed(
             partition_responses: t.partitions.iter().map(partition).collect(),
         })
         .collect();
+
     let mut node_endpoints: Vec<NodeEndpoint> = Vec::new();
     for l in topics.iter().flat_map(|t| &t.partitions).filter_map(|p| p.leader_hint.as_ref()) {
         if node_endpoints.iter().all(|known| known.node_id != l.leader) {
@@ -626,6 +631,7 @@ fn encode_detailed(
             });
         }
     }
+
     let response = ProduceResponse { responses, node_endpoints, throttle_time_ms };
     Ok(Frame::from(encode_response(&response, context.version(), context.header.correlation_id)?))
 }

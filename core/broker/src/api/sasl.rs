@@ -33,10 +33,12 @@ pub(super) fn handshake(
         error_code: Code::ILLEGAL_SASL_STATE.get(),
         mechanisms: Vec::new(),
     };
+
     if request.mechanism != MECHANISM {
         let Some(security) = sasl_listener(node, &context.peer) else {
             return Ok(context.respond(&unsupported));
         };
+
         // Only our own client authenticates as the owner; other clients get Kafka's error.
         let may_be_owner = request.mechanism == OWNER_MECHANISM.name()
             && context.peer.software.get() == Some(&ClientSoftware::Wellhead);
@@ -46,6 +48,7 @@ pub(super) fn handshake(
             error_code: code.get(),
             mechanisms: security.mechanisms.clone(),
         });
+
         return Ok(match response {
             ServiceReply::Now(_) if known => {
                 node.sasl_exchanges.begin(
@@ -71,6 +74,7 @@ pub(super) fn handshake(
             other => other,
         });
     }
+
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
         match handshake::nonce() {
@@ -97,6 +101,7 @@ pub(super) fn authenticate(
         error_message: Some(why),
         ..Default::default()
     };
+
     let (node, peer) = (node.clone(), context.peer.clone());
     if node.sasl_exchanges.in_progress(&peer) {
         return Ok(ServiceReply::Exclusive(Box::pin(async move {
@@ -115,12 +120,14 @@ pub(super) fn authenticate(
             }
         })));
     }
+
     let proven = peer.node.get().is_some() || peer.joining_directory.get().is_some();
     let Some(nonce) = peer.nonce.get().copied().filter(|_| !proven) else {
         let why = "Unexpected SaslAuthenticate: the listener has no SASL, or authentication is \
              already complete.";
         return Ok(context.respond(&refused(Code::ILLEGAL_SASL_STATE, why.into())));
     };
+
     Ok(ServiceReply::Exclusive(Box::pin(async move {
         match authenticate_node(&node, &peer, nonce, &request.auth_bytes).await {
             Ok(auth_bytes) => context.respond(&SaslAuthenticateResponse {
@@ -189,11 +196,13 @@ async fn authenticate_node(
         tracing::warn!(%peer, "a node cannot be authenticated: {e}");
         "the remote node cannot read its cluster.secret; see its log"
     })?;
+
     if let Some(other) =
         handshake::claimed_membership(message).filter(|c| c != node.dirs.cluster_id())
     {
         node.called_by_other_cluster(&format!("a node of cluster {other} at {}", peer.host()));
     }
+
     let me = me.ok_or(handshake::NO_SECRET)?;
     let (response, identity) = handshake::respond(&me, nonce, message)?;
     match identity {
@@ -218,5 +227,6 @@ async fn authenticate_node(
         }
         None => {}
     }
+
     Ok(response)
 }

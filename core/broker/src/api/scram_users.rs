@@ -36,6 +36,7 @@ pub(super) fn describe(
             ..Default::default()
         }));
     }
+
     let image = node.metadata.image();
     let known: BTreeMap<&str, Vec<CredentialInfo>> = image
         .users()
@@ -50,6 +51,7 @@ pub(super) fn describe(
             )
         })
         .collect_btree();
+
     let mut requested = BTreeMap::new();
     match request.users.filter(|u| !u.is_empty()) {
         None => requested.extend(known.keys().map(|name| ((*name).to_owned(), Code::NONE))),
@@ -65,6 +67,7 @@ pub(super) fn describe(
             }
         }
     }
+
     let results = requested
         .into_iter()
         .map(|(user, code)| {
@@ -88,6 +91,7 @@ pub(super) fn describe(
             }
         })
         .collect();
+
     Ok(context.respond(&DescribeUserScramCredentialsResponse {
         error_message: None,
         results,
@@ -116,6 +120,7 @@ pub(super) fn alter(
         }),
     });
     let requested: Vec<AlterUser> = deletions.chain(upsertions).collect();
+
     let result = |(user, r): (String, Result<(), Error>)| {
         let (error_code, error_message) = code_and_message(&r);
         AlterUserScramCredentialsResult { user, error_code, error_message }
@@ -124,12 +129,14 @@ pub(super) fn alter(
     let names: Vec<String> =
         requested.iter().filter(|a| seen.insert(a.name.as_str())).map(|a| a.name.clone()).collect();
     let all = move |e: &Error| names.into_iter().map(|n| result((n, Err(e.clone())))).collect();
+
     if let Err(code) = context.authorizer(node).cluster(Operation::Alter) {
         let results = all(&Error::new(code, default_message(code)));
         return Ok(
             context.respond(&AlterUserScramCredentialsResponse { throttle_time_ms: 0, results })
         );
     }
+
     let node = node.clone();
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {

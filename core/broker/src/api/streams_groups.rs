@@ -32,6 +32,7 @@ pub(super) fn heartbeat(
 ) -> Result<ServiceReply, DecodeError> {
     let request: StreamsGroupHeartbeatRequest = body.decode(&context)?;
     let (group, create) = (request.group_id.clone(), request.member_epoch == 0);
+
     let authorizer = context.authorizer(node);
     let submitted = admit(node, &context, GroupProtocol::Streams, &group, []).and_then(|client| {
         let input = StreamsHeartbeat::new(request, client)?;
@@ -40,6 +41,7 @@ pub(super) fn heartbeat(
             groups.streams_heartbeat(now, &input, fx)
         }))
     });
+
     let (node, quota) = (node.clone(), context.quota(node, QuotaType::Mutation));
     let served = async move {
         let result = submitted?.await.map_err(error)??;
@@ -61,6 +63,7 @@ pub(super) fn heartbeat(
         }
         Ok(result.response)
     };
+
     Ok(context.respond_later(async {
         served.await.unwrap_or_else(|e: Error| StreamsGroupHeartbeatResponse {
             error_code: e.code.get(),

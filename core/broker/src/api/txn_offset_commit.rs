@@ -42,6 +42,7 @@ pub(super) fn handle(
         group_instance_id,
         topics,
     } = request;
+
     let (version, authorizer) = (context.version(), context.authorizer(node));
     let allowed = authorizer
         .transactional_id(Operation::Write, &transactional_id)
@@ -51,6 +52,7 @@ pub(super) fn handle(
     if offsets.is_empty() {
         return Ok(context.respond(&response(pending.response)));
     }
+
     let protocol = match version {
         ..=3 => TxnProtocol::Legacy,
         4 => TxnProtocol::V1,
@@ -59,6 +61,7 @@ pub(super) fn handle(
     let producer =
         TxnProducer { transactional_id, id: producer_id, epoch: producer_epoch, protocol };
     let verification = verify_group(node.clone(), group_id.clone(), producer);
+
     let (connection, owned) = (context.peer.id, node.clone());
     Ok(append_when_verified(node, connection, request_bytes, verification, move |verified| {
         let (node, error) = (owned, move |code| client_error(code, version));
@@ -66,6 +69,7 @@ pub(super) fn handle(
             Ok(guard) => BatchKind::Transactional { producer_id, producer_epoch, guard },
             Err(code) => return context.respond(&response(pending.complete(repeat(error(code))))),
         };
+
         let group = group_id.clone();
         // The generation is checked here, since the group may rebalance during the verification.
         let committed =
@@ -82,6 +86,7 @@ pub(super) fn handle(
                 };
                 groups.commit(now, token, &commit, fx);
             });
+
         let client = context.client_id().to_owned();
         context.respond_later(async move {
             let codes = pending.wait(&node, &group_id, &client, committed).await;

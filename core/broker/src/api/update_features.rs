@@ -29,6 +29,7 @@ pub(super) fn handle(
             ..UpdateFeaturesResponse::default()
         }));
     }
+
     let updates: Vec<FeatureUpdate> = request
         .feature_updates
         .into_iter()
@@ -41,6 +42,7 @@ pub(super) fn handle(
             FeatureUpdate { name: u.feature, level: u.max_version_level, upgrade }
         })
         .collect();
+
     let (node, validate_only) = (node.clone(), request.validate_only);
     Ok(context.respond_exclusive(async move {
         let names: Vec<String> = updates.iter().map(|u| u.name.clone()).collect();
@@ -48,6 +50,7 @@ pub(super) fn handle(
             .command(move |image, _| image.update_features(&updates, validate_only))
             .await
             .and_then(|r| r);
+
         let (error_code, error_message) = code_and_message(&done);
         let results = if done.is_ok() && version <= VERSION_WITH_RESULTS {
             names

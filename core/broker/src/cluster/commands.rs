@@ -197,6 +197,7 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
         let staying = image.nodes().len() - image.decommissioning_nodes().len();
         factor().min(i16::try_from(staying).unwrap_or(i16::MAX)).max(1)
     };
+
     let (num_partitions, replication_factor, configs) = match &*name {
         image::OFFSETS_TOPIC => (
             local.config.int("offsets.topic.num.partitions") as i32,
@@ -246,5 +247,6 @@ fn new_topic(local: &LocalNode, name: String) -> NewTopic {
         }
         _ => (-1, -1, Vec::new()),
     };
+
     NewTopic { name, num_partitions, replication_factor, assignments: Vec::new(), configs }
 }

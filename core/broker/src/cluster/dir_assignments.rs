@@ -64,6 +64,7 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
     let me = local.node_id();
     let all_online = local.dirs.all().iter().all(|d| d.is_online());
     let image = local.metadata.image();
+
     let place = |topic: &Topic, i: i32, p: &Partition| {
         if under_kafka && must_resign(local, &image, topic, i) {
             return Some(DirAssignment { topic: topic.id, partition: i, directory: LOST });
@@ -74,6 +75,7 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
         } else if !local.dirs.is_jbod() && !under_kafka {
             return None;
         }
+
         let assigned = ReplicaDir::of(p, me);
         let open = local.partitions.get(topic.id, i).and_then(|p| local.dirs.dir_id_of(&p.log));
         let directory = match open
@@ -91,12 +93,14 @@ fn unreported(local: &LocalNode, under_kafka: bool) -> Vec<DirAssignment> {
             }
             Err(_) => return None,
         };
+
         (directory != assigned.directory).then_some(DirAssignment {
             topic: topic.id,
             partition: i,
             directory,
         })
     };
+
     let mut unknown = Vec::new();
     for topic in image.topics() {
         let here = topic.partitions.iter().enumerate().filter(|(_, p)| p.replicas.contains(&me));

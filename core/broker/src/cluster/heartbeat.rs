@@ -33,6 +33,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
     let mut progress = ProgressMonitor::default();
     let (mut was_fenced, mut strays_removed, mut dirs_reported_at, mut full_logged) =
         (true, false, None, false);
+
     loop {
         let pause = {
             let Some(cluster) = cluster.upgrade() else { return };
@@ -41,6 +42,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 return local.fail(reason);
             }
             progress.check(&local);
+
             let attempt = async {
                 if !cluster.quorum.is_kafka() && !join::is_admitted(&local, &cluster) {
                     join::request_admission(&local, &cluster).await?;
@@ -56,6 +58,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 }
                 send_heartbeat(&cluster, false).await
             };
+
             match attempt.await {
                 Ok(status) => {
                     if was_fenced && !status.fenced {
@@ -69,6 +72,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                         let local = local.clone();
                         local.clone().spawn_blocking(move || roles::remove_stray_replicas(&local));
                     }
+
                     for done in [
                         dir_assignments::report(&cluster, &mut dirs_reported_at).await,
                         disk_full::leave_isrs(&cluster, &mut full_logged).await,
@@ -76,6 +80,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                         // Retried after the next heartbeat.
                         let _ = done.inspect_err(|e| tracing::debug!("{e}"));
                     }
+
                     if !status.fenced || !answered {
                         warn_at = None;
                     }
@@ -103,6 +108,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                 }
             }
         };
+
         tokio::time::sleep(pause).await;
     }
 }
@@ -170,6 +176,7 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
              set advertised.listeners",
         ));
     }
+
     let endpoint = |a: &AdvertisedEndpoint| Listener {
         name: a.listener.clone(),
         host: a.host.clone().unwrap_or_default(),
@@ -204,6 +211,7 @@ async fn register(cluster: &Arc<Cluster>) -> Result<i64> {
             .collect::<Vec<TopicId>>(),
         previous_broker_epoch: local.dirs.previous_broker_epoch(),
     };
+
     let response = cluster.request_controller(&request, 3, REQUEST_TIMEOUT).await?;
     match Code(response.error_code) {
         Code::NONE => Ok(response.broker_epoch),
@@ -235,6 +243,7 @@ struct HeartbeatResult {
 async fn send_heartbeat(cluster: &Cluster, want_stop: bool) -> Result<HeartbeatResult> {
     let local =
         cluster.local.upgrade().ok_or_else(|| Error::new(Code::FAIL, "the node is closed"))?;
+
     let request = BrokerHeartbeatRequest {
         broker_id: cluster.node_id,
         broker_epoch: cluster.broker_epoch(),
@@ -250,6 +259,7 @@ async fn send_heartbeat(cluster: &Cluster, want_stop: bool) -> Result<HeartbeatR
             .collect(),
         cordoned_log_dirs: None,
     };
+
     let sent_ms = local.clock.mono_ms();
     let response = cluster.request_controller(&request, 1, REQUEST_TIMEOUT).await?;
     match Code(response.error_code) {

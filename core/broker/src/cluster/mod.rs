@@ -120,6 +120,7 @@ impl Cluster {
         let failed = |e| quorum_error(&e);
         let (dir, _) = local.dirs.metadata();
         let publisher = || Arc::new(MetadataPublisher(Arc::downgrade(membership)));
+
         let options = QuorumOptions {
             me: me.clone(),
             disk: local.metadata.disk().clone(),
@@ -140,6 +141,7 @@ impl Cluster {
                 ..QuorumTiming::default()
             },
         };
+
         let from = local.config.takeover_snapshot;
         if let Some(end) = from {
             takeover::restore(membership, end).await?;
@@ -155,6 +157,7 @@ impl Cluster {
             // Bootstraps the founder's quorum; a no-op afterwards.
             local.blocking.in_place(|| Quorum::begin(&options, from)).map_err(failed)?;
         }
+
         let quorum = Quorum::open(options).await.map_err(failed)?;
         Ok(Self::of(membership, ConnectionPool::new(local)?, MetadataQuorum::Native(quorum)))
     }

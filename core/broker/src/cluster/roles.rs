@@ -118,6 +118,7 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
         let image = local.metadata.image();
         let of_topic =
             |t: &Topic| (0..t.partitions.len() as i32).map(|p| (t.id, p)).collect::<Vec<_>>();
+
         let mut brokers: BTreeSet<i32> = BTreeSet::new();
         let mut everything = false;
         for r in records {
@@ -141,12 +142,14 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
                 _ => {}
             }
         }
+
         if let Some(cluster) = membership.cluster().filter(|_| !brokers.is_empty()) {
             cluster.brokers_changed(&image);
         }
         if everything && local.is_current(&image) {
             warn_of_overruled_settings(&local.config, &image);
         }
+
         if everything || !brokers.is_empty() {
             let me = local.node_id();
             for t in image.topics() {
@@ -160,6 +163,7 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
             }
         }
     }
+
     assign(membership, &keys);
     let unblocked = membership.local.take_unblocked();
     if !unblocked.is_empty() {
@@ -173,6 +177,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
     let mut assigned = Vec::new();
     let _assigning = local.assigning.lock();
     let current = local.is_current(&local.metadata.image());
+
     let mut config: Option<(TopicId, LogConfig)> = None;
     for (id, partition) in keys {
         let found = {
@@ -185,6 +190,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
                 .and_then(|t| Some((t.name.clone(), role(local, &image, t, *partition)?)))
         };
         let Some((name, mut role)) = found else { continue };
+
         if !role.replicas.contains(&me) {
             if current && let Some(left) = local.partitions.remove(*id, *partition) {
                 tracing::info!(
@@ -201,6 +207,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
             }
             continue;
         }
+
         match local.partition_by_id(*id, *partition) {
             Ok(p) => {
                 local.hold_leader(&p, &mut role);
@@ -225,6 +232,7 @@ pub(super) fn assign(membership: &Membership, keys: &BTreeSet<Key>) {
             Err(code) => tracing::error!("cannot open the replica of {name}-{partition}: {code}"),
         }
     }
+
     if let Some(cluster) = membership.cluster() {
         cluster.replication.changed(&assigned);
     }

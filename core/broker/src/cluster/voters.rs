@@ -151,6 +151,7 @@ fn next_change(
     if !status.is_leader || status.changing {
         return None;
     }
+
     let wanted = voter_count(status.members().count(), configured);
     let leads = |m: &Member| status.leader.as_ref().is_some_and(|l| l.node_id == m.node_id);
     let up = |m: &Member| active.contains(&m.node_id);
@@ -167,6 +168,7 @@ fn next_change(
         let rank = |m: &Member| (!leads(m), !up(m), sharing(voters, m));
         (0..voters.len()).max_by_key(|i| rank(&voters[*i]))
     };
+
     let mut voters = status.voters.clone();
     if voters.len() != wanted {
         while voters.len() > wanted {
@@ -177,6 +179,7 @@ fn next_change(
         }
         return Some(VoterChange { voters, replaced: None });
     }
+
     let absent = voters.iter().position(|v| expired.contains(&v.node_id));
     let at = absent.or_else(|| dispensable(&voters).filter(|_| voters.iter().all(up)))?;
     let old = voters.remove(at);
@@ -184,6 +187,7 @@ fn next_change(
     if absent.is_none() && sharing(&voters, &new) >= sharing(&voters, &old) {
         return None;
     }
+
     let replaced = absent.map(|_| (old.node_id, new.node_id));
     voters.insert(at, new);
     Some(VoterChange { voters, replaced })

@@ -102,6 +102,7 @@ impl Config {
         let (mut kept, mut ineffective) = (Vec::new(), std::collections::BTreeSet::new());
         let (mut overrides, mut invalid) = (security::ListenerOverrides::default(), Vec::new());
         let (mut connections, mut cleared) = (Vec::new(), Vec::new());
+
         for (name, value) in pairs {
             let (name, value) = (name.trim(), value.trim());
             let known = broker::look_up(name, value)?;
@@ -110,6 +111,7 @@ impl Config {
                 cleared.extend(remembered::clearable(name));
                 continue;
             }
+
             match known {
                 PropertyLookup::Row(p) if p.has_effect => {
                     p.warning(value).inspect(|warning| tracing::warn!("{warning}"));
@@ -137,9 +139,11 @@ impl Config {
             }
             kept.push((name.to_owned(), value.to_owned()));
         }
+
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
         cleared.retain(|name| !properties.is_set(name));
         let config = Config { cleared, connections, ..Self::of(properties, &overrides)? };
+
         let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
         for (name, error) in invalid {
             // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
@@ -148,6 +152,7 @@ impl Config {
             }
             tracing::warn!("{}. The value is ignored", error.message());
         }
+
         let unused = |name: &&str| config.given(name).is_some() && *name != config.seed_property;
         ineffective.extend(seeds::KAFKA_QUORUM.into_iter().filter(unused).map(str::to_owned));
         config.warn_ineffective(&ineffective.into_iter().collect::<Vec<_>>());

@@ -159,9 +159,11 @@ pub fn log_config(config: &Config, image: &MetadataImage, topic: Option<&Topic>)
     let int = |name: &str| text(name).parse::<i64>().unwrap_or(-1);
     let policy = text("cleanup.policy");
     let level = |name: &str, none: i64| Some(int(name)).filter(|n| *n != none).map(|n| n as i32);
+
     // A rejected record would block its transaction for ever.
     let is_transaction_log = topic.is_some_and(|t| &*t.name == TRANSACTIONS_TOPIC);
     let batch_bytes_min = if is_transaction_log { txn::BATCH_BYTES_MAX as i64 } else { 0 };
+
     LogConfig {
         segment_bytes: int("segment.bytes").max(1) as u64,
         segment_ms: int("segment.ms").max(1),

@@ -18,6 +18,7 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
     let mut ineffective: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     let mut emptied: BTreeSet<(&str, &str)> = BTreeSet::new();
     let mut warnings: BTreeSet<String> = BTreeSet::new();
+
     for r in records {
         let Record::Config { resource, name, value: Some(value) } = r else { continue };
         let (row, owner) = match resource {
@@ -30,6 +31,7 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
                 continue;
             }
         };
+
         warnings.extend(row.and_then(|p| p.warning(value)));
         if row.is_some_and(|p| !p.has_effect && p.default != value) {
             ineffective.entry(owner).or_default().insert(name);
@@ -40,6 +42,7 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
             emptied.insert((name, owner));
         }
     }
+
     let mut out = Vec::from_iter(warnings);
     if let Some(topic) = ineffective.keys().next() {
         let all: BTreeSet<&str> = ineffective.values().flatten().copied().collect();
@@ -56,6 +59,7 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
             all.into_iter().collect::<Vec<_>>().join(", ")
         ));
     }
+
     if let Some((name, topic)) = emptied.first() {
         let scope = match (topic.is_empty(), emptied.len()) {
             (true, _) => "every topic without one of its own".to_owned(),
@@ -67,6 +71,7 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
              -1 keeps them"
         ));
     }
+
     out
 }
 

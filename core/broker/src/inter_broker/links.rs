@@ -624,6 +624,7 @@ async fn connect_to(
         e if e.code() == Code::SSL => LinkError::Authentication(format!("{address}: {e}")),
         e => LinkError::Lost(format!("{address}: {e}")),
     })?;
+
     let link = |connection, peer| Link {
         connection,
         peer,
@@ -633,6 +634,7 @@ async fn connect_to(
     if matches!(expected, ExpectedPeer::Kafka) {
         return Ok(link(connection, None));
     }
+
     let peer @ AuthenticatedNode { node, .. } =
         handshake::initiate(&connection, credentials).await?;
     if node < 0 && matches!(expected, ExpectedPeer::Node(_)) {
@@ -646,5 +648,6 @@ async fn connect_to(
              address in advertised.listeners"
         )));
     }
+
     Ok(link(connection, Some(peer)))
 }

@@ -177,6 +177,7 @@ impl Token {
                     .into(),
             );
         };
+
         let typo = || {
             "the token is incomplete or has a typo: copy the output of `wellhead cluster \
              token` again"
@@ -193,12 +194,14 @@ impl Token {
             }
             _ => return Err(typo()),
         }
+
         let bytes = BASE32.decode(&rest.as_bytes()[1..]).map_err(|_| typo())?;
         let (bytes, sum) =
             bytes.split_at_checked(bytes.len().wrapping_sub(CHECKSUM_BYTES)).ok_or_else(typo)?;
         if checksum(bytes) != sum {
             return Err(typo());
         }
+
         let (secret, id) = bytes.split_first_chunk::<32>().ok_or_else(typo)?;
         let cluster = match id.split_first() {
             Some((&ID_BYTES, id)) => TopicId(id.try_into().map_err(|_| typo())?).to_string(),

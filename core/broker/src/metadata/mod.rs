@@ -138,6 +138,7 @@ pub fn replay(
 ) -> Result<ReplayedMetadata> {
     let log = open_log(log_dir, limits)?;
     let dir = log_dir.path().join(format!("{METADATA_TOPIC}-0"));
+
     let mut replay = ImageLoader::new(MetadataImage::new(settings));
     let mut next = 0;
     if let Some((offset, path)) = newest_snapshot(disk, &dir)? {
@@ -148,6 +149,7 @@ pub fn replay(
         }
         next = offset;
     }
+
     let offsets = log.offsets().map_err(|e| unreadable(&dir, &e.to_string()))?;
     if next < offsets.log_start {
         return Err(unreadable(
@@ -161,6 +163,7 @@ pub fn replay(
             &format!("the snapshot ends at {next} and the log at {}", offsets.log_end),
         ));
     }
+
     let span = (next, offsets.log_start, offsets.log_end);
     let mut replayed = 0;
     while next < offsets.log_end {
@@ -177,6 +180,7 @@ pub fn replay(
             .map_or(next, |b| b.last_offset() + 1);
         replayed += bytes.len() as u64;
     }
+
     let directories = replay.directories().clone();
     let image = replay.finish().map_err(|e| cannot_serve(log_dir.path(), &e.to_string()))?;
     Ok(ReplayedMetadata { image, directories, span, bytes: replayed })
@@ -383,17 +387,20 @@ impl MetadataStore {
         if records.is_empty() {
             return Ok(response);
         }
+
         // The command lock keeps the image unchanged since the decision.
         before(&self.image.read(), &mut records)?;
         if let Some(first) = self.image.read().first_record() {
             records.insert(0, first);
         }
+
         let mut batch = encode_batch(&records, 0, self.clock.wall_ms())?;
         let appended =
             self.partition.append(&mut batch, AppendOrigin::Coordinator, &*self.clock)?;
         if !bugs::on(Bug::MetadataBeforeDurable) {
             self.wait_durable(appended.last_offset).await?;
         }
+
         // A failure is a bug, and the image would differ from a replay.
         let done = self.apply(records).map_err(|e| {
             tracing::error!(
@@ -404,6 +411,7 @@ impl MetadataStore {
         if let Some(work) = applied(done) {
             let _ = work.await;
         }
+
         *since_snapshot += batch.len() as u64;
         if *since_snapshot >= self.snapshot_bytes {
             match self.write_snapshot(appended.last_offset + 1) {

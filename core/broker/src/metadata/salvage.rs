@@ -30,6 +30,7 @@ pub(crate) fn read(
 ) -> io::Result<Option<Salvaged>> {
     let mut replay = ImageLoader::for_cluster(MetadataImage::new(settings.clone()));
     let (mut offset, mut epoch, mut timestamp_ms) = (0, 0, 0);
+
     let mut snapshots = snapshots(disk, folder)?;
     snapshots.sort();
     for (end, path) in snapshots.iter().rev() {
@@ -42,6 +43,7 @@ pub(crate) fn read(
             break;
         }
     }
+
     let mut extend = |bytes: &[u8]| {
         for batch in Batches::new(bytes).map_while(Result::ok) {
             if batch.base_offset() == offset
@@ -55,6 +57,7 @@ pub(crate) fn read(
         }
         io::Result::Ok(())
     };
+
     let mut names = if disk.exists(folder) { disk.read_dir(folder)? } else { Vec::new() };
     names.sort();
     for (name, _) in names.iter().filter(|(name, _)| name.extension().is_some_and(|e| e == "log")) {
@@ -65,6 +68,7 @@ pub(crate) fn read(
         extend(&bytes)?;
     }
     extend(tail)?;
+
     let image = replay.finish().map_err(io::Error::other)?;
     Ok((offset > 0).then_some(Salvaged { image, offset, epoch, timestamp_ms }))
 }

@@ -103,6 +103,7 @@ mod tests {
             ("wellhead.cluster.token", &token),
         ];
         Broker::start(&dirs[1], properties).unwrap().close().unwrap();
+
         let acl = Acl {
             kind: Kind::Cluster,
             name: CLUSTER.into(),
@@ -115,6 +116,7 @@ mod tests {
         let (runtime, clock) = (controller.node().runtime.clone(), Arc::new(ManualClock::at(1)));
         let created = controller.node().command(|image, rng| image.create_acls(vec![Ok(acl)], rng));
         runtime.block_on(created).unwrap().remove(0).unwrap();
+
         let env = Env {
             process: None,
             disk: real_disk(),
@@ -132,6 +134,7 @@ mod tests {
         let server = Server::new(service, ServerOptions::default(), runtime.clone());
         let address = server.listen_tcp_as(0, SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
         let endpoint = AdvertisedEndpoint::of(0, &node.config.listeners[0], address);
+
         runtime.block_on(async {
             node.listens("restarted", vec![endpoint]).await.unwrap();
             assert!(!node.membership.starting() && !node.metadata.has_acls());
@@ -139,6 +142,7 @@ mod tests {
             let request = encode_request(&ListConfigResourcesRequest::default(), 1, 1, None);
             let mut reply = crate::api::dispatch(&node, &peer, request.unwrap().into());
             then(&node, &clock);
+
             let decidable = async {
                 while !node.can_decide_access() {
                     tokio::time::sleep(POLL_INTERVAL).await;
@@ -149,6 +153,7 @@ mod tests {
                 reply = next.await;
             }
             let ServiceReply::Now(frame) = reply else { panic!("no response") };
+
             node.begin_stop();
             server.stop(Duration::ZERO).await;
             node.close(&[]).await.unwrap();

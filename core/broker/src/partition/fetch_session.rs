@@ -270,6 +270,7 @@ impl FetchSessionCache {
                 old.epoch = EPOCH_FINAL;
                 old.changes.waiters.wake();
             }
+
             let mut session =
                 FetchSession { by_id: requested.by_id, epoch: 1, ..FetchSession::default() };
             session.add_all(requested.entries, requested.from_follower);
@@ -282,6 +283,7 @@ impl FetchSessionCache {
             };
             return Ok(FetchContext { session, id, epoch: 1, incremental: false });
         }
+
         let Some(cached) = self.cached.get_mut(&requested.session_id) else {
             return Err(Code::FETCH_SESSION_ID_NOT_FOUND);
         };
@@ -293,12 +295,14 @@ impl FetchSessionCache {
         if session.by_id != requested.by_id {
             return Err(Code::FETCH_SESSION_TOPIC_ID_ERROR);
         }
+
         cached.used_ms = now_ms;
         session.epoch = if session.epoch == i32::MAX { 1 } else { session.epoch + 1 };
         session.add_all(requested.entries, requested.from_follower);
         requested.forgotten.iter().for_each(|(topic, partition)| session.forget(topic, *partition));
         session.changes.waiters.wake();
         debug_assert_eq!(session.slots.len(), session.by_slot.len(), "the slot index is stale");
+
         let epoch = session.epoch;
         let id = if session.is_empty() {
             // As in Kafka, an empty session is closed.

@@ -67,6 +67,7 @@ pub fn recover(
         let folder = Record::archive_folder(found.image.archive_folder());
         found.image.replay(&folder).map_err(|e| Error::new(Code::FAIL, e.to_string()))?;
     }
+
     let survivors: BTreeSet<i32> =
         options.keep.iter().copied().chain([preview.me.node_id]).collect_btree();
     if let Some(id) = options.keep.iter().find(|id| found.image.node(**id).is_none()) {
@@ -75,6 +76,7 @@ pub fn recover(
             dir.display()
         )));
     }
+
     let mut report = preview.report(&found, &survivors);
     drop(preview);
     if !options.execute {
@@ -83,6 +85,7 @@ pub fn recover(
     if options.new_cluster {
         report.cluster_id = new_id(&mut Rng::seeded(random()?)).to_string();
     }
+
     let member = StoppedMember::open(dir, properties, true)?;
     let clock = Arc::new(SystemClock::default());
     let input = encode_snapshot(&found.image.snapshot(), found.timestamp_ms)?;
@@ -91,11 +94,13 @@ pub fn recover(
         .map_err(failed)?;
     member.detach(&report.cluster_id)?;
     secret_file::read_or_create(member.root())?;
+
     let mut records = shrink(&found.image, &survivors);
     if found.image.has_archives() {
         records.extend(crate::tier::read_only());
     }
     let snapshot = encode_snapshot(&records, clock.wall_ms())?;
+
     // The quorum is written and not run, so it needs neither an image nor peers.
     let unused = Arc::new(MetadataPublisher(Weak::new()));
     let quorum = QuorumOptions {
@@ -110,6 +115,7 @@ pub fn recover(
         peers: unused,
         times: QuorumTiming::default(),
     };
+
     let from = (found.offset, found.epoch.saturating_add(SKIP));
     Quorum::begin_recovered(&quorum, from, &snapshot).map_err(failed)?;
     member.finish().map_err(failed)?;
@@ -165,6 +171,7 @@ impl StoppedMember {
         let (places, real) = (LogDirPaths::new(dir, &config), real_disk());
         let mut paths: Vec<&PathBuf> = places.all().map(|(path, _)| path).collect();
         paths.sort_by_key(|path| (!is_initialized(&*real, path), **path != places.metadata));
+
         let meta = backup::meta_properties(&*real, paths[0])?;
         let node_id = meta.get("node.id").and_then(|id| id.parse().ok()).unwrap_or(config.node_id);
         let DirIdentity {
@@ -180,6 +187,7 @@ impl StoppedMember {
                 paths[0].display()
             )));
         };
+
         let disk: Arc<dyn Disk> =
             if writable { real.clone() } else { OverlayDisk::of(real.clone()) };
         let options = LogDirOptions {
@@ -189,6 +197,7 @@ impl StoppedMember {
             journal_key: random()?,
             ..LogDirOptions::default()
         };
+
         let open = |path: &PathBuf| {
             if !super::is_member(path) {
                 return Err(Error::invalid_arg(format!(
@@ -205,6 +214,7 @@ impl StoppedMember {
             LogDir::open(path, disk.clone(), Arc::new(SystemClock::default()), options.clone())
                 .map_err(|e| open_error(path, &e))
         };
+
         let dirs = paths.into_iter().map(open).collect::<Result<_>>()?;
         let me = Member { node_id, directory_id, addresses: Vec::new() };
         Ok(Self { disk, config, dirs, me, cluster_id })

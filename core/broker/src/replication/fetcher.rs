@@ -235,6 +235,7 @@ impl ReplicaFetcher {
                 Err(_) => return self.pause(key, STORAGE_BACKOFF),
             },
         };
+
         if partition.log.defect().is_some() {
             // Not fetching keeps the replica out of the ISR.
             return self.pause(key, BACKOFF_MAX);
@@ -243,6 +244,7 @@ impl ReplicaFetcher {
             follower.note_error("follower.replication.throttled.rate delays it".into());
             return self.pause(key, pause);
         }
+
         let bytes_max = self.context.config.bytes_max;
         let probes = !follower.caught_up && self.source.class != FetcherClass::CatchUp;
         match partition.fetch_position() {
@@ -267,6 +269,7 @@ impl ReplicaFetcher {
             // The leader has changed, and the command for that will follow.
             Some(_) => self.session.remove(key),
         }
+
         self.unsynced.remove(&key);
         self.late.remove(&key);
     }
@@ -321,6 +324,7 @@ impl ReplicaFetcher {
                 )));
             }
         };
+
         if let Err(code) = self.session.on_response(code, session_id) {
             // The other requests in flight belong to the same session.
             self.in_flight.clear();
@@ -334,6 +338,7 @@ impl ReplicaFetcher {
             }
             return;
         }
+
         if std::mem::take(&mut self.failures) > 0 {
             tracing::info!(
                 leader = self.source.leader,
@@ -341,6 +346,7 @@ impl ReplicaFetcher {
                 self.source.leader
             );
         }
+
         let (mut bytes_since_yield, from_kafka) =
             (0, self.context.is_kafka_broker(self.source.leader));
         let mut new_starts = BTreeMap::new();
@@ -355,6 +361,7 @@ impl ReplicaFetcher {
                     }
                 }
             }
+
             bytes_since_yield += one.records.len();
             let records = body + one.records.start..body + one.records.end;
             self.apply_partition(number, &one, &mut frame[records]);
@@ -365,6 +372,7 @@ impl ReplicaFetcher {
                 tokio::task::yield_now().await;
             }
         }
+
         self.adopt_starts(&new_starts);
         self.sync_deadline = Instant::now() + SYNC_WAIT;
     }
@@ -404,10 +412,12 @@ impl ReplicaFetcher {
             self.due.insert(key);
             return;
         };
+
         // OFFSET_OUT_OF_RANGE carries the leader's log start offset and high watermark.
         if !fetched.code.is_ok() && fetched.code != Code::OFFSET_OUT_OF_RANGE {
             return self.fail(key, &format!("the leader returns {}", fetched.code));
         }
+
         self.context.throttle(key, records.len());
         let whole = appendable_range(records, requested.offset);
         let response = LeaderResponse {
@@ -417,6 +427,7 @@ impl ReplicaFetcher {
             log_start: fetched.log_start,
             records: &mut records[whole],
         };
+
         if requested.offset == FULL_DISK_OFFSET {
             return match partition.on_leader_offsets(&response) {
                 Ok(()) => self.pause(key, BACKOFF_MAX),
@@ -426,18 +437,21 @@ impl ReplicaFetcher {
         if let Err(e) = partition.on_leader_response(self.context.clock.wall_ms(), response) {
             return self.on_append_error(key, &partition, &e);
         }
+
         // An ISR member is never below the high watermark.
         let behind = records.len() * 2 >= requested.bytes_max as usize
             && partition.log.log_end_offset() < fetched.high_watermark;
         if let Some(follower) = self.followers.get_mut(&key) {
             follower.caught_up |= !behind;
         }
+
         self.refresh(key);
         let stuck = !fetched.code.is_ok() || fetched.diverges.is_some();
         if stuck && !self.unsynced.contains(&key) && self.session.requested(key, number).is_some() {
             // Backs off instead of repeating the same fetch.
             return self.fail(key, "the leader's log does not continue this replica's");
         }
+
         if let Some(follower) = self.followers.get_mut(&key) {
             follower.failures = 0;
         }

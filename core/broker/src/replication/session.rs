@@ -100,6 +100,7 @@ impl FetchSessionHandler {
         }
         self.requests += 1;
         let number = self.requests;
+
         let mut topics: Vec<FetchTopic> = Vec::new();
         let mut forgotten: Vec<ForgottenTopic> = Vec::new();
         for _ in 0..CLIENT_REQUEST_ELEMENTS_MAX {
@@ -128,6 +129,7 @@ impl FetchSessionHandler {
                 }
             }
         }
+
         let request = FetchRequest {
             max_wait_ms: if full && !self.sessionless { 0 } else { max_wait_ms },
             session_id: self.session_id,
@@ -136,6 +138,7 @@ impl FetchSessionHandler {
             forgotten_topics_data: forgotten,
             ..FetchRequest::default()
         };
+
         if full {
             self.opening = true;
         } else {

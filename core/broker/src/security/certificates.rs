@@ -97,6 +97,7 @@ fn server(
             .map(str::to_owned)
             .collect()
     };
+
     let (location, trusted) = (
         text("ssl.keystore.location").map(|path| dir.resolve(path)),
         text("ssl.truststore.location").map(|path| dir.resolve(path)),
@@ -104,6 +105,7 @@ fn server(
     // In a Java keystore, the key's password defaults to the keystore's.
     let store_password = text("ssl.keystore.password");
     let key_password = text("ssl.key.password").or(store_password);
+
     let identity =
         match (&location, text("ssl.keystore.certificate.chain"), text("ssl.keystore.key")) {
             (Some(path), ..) => read_file(path).and_then(|bytes| {
@@ -122,6 +124,7 @@ fn server(
             }
         };
     let identity = identity.map_err(|e| ("ssl.keystore.location", e))?;
+
     let ca_certificates = match (&trusted, text("ssl.truststore.certificates")) {
         (Some(path), _) => read_file(path).and_then(|bytes| {
             tls::read_ca_certificates(&bytes, text("ssl.truststore.password"))
@@ -134,6 +137,7 @@ fn server(
         (None, None) => Ok(Vec::new()),
     };
     let ca_certificates = ca_certificates.map_err(|e| ("ssl.truststore.location", e))?;
+
     let protocols = ProtocolOptions {
         versions: list("ssl.enabled.protocols"),
         ciphers: list("ssl.cipher.suites"),

@@ -80,6 +80,7 @@ pub fn read(
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };
+
     let mut security = ListenerSecurity {
         sasl: listener.protocol.sasl,
         mechanisms: Vec::new(),
@@ -91,6 +92,7 @@ pub fn read(
         bearer: None,
         tls: None,
     };
+
     if listener.protocol.tls {
         security.tls = Some(ListenerTls::new(&of).map_err(|(name, reason)| bad(name, &reason))?);
     }
@@ -111,6 +113,7 @@ pub fn read(
                 "it is empty, so no client could authenticate",
             ));
         }
+
         let line = of("PLAIN", "sasl.jaas.config");
         if !line.is_empty() {
             let module = jaas::parse(&line).map_err(|e| bad("sasl.jaas.config", &e))?;
@@ -123,6 +126,7 @@ pub fn read(
             security.bearer =
                 Some(OAuthValidator::new(&of, &list).map_err(|(name, reason)| bad(name, &reason))?);
         }
+
         if !listener.protocol.tls
             && !listener.addresses.iter().all(|a| a.ip().is_loopback())
             && security.mechanisms.iter().any(|m| m == "PLAIN" || m == "OAUTHBEARER")
@@ -133,6 +137,7 @@ pub fn read(
             );
         }
     }
+
     Ok(security)
 }
 

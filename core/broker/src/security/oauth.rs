@@ -59,6 +59,7 @@ impl OAuthValidator {
             scope_claim: of("", "sasl.oauthbearer.scope.claim.name"),
             ..ValidationRules::default()
         };
+
         if terms.audience.is_empty() {
             tracing::warn!(
                 "sasl.oauthbearer.expected.audience is not set, so every token that has an \
@@ -69,6 +70,7 @@ impl OAuthValidator {
                 "sasl.oauthbearer.expected.audience=* accepts tokens for other applications"
             );
         }
+
         let bearer = |known: Jwks, source: KeySource| OAuthValidator {
             terms,
             keys: Arc::new(KeyCache {
@@ -78,6 +80,7 @@ impl OAuthValidator {
             }),
             reloaded: Arc::default(),
         };
+
         if url.is_empty() {
             return Err((
                 URL,
@@ -86,6 +89,7 @@ impl OAuthValidator {
                     .into(),
             ));
         }
+
         if let Some(path) =
             http::file_path(&url).or_else(|| (!url.contains("://")).then(|| url.clone().into()))
         {
@@ -96,6 +100,7 @@ impl OAuthValidator {
                 .map_err(|e| (URL, e))?;
             return Ok(bearer(keys, KeySource::File(path, time)));
         }
+
         let place = HttpEndpoint::parse(&url).map_err(|reason| (URL, reason.to_owned()))?;
         let refresh_interval = of("", "sasl.oauthbearer.jwks.endpoint.refresh.ms")
             .parse()
@@ -107,6 +112,7 @@ impl OAuthValidator {
                  tokens; use https://"
             );
         }
+
         let trusted = truststore(&of("OAUTHBEARER", "sasl.jaas.config"))
             .map_err(|e| ("sasl.jaas.config", e))?;
         let new = bearer(
@@ -119,6 +125,7 @@ impl OAuthValidator {
                 last: Mutex::new(None),
             },
         );
+
         // An unreachable provider must not prevent startup.
         new.refresh("sasl.oauthbearer");
         Ok(new)
@@ -191,6 +198,7 @@ impl KeyCache {
                 if !forced && last.lock().is_some_and(|at| at.elapsed() < *refresh_interval) {
                     return;
                 }
+
                 let requested = place.request(
                     &HttpRequest {
                         method: "GET",
@@ -210,6 +218,7 @@ impl KeyCache {
                 keys
             }
         };
+
         match read {
             Ok(keys) => {
                 *self.known.write() = Arc::new(keys);
@@ -275,6 +284,7 @@ mod tests {
     async fn the_first_token_with_a_rotated_key_is_accepted() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}/keys", listener.local_addr().expect("an address"));
+
         // The responses to the next requests, after which the server is unavailable.
         let provider = std::thread::spawn(move || {
             for keys in [OLD.document(), "no keys".into(), NEW.document()] {
@@ -289,6 +299,7 @@ mod tests {
                     .expect("an answer");
             }
         });
+
         let of = |_: &str, name: &'static str| match name {
             URL => url.clone(),
             "sasl.oauthbearer.sub.claim.name" => "sub".to_owned(),
@@ -298,6 +309,7 @@ mod tests {
             OAuthValidator::new(&of, &|_| Vec::new()).map_err(|e| e.1).expect("a provider");
         let check = |key: &Key| bearer.check(&key.token(), 1_800_000_000).map(|b| b.subject);
         assert_eq!(check(&OLD), Ok("ann".to_owned()));
+
         bearer.refresh("l"); // Nothing is new, so no request is sent.
         let token = NEW.token();
         let verify = || bearer.verify(&token, 1_800_000_000);
@@ -308,6 +320,7 @@ mod tests {
                 .contains("is not in the identity provider")
         );
         assert_eq!(check(&OLD), Ok("ann".to_owned()), "what cannot be read changes nothing");
+
         let (first, second) = tokio::join!(verify(), verify());
         assert!(first.is_ok() && second.is_ok());
         assert_eq!(*bearer.keys.last_error.lock(), None, "a fourth request would have failed");

@@ -54,6 +54,7 @@ impl Node {
         if rotation::is_revoked(self, peer) {
             return Ok(JoinResponse::wait(rotation::REVOKED));
         }
+
         match request {
             JoinRequest::Identify => Ok(JoinResponse::Running { incarnation }),
             JoinRequest::GetCa { create } => {
@@ -64,6 +65,7 @@ impl Node {
                 self.blocking.in_place(|| rotation::apply(&self.membership, phase, &secret))?;
                 self.rotation_status().await
             }
+
             // Its own address is in its seed list. That connection may be over loopback, so it
             // says nothing about the host of a wildcard listener.
             JoinRequest::Admit(applicant)
@@ -79,6 +81,7 @@ impl Node {
             JoinRequest::Admit(applicant) => {
                 self.admit(&*self.cluster_for(peer).await?, peer, &applicant).await
             }
+
             JoinRequest::AssignId { node, preferred, spots: endpoints } => {
                 let cluster = self.cluster_for(peer).await?;
                 if let Some(redirect) = self.redirect(&cluster, peer) {
@@ -250,6 +253,7 @@ impl Node {
         let inter_broker_endpoints =
             inter_broker(&endpoints, applicant.inter_broker_listener.as_deref());
         let new = member(id, directory, inter_broker_endpoints);
+
         let status = cluster.quorum.status();
         let recorded = status.members().find(|m| m.directory_id == directory);
         if let Some(other) = recorded.map(|m| m.node_id).filter(|other| *other != id) {
@@ -257,6 +261,7 @@ impl Node {
                 "this data directory belongs to node {other}: start it with node.id={other}"
             ));
         }
+
         // Every node checks this, because each would send the original's traffic to the copy.
         if let Some(old) = recorded.filter(|old| **old != new)
             && cluster.changed_addresses(old) != addresses(inter_broker_endpoints)
@@ -264,6 +269,7 @@ impl Node {
         {
             return fatal(copy_refusal(id, &original));
         }
+
         if let Some(redirect) = self.redirect(cluster, peer) {
             cluster.record_address_changes(AddressChanges::from([(
                 applicant.directory.clone(),
@@ -271,6 +277,7 @@ impl Node {
             )]));
             return Ok(redirect);
         }
+
         let replaced = status.members().find(|m| m.node_id == id && m.directory_id != directory);
         if let Some(old) = replaced {
             // At the same address it is a disk that was not mounted for a while.
@@ -288,6 +295,7 @@ impl Node {
                 down => down?,
             }
         }
+
         if recorded != Some(&new) {
             any_reachable(inter_broker_endpoints, &peer.remote)?;
             cluster.links.check_reachable(&addresses(inter_broker_endpoints)).await.map_err(
@@ -301,6 +309,7 @@ impl Node {
             )?;
             cluster.quorum.add(new.clone()).await.map_err(quorum_error)?;
         }
+
         let mut warnings = self.config_mismatches(applicant);
         if let Some(old) = replaced {
             // The new directory is a learner: it has none of the old one's votes or log, and
@@ -316,6 +325,7 @@ impl Node {
             tracing::warn!("{warning}");
             warnings.push(warning);
         }
+
         let remark = (!warnings.is_empty()).then(|| warnings.join(". "));
         Ok(JoinResponse::Admitted { spots: endpoints, remark })
     }

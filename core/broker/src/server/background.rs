@@ -46,6 +46,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
     if node.dirs.is_jbod() {
         tasks.push(Task::spawn_on(&node.runtime, super::replica_mover::run(node.clone())));
     }
+
     warn_stray_partitions(node);
     report_missing(node);
     // A member reports them to the controller instead (`cluster::dir_assignments`).
@@ -57,6 +58,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
             }
         }));
     }
+
     if !node.dirs.was_clean() {
         node.set_recovering(true);
         let (blocking, threads) = (
@@ -71,6 +73,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
             blocking.set_recovering(false);
         }));
     }
+
     tasks
 }
 
@@ -186,12 +189,14 @@ pub(super) async fn retain_all(node: &Arc<Node>) {
 fn apply_retention(node: &Node, queues: &QueueOffsets) {
     node.dirs.fill_reserves();
     node.tier.store_starts();
+
     let mut all = partitions(node, |_| true);
     // A restored partition has no files until its first append, but its archive expires.
     let has_only_archive = |p: &Arc<Partition>| {
         p.log.is_loaded() && p.log.log_start_offset() > 0 && !p.log.has_segments()
     };
     all.extend(node.partitions.all().into_iter().map(|(.., p)| p).filter(has_only_archive));
+
     let unfinished = queues.unfinished(&node.metadata.image());
     let is_suspended = guessed_retention::is_suspended(node, &all, &unfinished);
     for partition in all {
@@ -210,6 +215,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
         if bugs::on(Bug::FollowerAppliesRetention) && !scope.is_leader {
             (scope.now_ms, scope.is_leader) = (Some(node.quorum_clock.machine.wall_ms()), true);
         }
+
         let RetentionScope { now_ms, needs_space, bounds, .. } = scope;
         let request = RetentionRequest { now_ms, needs_space, bounds };
         let is_tiered = node.tier.request_retention(&partition, request);
@@ -221,6 +227,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
         }
         // Followers must learn a new start even if nothing more is appended.
         partition.followers.wake();
+
         match result {
             Ok(done) if done.segments_deleted > 0 => {
                 tracing::info!(

@@ -60,6 +60,7 @@ async fn handle(node: Arc<Node>, requires_auth: bool, request: Request<Incoming>
             return response;
         }
     };
+
     let is_options = request.method() == Method::OPTIONS;
     let method = request.method().as_str().to_owned();
     let target = request.uri().path_and_query().map_or("/", |p| p.as_str()).to_owned();
@@ -69,6 +70,7 @@ async fn handle(node: Arc<Node>, requires_auth: bool, request: Request<Incoming>
             format!("HTTP 415 Unsupported Media Type: send Content-Type: {JSON}"),
         ));
     }
+
     let body = match tokio::time::timeout(
         BODY_TIMEOUT,
         Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
@@ -89,10 +91,12 @@ async fn handle(node: Arc<Node>, requires_auth: bool, request: Request<Incoming>
             ));
         }
     };
+
     let may_write = authorizer.permits(Operation::Write, Kind::Topic, TOPIC);
     if !may_write && !authorizer.authorize(Operation::Read, Kind::Topic, TOPIC) {
         return to_http_response(forbidden("read"));
     }
+
     // The request runs to completion even if the client disconnects.
     let answered = node.schemas.clone().handle(RegistryRequest { method, target, body, may_write });
     let answer = Task::spawn_on(&node.runtime, answered).await.unwrap_or_else(|_| interrupted());
@@ -100,6 +104,7 @@ async fn handle(node: Arc<Node>, requires_auth: bool, request: Request<Incoming>
         // Only the registry knows which requests write. Checking again logs the denial.
         authorizer.authorize(Operation::Write, Kind::Topic, TOPIC);
     }
+
     let mut response = to_http_response(answer);
     if is_options {
         let methods = HeaderValue::from_static("GET, HEAD, POST, PUT, DELETE, OPTIONS");

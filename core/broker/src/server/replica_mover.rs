@@ -49,12 +49,14 @@ async fn move_replica(
     let Some(source) = node.dirs.dir_id_of(&partition.log).filter(|id| *id != destination) else {
         return Ok(());
     };
+
     let dir = |id| {
         let found =
             node.dirs.all().iter().find(|dir| dir.id == id).and_then(|dir| dir.log.as_ref().ok());
         found.ok_or_else(|| Error::code(Code::LOG_DIR_NOT_FOUND))
     };
     let (from, to) = (dir(source)?, dir(destination)?);
+
     let mut future = node.blocking.in_place(|| FutureLog::create(partition.log.clone(), to))?;
     loop {
         match node.dirs.moves.pending.lock().get_mut(&key) {
@@ -63,6 +65,7 @@ async fn move_replica(
             }
             _ => return Ok(()),
         }
+
         const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
         let rate = dynamic_int(&node.config, &node.metadata.image(), RATE);
         let mut pause = RETRY_BACKOFF;
@@ -76,6 +79,7 @@ async fn move_replica(
         }
         tokio::time::sleep(pause).await;
     }
+
     // While the metadata names the old directory, its marked folder keeps the replica from being
     // created empty there if the new directory is missing after a crash.
     if !node.member() {
@@ -87,6 +91,7 @@ async fn move_replica(
         state.is_none_or(|state| state.directory_of(node.node_id()) != source)
     };
     node.metadata.wait_until(is_recorded).await;
+
     let topic = partition.log.topic();
     node.blocking.in_place(|| from.delete_moved(topic, key.1))?;
     tracing::info!("{topic}-{} has moved to {}", key.1, to.path().display());
@@ -102,6 +107,7 @@ fn switch(
 ) -> Result<bool, LogError> {
     // Most of the syncing happens before the partition is suspended.
     old.log.flush()?;
+
     let _no_role_change = node.assigning.lock();
     // Holding the image excludes the deletion of the topic.
     let image = node.metadata.image();
@@ -112,6 +118,7 @@ fn switch(
     if node.stopping() || old.log.is_being_cleaned() {
         return Ok(false);
     }
+
     let role = old.suspend();
     let promoted = future.promote();
     let current = match &promoted {
@@ -124,6 +131,7 @@ fn switch(
         current.log.set_config(node.log_config(&image, topic));
     }
     drop(image);
+
     node.dirs.moves.switches.add(1);
     node.membership.leadership_changed(old.log.topic(), key.1, false);
     if current.check_leader().is_ok() {

@@ -109,6 +109,7 @@ async fn write(
             "the group consumes its own dead-letter topic",
         ));
     }
+
     let config = local.log_config(&local.metadata.image(), &topic);
     let is_queue = local.metadata.image().is_queue(&leader.key.group);
     let (start_offset, archived) =
@@ -127,10 +128,12 @@ async fn write(
         offsets: Vec::new(),
         uncopied: None,
     };
+
     let mut batch = local.spawn_blocking(move || batch.fill(copy)).await.map_err(failure)??;
     let records = batch.compressed.map_or_else(|| batch.builder.finish(), Ok).map_err(failure)?;
     produce(membership, &topic, leader.key.partition % topic.partitions.len() as i32, records)
         .await?;
+
     if let Some(offset) = batch.uncopied.filter(|_| copy) {
         let message = format!(
             "The dead letter of offset {offset} has no copy of its record, which is deleted, \
@@ -310,12 +313,14 @@ impl LetterBatch {
             ("copied", record.is_some().to_string()),
         ]
         .map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), value));
+
         let headers: Vec<_> = record
             .into_iter()
             .flat_map(RecordRef::headers)
             .filter(|(name, _)| !name.starts_with(HEADER_PREFIX.as_bytes()))
             .chain(context.iter().map(|(name, value)| (name.as_bytes(), Some(value.as_bytes()))))
             .collect();
+
         let (key, value) = record.map_or((None, None), |record| (record.key, record.value));
         let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
         let header_bytes = headers.iter().map(|(name, value)| name.len() + len(*value)).sum();
@@ -324,6 +329,7 @@ impl LetterBatch {
         if size > self.bytes_max.min(BATCH_BYTES_TARGET) && !self.builder.is_empty() {
             return self.letters.clear();
         }
+
         if size > self.bytes_max && record.is_some() {
             let options = BuilderOptions { codec: self.codec, ..BuilderOptions::default() };
             let mut alone = BatchBuilder::new(options);
@@ -338,6 +344,7 @@ impl LetterBatch {
             self.offsets.push(offset);
             return self.letters.clear();
         }
+
         let added = self.builder.append(self.timestamp_ms, key, value, headers.into_iter());
         added.expect("the size was checked");
         self.letters.remove(&offset);

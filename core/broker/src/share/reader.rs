@@ -106,6 +106,7 @@ pub(super) fn read(
         };
         offset.filter(|offset| *offset < end)
     };
+
     // A response has each batch at most once, in order.
     let (mut scanned_bytes, mut scanned_to) = (0, 0);
     while scanned_bytes < SCAN_BYTES_MAX
@@ -115,6 +116,7 @@ pub(super) fn read(
             Err(ReadError::OffsetOutOfRange { log_start, .. }) if offset < log_start => None,
             slice => Some(slice?),
         };
+
         let archived = if let Some(slice) = &slice {
             archive.release(warnings);
             if slice.is_empty() {
@@ -134,6 +136,7 @@ pub(super) fn read(
                 batches => batches,
             }
         };
+
         scanned_to = offset;
         let local = slice.iter().flat_map(|slice| slice.batches(log.path()));
         for batch in local.chain(archived.iter().cloned().map(Ok)) {
@@ -147,6 +150,7 @@ pub(super) fn read(
                 let due_times = due_times(log, &batch, header, warnings, now)?;
                 machine.schedule(now, batch.offsets.clone(), &due_times);
             }
+
             if !fetch.as_mut().is_some_and(|fetch| fetch.acquire(machine, now, batch)) {
                 scanned_bytes += len;
             }
@@ -155,11 +159,13 @@ pub(super) fn read(
                 break;
             }
         }
+
         if fetch.is_none() {
             machine.refill();
             scanned_to = 0;
         }
     }
+
     // A fetch refills only now, so that it reaches new records before all old headers are read.
     machine.refill();
     Ok(())

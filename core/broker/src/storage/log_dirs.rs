@@ -353,6 +353,7 @@ impl LogDirs {
         {
             return Ok(dir);
         }
+
         let offline = |reason: String| Err(LogError::Offline(reason.into()));
         if !assigned.directory.is_zero() {
             return match self.all.iter().find(|d| d.id == assigned.directory) {
@@ -364,6 +365,7 @@ impl LogDirs {
                 )),
             };
         }
+
         if (self.member || self.joined.load(Ordering::Acquire)) && self.is_jbod() {
             return self.round_robin(topic, partition, assigned.fresh);
         }
@@ -373,6 +375,7 @@ impl LogDirs {
                     .to_owned(),
             );
         }
+
         match self.all.iter().find(|d| d.takes_partitions) {
             Some(DataDir { log: Err(e), path, .. }) => {
                 offline(format!("{} cannot be opened: {e}", path.display()))

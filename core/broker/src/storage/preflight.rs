@@ -46,9 +46,11 @@ pub fn check(
             lock => locks.extend(lock),
         }
     }
+
     if let Some((dir, _)) = paths.all().find(|(dir, _)| disk.exists(&dir.join(salvage::STAGING))) {
         return Err(cannot_serve(dir, "`wellhead cluster recover` was interrupted; run it again"));
     }
+
     let shadow: Arc<dyn Disk> = OverlayDisk::of(disk.clone());
     let options =
         LogDirOptions { commit: CommitMode::Manual, recover_at_close_ms: 0, ..options.clone() };
@@ -63,6 +65,7 @@ pub fn check(
             config.joining_cluster_id.as_deref(),
             rng,
         )?;
+
         let (log_dir, _) = dirs.metadata();
         if dirs.is_member() && !first_join_interrupted(config, &dirs, &shadow)? {
             let mut damage = None;
@@ -80,6 +83,7 @@ pub fn check(
                 lost_identity: None,
             });
         }
+
         if !dirs.is_member() && is_initialized(&**disk, log_dir.path()) {
             return Err(cannot_serve(
                 log_dir.path(),
@@ -88,6 +92,7 @@ pub fn check(
                  empty one (docs/guides/recovery.md)",
             ));
         }
+
         check_has_metadata(&dirs, &**disk)?;
         let metadata = metadata::replay(
             log_dir,
@@ -98,6 +103,7 @@ pub fn check(
         if metadata.is_empty() {
             check_is_empty(&dirs, log_dir, &**disk)?;
         }
+
         dirs.stray_duplicates(&*shadow, &metadata.image)?;
         dirs.set_kafka_dirs(&metadata.directories);
         let (offline, lost_identity) = (

@@ -77,6 +77,7 @@ impl Tier {
             }
             self.decide(changes).await?;
         }
+
         let may_write = self.update_fence(FenceAction::None).await?;
         let mut uninitialized = Vec::new();
         {
@@ -100,6 +101,7 @@ impl Tier {
                 }
             }
         }
+
         if may_write || !has_connection {
             self.initialize(uninitialized).await?;
         }

@@ -235,6 +235,7 @@ impl Term {
         let (log, now_ms) = (&self.partition.log, local.clock.mono_ms());
         let (end, next) = (log.high_watermark(), self.next_upload());
         self.date_inherited(local, next, now_ms);
+
         // A new leader's high watermark may be behind its predecessor's.
         let log_end = log.log_end_offset();
         let may_write = self.is_fence_confirmed.load(Relaxed);
@@ -260,6 +261,7 @@ impl Term {
         if !has_chores && !has_backlog {
             return;
         }
+
         let Some(mut settings) = self.read_settings(local) else { return };
         settings.is_read_only |= !may_write;
         let is_unclaimed = !self.state.lock().is_claimed;
@@ -384,6 +386,7 @@ impl Term {
             // A lost page must not fill the disk.
             expired = writer.expire(&settings.writer, &retention).await;
         }
+
         let (partition, limits) = (self.partition.clone(), settings.clone());
         let wanted = move || limits.local_retention_end(&partition, &request).map_err(log_error);
         let wanted = self.store.blocking(wanted).await?;
@@ -392,6 +395,7 @@ impl Term {
         } else {
             writer.verify(&settings.writer, wanted).await?
         };
+
         let archived = writer.claim(&settings.writer).await?;
         let end = verified.max(archived.start);
         if end > log.log_start_offset() && self.is_leader() {
@@ -401,6 +405,7 @@ impl Term {
                 self.state.lock().retention.get_or_insert(request);
             }
         }
+
         // A backup follows the log's start, once no upload is pending.
         let is_complete = settings.is_copy_disabled || archived.end >= log.high_watermark();
         if settings.archive.keeps_local && is_complete {

@@ -98,6 +98,7 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
     const GROUP: i8 = 3;
     let dir = tempfile::tempdir().expect("a directory");
     let (broker, ann, owner) = start_with_ann(dir.path());
+
     let allow_read = async |resource_type, name: &str| {
         let creations = vec![create_acls_request::AclCreation {
             resource_type,
@@ -110,6 +111,7 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
         }];
         assert_eq!(call(&owner, CreateAclsRequest { creations }).await.results[0].error_code, 0);
     };
+
     let join = async |connection, member: &str, name: &str| {
         let request = ConsumerGroupHeartbeatRequest {
             group_id: "g".into(),
@@ -123,6 +125,7 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
         let response = call(connection, request).await;
         response.assignment.map(|a| a.topic_partitions.len()).ok_or(Code(response.error_code))
     };
+
     let describe = async |connection| {
         let request =
             ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
@@ -135,20 +138,24 @@ fn a_group_member_is_assigned_only_topics_that_it_may_describe() {
         });
         call(&owner, MetadataRequest { topics: Some(topics.collect()), ..Default::default() }).await
     };
+
     runtime().expect("a runtime").block_on(async {
         create("abcdef").await;
         allow_read(TOPIC, "a").await;
         assert_eq!(join(&ann, "ann", "a").await, Err(Code::GROUP_AUTHORIZATION_FAILED));
         assert_eq!(Code(describe(&ann).await.error_code), Code::GROUP_AUTHORIZATION_FAILED);
+
         allow_read(GROUP, "g").await;
         assert_eq!(join(&ann, "ann", "b").await, Err(Code::TOPIC_AUTHORIZATION_FAILED));
         assert_eq!(join(&ann, "ann", "a").await, Ok(1));
         allow_read(TOPIC, "b").await;
         assert_eq!(join(&ann, "ann", "a").await, Ok(2));
+
         // The same pattern matches more for the owner.
         assert_eq!(join(&owner, "owner", "a").await, Ok(4));
         assert_eq!(Code(describe(&ann).await.error_code), Code::TOPIC_AUTHORIZATION_FAILED);
         assert_eq!(describe(&owner).await.members.len(), 2);
+
         // The owner's heartbeat discovers new topics first.
         create("ghij").await;
         join(&owner, "owner", "a").await.expect("an assignment");

@@ -125,6 +125,7 @@ fn kafkas_dynamic_configs_are_dynamic() {
     let broker = open(dir.path(), &[("listeners", "127.0.0.1:0")]);
     let address = broker.listen_addrs()[0];
     let mut c = Client::new(address);
+
     let live = [
         "compression.zstd.level",
         "producer.id.expiration.ms",
@@ -135,11 +136,13 @@ fn kafkas_dynamic_configs_are_dynamic() {
     for name in live {
         assert_eq!(c.alter(BROKER, "", name, Some("5")), DONE, "{name}");
     }
+
     assert_eq!(c.alter(BROKER, "1", "max.connections.per.ip", Some("1")), DONE);
     let api = ApiVersionsRequest::default();
     assert!(Client::new(address).call(0, &api).is_none(), "a second connection is one too many");
     assert_eq!(c.alter(BROKER, "1", "max.connections.per.ip", None), DONE);
     assert!(Client::new(address).call(0, &api).is_some());
+
     // Properties that are fixed at startup, and those without effect.
     for (name, value) in
         [("num.partitions", "3"), ("listeners", "h:1"), ("ssl.keystore.location", "/k")]
@@ -151,6 +154,7 @@ fn kafkas_dynamic_configs_are_dynamic() {
     {
         assert_eq!(c.alter(BROKER, "1", name, Some(value)).0, Code::INVALID_CONFIG, "{name}");
     }
+
     broker.close().unwrap();
     drop(broker);
     // The settings persist in the metadata.

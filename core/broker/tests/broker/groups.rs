@@ -422,6 +422,7 @@ fn fetch_offsets_in_every_version(c: &mut Client, id: TopicId) {
             if v < 2 && all {
                 continue;
             }
+
             let mut request = OffsetFetchRequest::default();
             if v < 8 {
                 request.group_id = "simple".into();
@@ -446,6 +447,7 @@ fn fetch_offsets_in_every_version(c: &mut Client, id: TopicId) {
                 };
                 request.groups = vec![one("simple"), one("none")];
             }
+
             let r = c.call(v, &request);
             let got: Vec<(i32, i64, i16)> = if v < 8 {
                 r.topics[0]
@@ -468,6 +470,7 @@ fn fetch_offsets_in_every_version(c: &mut Client, id: TopicId) {
                     .map(|p| (p.partition_index, p.committed_offset, p.error_code))
                     .collect()
             };
+
             assert_eq!(
                 got,
                 if all { vec![(0, 10, 0)] } else { vec![(0, 10, 0), (7, -1, 0)] },

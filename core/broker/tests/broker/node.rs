@@ -295,6 +295,7 @@ fn an_acks_1_record_is_visible_to_later_requests() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 1, &[]);
+
     let latest = |timestamp| {
         let partition = list_offsets_request::ListOffsetsPartition {
             partition_index: 0,
@@ -307,6 +308,7 @@ fn an_acks_1_record_is_visible_to_later_requests() {
         }];
         ListOffsetsRequest { replica_id: -1, isolation_level: 0, topics, timeout_ms: 0 }
     };
+
     for i in 0..50 {
         c.send(
             9,
@@ -327,6 +329,7 @@ fn an_acks_1_record_is_visible_to_later_requests() {
         let topics =
             vec![delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions }];
         c.send(2, &DeleteRecordsRequest { topics, timeout_ms: 10_000 });
+
         assert_eq!(
             c.receive::<ProduceRequest>(9).responses[0].partition_responses[0].base_offset,
             i
@@ -374,6 +377,7 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
     let second = c.call(5, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
     assert_eq!((first.error_code, first.producer_epoch), (0, 0));
     assert_ne!(first.producer_id, second.producer_id);
+
     // A producer is forgotten by the age of its records, as in Kafka: these are new.
     let now = wellhead_base::env::Clock::wall_ms(&wellhead_base::env::SystemClock::default());
     let of = |sequence, values: &[&str]| {
@@ -390,6 +394,7 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
     };
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(0, &["a", "b"])).base_offset, 0);
     assert_eq!(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(0, &["a", "b"])).base_offset, 0);
+
     drop(c);
     node.restart(&[]);
     let mut c = node.client();
@@ -399,8 +404,10 @@ fn an_idempotent_producer_is_deduplicated_also_after_a_restart() {
         Code(c.produce_with(9, "t", TopicId::ZERO, 0, -1, of(9, &["z"])).error_code),
         Code::OUT_OF_ORDER_SEQUENCE_NUMBER
     );
+
     let third = c.call(5, &InitProducerIdRequest { transactional_id: None, ..Default::default() });
     assert!(third.producer_id > second.producer_id, "no id is given out twice");
+
     let topics = vec![describe_producers_request::TopicRequest {
         name: "t".into(),
         partition_indexes: vec![0],
@@ -643,11 +650,13 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
     let seed = 5;
     println!("seed {seed}");
     let mut rng = wellhead_base::env::Rng::seeded(seed);
+
     let served: Vec<ApiKey> = wellhead_broker::api::TABLE
         .iter()
         .filter(|r| r.audience == Audience::Clients)
         .map(|r| r.key)
         .collect();
+
     let mut tried = 0;
     for api in APIS.iter().filter(|a| served.contains(&a.key)) {
         // These wait for others, or for records.
@@ -664,6 +673,7 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
             if !api.serves(version) {
                 continue;
             }
+
             let mut head = vec![0, api.key as u8];
             head.extend(version.to_be_bytes());
             head.extend(4242i32.to_be_bytes());
@@ -674,12 +684,14 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
             let body: Vec<u8> = (0..hex.len() / 2)
                 .map(|i| u8::from_str_radix(&hex[2 * i..2 * i + 2], 16).expect("hex"))
                 .collect();
+
             for damage in 0..4 {
                 let mut frame = [&head[..], &body].concat();
                 if damage > 0 && !body.is_empty() {
                     let at = head.len() + rng.below(body.len() as u64) as usize;
                     frame[at] = [0, 0x7f, 0x80, 0xff][rng.below(4) as usize];
                 }
+
                 tried += 1;
                 let mut s = node.socket();
                 if slow || damage > 0 {
@@ -696,6 +708,7 @@ fn golden_requests_whole_and_damaged_never_hurt_the_node() {
             }
         }
     }
+
     assert!(tried > 500, "{tried}");
     let mut s = node.socket();
     s.send(&encode_request(&ApiVersionsRequest::default(), 0, 1, None).unwrap());

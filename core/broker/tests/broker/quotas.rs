@@ -46,6 +46,7 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         )
         .await;
         assert_eq!(response.entries[0].error_code, 0);
+
         assert_eq!(
             ask(&at, "asks", 7, create("t", 5, true)).await.throttle_time_ms,
             0,
@@ -53,6 +54,7 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         );
         let created = ask(&at, "makes", 7, create("t", 5, false)).await;
         assert!(created.topics[0].error_code == 0 && created.throttle_time_ms > 0, "{created:?}");
+
         let grow = CreatePartitionsTopic { name: "t".into(), count: 9, assignments: None };
         let grown = ask(
             &at,
@@ -62,6 +64,7 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         )
         .await;
         assert!(grown.results[0].error_code == 0 && grown.throttle_time_ms > 0, "{grown:?}");
+
         let state = DeleteTopicState { name: Some("t".into()), ..Default::default() };
         let gone = ask(
             &at,
@@ -71,6 +74,7 @@ fn partitions_count_when_they_are_made_and_when_they_are_deleted() {
         )
         .await;
         assert!(gone.responses[0].error_code == 0 && gone.throttle_time_ms > 0, "{gone:?}");
+
         // Removing a missing quota has no effect.
         let state = DeleteTopicState { name: Some("t".into()), ..Default::default() };
         let gone = ask(

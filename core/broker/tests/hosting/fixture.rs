@@ -98,6 +98,7 @@ impl Cluster {
                 ("wellhead.ingest.listeners", "127.0.0.1:0"),
                 ("wellhead.connection.db.password", "hunter2"),
             ]);
+
             if let Some(first) = nodes.first() {
                 properties.extend(pairs(&[
                     ("wellhead.join", &format!("SSL://{}", first.bootstrap_servers())),
@@ -106,6 +107,7 @@ impl Cluster {
             }
             nodes.push(Broker::open(dir.path(), &properties).unwrap());
         }
+
         let admin = Admin::new(credentials(&nodes, &ca, "root")).unwrap();
         let cluster = Cluster { admin, nodes, ca, dirs };
         eventually(|| {
@@ -116,6 +118,7 @@ impl Cluster {
                 .all(|c| c.quorum.status().voters.len() == size)
         });
         eventually(|| (0..size).all(|i| cluster.probe(i).host.live_nodes().len() == size));
+
         cluster.admin.set_password("ann", "pw", SOON).unwrap();
         cluster.settle();
         cluster

@@ -215,6 +215,7 @@ fn a_rejected_request_writes_nothing() {
             assert!(error["message"].as_str().unwrap().contains(reason), "{error}");
         }
     }
+
     let status = |headers: &str, body: &[u8]| server.post("t?partition=0", headers, body).0;
     let (zipped, many) = (format!("{NDJSON}Content-Encoding: gzip\r\n"), "{}\n".repeat(40_000));
     assert_eq!(status(NDJSON, many.repeat(10).as_bytes()), 413);
@@ -222,6 +223,7 @@ fn a_rejected_request_writes_nothing() {
     assert_eq!(status(&zipped, gzip("{}\n").split_last().unwrap().1), 400);
     assert_eq!(status(&zipped, &[gzip("{}\n"), b"{}".into()].concat()), 400);
     assert_eq!(status(&format!("{NDJSON}Content-Encoding: br\r\n"), b"{}"), 415);
+
     let head = format!("POST /topics/t?partition=0 HTTP/1.1\r\n{NDJSON}");
     let chunks = format!("{:x}\r\n{many}\r\n0\r\n\r\n", many.len());
     assert_eq!(
@@ -232,10 +234,12 @@ fn a_rejected_request_writes_nothing() {
     let mut truncated = server.send(&format!("{head}Content-Length: 9\r\n"), b"{}\n");
     truncated.shutdown(Shutdown::Write).unwrap();
     truncated.read_to_end(&mut Vec::new()).unwrap();
+
     for query in ["kye=k", "partition=1", "sequence=0", "producer=0-00000000&sequence=0"] {
         assert_eq!(server.post(&format!("t?partition=0&{query}"), NDJSON, b"{}").0, 400, "{query}");
     }
     assert_eq!(server.post("t?partition=5", NDJSON, b"{}").0, 404);
+
     assert!(server.broker.node().topic("new").is_none());
     assert_eq!(server.post("t?partition=0", NDJSON, b"{}").1["offsets"][0]["offset"], 0);
 }

@@ -300,6 +300,7 @@ impl AdminCall {
             if pending.is_empty() {
                 break;
             }
+
             let mut reason = None;
             let end = match request(self.clone(), pending).await {
                 Ok(rows) => {
@@ -317,6 +318,7 @@ impl AdminCall {
                 }
                 Err(e) => Some(e),
             };
+
             let end = match (end, reason) {
                 (None, Some(reason)) => self.back_off(reason).await.err(),
                 (end, _) => end,
@@ -330,6 +332,7 @@ impl AdminCall {
                 }
             }
         }
+
         Ok(done.into_iter().flatten().collect())
     }
 }

@@ -77,6 +77,7 @@ where
             Err(e) => rows.push((i, Err(e))),
         }
     }
+
     if by_node.keys().any(Option::is_some) {
         call.refresh_metadata(&[]).await?;
     }
@@ -86,6 +87,7 @@ where
             weighted_chunks(&items, max, &weight).into_iter().map(move |p| (node, p))
         })
         .collect();
+
     let requests = requests.into_iter().map(|(node, items)| {
         let (call, resources, make) = (call.clone(), resources.clone(), make.clone());
         async move {
@@ -102,6 +104,7 @@ where
             }
         }
     });
+
     rows.extend(concurrently(requests).await);
     Ok(rows)
 }
@@ -203,6 +206,7 @@ pub(super) async fn alter(
                     .collect(),
                 validate_only,
             };
+
             // The controller writes a record for each.
             let records =
                 (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
@@ -216,6 +220,7 @@ pub(super) async fn alter(
             })
         })
         .await?;
+
     Ok(named(&resources, done))
 }
 
@@ -245,6 +250,7 @@ pub(super) async fn alter_incrementally(
                     .collect(),
                 validate_only,
             };
+
             // The controller writes a record for each.
             let records =
                 (METADATA_RECORDS_PER_REQUEST_MAX, move |i: usize| counts[i].len().max(1));
@@ -258,6 +264,7 @@ pub(super) async fn alter_incrementally(
             })
         })
         .await?;
+
     Ok(named(&resources, done))
 }
 
@@ -268,6 +275,7 @@ pub(super) async fn describe_cluster(mut call: AdminCall) -> Result<ClusterDescr
             endpoint_type: BROKERS,
             ..Default::default()
         };
+
         match call.request(Target::Any, request).await {
             Ok(r) => {
                 outcome(r.error_code, r.error_message)?;
@@ -277,6 +285,7 @@ pub(super) async fn describe_cluster(mut call: AdminCall) -> Result<ClusterDescr
                     port: b.port,
                     rack: b.rack,
                 });
+
                 let mut brokers: Vec<_> = brokers.collect();
                 let mut controller_id = r.controller_id;
                 if may_be_stale(controller_id, brokers.len()) {
@@ -291,6 +300,7 @@ pub(super) async fn describe_cluster(mut call: AdminCall) -> Result<ClusterDescr
                     authorized_operations: r.cluster_authorized_operations,
                 })
             }
+
             // Older brokers lack DescribeCluster. Metadata has all but the authorized operations.
             Err(e) if e.code == Code::UNSUPPORTED_FEATURE => {
                 let m = call.refresh_metadata(&[]).await?;

@@ -115,6 +115,7 @@ async fn describe(
             Ok(results) => match_results(&pending, |i| groups[i].clone(), results),
             Err(e) => all_failed(&pending, &e),
         };
+
         pending.clear();
         for (i, result) in results {
             match result.as_ref().map(|g| g.description.state.as_str()).map_err(|e| e.code) {
@@ -128,11 +129,13 @@ async fn describe(
             }
         }
     }
+
     for i in pending {
         let (group_id, group_state) = (groups[i].clone(), DEAD.to_owned());
         let missing = classic::DescribedGroup { group_id, group_state, ..Default::default() };
         rows.push((i, classic_group(missing)));
     }
+
     let broker =
         call.cluster.broker(node).unwrap_or(BrokerMetadata { id: node, ..Default::default() });
     for group in rows.iter_mut().filter_map(|(_, g)| g.as_mut().ok()) {

@@ -125,6 +125,7 @@ pub(super) async fn offsets(
     if partitions.as_ref().is_some_and(Vec::is_empty) {
         return Ok(Vec::new());
     }
+
     let partitions: Option<Arc<[TopicPartition]>> = partitions.map(Into::into);
     let response = call.retry(|call| {
         let (group, partitions) = (group.clone(), partitions.clone());
@@ -141,6 +142,7 @@ pub(super) async fn offsets(
                 ))
                 .await;
             let response = response.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
+
             // Retry the whole request for unstable offsets, to return a consistent snapshot.
             match response.iter().find_map(|o| o.error.clone().filter(|e| is_transient(e.code))) {
                 Some(e) => Err(coordinator_error(&call.cluster, &group, e)),
@@ -149,6 +151,7 @@ pub(super) async fn offsets(
         }
     });
     let mut response = response.await?;
+
     Ok(match &partitions {
         None => {
             response.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
@@ -212,6 +215,7 @@ pub(super) async fn delete_offsets(
             let (group, partitions) = (group.clone(), partitions.clone());
             async move {
                 call.ensure_brokers().await?;
+
                 let mut topics: BTreeMap<&str, Vec<OffsetDeleteRequestPartition>> = BTreeMap::new();
                 for &i in &pending {
                     let tp = &partitions[i];
@@ -228,6 +232,7 @@ pub(super) async fn delete_offsets(
                     })
                     .collect();
                 let request = OffsetDeleteRequest { group_id: group.to_string(), topics };
+
                 let requested = async {
                     let node = call.coordinator(CoordinatorType::Group, &group).await?;
                     let r = call.request(Target::Node(node), |_| request).await?;
@@ -235,6 +240,7 @@ pub(super) async fn delete_offsets(
                 };
                 let topics =
                     requested.await.map_err(|e| coordinator_error(&call.cluster, &group, e))?;
+
                 let of_topic = |t: OffsetDeleteResponseTopic| {
                     let rows = t
                         .partitions
@@ -252,6 +258,7 @@ pub(super) async fn delete_offsets(
         },
     );
     let done = done.await?;
+
     let row = |(tp, d): (&TopicPartition, Result<()>)| TopicPartitionOffset {
         error: d.err(),
         ..tp.at(OFFSET_INVALID)

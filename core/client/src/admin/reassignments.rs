@@ -163,6 +163,7 @@ async fn reassign(
             let moves = requested.clone();
             async move {
                 call.ensure_brokers().await?;
+
                 let mut topics: Vec<ReassignableTopic> = Vec::new();
                 let mut positions = std::collections::HashMap::new();
                 for (partition, replicas) in pending.iter().map(|&i| &moves[i]) {
@@ -179,6 +180,7 @@ async fn reassign(
                         }),
                     }
                 }
+
                 let request = |version| AlterPartitionReassignmentsRequest {
                     timeout_ms: call.remaining_ms(),
                     topics,
@@ -186,6 +188,7 @@ async fn reassign(
                 };
                 let response = call.request(Target::Controller, request).await?;
                 outcome(response.error_code, response.error_message)?;
+
                 let rows = response.responses.into_iter().flat_map(|t| {
                     let name = t.name;
                     t.partitions.into_iter().map(move |p| {
@@ -199,5 +202,6 @@ async fn reassign(
             }
         })
         .await?;
+
     Ok(moves.iter().map(|m| m.0.clone()).zip(done).collect())
 }

@@ -245,12 +245,14 @@ async fn delete(mut call: AdminCall, filters: Arc<[AclFilter]>) -> Result<Vec<De
         operation: f.operation,
         permission_type: f.permission,
     };
+
     let done = call
         .retry_items(filters.len(), |call, pending| {
             let filters = pending.iter().map(|&i| filter(&filters[i])).collect();
             async move {
                 call.ensure_brokers().await?;
                 let r = call.request(Target::Controller, |_| DeleteAclsRequest { filters }).await?;
+
                 let row =
                     |r: wellhead_wire::messages::delete_acls_response::DeleteAclsFilterResult| {
                         outcome(r.error_code, r.error_message)?;
@@ -271,6 +273,7 @@ async fn delete(mut call: AdminCall, filters: Arc<[AclFilter]>) -> Result<Vec<De
                         }
                         Ok(row)
                     };
+
                 Ok(match_results(
                     &pending,
                     |i| i,
@@ -279,6 +282,7 @@ async fn delete(mut call: AdminCall, filters: Arc<[AclFilter]>) -> Result<Vec<De
             }
         })
         .await?;
+
     Ok(done
         .into_iter()
         .map(|r| r.unwrap_or_else(|e| DeletedAcls { acls: Vec::new(), error: Some(e) }))
@@ -365,6 +369,7 @@ async fn elect(
                 .map(|(topic, partitions)| TopicPartitions { topic: topic.to_owned(), partitions })
                 .collect::<Vec<_>>()
         });
+
         async move {
             call.ensure_brokers().await?;
             let mut too_old = false;
@@ -379,6 +384,7 @@ async fn elect(
                     timeout_ms,
                 }
             };
+
             let r = call.request(Target::Controller, request).await?;
             if too_old {
                 return Err(Error::new(
@@ -388,6 +394,7 @@ async fn elect(
                 ));
             }
             outcome(r.error_code, None)?;
+
             let rows = r.replica_election_results.into_iter().flat_map(|t| {
                 let topic: Arc<str> = t.topic.into();
                 t.partition_result.into_iter().map(move |p| {

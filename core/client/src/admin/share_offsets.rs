@@ -80,6 +80,7 @@ impl Admin {
         timeout: Duration,
     ) -> Result<Vec<TopicPartitionOffset>> {
         reject_duplicates("partition", offsets.iter().map(TopicPartitionOffset::tp))?;
+
         let mut topics: BTreeMap<String, Vec<_>> = BTreeMap::new();
         for o in offsets {
             if o.offset < 0 {
@@ -90,12 +91,14 @@ impl Admin {
             let row = AlterShareGroupOffsetsRequestPartition { partition_index, start_offset };
             topics.entry(o.topic.to_string()).or_default().push(row);
         }
+
         let topic = |(topic_name, partitions)| AlterShareGroupOffsetsRequestTopic {
             topic_name,
             partitions,
         };
         let topics = topics.into_iter().map(topic).collect();
         let request = AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics };
+
         let results = self.run("altering a share group's offsets", timeout, |call| {
             to_coordinator(call, group.to_owned(), request, |response| {
                 outcome(response.error_code, response.error_message)?;
@@ -109,6 +112,7 @@ impl Admin {
                 Ok(rows)
             })
         })?;
+
         let all: Vec<_> = (0..offsets.len()).collect();
         let rows = match_results(&all, |i| offsets[i].tp(), results).into_iter();
         Ok(rows

@@ -110,6 +110,7 @@ fn fleet(
     let map = Arc::new(Mutex::new(map));
     let names: Arc<[String]> =
         (0..size).map(|_| format!("embedded:{}", unique_name("fleet"))).collect();
+
     let mut tasks = Vec::new();
     for node in 1..=size {
         let mut acceptor =
@@ -142,6 +143,7 @@ fn fleet(
             }
         }));
     }
+
     Fleet { first: names[0].clone(), map, tasks }
 }
 
@@ -173,6 +175,7 @@ fn metadata(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) ->
     let topics = request.topics.unwrap_or_default();
     map.metadata_asks += usize::from(!topics.is_empty());
     let leaderless = map.metadata_asks <= map.leaderless;
+
     let topics = topics.into_iter().map(|t| {
         let missing = t.name.as_ref().unwrap().starts_with("missing");
         let partition = |(leader, i): (&i32, i32)| MetadataResponsePartition {
@@ -193,6 +196,7 @@ fn metadata(map: &mut Map, names: &[String], h: &RequestHeader, body: &Bytes) ->
             ..Default::default()
         }
     });
+
     let brokers = names.iter().zip(1..).map(|(n, node_id)| MetadataResponseBroker {
         node_id,
         host: n.clone(),
@@ -311,6 +315,7 @@ fn create_topics_reports_per_topic_and_retries_only_pending_ones() {
             _ => (t.name.clone(), Code::NO_ERROR, Some("")),
         })))
     });
+
     let given = NewTopic {
         assignment: vec![vec![1], vec![2]],
         configs: vec![("retention.ms".into(), "7".into())],
@@ -327,11 +332,13 @@ fn create_topics_reports_per_topic_and_retries_only_pending_ones() {
         summarize(&rows),
         ["late: ok", "there: TOPIC_ALREADY_EXISTS Topic 'there' already exists.", "given: ok"]
     );
+
     let requested = s.asked();
     assert_eq!(
         requested.iter().map(|(node, r)| (*node, r.topics.len())).collect::<Vec<_>>(),
         [(1, 3), (2, 1)]
     );
+
     let (late, given) = (&requested[0].1.topics[0], &requested[0].1.topics[2]);
     assert_eq!((late.num_partitions, late.replication_factor, late.assignments.len()), (3, 1, 0));
     assert_eq!((given.num_partitions, given.replication_factor), (-1, -1));
@@ -343,6 +350,7 @@ fn create_topics_reports_per_topic_and_retries_only_pending_ones() {
         (given.configs[0].name.as_str(), given.configs[0].value.as_deref()),
         ("retention.ms", Some("7"))
     );
+
     let (_, first) = &requested[0];
     let sent = Duration::from_millis(first.timeout_ms as u64);
     assert!(!first.validate_only && sent > LONG && sent <= NEVER, "{first:?}");
@@ -568,6 +576,7 @@ fn a_brokers_configs_are_asked_of_that_broker() {
             config_source: 4,
             ..Default::default()
         };
+
         let row = |kind: i8, name: &str| DescribeConfigsResult {
             resource_type: kind,
             resource_name: name.into(),
@@ -588,6 +597,7 @@ fn a_brokers_configs_are_asked_of_that_broker() {
             ..Default::default()
         })
     });
+
     let resources = [
         resource(ResourceType::Broker, "2"),
         resource(ResourceType::Topic, "never"),
@@ -598,6 +608,7 @@ fn a_brokers_configs_are_asked_of_that_broker() {
     ];
     let rows = s.admin.describe_configs(&resources, LONG).unwrap();
     assert_eq!(rows.iter().map(|r| &r.0).collect::<Vec<_>>(), resources.iter().collect::<Vec<_>>());
+
     let config = |i: usize| &rows[i].1.as_ref().unwrap()[0];
     assert_eq!((config(0).value.as_deref(), config(3).value.as_deref()), (Some("2"), Some("1")));
     assert!(
@@ -606,6 +617,7 @@ fn a_brokers_configs_are_asked_of_that_broker() {
             && config(2).documentation.is_some()
             && config(2).synonyms[0].source == 4
     );
+
     let secret = &rows[0].1.as_ref().unwrap()[1];
     assert!(secret.value.is_none() && secret.sensitive && secret.read_only && !secret.is_default);
     assert_eq!(
@@ -616,6 +628,7 @@ fn a_brokers_configs_are_asked_of_that_broker() {
         [4, 5].map(|i: usize| rows[i].1.as_ref().unwrap_err().code),
         [Code::UNKNOWN_BROKER, Code::INVALID_ARG]
     );
+
     let (_, r) = &s.asked()[0];
     assert!(
         r.include_synonyms

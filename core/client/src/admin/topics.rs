@@ -98,6 +98,7 @@ pub(crate) async fn create(
             },
         )
         .await?;
+
     if !validate_only {
         for (t, created) in topics.iter().zip(&mut created) {
             let (first, Some(total)) = (first_partitions(t), total(t)) else { continue };
@@ -115,6 +116,7 @@ pub(crate) async fn create(
                 });
             }
         }
+
         let count = |t: &NewTopic, response: i32| {
             // Older brokers do not return the partition count.
             if response > 0 { response as usize } else { total(t).unwrap_or(1).max(1) }
@@ -125,6 +127,7 @@ pub(crate) async fn create(
             .filter_map(|(t, m)| Some((t.name.clone(), count(t, *m.as_ref().ok()?))));
         wait_for_leaders(&mut call, new.collect()).await;
     }
+
     Ok(topics
         .iter()
         .map(|t| t.name.clone())
@@ -253,6 +256,7 @@ pub(super) async fn add_partitions(
     // The current counts are unknown, so any topic that might exceed one request grows in steps.
     let (small, large): (Vec<usize>, Vec<usize>) = (0..topics.len())
         .partition(|&i| validate_only || topics[i].1 <= METADATA_RECORDS_PER_REQUEST_MAX as i32);
+
     let weight = |at: usize| topics[small[at]].1.max(1) as usize;
     let created = call
         .retry_items_chunked(
@@ -274,6 +278,7 @@ pub(super) async fn add_partitions(
                             assignments: Some(assignments).filter(|a| !a.is_empty()),
                         }
                     };
+
                     let make = |_| CreatePartitionsRequest {
                         topics: pending.iter().map(|&at| topic(at)).collect(),
                         timeout_ms: call.remaining_ms(),
@@ -289,10 +294,12 @@ pub(super) async fn add_partitions(
             },
         )
         .await?;
+
     let mut created: HashMap<usize, Result<()>> = small.into_iter().zip(created).collect();
     for i in large {
         created.insert(i, add_many(&mut call, &topics[i]).await);
     }
+
     if !validate_only {
         let new = topics
             .iter()
@@ -301,6 +308,7 @@ pub(super) async fn add_partitions(
             .map(|(_, t)| (t.0.clone(), t.1.max(1) as usize));
         wait_for_leaders(&mut call, new.collect()).await;
     }
+
     Ok(topics
         .iter()
         .enumerate()

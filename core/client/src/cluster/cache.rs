@@ -117,6 +117,7 @@ impl MetadataCache {
             let names: HashSet<&str> = response.iter().map(|t| &*t.name).collect();
             self.topics.retain(|name, _| names.contains(&**name));
         }
+
         for t in response {
             let before = self.topics.get(&t.name).filter(|b| b.id == t.id).cloned();
             let mut partitions = Vec::with_capacity(t.partitions.len());
@@ -131,6 +132,7 @@ impl MetadataCache {
                     _ => new,
                 });
             }
+
             let error = t.error.as_ref().map_or(Code::NO_ERROR, |e| e.code);
             if error != Code::NO_ERROR
                 && error != Code::UNKNOWN_TOPIC_OR_PART
@@ -140,12 +142,14 @@ impl MetadataCache {
                 // Keep the cached partitions during a transient error, such as a leader election.
                 continue;
             }
+
             if !t.id.is_zero() {
                 // A response with fewer partitions is stale.
                 let known = before.iter().filter(|_| error.is_ok()).flat_map(|b| &b.partitions);
                 partitions.extend(known.skip(partitions.len()));
                 self.ids.insert(t.id, t.name.clone());
             }
+
             let info =
                 TopicInfo { name: t.name.clone(), id: t.id, error, partitions, updated_ms: now_ms };
             self.topics.insert(t.name.clone(), Arc::new(info));

@@ -143,6 +143,7 @@ impl BrokerConnection {
         cluster: &Cluster,
     ) -> Result<BrokerConnection, NetError> {
         let conn = Connection::connect(address, &cluster.cfg.connect).await?;
+
         let ask = async {
             let mut version = API_VERSIONS;
             loop {
@@ -158,6 +159,7 @@ impl BrokerConnection {
                         String::new()
                     },
                 };
+
                 let bad = |e: String| NetError::BadFrame(format!("ApiVersions: {e}"));
                 let frame = encode_request(
                     &request,
@@ -167,6 +169,7 @@ impl BrokerConnection {
                 )
                 .map_err(|e| bad(e.to_string()))?;
                 let bytes = conn.call(vec![frame]).await?;
+
                 let refused =
                     bytes.get(4..6) == Some(&Code::UNSUPPORTED_VERSION.get().to_be_bytes()[..]);
                 if refused && version > 0 {
@@ -179,6 +182,7 @@ impl BrokerConnection {
                     version = known.unwrap_or(if version > 3 { 3 } else { 0 });
                     continue;
                 }
+
                 let (_, r): (_, ApiVersionsResponse) =
                     decode_response(&bytes, version).map_err(|e| bad(e.to_string()))?;
                 if r.error_code != 0 {
@@ -196,6 +200,7 @@ impl BrokerConnection {
                 return Ok(BrokerApiVersions::of(&r));
             }
         };
+
         let handshake = async {
             let versions = ask.await?;
             if let Some(sasl) =
@@ -211,6 +216,7 @@ impl BrokerConnection {
         let (versions, due) = tokio::time::timeout(cluster.cfg.connect.setup_timeout, handshake)
             .await
             .map_err(|_| NetError::Timeout)??;
+
         let counters = cluster.counters(address);
         counters.connected();
         let (address, identity) = (address.clone(), cluster.cfg.identity.clone());

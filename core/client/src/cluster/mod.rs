@@ -334,6 +334,7 @@ impl Cluster {
         let deadline = self.now_ms() + timeout.as_millis().min(86_400_000) as i64;
         let mut failures = 0;
         let mut refused = None;
+
         loop {
             let left = deadline - self.now_ms();
             let once =
@@ -343,6 +344,7 @@ impl Cluster {
                     Ok(r) => r,
                     Err(_) => Err(Error::code(Code::TIMED_OUT)),
                 };
+
             match outcome {
                 Ok(m) => return Ok(m),
                 Err(e) => {
@@ -352,6 +354,7 @@ impl Cluster {
                         if e.code == Code::TIMED_OUT { refused.clone().unwrap_or(e) } else { e };
                     refused = Some(e.clone())
                         .filter(|e| matches!(e.code, Code::AUTHENTICATION | Code::SSL));
+
                     let pause = self.cfg.retry_backoff.after(failures) as i64;
                     // Retry security errors briefly: a new user may not have propagated yet, and a
                     // starting broker may abort a handshake.
@@ -431,6 +434,7 @@ impl Cluster {
             allow_auto_topic_creation: create || version < 4,
             ..Default::default()
         };
+
         let (began_ms, timeout) = (self.now_ms(), timeout.min(self.cfg.request_timeout));
         let (connection, response) = self.call_any(timeout, request).await?;
         if response.brokers.len() > CLUSTER_BROKERS_MAX {
@@ -441,6 +445,7 @@ impl Cluster {
             );
             return Err(Error::new(Code::BAD_MSG, message));
         }
+
         let own = self.replace_foreign_metadata(&connection, &response, request);
         let (connection, response) = own.await.unwrap_or((connection, response));
         let taken = Duration::from_millis((self.now_ms() - began_ms).max(0) as u64);
@@ -494,6 +499,7 @@ impl Cluster {
             .into_iter()
             .map(|b| BrokerMetadata { id: b.node_id, host: b.host, port: b.port, rack: b.rack })
             .collect();
+
         let topics: Vec<TopicMetadata> = r
             .topics
             .into_iter()
@@ -520,6 +526,7 @@ impl Cluster {
                 })
             })
             .collect();
+
         let stale = may_be_stale(r.controller_id, brokers.len());
         let (changed, new) = {
             let mut cache = self.cache.lock();
@@ -543,6 +550,7 @@ impl Cluster {
         };
         self.pool.clear_backoff(&new);
         self.changed.send_replace(changed);
+
         let me = brokers
             .iter()
             .find(|b| self.cache.lock().address(b.id).as_ref() == Some(&connection.address))

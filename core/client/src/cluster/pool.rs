@@ -267,6 +267,7 @@ impl Cluster {
         if self.is_closed() {
             return fail(NetError::Closed);
         }
+
         let slot = self.pool.slots.lock().entry((address.clone(), class)).or_default().clone();
         let mut current = slot.0.lock().await;
         if let Some(connection) = current.as_ref().filter(|l| !l.conn.is_closed()) {
@@ -282,6 +283,7 @@ impl Cluster {
                 }
             }
         }
+
         // A previously working connection has no backoff, so the first reconnect is immediate.
         *current = None;
         let mut made = self.pool.connected.subscribe();
@@ -296,6 +298,7 @@ impl Cluster {
                 _ = made.changed() => {}
             }
         }
+
         match BrokerConnection::connect(address, self).await {
             Ok(connection) => {
                 let connection = Arc::new(connection);
@@ -492,6 +495,7 @@ mod tests {
             ("reconnect.backoff.max.ms", &hour),
         ];
         let c = Cluster::new(Config::read(pairs).unwrap().cluster().unwrap()).unwrap();
+
         let from = Address::Tcp { host: "outside".into(), port: 1 };
         let reported = move |c: &Cluster, at: &str| {
             let version = {
@@ -506,6 +510,7 @@ mod tests {
             };
             c.changed.send_replace(version);
         };
+
         let d = c.clone();
         let connection = c.block_on(Duration::from_secs(60), async move {
             d.connection(Target::Any, RequestClass::Control).await?;
@@ -520,6 +525,7 @@ mod tests {
             reported(&d, &there.address());
             waits.await.unwrap().map(|connection| (connection.address.to_string(), there.address()))
         });
+
         let (reached, there) = connection.unwrap();
         assert_eq!(reached, there);
     }

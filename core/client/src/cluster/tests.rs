@@ -98,6 +98,7 @@ pub(crate) fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Fram
     let request = MetadataRequest::decode(&mut Reader::new(body), h.api_version).unwrap();
     // A broker refuses much more.
     assert!(request.topics.as_ref().is_none_or(|t| t.len() <= CLIENT_REQUEST_ELEMENTS_MAX));
+
     let topics = request.topics.unwrap_or_default().into_iter().map(|t| {
         let name = t.name.unwrap();
         let missing = name.starts_with("missing");
@@ -118,6 +119,7 @@ pub(crate) fn metadata(h: &RequestHeader, body: &Bytes, partitions: i32) -> Fram
             ..Default::default()
         }
     });
+
     let brokers = vec![MetadataResponseBroker {
         node_id: 1,
         host: "outside".into(),
@@ -377,6 +379,7 @@ fn stale_metadata_removes_nothing() {
         error: (partitions == 0).then(|| Error::code(Code::UNKNOWN_TOPIC_OR_PART)),
     };
     let known = |k: &MetadataCache| k.topics.get("t").map(|t| (t.id.0[0], t.partitions.len()));
+
     let mut k = MetadataCache::default();
     for (response, want) in [
         (vec![reported(0, 0)], (0, 0)),
@@ -390,6 +393,7 @@ fn stale_metadata_removes_nothing() {
         k.merge_stale_topics(&response, 0);
         assert_eq!(known(&k), Some(want), "{response:?}");
     }
+
     let (from, at) = (Address::Embedded("a".into()), |id| BrokerMetadata {
         id,
         host: "h".into(),
@@ -399,6 +403,7 @@ fn stale_metadata_removes_nothing() {
     k.update_brokers(&from, &[at(1), at(4)], 1, None);
     k.merge_stale_brokers(&from, &[at(1), at(2)], None);
     assert!([1, 2, 4].iter().all(|id| k.address(*id).is_some()));
+
     // One that knows its controller is believed, but for what cannot be.
     for (response, want) in
         [(reported(2, 3), (2, 5)), (reported(3, 3), (3, 3)), (reported(0, 0), (0, 0))]

@@ -139,6 +139,7 @@ async fn metadata(inner: &Arc<Inner>) {
     let mut missing = MissingTopics::default();
     let mut failures = 0;
     let mut requested = Instant::now();
+
     loop {
         // The subscription and the group leadership may change at any time.
         let due = refresh_due(inner, &interests(inner), requested);
@@ -150,6 +151,7 @@ async fn metadata(inner: &Arc<Inner>) {
         if lock(inner).closed {
             return;
         }
+
         let now = interests(inner);
         if !wanted && refresh_due(inner, &now, requested) > Instant::now() {
             continue;
@@ -158,6 +160,7 @@ async fn metadata(inner: &Arc<Inner>) {
         if now.topics.is_empty() && !now.patterns {
             continue;
         }
+
         let names: Vec<&str> = now.topics.iter().map(String::as_str).collect();
         let topics = if now.patterns { None } else { Some(names.as_slice()) };
         match inner
@@ -180,6 +183,7 @@ async fn metadata(inner: &Arc<Inner>) {
                         )
                     })
                     .collect();
+
                 // Topics that match a pattern may disappear without an error.
                 let assigned = if now.patterns { &[][..] } else { &now.assigned };
                 for e in
@@ -258,6 +262,7 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Off
         }),
         None => Ok(Vec::new()),
     };
+
     let mut rows = match rows {
         Ok(rows) => rows.into_iter().map(|r| (r.tp(), r)).collect::<HashMap<_, _>>(),
         Err(e) => {
@@ -273,6 +278,7 @@ async fn find_committed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Off
             return;
         }
     };
+
     for (tp, version, _) in lookups {
         match rows.remove(tp) {
             Some(r) if r.error.is_some() => {
@@ -338,6 +344,7 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
         }
     };
     let requested: Vec<_> = lookups.iter().map(|(tp, _, s)| (tp.clone(), timestamp(*s))).collect();
+
     // A tail is counted from the end, and never begins before the first record.
     let tails: Vec<_> = lookups
         .iter()
@@ -351,6 +358,7 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
     };
     let rows =
         offset_requests::list(&inner.cluster, &requested, inner.cfg.read_committed, timeout).await;
+
     let firsts: HashMap<_, _> = firsts
         .unwrap_or_default()
         .into_iter()
@@ -364,6 +372,7 @@ async fn find_listed(inner: &Arc<Inner>, lookups: &[(TopicPartition, u64, Offset
             HashMap::new()
         }
     };
+
     let not_now = || Error::code(Code::LEADER_NOT_AVAILABLE);
     for (tp, version, start) in lookups {
         let found = match (rows.remove(tp).unwrap_or_else(|| Err(not_now())), start) {

@@ -43,6 +43,7 @@ impl Coordinator {
     fn handle(&self, h: &RequestHeader, body: &Bytes) -> Option<Frame> {
         let (mut r, mut group) = (Reader::new(body), self.group.lock());
         self.changed.notify_all();
+
         Some(match ApiKey::from_i16(h.api_key)? {
             ApiKey::JoinGroup => {
                 let request = JoinGroupRequest::decode(&mut r, h.api_version).unwrap();
@@ -54,6 +55,7 @@ impl Coordinator {
                         self.changed.wait_while_for(&mut group, early, LONG)
                     });
                 }
+
                 let member = JoinGroupResponseMember {
                     member_id: "m".into(),
                     metadata: request.protocols[0].metadata.clone(),
@@ -69,11 +71,13 @@ impl Coordinator {
                 };
                 answer(h, &joined)
             }
+
             ApiKey::SyncGroup => {
                 group.awaits_sync = false;
                 let assignment = encode_assignment(&[("t".into(), 0)]);
                 answer(h, &SyncGroupResponse { assignment, ..Default::default() })
             }
+
             ApiKey::OffsetCommit => {
                 let request = OffsetCommitRequest::decode(&mut r, h.api_version).unwrap();
                 let error_code = group.commit(&request).get();
@@ -83,6 +87,7 @@ impl Coordinator {
                 let topics = vec![OffsetCommitResponseTopic { name, topic_id, partitions }];
                 answer(h, &OffsetCommitResponse { topics, ..Default::default() })
             }
+
             ApiKey::LeaveGroup => {
                 group.left = true;
                 answer(h, &LeaveGroupResponse::default())

@@ -14,6 +14,7 @@ impl RecordSet {
         let failed = |e: wellhead_record::BatchError| {
             Error::new(Code::FAIL, format!("cannot encode the records as a batch: {e}"))
         };
+
         let (mut out, mut batch): (_, Option<BatchBuilder>) = (Vec::new(), None);
         for r in self.iter() {
             // `LogAppendTime` is stored per batch, not per record.
@@ -27,6 +28,7 @@ impl RecordSet {
             if let Some(mut full) = batch.take_if(|b| !fits(b)) {
                 full.finish_into(&mut out).map_err(failed)?;
             }
+
             let batch = batch.get_or_insert_with(|| {
                 BatchBuilder::new(BuilderOptions {
                     timestamp_type: if appended {
@@ -40,12 +42,14 @@ impl RecordSet {
                     ..BuilderOptions::default()
                 })
             });
+
             let delta = (r.offset - batch.options().base_offset) as i32;
             let headers: Vec<_> = r.headers().map(|(k, v)| (k.as_bytes(), v)).collect();
             batch
                 .append_at(delta, r.timestamp, r.key, r.value, headers.iter().copied())
                 .map_err(failed)?;
         }
+
         if let Some(mut last) = batch {
             last.finish_into(&mut out).map_err(failed)?;
         }
@@ -73,6 +77,7 @@ mod tests {
                 base_offset: base,
                 ..BuilderOptions::default()
             });
+
             // Compaction leaves gaps.
             for (delta, key, value) in [
                 (0, Some(&b"k"[..]), None),
@@ -90,6 +95,7 @@ mod tests {
             }
             b.finish_into(&mut log).expect("a batch");
         }
+
         let read = |bytes: Vec<u8>| {
             RecordSet::from_batches("t", 3, Bytes::from(bytes)).expect("whole batches")
         };
@@ -107,11 +113,13 @@ mod tests {
             };
             sets.iter().flat_map(one).collect()
         };
+
         let sets = read(log);
         let again: Vec<_> =
             sets.iter().flat_map(|s| read(s.to_batches().expect("packed"))).collect();
         assert_eq!(response(&sets).len(), 9);
         assert_eq!(response(&again), response(&sets));
+
         let middle = sets[0].slice(1..2);
         assert_eq!(response(&read(middle.to_batches().expect("packed"))), response(&[middle]));
     }

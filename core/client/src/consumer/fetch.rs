@@ -111,6 +111,7 @@ async fn validate_positions(
     let mut results = tokio::time::timeout(UNRESPONSIVE_AFTER, request)
         .await
         .unwrap_or_else(|_| Err(Error::code(Code::TIMED_OUT)));
+
     let retry_at_ms = inner.cluster.now_ms() + inner.cluster.retry_backoff().after(1) as i64;
     let (mut wake, mut refresh) = (false, false);
     for (tp, validation) in validations {
@@ -134,6 +135,7 @@ async fn validate_positions(
             Err(_) => state.skip_validation(tp, *validation),
         }
     }
+
     if refresh {
         inner.request_metadata();
     }
@@ -194,6 +196,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
     let mut changes = ChangeWatcher::of(&inner);
     let mut connection: Option<Arc<BrokerConnection>> = None;
     let mut failures = 0;
+
     loop {
         changes.mark_seen();
         let targets = validated_targets(&inner, node).await;
@@ -203,6 +206,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
             }
             continue;
         }
+
         let link = match until_replaced(
             &inner,
             node,
@@ -224,6 +228,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
             session.reset();
             connection = Some(link.clone());
         }
+
         let mut requested = targets.clone();
         let mut request = request(&inner, &targets, inner.cfg.fetch_wait_ms);
         session.next(&targets, &mut request);
@@ -231,6 +236,7 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
         let exchange =
             until_replaced(&inner, node, max_wait, exchange(&inner, &link, &targets, request));
         tokio::pin!(exchange);
+
         let mut abandon_at = None;
         let outcome = loop {
             let outdated = sleep_until(abandon_at.unwrap_or_else(Instant::now));
@@ -250,12 +256,14 @@ async fn fetcher(inner: Arc<Inner>, node: i32) {
                 }
             }
         };
+
         let Some(outcome) = outcome else {
             // A late response would block later requests.
             link.conn.close();
             session.reset();
             continue;
         };
+
         match outcome {
             Ok(frame) => {
                 failures = 0;
@@ -392,6 +400,7 @@ fn handle_response(
     let unreadable = |e: wellhead_wire::DecodeError| {
         Error::new(Code::BAD_MSG, format!("malformed response to Fetch: {e}"))
     };
+
     let mut reader = Reader::new(&frame.bytes);
     headers::decode_response_header(&mut reader, FetchRequest::API_KEY, frame.version)
         .map_err(unreadable)?;
@@ -405,6 +414,7 @@ fn handle_response(
     if !code.is_ok() {
         return Err(Error::code(code));
     }
+
     let now = inner.cluster.now_ms();
     let (mut wake, mut refresh, mut moved) = (false, false, false);
     let mut named = BTreeSet::new();
@@ -412,6 +422,7 @@ fn handle_response(
     let names = LazyCell::new(|| {
         targets.iter().map(|(tp, w)| (w.topic_id, tp.topic.clone())).collect::<HashMap<_, _>>()
     });
+
     for topic in view.topics() {
         let name = if topic.name.is_empty() {
             names.get(&topic.id).cloned()
@@ -437,6 +448,7 @@ fn handle_response(
             if inner.cfg.eof {
                 named.insert(tp.clone());
             }
+
             let leader_named = p.current_leader.is_some_and(|(leader, epoch)| {
                 inner.cluster.update_leader(&tp.topic, tp.partition, leader, epoch)
             });
@@ -455,6 +467,7 @@ fn handle_response(
             moved |= actions.moved;
         }
     }
+
     // After a seek to the end, an incremental response omits the partition. That implies EOF.
     if let Some(s) = session.filter(|_| inner.cfg.eof) {
         for (tp, offset, ends) in s.unchanged(&named) {
@@ -463,6 +476,7 @@ fn handle_response(
             wake |= lock(inner).fetched(tp, offset, response, &inner.cfg, now).wake;
         }
     }
+
     if refresh {
         inner.request_metadata();
     }

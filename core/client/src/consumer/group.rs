@@ -132,6 +132,7 @@ impl GroupDriver {
             }
         };
         self.subscription_version = version;
+
         let Some(owned) = self.group_assignment() else { return };
         if self.cooperative() {
             let unsubscribed = lock(&self.inner).unsubscribed();
@@ -142,11 +143,13 @@ impl GroupDriver {
             }
             self.revoke(owned, false).await;
         }
+
         if self.poll_overdue() {
             // The application did not handle the revocation. Rejoining would claim partitions that
             // it does not consume.
             return self.leave_on_poll_timeout().await;
         }
+
         let next = match self.join_and_sync().await {
             Ok(next) => next,
             Err(e) if offset_requests::coordinator_moved(e.code) || e.retriable() => {
@@ -585,6 +588,7 @@ impl GroupDriver {
         let mut tick = self.inner.tick.subscribe();
         let mut due = tokio::time::Instant::now() + beat;
         let mut answered_ms = self.inner.cluster.now_ms();
+
         loop {
             metadata.borrow_and_update();
             tick.borrow_and_update();
@@ -601,6 +605,7 @@ impl GroupDriver {
             if self.topics_changed() {
                 return GroupAction::Join;
             }
+
             let until_overdue = lock(&self.inner)
                 .until_overdue(self.inner.cluster.now_ms(), self.inner.cfg.max_poll_interval_ms);
             tokio::select! {
@@ -609,6 +614,7 @@ impl GroupDriver {
                 () = tokio::time::sleep(until_overdue) => continue,
                 () = tokio::time::sleep_until(due) => {}
             }
+
             due = tokio::time::Instant::now() + beat;
             match self.heartbeat().await {
                 Ok(GroupAction::Proceed) => answered_ms = self.inner.cluster.now_ms(),
@@ -623,6 +629,7 @@ impl GroupDriver {
                         + Duration::from_millis(self.inner.cluster.retry_backoff().after(2));
                 }
             }
+
             if self.inner.cluster.now_ms() - answered_ms > self.inner.cfg.session_timeout_ms {
                 self.report(Error::new(
                     Code::TIMED_OUT,
@@ -664,12 +671,14 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
     if inner.cfg.consumer_protocol.is_some() {
         return consumer_protocol::leave(inner, group).await;
     }
+
     // Otherwise a close right after an unsubscribe would cancel the in-flight LeaveGroup.
     let _one_at_a_time = inner.leaving.lock().await;
     let member = std::mem::take(&mut *inner.member.lock());
     if member.member_id.is_empty() || inner.cfg.instance_id.is_some() {
         return;
     }
+
     let send = async {
         let node = inner.cluster.coordinator(CoordinatorType::Group, group, LEAVE_TIMEOUT).await?;
         let make = |version: i16| {
@@ -698,6 +707,7 @@ pub(super) async fn leave(inner: &Arc<Inner>, group: &str, why: &str) {
             .call_with(Target::Node(node), RequestClass::Group, LEAVE_TIMEOUT, i16::MAX, make)
             .await
     };
+
     if let Ok(Err(e)) = tokio::time::timeout(LEAVE_TIMEOUT, send).await {
         tracing::debug!(error = %e, "LeaveGroup failed");
     }

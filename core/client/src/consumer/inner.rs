@@ -166,6 +166,7 @@ impl Inner {
             reply,
             ticket,
         });
+
         let me = self.clone();
         self.cluster.spawn(async move {
             let _turn = me.committing.lock().await;
@@ -177,6 +178,7 @@ impl Inner {
                 .commit_now(&commit_queue::coalesce(&run), &ids, last.deadline, last.ticket)
                 .await;
             let refused = commit_queue::partition_errors(&outcome);
+
             // Update the state before replying: the caller may immediately check what is
             // uncommitted.
             let mut state = lock(&me);
@@ -198,6 +200,7 @@ impl Inner {
                 }
             }
             drop(state);
+
             if has_events {
                 me.wake_application();
             }
@@ -232,6 +235,7 @@ impl Inner {
             if !lock(self).may_commit(ticket) {
                 return Err(expelled());
             }
+
             let once = offset_requests::commit(
                 &self.cluster,
                 &committer,
@@ -242,6 +246,7 @@ impl Inner {
             let outcome = tokio::time::timeout_at(deadline, once)
                 .await
                 .unwrap_or_else(|_| Err(Error::new(Code::TIMED_OUT, "the commit timed out")));
+
             let any = |is: &dyn Fn(Code) -> bool| match &outcome {
                 Ok(rows) => rows.iter().filter_map(|r| r.error.as_ref()).any(|e| is(e.code)),
                 Err(e) => is(e.code),
@@ -256,6 +261,7 @@ impl Inner {
                     || c == Code::ILLEGAL_GENERATION
                         && self.membership().supersedes(committer.generation)
             });
+
             failures += 1;
             let pause = Duration::from_millis(self.cluster.retry_backoff().after(failures));
             let rebalance_deadline = *self.close_deadline.get().unwrap_or(&rebalance_deadline);
@@ -263,6 +269,7 @@ impl Inner {
             if !moved && !rebalancing || tokio::time::Instant::now() + pause >= until {
                 return outcome;
             }
+
             if moved {
                 self.cluster.forget_coordinator(&committer.group);
             }

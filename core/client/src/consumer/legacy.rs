@@ -46,11 +46,13 @@ impl Decoder<'_> {
         if opened.wrappers == WRAPPERS_MAX {
             return Err(BatchError::BadRecord("compressed messages are nested too deeply"));
         }
+
         opened.wrappers += 1;
         let mut plain = Vec::new();
         wrapper.open(&mut plain, DECOMPRESSED_BATCH_BYTES_MAX - opened.bytes)?;
         opened.bytes += plain.len();
         let plain = Bytes::from(plain);
+
         let (mut rows, mut clock) = (Rows::default(), TimestampType::NotAvailable);
         for m in wrapper.messages(&plain)? {
             let m = m?;
@@ -60,6 +62,7 @@ impl Decoder<'_> {
             if m.offset < self.fetched.offset {
                 continue;
             }
+
             if m.codec != Codec::None || convert_timestamp_type(m.timestamp_type) != clock {
                 self.push_decompressed(&plain, std::mem::take(&mut rows), clock);
                 clock = convert_timestamp_type(m.timestamp_type);
@@ -68,6 +71,7 @@ impl Decoder<'_> {
                 self.decompress_wrapper(&m, opened)?;
                 continue;
             }
+
             opened.records += 1;
             if opened.records > RECORDS_PER_BATCH_MAX {
                 return Err(BatchError::BadHeader(
@@ -76,6 +80,7 @@ impl Decoder<'_> {
             }
             add(&m, &plain, &mut rows);
         }
+
         self.decompressed += plain.len();
         self.push_decompressed(&plain, rows, clock);
         opened.wrappers -= 1;

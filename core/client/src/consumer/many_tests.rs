@@ -41,6 +41,7 @@ fn bulk_operations_scan_partitions_once() {
             Some(answer(&h, &OffsetFetchResponse { groups: vec![group], ..Default::default() }))
         }),
     );
+
     let c = Consumer::new([
         ("bootstrap.servers", broker.address().as_str()),
         ("group.id", "g"),
@@ -48,9 +49,11 @@ fn bulk_operations_scan_partitions_once() {
     ])
     .unwrap();
     let all: Vec<TopicPartition> = (0..MANY).map(|p| TopicPartition::new("t", p)).collect();
+
     c.pause(&all).unwrap();
     c.assign(&all.iter().map(|tp| tp.at(0)).collect::<Vec<_>>()).unwrap();
     assert_eq!(c.paused().len(), all.len());
+
     let times: Vec<_> = all.iter().map(|tp| tp.at(5_000)).collect();
     assert!(
         c.offsets_for_times(&times, LONG)
@@ -66,6 +69,7 @@ fn bulk_operations_scan_partitions_once() {
             .zip(&all)
             .all(|(t, tp)| t.tp() == *tp && t.offset == 7)
     );
+
     c.resume(&all).unwrap();
     assert!(c.paused().is_empty());
 }

@@ -52,6 +52,7 @@ impl MissingTopics {
                 self.topics.remove(topic);
             }
         }
+
         // Partitions assigned by the group are covered by their topics above.
         let alone = |tp: &&TopicPartition| {
             subscribed.is_empty()
@@ -76,6 +77,7 @@ impl MissingTopics {
                 out.push(e.at(tp.topic.clone(), tp.partition, OFFSET_INVALID));
             }
         }
+
         out
     }
 }

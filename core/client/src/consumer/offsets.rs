@@ -111,6 +111,7 @@ impl Consumer {
     ) -> Result<Vec<TopicPartitionOffset>> {
         let group = self.inner().committer()?.group;
         drop(self.lock_open()?);
+
         let (cluster, requested) = (self.inner().cluster.clone(), Arc::new(partitions.to_vec()));
         let stable = self.inner().cfg.read_committed;
         let rows = self.inner().cluster.block_on(timeout, async move {
@@ -138,6 +139,7 @@ impl Consumer {
             .await
             .map_err(|e| cluster.without_bootstrap(e, Code::TIMED_OUT))
         })?;
+
         let rows: HashMap<TopicPartition, TopicPartitionOffset> =
             rows.into_iter().map(|r| (r.tp(), r)).collect();
         Ok(partitions

@@ -239,6 +239,7 @@ impl Consumer {
         let inner = self.inner();
         let (mut given, mut decompressed) = (0, 0);
         let mut quotas = (partitions > 1).then(|| PollQuotas::new(max.div_ceil(partitions)));
+
         while given < max && decompressed < FETCH_DECOMPRESSED_BYTES.min(inner.cfg.queued_bytes_max)
         {
             if !errors && matches!(s.queue.items.front(), Some(QueueItem::Error(_))) {
@@ -248,6 +249,7 @@ impl Consumer {
                 s.end_leases();
                 quotas.select(&mut s.queue);
             }
+
             match s.pop() {
                 None => return,
                 Some(QueueItem::CompletedFetch(mut fetch)) => {
@@ -289,6 +291,7 @@ impl Consumer {
         if std::mem::take(&mut s.poll_timed_out) {
             inner.notify_tasks(); // rejoin the group
         }
+
         // Read the clock only if a wait is needed.
         let (mut deadline, mut over) = (None, timeout.is_zero());
         let found = loop {
@@ -305,11 +308,13 @@ impl Consumer {
                 None => inner.arrived.wait(&mut s),
             }
         };
+
         s.polling -= 1;
         s.last_poll_ms = inner.cluster.now_ms();
         if s.idle() {
             inner.fd.clear();
         }
+
         // Waking the tasks costs more than delivering a hundred records.
         let notify = std::mem::take(&mut s.capacity_freed);
         drop(s);

@@ -404,6 +404,7 @@ impl FetchedBatches {
             transactions: &mut transactions,
             decompressed: 0,
         };
+
         let (mut broken, mut read) = (None, None);
         let mut batches = StoredBatches::new(&self.records);
         // The expected base offset of the next batch.
@@ -426,6 +427,7 @@ impl FetchedBatches {
                 break;
             }
         }
+
         out.end_run();
         let (sets, decompressed_bytes) = (out.sets, out.decompressed);
         // In an uncompressed batch, the records before the corrupt one are delivered.
@@ -463,6 +465,7 @@ impl Decoder<'_> {
         if self.fetched.check_crcs {
             b.verify_crc()?;
         }
+
         while let Some(&(producer, first_offset)) =
             self.fetched.aborted.0.get(self.transactions.begun)
             && first_offset <= b.last_offset()
@@ -470,6 +473,7 @@ impl Decoder<'_> {
             self.transactions.aborted.insert(producer);
             self.transactions.begun += 1;
         }
+
         if b.is_control() {
             // A marker ends its producer's transaction, whether aborted or not.
             for r in b.records(&mut self.scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
@@ -480,11 +484,13 @@ impl Decoder<'_> {
             }
             return Ok(());
         }
+
         if b.last_offset() < self.fetched.offset
             || (b.is_transactional() && self.transactions.aborted.contains(&b.producer_id()))
         {
             return Ok(());
         }
+
         if b.codec() == Codec::None {
             let (records, from) = (&self.fetched.records, self.fetched.offset);
             collect(
@@ -728,6 +734,7 @@ mod tests {
                 Some(5),
             ),
         ];
+
         for (kind, codec, harm, at, resume_offset) in kinds {
             let mut damaged = batch(2, codec, &["c", "d", "e"]);
             harm(&mut damaged);
@@ -737,6 +744,7 @@ mod tests {
                 batch(5, Codec::None, &["f"]),
             ]
             .concat();
+
             let f = fetched(0, all);
             assert!(f.extent().is_ok_and(|e| e.is_some_and(|e| e.offset_next >= 2)), "{kind}");
             let DecodedRecords { sets, corruption, rest, .. } = f.decode();
@@ -749,6 +757,7 @@ mod tests {
                 "{kind}: {:?}",
                 d.error
             );
+
             // The same place when it is fetched from there, which is what happens next.
             let again = fetched(at, damaged);
             let d = match again.extent() {

@@ -53,11 +53,13 @@ impl FetchSession {
         if renamed {
             self.reset();
         }
+
         let full = self.epoch == 0;
         request.session_id = self.id;
         request.session_epoch = self.epoch;
         request.topics.clear();
         request.forgotten_topics_data.clear();
+
         let first = self.from.take();
         let behind = first.iter().flat_map(|f| targets.range(f..));
         let before = targets.iter().take_while(|(tp, _)| first.as_ref().is_none_or(|f| *tp < f));
@@ -71,6 +73,7 @@ impl FetchSession {
                 request.max_wait_ms /= (targets.len() / CLIENT_REQUEST_ELEMENTS_MAX + 1) as i32;
                 break;
             }
+
             named.push((tp, w));
             let partition = FetchPartition {
                 partition: tp.partition,
@@ -88,6 +91,7 @@ impl FetchSession {
                 }),
             }
         }
+
         for (tp, s) in self.sent.iter().filter(|(tp, _)| !full && !targets.contains_key(tp)) {
             match request.forgotten_topics_data.last_mut().filter(|t| *t.topic == *tp.topic) {
                 Some(t) => t.partitions.push(tp.partition),
@@ -98,6 +102,7 @@ impl FetchSession {
                 }),
             }
         }
+
         if self.from.is_none() {
             self.sent.clone_from(targets);
         } else {

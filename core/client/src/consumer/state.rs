@@ -436,6 +436,7 @@ impl ConsumerState {
             self.resumes_below = (cfg.queued_bytes_max / 2).max(1);
             return BTreeMap::new();
         }
+
         let mut out = BTreeMap::new();
         let mut recreated = Vec::new();
         for (tp, c) in &mut self.cursors {
@@ -451,6 +452,7 @@ impl ConsumerState {
                     continue;
                 }
             }
+
             let FetchPosition::At(offset) = c.fetch_position else { continue };
             let Some(p) = usize::try_from(tp.partition).ok().and_then(|i| topic.partitions.get(i))
             else {
@@ -467,6 +469,7 @@ impl ConsumerState {
             {
                 continue;
             }
+
             out.insert(
                 tp.clone(),
                 FetchTarget {
@@ -477,6 +480,7 @@ impl ConsumerState {
                 },
             );
         }
+
         if !recreated.is_empty() {
             self.on_recreated(recreated);
         }

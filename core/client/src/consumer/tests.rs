@@ -52,6 +52,7 @@ fn leave_group_does_not_wait_behind_a_join() {
                     &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() },
                 ))
             }
+
             11 if counted.fetch_add(1, Ordering::SeqCst) == 0 => Some(answer(
                 &h,
                 &JoinGroupResponse {
@@ -66,6 +67,7 @@ fn leave_group_does_not_wait_behind_a_join() {
                 while !*left && !seen.1.wait_for(&mut left, LONG).timed_out() {}
                 None
             }
+
             13 => {
                 *seen.0.lock() = true;
                 seen.1.notify_all();
@@ -75,6 +77,7 @@ fn leave_group_does_not_wait_behind_a_join() {
             _ => None,
         }),
     );
+
     let c = Consumer::new([
         ("bootstrap.servers", broker.address().as_str()),
         ("group.id", "g"),
@@ -82,11 +85,13 @@ fn leave_group_does_not_wait_behind_a_join() {
     ])
     .unwrap();
     c.subscribe(&["t"]).unwrap();
+
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
         assert!(Instant::now() < until, "it never joined");
         c.poll(1, Duration::from_millis(10)).unwrap();
     }
+
     c.close(LONG).unwrap();
     assert!(*left.0.lock(), "no LeaveGroup was sent");
 }
@@ -153,6 +158,7 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
     let c = Consumer::new([("bootstrap.servers", broker.address().as_str())]).unwrap();
     let tp = TopicPartition::new("t", 0);
     c.assign(&[tp.at(0)]).unwrap();
+
     let value = vec![0; wellhead_base::limits::FETCH_DECOMPRESSED_BYTES / 4];
     let mut bytes = Vec::new();
     for base_offset in (0..batches).map(|i| 2 * i) {
@@ -167,6 +173,7 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
         }
         bytes.extend(b.finish().unwrap());
     }
+
     let fetched = records::FetchedBatches {
         topic: tp.topic.clone(),
         partition: 0,
@@ -176,6 +183,7 @@ fn with_large_batches(name: &str, batches: i64) -> (FakeBroker, Consumer) {
         check_crcs: true,
         transactions: records::TransactionState::default(),
     };
+
     let end = 2 * batches;
     let response = state::PartitionResponse {
         code: Code::NO_ERROR,
@@ -313,6 +321,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
                     &FindCoordinatorResponse { coordinators: vec![c], ..Default::default() },
                 ))
             }
+
             11 => {
                 counted.fetch_add(1, Ordering::SeqCst);
                 let protocol_name = Some("range".into());
@@ -325,6 +334,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
                 };
                 Some(answer(&h, &r))
             }
+
             12 => Some(answer(
                 &h,
                 &HeartbeatResponse {
@@ -345,6 +355,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
             _ => None,
         }),
     );
+
     let address = broker.address();
     let pairs = [
         ("bootstrap.servers", address.as_str()),
@@ -360,6 +371,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
         panic!("it is given a partition")
     };
     c.assign(&given).unwrap();
+
     {
         // From here on it does nothing.
         let (left, left_told) = &*left;
@@ -369,6 +381,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
         }
     }
     assert_eq!(joins.load(Ordering::SeqCst), 1);
+
     // The group is empty, so it would accept this consumer's commits for others' partitions.
     for offsets in [Some(&[TopicPartition::new("t", 0).at(1)][..]), None] {
         assert_eq!(c.commit(offsets, LONG).unwrap_err().code, Code::UNKNOWN_MEMBER_ID);
@@ -379,6 +392,7 @@ fn a_stuck_member_does_not_join_again_by_itself() {
         matches!(&reported[1], Some(Event::Error(e)) if e.code == Code::MAX_POLL_EXCEEDED),
         "{reported:?}"
     );
+
     let until = Instant::now() + LONG;
     while joins.load(Ordering::SeqCst) < 2 {
         assert!(Instant::now() < until, "the next poll rejoins");
@@ -411,6 +425,7 @@ pub(super) fn coordinates(
             });
             Some(answer(h, &ListOffsetsResponse { topics: topics.collect(), ..Default::default() }))
         }
+
         8 => {
             let r = OffsetCommitRequest::decode(&mut r, h.api_version).unwrap();
             let row = |p: &OffsetCommitRequestPartition| OffsetCommitResponsePartition {
@@ -427,6 +442,7 @@ pub(super) fn coordinates(
                 &OffsetCommitResponse { topics: topics.collect(), ..Default::default() },
             ))
         }
+
         10 => {
             let c = Coordinator {
                 key: "g".into(),

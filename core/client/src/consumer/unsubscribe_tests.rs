@@ -25,6 +25,7 @@ fn turns_away(when: ApiKey, strategy: &'static str) -> (FakeBroker, Consumer, Re
         if slot.is_none() {
             let _ = tell.send(h.api_key);
         }
+
         match ApiKey::from_i16(h.api_key)? {
             ApiKey::Metadata => Some(metadata(&h, &body, 1)),
             ApiKey::OffsetFetch => Some(answer(&h, &OffsetFetchResponse::default())),
@@ -45,6 +46,7 @@ fn turns_away(when: ApiKey, strategy: &'static str) -> (FakeBroker, Consumer, Re
             _ => coordinates(&h, &body),
         }
     };
+
     let broker = FakeBroker::of_several("unsubscribe", Arc::new(handler));
     let mut slot = waiting.lock();
     let c = Consumer::new([

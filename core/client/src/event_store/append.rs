@@ -190,6 +190,7 @@ impl Append {
             .or_else(|| layout.fixed_partition(&self.key))
             .unwrap_or_else(|| layout.partition_by(self.store.config.partitioner, &self.key));
         let leader = call.connect(layout, partition, RequestClass::Produce).await?;
+
         let (was_in_doubt, pool) = (self.in_doubt.is_some(), &self.store.producers);
         let mut producer = match self.in_doubt.take() {
             Some((producer, _)) => producer,
@@ -201,6 +202,7 @@ impl Append {
                 producer
             }
         };
+
         let response = if layout.is_indexed() {
             self.append_if(call, &leader, condition).await
         } else {

@@ -30,6 +30,7 @@ pub(super) async fn next_page(
     let Some(mut searched) = cursor.searched else {
         return start(cursor, call, layout, &leader, key).await;
     };
+
     let mut fetched =
         fetch(call, layout, &leader, cursor.remaining.start).await.inspect_err(|e| {
             // Retention has overtaken the scan.
@@ -45,10 +46,12 @@ pub(super) async fn next_page(
         );
         return Err(Error::new(Code::CONCURRENT_TRANSACTIONS, reason));
     };
+
     fetched.offset = searched.offset;
     for batch in StoredBatches::new(&fetched.records).map_while(Result::ok) {
         advance(cursor, &mut searched, &batch, layout)?;
     }
+
     let mut undecoded = Some(fetched);
     while let Some(decoded) = undecoded.map(FetchedBatches::decode) {
         if let Some(corruption) = decoded.corruption {
@@ -60,6 +63,7 @@ pub(super) async fn next_page(
         undecoded = decoded.rest;
         tokio::task::yield_now().await;
     }
+
     (cursor.searched, cursor.remaining.start) = (Some(searched), extent.offset_next);
     cursor.done = cursor.remaining.is_empty();
     Ok(())

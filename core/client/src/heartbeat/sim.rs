@@ -89,6 +89,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
         consuming: Assignment::new(),
         revoking: Vec::new(),
     });
+
     for step in 0..3_000 {
         let (now, faulty, id) = (step * 10, step < 400, rng.below(MEMBERS as u64) as usize);
         let c = &mut clients[id];
@@ -99,6 +100,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
                     coordinator.members.remove(&id);
                 }
             }
+
             1..=7 if c.response.is_none() && c.member.delay(now).is_zero() => {
                 let mut request = c.member.next_request();
                 match fault {
@@ -120,6 +122,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
                 c.response =
                     Some(response.filter(|_| !lost()).unwrap_or(Err(Code::TRANSPORT.into())));
             }
+
             8..=14 => {
                 let outcome = c.response.take().map(|r| c.member.on_response(r, now));
                 if outcome == Some(HeartbeatOutcome::Fenced) {
@@ -127,6 +130,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
                     c.member.reset();
                 }
             }
+
             15.. if c.revoking.is_empty() => {
                 c.revoking = c.member.to_revoke();
                 if fault == Some(Fault::ReleasesBeforeRevoking) {
@@ -142,6 +146,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
             }
             _ => {}
         }
+
         let mut used = Assignment::new();
         let mut all = coordinator.members.keys().flat_map(|id| &clients[*id].consuming);
         if !all.all(|p| used.insert(*p)) {
@@ -152,6 +157,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
             return Ok(());
         }
     }
+
     Err("the group does not converge")
 }
 

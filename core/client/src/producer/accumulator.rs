@@ -150,6 +150,7 @@ impl ProducerBatch {
         let mut scratch = Vec::new();
         // This producer built the batch, so its size is already bounded.
         let body = whole.plain_body(&mut scratch, i32::MAX as usize)?;
+
         let bytes_max = bytes_max.min(body.len() / 2).max(1);
         let limits = BatchLimits {
             bytes: bytes_max,
@@ -159,6 +160,7 @@ impl ProducerBatch {
             level,
             transactional: whole.is_transactional(),
         };
+
         let mut parts: Vec<ProducerBatch> = Vec::new();
         let mut filled = 0;
         for (i, record) in wellhead_record::Records::new(&whole.meta(), body)?.enumerate() {
@@ -168,6 +170,7 @@ impl ProducerBatch {
                 + value.map_or(0, <[u8]>::len)
                 + headers.as_bytes().len()
                 + RECORD_OVERHEAD;
+
             // Always produce at least two parts.
             if parts.is_empty()
                 || filled + bytes > bytes_max
@@ -181,6 +184,7 @@ impl ProducerBatch {
                 parts.push(part);
                 filled = 0;
             }
+
             filled += bytes;
             let Some(ProducerBatch {
                 content: Content::Filling(builder), tokens, timestamps, ..
@@ -192,6 +196,7 @@ impl ProducerBatch {
             tokens.push(self.tokens[i]);
             timestamps.push(self.timestamps[i]);
         }
+
         // Divide the queue accounting among the parts.
         let (mut bytes_left, mut records_left) = (self.queued_bytes, self.records());
         for part in &mut parts {

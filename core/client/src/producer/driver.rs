@@ -95,6 +95,7 @@ impl Driver {
             if self.core.closing.load(Ordering::Acquire) {
                 break;
             }
+
             let metadata_due = self.poll_metadata(now);
             let flushing = self.core.flushing.load(Ordering::Acquire) > 0;
             let committing = self.apply_transaction_state(now);
@@ -109,6 +110,7 @@ impl Driver {
             if acted {
                 continue; // an immediate completion (acks=0) may allow more sends
             }
+
             let next = [metadata_due, due, transaction_due].into_iter().flatten().min();
             let core = self.core.clone();
             let pause = next.map_or(Duration::from_secs(3600), |at| {
@@ -125,6 +127,7 @@ impl Driver {
                 () = tokio::time::sleep(pause) => {}
             }
         }
+
         // Fail all queued records. Wait for threads that are still appending, because every
         // accepted record must get a report.
         let gone = |code| Error::new(code, "the producer was closed");
@@ -132,6 +135,7 @@ impl Driver {
         if let Some(transaction) = &self.core.transaction {
             transaction.with(|m| m.on_fatal(gone(Code::STATE)));
         }
+
         for _ in 0..LATE_RECORD_POLLS {
             let now = self.now_us();
             self.drain_mailbox(now);
@@ -142,6 +146,7 @@ impl Driver {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
+
         self.core.reports.end();
         self.core.cluster.close();
     }
@@ -369,6 +374,7 @@ impl Driver {
             self.perform(now, effects);
             return true;
         };
+
         let timeout_ms = match self.core.cfg.message_timeout_ms {
             0 => self.core.cfg.request_timeout_ms,
             m => self.core.cfg.request_timeout_ms.min(m.clamp(1, i64::from(i32::MAX)) as i32),
@@ -379,6 +385,7 @@ impl Driver {
                 self.core.metrics.sent(&self.sender.accumulator(*i).topic, bytes.len(), records);
             }
         }
+
         let (version, parts, indexes) =
             match produce::encode(&self.core, &self.sender, &connection, timeout_ms, batches) {
                 Ok(x) => x,
@@ -389,6 +396,7 @@ impl Driver {
                     return true;
                 }
             };
+
         if self.core.cfg.acks == 0 {
             let effects = match connection.send_one_way(parts) {
                 Ok(()) => {
@@ -418,6 +426,7 @@ impl Driver {
             self.perform(now, effects);
             return true;
         }
+
         // Queue synchronously, so that requests keep the order of the effects.
         let response = connection.call(parts);
         self.in_flight.entry(node).or_default().push_back((request, None));
@@ -473,6 +482,7 @@ impl Driver {
                 tracing::debug!(node, error = %e, "no connection");
                 self.sink_down(now, node, true);
             }
+
             Completion::Response { node, request, outcome } => {
                 let queue = self.in_flight.entry(node).or_default();
                 if let Some(at) = queue.iter().position(|r| r.0 == request) {
@@ -482,6 +492,7 @@ impl Driver {
                     self.on_response(now, node, request, outcome);
                 }
             }
+
             Completion::ProducerId(Ok((id, epoch))) => {
                 self.core.metrics.set_producer_id(id, epoch, now);
                 self.sender.on_producer_id(id, epoch);
@@ -504,6 +515,7 @@ impl Driver {
                     Error::fatal(e.code, format!("cannot get a producer id: {}", e.message()));
                 self.sender.fatal.get_or_insert(fatal);
             }
+
             Completion::Transaction(result) => self.on_transaction_response(now, result),
             Completion::RequestMax(node, max) => self.sender.on_request_max(node, max),
             Completion::Metadata(requested, outcome) => self.on_metadata(now, &requested, outcome),

@@ -172,6 +172,7 @@ impl ReportQueue {
         if reports.is_empty() {
             return;
         }
+
         let wanted = self.wanted.load(Ordering::Relaxed);
         let (mut ended, mut bytes) = (0, 0);
         {
@@ -181,6 +182,7 @@ impl ReportQueue {
                 *sum = (sum.0 + r.tokens.len() as u64, sum.1 + *queued as u64);
             }
         }
+
         if let Some(listener) = self.listener.get() {
             for (r, queued) in &reports {
                 ended += r.tokens.len();
@@ -199,6 +201,7 @@ impl ReportQueue {
                     queue.push_back(r);
                 }
             }
+
             // Release space under the lock: a thread that polls these reports must see it, because
             // no further wakeup follows.
             self.settle(ended, bytes);
@@ -206,6 +209,7 @@ impl ReportQueue {
                 self.wake.raise();
             }
         }
+
         self.arrived.notify_all();
         self.capacity_freed.notify_waiters();
     }

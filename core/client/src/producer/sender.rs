@@ -382,9 +382,11 @@ impl Sender {
         {
             return (out, next);
         }
+
         self.check_failover(now_us, &mut out);
         self.expire(now_us, &mut out, &mut next);
         let linger = if flushing { 0 } else { self.cfg.linger_us };
+
         // Each round sends one request to every sink with capacity, until nothing is ready.
         loop {
             let mut picked: BTreeMap<i32, (Vec<usize>, usize)> = BTreeMap::new();
@@ -408,6 +410,7 @@ impl Sender {
                     }
                 }
             }
+
             if picked.is_empty() {
                 break;
             }
@@ -415,6 +418,7 @@ impl Sender {
                 self.send(now_us, node, &list, &mut out);
             }
         }
+
         next = next.into_iter().chain(self.next_failover_check()).min();
         self.active.retain(|&i| !self.partitions[i].idle());
         self.quiet = Some((flushing, next));
@@ -433,6 +437,7 @@ impl Sender {
         let idempotent = self.idempotent;
         let p = &mut self.partitions[i];
         let mut later = |at: i64| *next = Some(next.map_or(at, |n: i64| n.min(at)));
+
         let (ready, size) = match p.retry.front() {
             Some(b) => (BatchReadiness::Now, b.size()),
             None => {
@@ -448,6 +453,7 @@ impl Sender {
             }
             BatchReadiness::Now => {}
         }
+
         if p.stalled()
             || (!p.in_flight.is_empty()
                 && (p.in_flight_node != p.leader
@@ -466,6 +472,7 @@ impl Sender {
         if self.gate.as_mut().is_some_and(|gate| !gate.admit(i)) {
             return None;
         }
+
         if idempotent {
             let has = p.ids;
             let usable = match (has, self.ids) {
@@ -482,6 +489,7 @@ impl Sender {
                 return None;
             }
         }
+
         let sink = self.sinks.entry(p.leader).or_default();
         if !sink.up {
             if sink.not_before_us > now_us {
@@ -492,6 +500,7 @@ impl Sender {
             }
             return None;
         }
+
         if sink.requests.len() >= self.cfg.in_flight_max {
             return None;
         }
@@ -507,6 +516,7 @@ impl Sender {
         let mut batches = Vec::with_capacity(list.len());
         let bytes_max = self.sinks.entry(node).or_default().request_bytes();
         let mut bytes_so_far = 0;
+
         for &i in list {
             // An open batch may have grown since it was measured: then the rest goes with the next
             // request.
@@ -517,6 +527,7 @@ impl Sender {
             let Some(mut batch) = p.next_batch() else {
                 continue;
             };
+
             let sequence = if self.idempotent {
                 if let Some(gate) = &mut self.gate {
                     gate.wrote = true;
@@ -535,6 +546,7 @@ impl Sender {
                     batch.sequence = None;
                     p.retry.iter_mut().for_each(|b| b.sequence = None);
                 }
+
                 let ids = p.ids.expect("due checked that there are ids");
                 match batch.sequence {
                     Some(s) => Some(s),
@@ -551,6 +563,7 @@ impl Sender {
             } else {
                 None
             };
+
             match batch.encode(sequence) {
                 Ok(bytes) => {
                     bytes_so_far += bytes.len();
@@ -572,6 +585,7 @@ impl Sender {
                 }
             }
         }
+
         if batches.is_empty() {
             return;
         }

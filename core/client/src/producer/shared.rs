@@ -67,12 +67,14 @@ impl ProducerCore {
                 ..TopicStats::default()
             });
         }
+
         let (mut records, mut record_bytes) = (0, 0);
         for p in &mut partitions {
             if let Some(sum) = acknowledged.remove(&(p.topic.clone(), p.partition)) {
                 (p.records, p.record_bytes) = sum;
             }
         }
+
         // Partitions that no longer exist.
         for ((topic, partition), (n, bytes)) in acknowledged {
             partitions.push(PartitionStats {
@@ -85,6 +87,7 @@ impl ProducerCore {
             records += p.records;
             record_bytes += p.record_bytes;
         }
+
         let (records_max, bytes_max) = self.reports.bounds();
         let producer_id = self.metrics.producer_id(self.cluster.clock.mono_us());
         self.cluster.stats(Stats {

@@ -22,6 +22,7 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
     let (to, seen) = (log.clone(), AtomicUsize::new(0));
     // Per partition the sequence that comes next.
     let expected: Mutex<HashMap<i32, i32>> = Mutex::default();
+
     let handler = move |h: RequestHeader, body: Bytes| match h.api_key {
         // An empty transactional id is not null: Kafka refuses it.
         22 if InitProducerIdRequest::decode(&mut Reader::new(&body), h.api_version)
@@ -52,6 +53,7 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
                             ..Default::default()
                         };
                     }
+
                     for b in Batches::new(&p.records.unwrap()) {
                         let b = b.unwrap();
                         b.verify_crc().unwrap();
@@ -65,6 +67,7 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
                                 ..Default::default()
                             };
                         }
+
                         *next += b.record_count();
                         let mut scratch = Vec::new();
                         list.extend(
@@ -78,6 +81,7 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
                             ),
                         );
                     }
+
                     PartitionProduceResponse {
                         index: p.index,
                         base_offset: base,
@@ -91,11 +95,13 @@ pub(super) fn broker(partitions: i32, fail_every: usize, code: Code) -> (FakeBro
                     topic_id: t.topic_id,
                 }
             });
+
             let r = ProduceResponse { responses: topics.collect(), ..Default::default() };
             (req.acks != 0).then(|| answer(&h, &r))
         }
         other => panic!("unexpected api {other}"),
     };
+
     (FakeBroker::start("produce", partitions, Arc::new(handler)), log)
 }
 

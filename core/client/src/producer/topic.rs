@@ -370,12 +370,14 @@ mod tests {
             let r = ProducerRecord::to("t").value(b"x").partition(partition);
             topic.send(&partitioning, &r, 10, 1, || 1, || 1).map_err(|e| e.code)
         };
+
         assert!(matches!(send(2), Ok(AppendOutcome::NeedsMetadata)));
         let (begun, lost) = topic.set_partitions(parts[..2].to_vec(), &partitioning, 1);
         assert!(
             begun.is_empty() && lost.len() == 1,
             "the record for a partition that is not there"
         );
+
         for n in [2, 4, 3, 2] {
             topic.set_partitions(parts[..n].to_vec(), &partitioning, 1);
             assert!(send(n as i32 - 1).is_ok());
@@ -387,6 +389,7 @@ mod tests {
                     && send(-1).is_ok()
             );
         }
+
         topic.forget();
         assert!(
             matches!(

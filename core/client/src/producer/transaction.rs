@@ -177,6 +177,7 @@ impl TransactionManager {
             self.unreported_commit = false;
             self.abandon();
         }
+
         if self.unreported_commit {
             if *call != Call::Commit {
                 return Poll::Ready(Err(errors::unfinished(call.name(), Call::Commit.name())));
@@ -184,6 +185,7 @@ impl TransactionManager {
             self.unreported_commit = false;
             return Poll::Ready(Ok(()));
         }
+
         match (call, &self.state) {
             (Call::Init, State::Uninitialized) => {
                 (self.state, self.needs_epoch) = (State::Initializing, true);
@@ -193,6 +195,7 @@ impl TransactionManager {
                 self.accepted_offsets.clear();
                 return Poll::Ready(Ok(()));
             }
+
             (Call::SendOffsets(sent), State::Open) if sent.group.is_stale() => {
                 let cause = Error::new(Code::ILLEGAL_GENERATION, "its partitions were revoked");
                 self.state = State::Abortable(errors::abortable("the consumer is fenced", &cause));
@@ -210,6 +213,7 @@ impl TransactionManager {
                 }
             },
             (Call::Commit | Call::SendOffsets(_), State::Abortable(_)) if self.recovering => {}
+
             (Call::Commit, State::Open) => self.state = State::Flushing,
             (Call::Abort, State::Open | State::Flushing | State::Abortable(_)) => {
                 self.state = State::Aborting;
@@ -348,6 +352,7 @@ impl TransactionManager {
         if self.in_flight.is_none() && sender.awaits_new_id() {
             self.restart(now_us, sender);
         }
+
         let settled = match self.state {
             State::Flushing => drained && !self.has_pending_offsets(),
             State::Aborting => drained,
@@ -358,6 +363,7 @@ impl TransactionManager {
         if settled && self.started_us.is_none() {
             self.complete(sender);
         }
+
         if self.in_flight.is_some() || self.retry_at_us(now_us).is_some() {
             return None;
         }
@@ -376,6 +382,7 @@ impl TransactionManager {
             }
             _ => return None,
         };
+
         self.in_flight = Some(request.clone());
         Some((self.session, request))
     }
@@ -430,6 +437,7 @@ impl TransactionManager {
             Ok(session) => session,
             Err(e) => return self.on_error(now_us, sender, &request, e),
         };
+
         self.retry = None;
         match (request, &mut self.offsets) {
             (Request::InitProducerId, _) if matches!(self.state, State::Initializing) => {
@@ -456,6 +464,7 @@ impl TransactionManager {
             }
             _ => {}
         }
+
         if let Some(session) = session {
             (self.session, self.needs_epoch, self.stray_requests) = (session, false, false);
             sender.on_transaction_epoch(session.producer_id, session.epoch, session.v2);
@@ -480,6 +489,7 @@ impl TransactionManager {
             .then(|| earlier.as_ref().and_then(|r| r.topic_missing_since_us).unwrap_or(now_us));
         let topic_is_gone = topic_missing_since_us
             .is_some_and(|since| now_us - since >= self.cfg.propagation_max_ms * 1000);
+
         if errors::is_transient(e.code) && !topic_is_gone && !e.txn_requires_abort() {
             let concurrent = e.code == Code::CONCURRENT_TRANSACTIONS;
             let backoff = if concurrent {
@@ -498,6 +508,7 @@ impl TransactionManager {
             });
             return;
         }
+
         let recoverable = errors::new_epoch_recovers(e.code);
         match request {
             // The coordinator has no open transaction, perhaps because it never saw this one.

@@ -64,6 +64,7 @@ impl Source {
                 )),
             };
         };
+
         let endpoint = match http::file_path(&url) {
             Some(path) => Endpoint::File(path),
             None => Endpoint::Http(
@@ -71,6 +72,7 @@ impl Source {
                     .map_err(|reason| Error::invalid_arg(format!("{URL}: {reason}")))?,
             ),
         };
+
         let of = |name: &str, option: &str| {
             props.non_empty(name).or_else(|| line?.get(option).map(str::to_owned))
         };
@@ -85,6 +87,7 @@ impl Source {
                 )
             })?)
         };
+
         let id = of("sasl.oauthbearer.client.id", "clientId");
         let secret = of("sasl.oauthbearer.client.secret", "clientSecret").unwrap_or_default();
         if id.is_none() && assertion.is_none() && matches!(endpoint, Endpoint::Http(_)) {
@@ -92,6 +95,7 @@ impl Source {
                 "{URL} needs sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret"
             )));
         }
+
         let given = props.text("sasl.oauthbearer.extensions");
         let pair = |p: &str| {
             p.trim().split_once('=').map(|(k, v)| (k.trim().to_owned(), v.trim().to_owned()))
@@ -107,6 +111,7 @@ impl Source {
         extensions.extend(
             line.iter().flat_map(|l| l.extensions()).map(|(k, v)| (k.to_owned(), v.to_owned())),
         );
+
         let request = TokenRequest {
             endpoint,
             redacted_url: http::redact_url(&url),

@@ -24,6 +24,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
             ));
         }
     }
+
     let bad = |name: &str, reason: String| Error::new(Code::SSL, format!("{name}: {reason}"));
     if let Some(key) = props.non_empty(CLUSTER_KEY) {
         let key = data_encoding::HEXLOWER_PERMISSIVE.decode(key.as_bytes());
@@ -32,6 +33,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
             .map(|n| Some(n.client))
             .map_err(|e| bad(CLUSTER_KEY, e));
     }
+
     let key_password = props.non_empty("ssl.key.password");
     let mut settings = ClientSettings {
         skip_verification: props.text("enable.ssl.certificate.verification") == "false",
@@ -48,6 +50,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         },
         ..ClientSettings::default()
     };
+
     // In librdkafka, "probe" selects the system trust store.
     let location = props.non_empty("ssl.ca.location").filter(|l| l != "probe");
     settings.ca_certificates = if let Some(pem) = props.non_empty("ssl.ca.pem") {
@@ -68,6 +71,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         settings.crls = tls::read_crls(&file("ssl.crl.location", &path)?)
             .map_err(|e| bad("ssl.crl.location", e))?;
     }
+
     let chain =
         match (props.non_empty("ssl.certificate.pem"), props.non_empty("ssl.certificate.location"))
         {
@@ -82,6 +86,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         (None, Some(path)) => Some(file("ssl.key.location", &path)?),
         (None, None) => None,
     };
+
     if let Some((name, chain)) = chain {
         settings.identity = Some(
             tls::identity(&chain, key.as_deref(), key_password.as_deref())
@@ -95,6 +100,7 @@ pub(crate) fn tls_client(props: &impl PropertySource) -> Result<Option<tls::Clie
         let identity = tls::identity(&file(name, &path)?, None, password.as_deref());
         settings.identity = Some(identity.map_err(|e| bad(name, format!("{path}: {e}")))?);
     }
+
     tls::Client::new(&settings).map(Some).map_err(|e| Error::new(Code::SSL, e))
 }
 

@@ -270,6 +270,7 @@ impl Shared {
     async fn run_session(self: Arc<Self>, node: i32) {
         let mut wake = self.wake_sessions.subscribe();
         let mut connection: Option<Arc<BrokerConnection>> = None;
+
         loop {
             wake.borrow_and_update();
             let next = self.update(|s, now| {
@@ -292,6 +293,7 @@ impl Shared {
                     continue;
                 }
             };
+
             let exchange = async {
                 let opened =
                     self.cluster.connection(Target::Node(node), RequestClass::Fetch).await?;
@@ -302,6 +304,7 @@ impl Shared {
                 response = exchange => response,
                 e = self.cluster.broker_departed(node) => Err(e),
             };
+
             if !self.update(|s, now| s.on_response(node, response, now))
                 && let Some(connection) = connection.take()
             {

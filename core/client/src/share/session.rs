@@ -148,6 +148,7 @@ impl ShareSession {
     ) -> ShareRequest {
         let sent = std::mem::take(&mut self.pending);
         debug_assert!(self.epoch > 0 || sent.is_empty(), "a lost session has no acknowledgements");
+
         let unwanted = self.added.iter().filter(|p| !(self.assigned.contains(p) && fetchable(p)));
         let forgotten: Vec<_> = unwanted.copied().collect();
         let new = self.assigned.difference(&self.added).filter(|p| fetchable(p));
@@ -157,6 +158,7 @@ impl ShareSession {
             self.added.remove(p);
         }
         self.added.extend(&listed);
+
         let batch = |r: &AckRange| fetch::AcknowledgementBatch {
             first_offset: r.first,
             last_offset: r.last,
@@ -178,6 +180,7 @@ impl ShareSession {
                 },
             )
         });
+
         let request = ShareFetchRequest {
             group_id: Some(cfg.group_id.clone()),
             member_id: Some(cfg.member_id.clone()),
@@ -198,6 +201,7 @@ impl ShareSession {
                 .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
                 .collect(),
         };
+
         self.in_flight = Some((RequestKind::Fetch, sent));
         ShareRequest::Fetch(request)
     }

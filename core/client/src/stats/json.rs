@@ -51,6 +51,7 @@ impl Stats {
         let producer = kind == "producer";
         let mut out = String::with_capacity(4096 + 700 * self.partitions.len());
         let age = self.age.as_micros();
+
         let _ = write!(
             out,
             "{{\"name\":{},\"client_id\":{},\"type\":{},\"ts\":{},\"time\":{},\"age\":{age}",
@@ -71,6 +72,7 @@ impl Stats {
             self.bytes_max,
             self.topics_known
         );
+
         out.push_str(",\"brokers\":{");
         let mut led: HashMap<i32, Vec<&PartitionStats>> = HashMap::new();
         for p in &self.partitions {
@@ -80,9 +82,11 @@ impl Stats {
             comma(&mut out, i);
             broker(&mut out, b, led.get(&b.node).map_or(&[], |l| &l[..]), producer);
         }
+
         out.push_str("},\"topics\":{");
         self.topics_json(&mut out, producer);
         out.push('}');
+
         if let Some(g) = &self.group {
             group(&mut out, g);
         }
@@ -98,6 +102,7 @@ impl Stats {
                 Text(e.message())
             );
         }
+
         self.sums(&mut out, producer);
         out
     }
@@ -174,6 +179,7 @@ impl Stats {
              \"xmit_msgq_bytes\":0,\"fetchq_cnt\":{5},\"fetchq_size\":{6}",
             p.partition, p.leader, !producer, queued.0, queued.1, fetched.0, fetched.1
         );
+
         let _ = write!(
             out,
             ",\"fetch_state\":\"{}\",\"query_offset\":{},\"next_offset\":{},\"app_offset\":{},\
@@ -189,6 +195,7 @@ impl Stats {
             p.committed,
             p.committed_epoch
         );
+
         let _ = write!(
             out,
             ",\"eof_offset\":{},\"lo_offset\":{},\"hi_offset\":{},\"ls_offset\":{},\
@@ -201,6 +208,7 @@ impl Stats {
             lag(end, p.stored),
             p.leader_epoch
         );
+
         let (sent, got) = if producer {
             ((p.records, p.record_bytes), (0, 0))
         } else {
@@ -253,6 +261,7 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
         if b.connected { "UP" } else { "DOWN" },
         us(Some(b.state_age))
     );
+
     // Requests go to their connection at once: none waits here for being sent.
     let _ = write!(
         out,
@@ -282,6 +291,7 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
         b.connects,
         b.disconnects
     );
+
     b.queued.json("int_latency", out);
     out.push(',');
     super::Window::default().json("outbuf_latency", out);
@@ -289,6 +299,7 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
     b.answers.json("rtt", out);
     out.push(',');
     b.throttled.json("throttle", out);
+
     out.push_str(",\"req\":{");
     let usual = if producer { OF_PRODUCERS } else { OF_CONSUMERS };
     let requests: BTreeMap<i16, u64> =
@@ -297,6 +308,7 @@ fn broker(out: &mut String, b: &BrokerStats, led: &[&PartitionStats], producer: 
         comma(out, i);
         let _ = write!(out, "{}:{n}", Text(request(*key)));
     }
+
     out.push_str("},\"toppars\":{");
     for (i, p) in led.iter().enumerate() {
         comma(out, i);

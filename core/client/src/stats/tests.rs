@@ -68,6 +68,7 @@ fn each_documented_key_is_there() {
         read_committed: true,
         ..Stats::default()
     };
+
     let window = [
         "min",
         "max",
@@ -85,6 +86,7 @@ fn each_documented_key_is_there() {
         "cnt",
     ];
     let documented = include_str!("documented.txt");
+
     for kind in ["producer", "consumer"] {
         let v: Value = serde_json::from_str(&stats.json(kind, 1_700_000_000_500)).expect("JSON");
         let mut there = std::collections::BTreeSet::new();
@@ -96,6 +98,7 @@ fn each_documented_key_is_there() {
                 assert!(there.contains(&key), "{kind}: {key} is missing");
             }
         }
+
         assert_eq!(v["name"], format!("it's \"mine\"#{kind}-7"));
         let requested = &v["brokers"]["h:1/1"]["req"];
         assert_eq!(
@@ -103,6 +106,7 @@ fn each_documented_key_is_there() {
             (&Value::from(1_700_000_000), &Value::from(1), &Value::from(0))
         );
     }
+
     let v: Value = serde_json::from_str(&stats.json("consumer", 0)).expect("JSON");
     let p = &v["topics"]["t"]["partitions"]["0"];
     assert_eq!(

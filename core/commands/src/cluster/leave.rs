@@ -147,6 +147,7 @@ impl Leave<'_> {
             if recorded && !layout.decommissioning().contains(&node) {
                 return Err(Failure::new(format!("Node {node} is no longer being decommissioned")));
             }
+
             // A release-2 controller puts internal topics back on a node that is up.
             let regrown = |topic: &str| {
                 !recorded
@@ -158,11 +159,13 @@ impl Leave<'_> {
                 removing || (p.replicas.contains(&node) && !regrown(&name.topic))
             });
             let held: Vec<_> = held.collect();
+
             let voters = || admin.voters(cluster.timeout).map_err(|e| cluster.failure(&e));
             if held.is_empty() && !(recorded && layout.is_up(node) && voters()?.contains(&node)) {
                 bar.finish_and_clear();
                 return Ok(layout);
             }
+
             bar.set_position(held.len() as u64);
             let copying = held.iter().any(|(name, p)| {
                 let reachable = layout.target(name, p).iter().all(|id| layout.is_up(*id));

@@ -28,9 +28,11 @@ pub fn run(out: &mut Out, args: Recover) -> CommandResult {
         );
         return Err(Failure::new(why).hint(format!("Run the command with: sudo -u '#{owner}'")));
     }
+
     if rejoin {
         return run_rejoin(out, &plan, execute);
     }
+
     let options = RecoveryOptions { keep, new_cluster, execute };
     let report = repair::recover(&plan.data, &plan.properties, &options)?;
     if out.json {
@@ -47,6 +49,7 @@ pub fn run(out: &mut Out, args: Recover) -> CommandResult {
             "unknown_folders": report.unknown_folders,
         }));
     }
+
     describe(out, &report)?;
     out.line("Tiered topics, if there are any, upload nothing until `wellhead cluster claim`.")?;
     if !execute {
@@ -55,6 +58,7 @@ pub fn run(out: &mut Out, args: Recover) -> CommandResult {
         }
         return out.line(DRY_RUN);
     }
+
     out.line("Recovered. The old token is void: `wellhead cluster token` prints the new one.")?;
     if !options.keep.is_empty() {
         out.line("On each kept node, run `wellhead cluster recover --rejoin` with the new token.")?;

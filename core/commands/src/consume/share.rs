@@ -45,12 +45,14 @@ fn print(
         Acknowledge::Release => (AcknowledgeType::Release, None),
         Acknowledge::Reject => (AcknowledgeType::Reject, Some("rejected by `wellhead consume`")),
     };
+
     let stop = stop::listen(|_| {})?;
     let (mut errors, mut result) = (ErrorTracker::new(cluster, args), Ok(()));
     while printer.left > 0 {
         if stop.requested() {
             return if errors.bounded { stop.early() } else { result };
         }
+
         errors.check()?;
         let max = printer.poll_max().min(RECORDS_PER_POLL);
         let events = consumer.poll(max, POLL).map_err(|e| cluster.failure(&e))?;
@@ -70,6 +72,7 @@ fn print(
             let starts = unread.filter_map(|p| Some(p.partition.at(p.start_offset?)));
             errors.check_bucket(starts.collect())?;
         }
+
         for event in events {
             match event {
                 ShareEvent::Records(batch) => {

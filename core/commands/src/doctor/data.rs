@@ -67,6 +67,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         Ok(m) if m.is_dir() => {}
         _ => return,
     }
+
     let all = repair::findings(dir, !quick);
     let new =
         |f: &Finding| known.is_empty() || !(known.contains(&f.what) || f.what.contains(known));
@@ -77,6 +78,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         .filter_map(|f| f.partition.as_ref())
         .collect::<std::collections::BTreeSet<_>>()
         .len();
+
     if !unrepairable.is_empty() {
         let seen = format!(
             "not all of {shown} is served: {} problem(s) in {partitions} partition(s)",
@@ -94,6 +96,7 @@ fn contents(found: &mut Findings, dir: &Path, quick: bool, known: &str) {
         let read = if quick { "; its records were not read (--quick)" } else { "" };
         found.ok(ABOUT, format!("{shown}{closed}{read}"));
     }
+
     for f in unrepairable {
         found.add(Level::Problem, about(&f), &f.what, Some(advice(&f, dir, partitions == 1)));
     }

@@ -48,6 +48,7 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
             }
             None => found.ok("file system", label("on a disk".to_owned())),
         }
+
         let free = space.free_bytes;
         if free < FREE_MIN {
             let advice = "The broker rejects records while the disk is full. Free some space, or limit \
@@ -57,6 +58,7 @@ pub fn check(found: &mut Findings, place: &Path, several: bool) {
             found.ok("free space", label(format!("{} GB", free >> 30)));
         }
     }
+
     match sync_speed(place) {
         Err(e) => {
             found.problem(

@@ -71,6 +71,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             );
         };
     }
+
     let mut advice = "The listener there is not a Kafka-protocol broker, or requires TLS.";
     let answered = cluster.admin().and_then(|admin| {
         let begun = Instant::now();
@@ -86,6 +87,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
         Ok(all) => all,
         Err(e) => return found.problem(ABOUT, e.to_string(), advice),
     };
+
     found.ok(
         ABOUT,
         format!(
@@ -96,6 +98,7 @@ pub fn cluster(found: &mut Findings, global: &Global) {
             metadata.topics.len()
         ),
     );
+
     cluster_ids(found, &cluster);
     advertised(found, &cluster, &admin, &metadata);
     controller(found, &metadata);

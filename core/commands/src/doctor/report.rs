@@ -84,6 +84,7 @@ impl Findings {
             out.value(&self.0.iter().map(row).collect())?;
             return out.flush();
         }
+
         let mut alike = 0;
         for (i, f) in self.0.iter().enumerate() {
             // One damaged disk produces the same finding for many partitions.
@@ -94,6 +95,7 @@ impl Findings {
             if alike < SHOWN_MAX || f.level == Level::Ok {
                 out.line(&format!("{:<8} {}: {}", f.level.name(), f.subject, f.observation))?;
             }
+
             if same(self.0.get(i + 1)) {
                 continue;
             }
@@ -108,6 +110,7 @@ impl Findings {
                 out.line(&format!("{:<8} {advice}", ""))?;
             }
         }
+
         if self.count(Level::Problem) == 0 {
             out.line(&format!("No problem was found, {} warning(s).", self.count(Level::Warning)))?;
         }

@@ -229,6 +229,7 @@ impl<'a> CheckpointStore<'a> {
         if open.is_empty() {
             return Ok(());
         }
+
         let group = self.group(self.file.content);
         let ours = [
             ("group.id", group.as_str()),

@@ -143,12 +143,14 @@ impl Outcome {
         if self.columns.is_empty() {
             return None;
         }
+
         let format = match self.format.as_ref()? {
             Format::Json => "json",
             Format::Csv { .. } => "csv",
             Format::Registered(_) => "avro",
             _ => "text",
         };
+
         let text = |t: &str| Scalar::String(t.to_owned());
         let mut with = vec![("format".to_owned(), text(format))];
         if let Some(Format::Registered(r)) = &self.format {
@@ -158,6 +160,7 @@ impl Outcome {
         if self.columns.iter().any(key) {
             with.push(("key_format".to_owned(), text("text")));
         }
+
         let time = self.columns.iter().find(|c| job.shape.time.as_ref() == Some(&c.field.name));
         // Where no single unit fits, SQL uses the records' timestamps, which hold the same times.
         let unit = self.time_units.first().filter(|_| self.time_units.len() == 1);
@@ -173,6 +176,7 @@ impl Outcome {
             }
             _ => {}
         }
+
         // CSV fields are positional, so the key's column is among them.
         let among = matches!(self.format, Some(Format::Csv { .. }));
         let has_dates = !Case::InferredTypes.is_restored();
@@ -597,6 +601,7 @@ impl FileSender<'_, '_> {
             }
             return Ok(());
         }
+
         while let Some(batch) = reader.next_batch()? {
             self.replacement.as_mut().map_or(Ok(()), |replacement| replacement.renew())?;
             let records = encoder.records(&batch, reader)?;
@@ -606,6 +611,7 @@ impl FileSender<'_, '_> {
                 if let Some(inference) = &mut self.inference {
                     inference.observe_record(None, Some(records.value(i)));
                 }
+
                 if self.rows <= skip || self.sent.has(records.key(i), records.value(i)) {
                     self.done.already_present += 1;
                 } else {
@@ -618,6 +624,7 @@ impl FileSender<'_, '_> {
                     };
                     self.send(&record)?;
                 }
+
                 if self.rows.is_multiple_of(ROWS_PER_POLL) {
                     self.poll_reports(Duration::ZERO);
                     if !self.observer.should_continue(Some(reader)) {
@@ -631,6 +638,7 @@ impl FileSender<'_, '_> {
             }
             self.observer.should_continue(Some(reader));
         }
+
         self.checkpoint(true)
     }
 

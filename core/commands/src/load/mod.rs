@@ -152,6 +152,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     if args.follow.enabled {
         return follow::run(&Cluster::new(global), args, &target_topic(args)?);
     }
+
     let mut options = args.file.options()?;
     options.base.strict = args.strict;
     options.time.clone_from(&args.time);
@@ -160,6 +161,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     if args.dry_run {
         return dry_run(global, args, &options, inputs);
     }
+
     let topic = target_topic(args)?;
     let cluster = Cluster::new(global);
     cluster.check_reachable()?;
@@ -167,6 +169,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     if let Some(codec) = &args.codec {
         producer.push(("compression.codec".to_owned(), codec.clone()));
     }
+
     let format = match args.format.as_deref() {
         None => None,
         Some("csv") => Some(Format::Csv { delimiter: ',' }),
@@ -181,6 +184,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         }
         Some(_) => Some(Format::Json),
     };
+
     let stop = stop::listen(|_| {})?;
     let signal = stop.clone();
     options.stop_sampling_if(Arc::new(move || signal.requested()));
@@ -196,6 +200,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         producer,
         timeout: cluster.timeout,
     };
+
     let mut observer = TerminalObserver { bar: bar(), stop: stop.clone(), quiet: global.json };
     let outcome = run_job(&job, inputs, &mut observer);
     observer.bar.finish_and_clear();
@@ -203,6 +208,7 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         note(format_args!("{}.", e.message()));
         return stop.early();
     }
+
     let outcome = outcome.map_err(|e| {
         if matches!(e.code, Code::FS | Code::INVALID_ARG) {
             failure(e)
@@ -264,6 +270,7 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
         if let Some(warning) = &f.warning {
             note(format_args!("{warning}."));
         }
+
         print_skipped(&f.unreadable, &f.name, "was skipped", "Line");
         print_skipped(&f.refused, &f.name, "was skipped", "Row");
         if f.infinite_numbers > 0 {
@@ -279,6 +286,7 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
                 f.name
             ));
         }
+
         if f.stopped {
             let why =
                 f.why.as_ref().map_or("ended by a signal".to_owned(), |e| e.message().to_owned());
@@ -308,10 +316,12 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
             ));
         }
     }
+
     if outcome.may_have_duplicated() {
         note(format_args!("The rows were appended to those in {topic}; --replace replaces them."));
     }
     outcome.notices.iter().for_each(|notice| note(format_args!("{notice}.")));
+
     let statement = outcome.statement(job).map(|s| format!("{s};"));
     let mut out = Out::stdout(global.json);
     if global.json {
@@ -336,6 +346,7 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
         out.line(&escape::sql(s))?;
     }
     out.flush()?;
+
     if stop.requested() {
         let _ = Failure::each(failures).map_err(|f| f.report());
         return stop.early();
@@ -364,8 +375,10 @@ fn dry_run(
             let shape = Shape { key: args.key.clone(), time: args.time.clone(), format: None };
             shape.keep_misfits(&mut reader);
         }
+
         let first = reader.next_batch().map_err(failure)?;
         while reader.rows() < ROWS_CHECKED && reader.next_batch().map_err(failure)?.is_some() {}
+
         if global.json {
             let columns: Vec<Value> = reader
                 .columns()
@@ -393,10 +406,12 @@ fn dry_run(
             }))?;
             continue;
         }
+
         describe_file(&reader).iter().for_each(print_status);
         print_skipped(reader.unreadable(), reader.name(), "would be left out", "Line");
         let more = if reader.rows() < ROWS_CHECKED { "" } else { "more than " };
         print_status(format_args!("{more}{}", rows(reader.rows())));
+
         let Some(batch) = first else { continue };
         let shown = COLUMNS_SHOWN.min(batch.num_columns());
         let style = FormatOptions::default();
@@ -407,6 +422,7 @@ fn dry_run(
             .map(|c| ArrayFormatter::try_new(c.as_ref(), &style))
             .collect();
         let cells = cells.map_err(|e| Failure::new(format!("The rows cannot be shown: {e}")))?;
+
         let value = |text: String| {
             let head: String =
                 text.replace(['\n', '\r', '\t'], " ").chars().take(VALUE_SHOWN).collect();
@@ -422,5 +438,6 @@ fn dry_run(
             out.line(&format!("({} more columns)", batch.num_columns() - shown))?;
         }
     }
+
     out.flush()
 }

@@ -108,6 +108,7 @@ impl RecordEncoder {
                 .transpose()
         };
         let (mut key, mut time) = (find(&shape.key)?, find(&shape.time)?);
+
         if let Some(c) = time.map(|t| &columns[t])
             && !matches!(c.field.ty, Type::Timestamp | Type::Int)
         {
@@ -117,6 +118,7 @@ impl RecordEncoder {
                 c.field.name, c.field.ty, c.field.name
             )));
         }
+
         shape.keep_misfits(reader);
         let format = shape.format_of(reader);
         let value =
@@ -145,6 +147,7 @@ impl RecordEncoder {
                     format.encoder(&fields)?,
                 )
             };
+
         let key = match key {
             Some(k) => Some((k, Format::Text.encoder(&[reader.columns()[k].field.clone()])?)),
             None => None,

@@ -52,6 +52,7 @@ fn select(
     let mut names = set.filter_map(|(k, _)| k.strip_prefix("KAFKA_").map(property_name));
     let is_broker = names.clone().any(|name| BROKER_ONLY.contains(&canonical(&name)));
     let has_client = names.any(|name| is_client_property(&name) && broker::find(&name).is_none());
+
     let mut found: BTreeMap<String, (String, String)> = BTreeMap::new();
     let (mut ignored, mut for_client) = (Vec::new(), Vec::new());
     for (variable, value) in variables {
@@ -63,6 +64,7 @@ fn select(
             ignored.push(variable);
             continue;
         }
+
         let name = property_name(suffix);
         let value = value.to_str().ok_or_else(|| refusal(&variable, "the value is not UTF-8"))?;
         let property = broker::look_up(&name, value.trim());
@@ -72,6 +74,7 @@ fn select(
             for_client.push(variable);
             continue;
         }
+
         let name = match property {
             Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => p.name.to_owned(),
             Ok(_) => name,
@@ -87,11 +90,13 @@ fn select(
                 continue;
             }
         };
+
         if let Some((other, _)) = found.get(&name).filter(|(_, earlier)| earlier != value) {
             return Err(refusal(&variable, &format!("{other} sets {name} to another value")));
         }
         found.insert(name, (variable, value.to_owned()));
     }
+
     if !for_client.is_empty() {
         tracing::warn!(
             target: "wellhead_cli::serve::environment",
@@ -112,6 +117,7 @@ fn select(
             "properties from the environment: {}", variables.join(", ")
         );
     }
+
     Ok(found.into_iter().map(|(name, (_, value))| (name, value)).collect())
 }
 

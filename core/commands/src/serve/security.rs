@@ -17,6 +17,7 @@ pub fn apply_flags(args: &Serve, listen: String, properties: &mut Properties) ->
         (true, false) => "SASL_PLAINTEXT",
         (true, true) => "SASL_SSL",
     };
+
     let rename = |entry: &str| match entry.split_once("://") {
         Some((name, rest)) if name.eq_ignore_ascii_case("PLAINTEXT") => {
             format!("{protocol}://{rest}")
@@ -33,6 +34,7 @@ pub fn apply_flags(args: &Serve, listen: String, properties: &mut Properties) ->
     let listeners: Vec<String> = items(&listen)
         .map(|l| if l.contains("://") { rename(l) } else { format!("{protocol}://{l}") })
         .collect();
+
     let map = last(properties, &["listener.security.protocol.map"]).unwrap_or_default();
     let protocol_of = |listener: &String| {
         let name = listener.split(':').next().unwrap_or_default();
@@ -50,6 +52,7 @@ pub fn apply_flags(args: &Serve, listen: String, properties: &mut Properties) ->
             )));
         }
     }
+
     Ok(listeners.join(","))
 }
 

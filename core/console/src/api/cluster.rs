@@ -86,6 +86,7 @@ pub fn failures(request: &Request<'_>) -> Result<Value> {
     if min_isr.values().any(Option::is_none) {
         unknown.push("Some values of min.insync.replicas are unavailable.");
     }
+
     let mut costs: BTreeMap<_, _> =
         metadata.brokers.iter().map(|b| (b.id, FailureCost::default())).collect();
     let mut below_min_isr = 0;
@@ -98,6 +99,7 @@ pub fn failures(request: &Request<'_>) -> Result<Value> {
             cost.unwritable += usize::from(p.isr.len() > 1 && p.isr.len() == needed);
         }
     }
+
     let mut voters = match request.admin().describe_quorum(HEALTH_TIMEOUT) {
         Err(e) if e.code == Code::UNSUPPORTED_FEATURE => Vec::new(),
         quorum => {
@@ -114,6 +116,7 @@ pub fn failures(request: &Request<'_>) -> Result<Value> {
         cost.is_last_broker = metadata.brokers.len() == 1;
         cost.loses_quorum = voters.contains(id) && live_voters - 1 <= voters.len() / 2;
     }
+
     // Apache Kafka's Metadata names a random broker as the controller (KIP-590).
     let is_wellhead = || matches!(request.admin().wanted_state(HEALTH_TIMEOUT), Ok(Some(_)));
     Ok(json!({

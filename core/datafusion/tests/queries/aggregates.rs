@@ -12,6 +12,7 @@ fn names_and_modifiers_follow_sql() {
              (0, 'bob', 9, 4), (0, null, 2, 6);",
         &[],
     );
+
     let mut wrong = Vec::new();
     for (call, expected) in [
         ("earliest_by_offset(who)", r#""ann""#),
@@ -65,6 +66,7 @@ fn names_and_modifiers_follow_sql() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+
     let moving = "quantile(v, 0.5) OVER (ORDER BY at ROWS 1 PRECEDING)";
     s.is(&format!("SELECT {moving} AS x FROM s ORDER BY at DESC LIMIT 1"), &[r#"{"x":3.5}"#]);
     assert!(s.run("SELECT quantile(v, 2) FROM s").unwrap_err().contains("0 to 1"));

@@ -75,11 +75,13 @@ fn files_are_tables() {
         ("events.jsonl", "{\"a\":{\"b\":1}}\n"),
         ("really_csv.parquet", "a,b\n1,2\n"),
     ]);
+
     assert_eq!(
         desk.rows("SELECT shop, sum(amount) AS s FROM '@/orders.csv' GROUP BY shop ORDER BY s"),
         ["{\"shop\":\"Oslo\",\"s\":3.25}", "{\"shop\":\"Troms\u{f8}\",\"s\":12.5}"]
     );
     assert_eq!(desk.rows("SELECT count(*) AS n FROM '@/orders.csv'"), [r#"{"n":3}"#]);
+
     // Several files are one table by the names of their columns, and no value changes for it.
     assert_eq!(
         desk.rows("SELECT id, x, zip, more FROM '@/a*.csv' ORDER BY id"),
@@ -88,6 +90,7 @@ fn files_are_tables() {
             r#"{"id":2,"x":2.5,"zip":"12","more":"y"}"#
         ]
     );
+
     // An ambiguity is reported, and an option resolves it.
     let (rows, warnings) = desk.ask("SELECT day FROM '@/days.csv'").expect("rows");
     assert!(
@@ -105,6 +108,7 @@ fn files_are_tables() {
             .expect_err("no option")
             .contains("did you mean \"dates\"?")
     );
+
     let (rows, warnings) = desk.ask("SELECT a FROM '@/broken.csv'").expect("rows");
     assert!(rows.len() == 2 && warnings[0].contains("line 3"), "{rows:?} {warnings:?}");
     assert_eq!(desk.rows("SELECT a FROM '@/really_csv.parquet'"), [r#"{"a":1}"#]);

@@ -36,6 +36,7 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
     s.run(&format!("COPY (SELECT * FROM t) TO {parquet}")).unwrap();
     let declared = format!("{file} WITH (type = 'o={STRUCT}')");
     let cast = format!("(SELECT id, CAST(o AS {STRUCT}) AS o FROM {file})");
+
     let mut wrong = Vec::new();
     for from in [&file, &declared, &cast, &parquet, "t"] {
         for (sql, want) in [
@@ -72,6 +73,7 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
     assert_eq!(xs(&mut s, &format!("SELECT u x FROM {file}")), "[1,[2]] [3] [] []");
     assert_eq!(xs(&mut s, &format!("SELECT unnest(u) x FROM {file}")), "1 [2] 3");
     assert_eq!(xs(&mut s, "SELECT sum(e.n) x FROM (SELECT unnest(o.l) e FROM t)"), "6");

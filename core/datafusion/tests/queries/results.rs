@@ -81,6 +81,7 @@ fn bounded_queries_have_no_late_rows() {
              ('JFK', 1000, 4), ('JFK', 11000, 5), ('JFK', 14000, 6);",
         &[],
     );
+
     s.is(
         "SELECT window_start, count(*) AS n FROM weather GROUP BY TUMBLE(at, '10s')",
         &[
@@ -89,6 +90,7 @@ fn bounded_queries_have_no_late_rows() {
             r#"{"window_start":20000,"window_end":30000,"n":1}"#,
         ],
     );
+
     // The record's own event time where none is named.
     s.is(
         "SELECT station, max(t) AS t FROM weather GROUP BY station, TUMBLE('1 minute') GRACE '1s'",
@@ -97,6 +99,7 @@ fn bounded_queries_have_no_late_rows() {
             r#"{"station":"JFK","window_start":0,"window_end":60000,"t":6}"#,
         ],
     );
+
     s.is(
         "SELECT count(*) AS n FROM weather WHERE station = 'JFK' GROUP BY HOP(at, '10s', '5s')",
         &[
@@ -105,6 +108,7 @@ fn bounded_queries_have_no_late_rows() {
             r#"{"window_start":10000,"window_end":20000,"n":2}"#,
         ],
     );
+
     s.is(
         "SELECT station, sum(t) AS t FROM weather GROUP BY station, SESSION('5s')",
         &[
@@ -115,6 +119,7 @@ fn bounded_queries_have_no_late_rows() {
             r#"{"station":"JFK","window_start":11000,"window_end":14000,"t":11}"#,
         ],
     );
+
     s.is(
         "SELECT sum(t) AS t FROM weather WHERE station = 'JFK' GROUP BY SLIDE('4s')",
         &[

@@ -260,6 +260,7 @@ impl<'a> Scanner<'a> {
             } else {
                 self.scalar()?;
             }
+
             // A value ended here.
             loop {
                 if open == 0 {

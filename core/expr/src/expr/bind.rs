@@ -92,6 +92,7 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
              earlier step"
         )));
     }
+
     match expr {
         Expr::Col(name) => column(name, schema),
         Expr::Lit(s) => Ok(constant(s)),
@@ -108,6 +109,7 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
             if when.is_empty() {
                 return Err(Error::invalid_arg("a CASE needs at least one WHEN"));
             }
+
             let mut conditions = Vec::new();
             let mut values = Vec::new();
             let mut sources = Vec::new();
@@ -123,6 +125,7 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
                 values.push(bind(then, schema, depth + 1)?);
                 sources.push(then.clone());
             }
+
             let null = Expr::Lit(Scalar::Null);
             let last = otherwise.as_deref().unwrap_or(&null);
             values.push(bind(last, schema, depth + 1)?);

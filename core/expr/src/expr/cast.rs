@@ -229,6 +229,7 @@ fn exact_kernel(from: &Type, to: &Type) -> Option<Kernel> {
             Ok(decimal_column(units(args[0].array()), None, &to))
         }));
     }
+
     let Type::Decimal { scale, .. } = *from else { return None };
     match to {
         Type::Int => Some(Arc::new(move |args, _| {

@@ -139,6 +139,7 @@ impl Display for Expr {
                     list(&parameters.into_iter().map(super::col).collect::<Vec<_>>(), ", ", f)?;
                     return write!(f, ") -> {body}");
                 }
+
                 let name = functions::canonical(name);
                 match (infix(name), args.len()) {
                     (Some(op), 2) => return write!(f, "({} {op} {})", args[0], args[1]),
@@ -149,6 +150,7 @@ impl Display for Expr {
                     }
                     _ => {}
                 }
+
                 match (name, args.as_slice()) {
                     // TRY_CAST has the values of CAST, and shares its state.
                     (functions::TRY, [a]) => write!(f, "{a}"),
@@ -178,6 +180,7 @@ impl Display for Expr {
                     }
                 }
             }
+
             Expr::Case { when, otherwise } => {
                 f.write_str("CASE")?;
                 for (condition, then) in when {

@@ -226,6 +226,7 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
         }
         Ok(operand)
     };
+
     Ok(match node {
         BoundNode::Column(i) => Value::Array(chunk.columns[*i].clone()),
         BoundNode::Const(a) => Value::Scalar(a.clone()),
@@ -238,6 +239,7 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
             );
             Value::Scalar(a.clone())
         }
+
         BoundNode::Time => Value::Array(Arc::new(
             Int64Array::new(chunk.times.clone(), None)
                 .reinterpret_cast::<TimestampMillisecondType>(),
@@ -266,6 +268,7 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
             limits::charge_work(|| CALL_WORK + args.iter().map(work).sum::<usize>())?;
             apply(kernel, args, rows)?
         }
+
         BoundNode::Case { when, otherwise } => {
             let when = when
                 .iter()

@@ -19,6 +19,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
     let mut i = usize::from(path.starts_with('$'));
     // The first step needs no dot where there is no `$`.
     let mut bare = i == 0;
+
     while i < b.len() {
         if b[i] == b'[' {
             let end = closing(b, i)
@@ -43,6 +44,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
             } else if !bare {
                 return Err(format!("expected . or [ at byte {i} of the path '{path}'"));
             }
+
             if b.get(i) == Some(&b'"') {
                 let end = b[i + 1..]
                     .iter()
@@ -62,6 +64,7 @@ pub(crate) fn parse_path(path: &str) -> Result<Vec<PathStep>, String> {
         }
         bare = false;
     }
+
     Ok(steps)
 }
 fn closing(b: &[u8], open: usize) -> Option<usize> {

@@ -311,6 +311,7 @@ impl Args<'_> {
                 || (times && self.list[i].constant_of(&Type::Int))
                 || is(i, &Type::Json)
         };
+
         let mut found: Option<(usize, Type)> = None;
         for i in of.iter().copied().filter(|i| !yields(*i)) {
             let Some(ty) = self.ty(i) else { continue };
@@ -344,6 +345,7 @@ impl Args<'_> {
                 }
             });
         }
+
         if !any(&|i| is(i, &Type::Json)) {
             return Ok(found.map(|(_, t)| t));
         }

@@ -98,6 +98,7 @@ impl CellParser {
             column.null();
             return Ok(());
         }
+
         let not = |what: &str| format!("\"{}\" is not {what}", short(value));
         match self {
             CellParser::Text => unreachable!("text was taken above"),
@@ -130,6 +131,7 @@ impl CellParser {
                     .map_or(&*plain, |(w, _)| w);
                 column.int(whole.parse().map_err(|_| not("a whole number of 64 bits"))?);
             }
+
             CellParser::Float(decimal, declared) => {
                 let plain = number::normalize(value, decimal).ok_or_else(|| not("a number"))?;
                 let is_long_int = plain.len() > number::FLOAT_DIGITS && !plain.contains('.');
@@ -142,6 +144,7 @@ impl CellParser {
                 let plain = number::normalize(value, decimal).ok_or_else(|| not("a number"))?;
                 column.decimal_text(plain.as_bytes())?;
             }
+
             CellParser::Time(order, unit) => {
                 let millis = |n| unit.unwrap_or(TimeUnit::guess(n)).millis(n);
                 let when = time::parse(value, order)

@@ -168,6 +168,7 @@ fn detect_separator(text: &str, whole: bool, options: &Options) -> (u8, Option<Q
     let quotes = quotes.into_iter().map(|q| {
         q.map(|character| Quote { character, escaped: escaped(text, character, &separators) })
     });
+
     let mut best: Option<(Shape, u8, Option<Quote>, Vec<Row>)> = None;
     for quote in quotes {
         for separator in &separators {
@@ -197,6 +198,7 @@ fn detect_separator(text: &str, whole: bool, options: &Options) -> (u8, Option<Q
             }
         }
     }
+
     let (shape, separator, quote, found) = best.expect("there is a separator to try");
     // A one-word header, and a comma and a space in every row, mean a single text column ("Smith,
     // John").
@@ -210,6 +212,7 @@ fn detect_separator(text: &str, whole: bool, options: &Options) -> (u8, Option<Q
             .take(100)
             .filter(|l| !l.trim().is_empty())
             .all(|l| l.contains(&format!("{} ", char::from(separator))));
+
     // A separator that occurs in only one later row is text too.
     let stray = options.separator.is_none()
         && shape.skipped_rows > 1

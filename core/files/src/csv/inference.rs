@@ -300,6 +300,7 @@ impl ColumnStats {
             date: !self.has_time,
             ambiguity: None,
         };
+
         if self.all(self.bools) {
             m.ty = Type::Bool;
         } else if self.all(self.point.fit) || self.all(self.comma.fit) {
@@ -338,6 +339,7 @@ impl ColumnStats {
         {
             m.ambiguity = Some(Ambiguity::Unparsed(*line, text.clone()));
         }
+
         if m.ty != Type::String
             && let Some((line, text)) = &self.first_unparsed
         {

@@ -191,9 +191,11 @@ fn sample(
         let declared = options.types.contains(&(name.clone(), DeclaredType::Type(Type::Timestamp)));
         guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
     }
+
     let source =
         read::CsvSource::new(text, before, dialect.clone(), Vec::new(), Vec::new(), options);
     let Ok(mut source) = source else { return guesses };
+
     let mut observe = |line: u64, record: &ByteRecord| {
         // Such a row is reported and skipped, so it must not affect type inference.
         if record.len() < dialect.min_fields
@@ -210,6 +212,7 @@ fn sample(
             }
         }
     };
+
     let (mut last, mut last_line, mut rows, mut bytes) = (ByteRecord::new(), 0, 0, 0);
     // The last row is held back: it may be truncated, or a row of totals.
     while bytes < all.sampling.bytes_max()
@@ -350,6 +353,7 @@ fn table_findings(
     if inferred.iter().any(|m| m.ty == Type::Float && m.decimal == Decimal::Comma) {
         out.push(Finding::sure("decimal sign", "comma", "decimal"));
     }
+
     for ((full, m), g) in dialect.names.iter().zip(inferred).zip(guesses) {
         let name = short(full);
         let text =
@@ -392,6 +396,7 @@ fn table_findings(
             }
             None => {}
         }
+
         if m.ty == Type::String {
             continue;
         }
@@ -411,6 +416,7 @@ fn table_findings(
                 "type",
             ));
         }
+
         if let Some(null) = &g.null {
             out.push(Finding::sure(name.clone(), format!("\"{null}\" is read as null"), "type"));
         }

@@ -19,6 +19,7 @@ pub fn prepare<'a>(
     let mut head = Cow::Borrowed(head);
     let separators = options.base.separator.map_or_else(|| SEPARATORS.to_vec(), |s| vec![s]);
     let quote = options.base.quote.unwrap_or(Some(b'"'));
+
     if options.comment.is_some() {
         let filter = Filter {
             separators: separators.clone(),
@@ -29,6 +30,7 @@ pub fn prepare<'a>(
         head = filter.clone().apply(&head).into();
         text = filter.wrap(text);
     }
+
     let Some(sign) = quote.map(char::from) else { return (head, text) };
     let padded_quote = format!(" {sign}");
     let padded = head.contains(&padded_quote);
@@ -42,6 +44,7 @@ pub fn prepare<'a>(
         if !in_head && !expected {
             continue;
         }
+
         let filter =
             Filter { separators: vec![separator], quote, unpad: true, ..Filter::default() };
         let unpadded = filter.clone().apply(&head);

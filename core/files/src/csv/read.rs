@@ -362,6 +362,7 @@ impl RowSource for CsvSource {
             self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
         let (mut n, mut bytes) = (0, 0);
         self.misfits.clear();
+
         while n < rows && bytes < BATCH_BYTES && !self.ended {
             let line = match self.row() {
                 Ok(Some(line)) => line,
@@ -372,6 +373,7 @@ impl RowSource for CsvSource {
                     break;
                 }
             };
+
             bytes += self.record.as_slice().len();
             match self.values(line, n, &mut columns) {
                 Ok(misfits) => {
@@ -397,6 +399,7 @@ impl RowSource for CsvSource {
                 }
             }
         }
+
         if n == 0
             && let Some(e) = self.failed.take()
         {

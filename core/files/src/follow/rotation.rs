@@ -115,6 +115,7 @@ fn match_within_logs(
 ) -> io::Result<()> {
     let files = pool.files;
     let mut orphans: Vec<_> = orphans.iter().map(|number| (*number, &positions[number])).collect();
+
     // An orphan was copied or compressed. The longest is first, since its match is most certain.
     let kept_logs: Vec<&Log> = matching.found.keys().map(|n| &positions[n].log).collect();
     for (number, Position { log, read, stage, .. }) in &orphans {
@@ -123,6 +124,7 @@ fn match_within_logs(
             matching.found.insert(*number, (id, *read));
         }
     }
+
     // Or a live file was replaced, or the directory was restored, which changes every inode.
     orphans.retain(|(number, _)| !matching.found.contains_key(number));
     for (number, Position { log, read, stage, .. }) in &orphans {
@@ -134,6 +136,7 @@ fn match_within_logs(
             matching.warnings.push(uncertain_match(&files[&id], *read));
         }
     }
+
     // Lines that were read between the copy and the truncation are not in the copy.
     orphans.retain(|(number, p)| !p.is_closed && !matching.found.contains_key(number));
     for (number, Position { log, read, stage, is_drained, .. }) in orphans {

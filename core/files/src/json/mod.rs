@@ -67,6 +67,7 @@ pub fn open(
         row_array::find(head, reported)
     };
     let envelope = within.as_ref().filter(|_| reported.is_none()).map(|w| Envelope::new(w, head));
+
     let mut line = 1;
     if let Some(w) = &within {
         io::copy(&mut text.by_ref().take(w.at as u64), &mut io::sink())
@@ -79,6 +80,7 @@ pub fn open(
             "the file is not a single object with an array \"{name}\" (member)"
         )));
     }
+
     let values = |text: Text| {
         if within.is_some() {
             ValueSplitter::within(text, line)
@@ -95,6 +97,7 @@ pub fn open(
     };
     let memo = all.sampling.memo.clone().unwrap_or_default();
     let columns = memo.json.get_or_init(|| of_file().unwrap_or(of_head));
+
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
         Layout::Lines => "one value per line",
@@ -121,6 +124,7 @@ pub fn open(
             "type",
         ));
     }
+
     // Values other than objects are rows all the same.
     let is_table = others <= objects;
     let out = if is_table {
@@ -129,6 +133,7 @@ pub fn open(
         vec![Column::new("value", Type::Json)]
     };
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
+
     let is_inferred = |name: &str| is_table && options.types.iter().all(|(n, _)| n != name);
     let inferred = columns.fields.iter().filter(|f| is_inferred(&f.name));
     let accepts_outliers =
@@ -188,6 +193,7 @@ fn typed(
     let is_date = |text: &str| {
         [Order::DayFirst, Order::MonthFirst].iter().any(|order| time::parse(text, *order).is_some())
     };
+
     for field in &columns.fields {
         let usual = field.usual_type().filter(|_| options.sampling.narrows);
         let (name, ty) = (&field.name, usual.unwrap_or_else(|| field.ty()));
@@ -207,6 +213,7 @@ fn typed(
             )),
             _ => {}
         }
+
         if let Some(text) = field.describe_outliers().filter(|_| options.sampling.narrows) {
             found.push(Finding::open(short(name), text, "type"));
         } else if let Some((line, what)) =
@@ -219,6 +226,7 @@ fn typed(
             ));
         }
     }
+
     for (name, reported) in &options.base.types {
         let i = column(out.iter().map(|c| c.field.name.as_str()), name)?;
         let DeclaredType::Type(ty) = reported else {
@@ -304,6 +312,7 @@ impl RowSource for JsonSource {
             self.texts.ends.push(self.texts.bytes.len());
             lines.push(line);
         }
+
         if lines.is_empty() {
             self.failed.take().map_or(Ok(()), Err)?;
             if let Some(envelope) = &mut self.envelope {
@@ -311,6 +320,7 @@ impl RowSource for JsonSource {
             }
             return Ok(None);
         }
+
         let Some(decoder) = &mut self.decoder else { return self.whole(&lines, reported) };
         let payloads: Vec<Option<&[u8]>> =
             (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
@@ -326,6 +336,7 @@ impl RowSource for JsonSource {
                 bad_rows(&mut decoded);
             }
         }
+
         let misfit_column = |why: &str| self.inferred.keys().find(|name| blames_field(why, name));
         decoded.bad.retain(|(_, why)| !misfit_column(why).is_some_and(|c| self.policy.keeps(c)));
         if !decoded.bad.is_empty() {
@@ -344,6 +355,7 @@ impl RowSource for JsonSource {
                 };
                 reported.record_bad_row(lines[*row], &String::from_utf8_lossy(text), why)?;
             }
+
             let bad: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
             self.texts.without(&bad);
             let payloads: Vec<Option<&[u8]>> =

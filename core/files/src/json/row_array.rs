@@ -37,6 +37,7 @@ pub fn find(head: &str, declared: Option<&str>) -> Option<RowArray> {
     let bytes = head.as_bytes();
     let mut open: Vec<OpenBracket> = Vec::new();
     let (mut best, mut end, mut last, mut at) = (None, bytes.len(), (0, 0), 0);
+
     let mut take = |array: &OpenBracket, outer: &[OpenBracket], end: usize| {
         let bytes = end - array.at;
         let longest = best.as_ref().is_none_or(|(most, _, _)| *most < bytes);
@@ -55,6 +56,7 @@ pub fn find(head: &str, declared: Option<&str>) -> Option<RowArray> {
             best = Some((bytes, names().collect::<Vec<_>>(), array.at));
         }
     };
+
     let mut excess_depth = 0usize;
     while at < bytes.len() {
         match bytes[at] {
@@ -92,6 +94,7 @@ pub fn find(head: &str, declared: Option<&str>) -> Option<RowArray> {
         }
         at += 1;
     }
+
     // Values still open continue past the end of the sample.
     while let Some(cut) = open.pop() {
         take(&cut, &open, bytes.len());

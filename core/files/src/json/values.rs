@@ -162,6 +162,7 @@ impl ValueSplitter {
                     self.line
                 }));
             }
+
             let (mut used, mut whole) = (0, false);
             for b in buffer {
                 used += 1;
@@ -199,6 +200,7 @@ impl ValueSplitter {
                     break;
                 }
             }
+
             self.from.consume(used);
             if whole {
                 return Ok(Some(first));

@@ -34,6 +34,7 @@ fn a_table_in_other_forms_is_the_same_table() {
     let clean = of("t.csv", TABLE, "");
     assert_eq!(clean.0, TYPES);
     assert_eq!(clean.1[1], "2|Søstrene|Bergen|20|1034.25|2024-03-15T00:00:00|false");
+
     let euro = separated(";")
         .replace("12.50", "12,50")
         .replace("1034.25", "1034,25")
@@ -45,6 +46,7 @@ fn a_table_in_other_forms_is_the_same_table() {
             .fold(from.to_owned(), |t, d| t.replace(d, &to(&d[..4], &d[5..7], &d[8..])))
     };
     let marked = |t: &str| format!("\u{feff}{t}");
+
     for (form, bytes) in [
         ("a byte-order mark", marked(TABLE).into_bytes()),
         ("UTF-16 of Windows", utf16(&marked(TABLE), true)),
@@ -195,6 +197,7 @@ fn objects_in_other_forms_are_the_same_objects() {
         "id int, shop string, price float, at timestamp, paid bool, tags list<string>"
     );
     assert_eq!(clean.1.len(), 2);
+
     let lines: Vec<&str> = OBJECTS.lines().collect();
     for (form, bytes) in [
         ("a byte-order mark", format!("\u{feff}{OBJECTS}").into_bytes()),
@@ -217,9 +220,11 @@ fn objects_in_other_forms_are_the_same_objects() {
         let got = of("o.jsonl", bytes, "");
         assert_eq!((&got.0, &got.1), (&clean.0, &clean.1), "{form}: {}", got.2);
     }
+
     // NaN as Python writes it.
     let none = of("o.jsonl", OBJECTS.replace("12.5", "NaN").replace("1034.25", "-Infinity"), "");
     assert_eq!((none.1.len(), none.1[0].split('|').nth(2)), (2, Some("-")), "{}", none.2);
+
     let dates = of(
         "o.jsonl",
         OBJECTS
@@ -232,6 +237,7 @@ fn objects_in_other_forms_are_the_same_objects() {
         "{}",
         dates.2
     );
+
     let broken = of("o.jsonl", OBJECTS.replace("true,\"tags\":[\"a\"]}", "true,}"), "");
     assert!(broken.1.len() == 1 && broken.2.contains("line 1: "), "{}", broken.2);
 }
@@ -262,6 +268,7 @@ fn compressed_files_are_read_transparently() {
     let gz = gz.finish().expect("memory");
     let mut bz = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::default());
     bz.write_all(TABLE.as_bytes()).expect("memory");
+
     let packed = [
         ("t.csv.gz", gz.clone()),
         ("two in one.csv.gz", [gz.clone(), Vec::new()].concat()),
@@ -273,12 +280,14 @@ fn compressed_files_are_read_transparently() {
         let got = of(name, bytes, "");
         assert_eq!((&got.0, &got.1), (&clean.0, &clean.1), "{name}");
     }
+
     // The rows before the truncation are returned, then the error.
     let mut long = String::from("a,b\n");
     (0..200_000).for_each(|i| writeln!(long, "{i},{}", i * 7919 % 1000).expect("a text takes it"));
     let mut gz = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     gz.write_all(long.as_bytes()).expect("memory");
     let gz = gz.finish().expect("memory");
+
     let mut reader =
         read("cut.csv.gz", Cursor::new(gz[..gz.len() / 2].to_vec()), &Options::default())
             .expect("a head");

@@ -176,6 +176,7 @@ impl Merger {
         if a.v.is_array() || b.v.is_array() {
             return self.branches(a, b, depth);
         }
+
         if let (Some((wide, whole)), Some((other, other_whole))) = (a.number(), b.number()) {
             let double = whole != other_whole && wide.max(other) > 0 && wide.min(other) > 0;
             return Ok(if double {
@@ -184,6 +185,7 @@ impl Merger {
                 if other > wide { b } else { a }.v.clone()
             });
         }
+
         let texts = ["string", "bytes"];
         if a.type_name() != b.type_name() {
             let readable = texts.contains(&a.type_name())
@@ -196,6 +198,7 @@ impl Merger {
                 Ok(json!([self.merge(a, a, depth)?, self.merge(b, b, depth)?]))
             };
         }
+
         match a.type_name() {
             "array" => {
                 let items = self.merge(a.at(&a.v["items"]), b.at(&b.v["items"]), depth)?;
@@ -244,17 +247,20 @@ impl Merger {
         if a.type_name() == "fixed" && a.v["size"] != b.v["size"] {
             return Ok(json!([self.named(a, a, depth)?, self.named(b, b, depth)?]));
         }
+
         let short = pair.0.rsplit('.').next().unwrap_or_default().to_owned();
         let uses = self.name_counts.entry(short.clone()).or_default();
         *uses += 1;
         // The name has no namespace, so the aliases are full names and identify the original types.
         let name = if *uses == 1 { short } else { format!("{short}_{uses}") };
         self.merged_names.insert(pair.clone(), name.clone());
+
         let mut aliases = vec![pair.0, pair.1];
         aliases
             .extend([a, b].iter().flat_map(|p| string_items(&p.v["aliases"])).map(str::to_owned));
         aliases.sort_unstable();
         aliases.dedup();
+
         let mut out = Map::new();
         out.insert("type".to_owned(), a.v["type"].clone());
         out.insert("name".to_owned(), json!(name));

@@ -42,6 +42,7 @@ impl CsvCodec {
         let line = line.strip_suffix('\n').unwrap_or(line);
         let line = line.strip_suffix('\r').unwrap_or(line);
         let bytes = line.as_bytes();
+
         let (mut at, mut n) = (0, 0);
         loop {
             let spaces =
@@ -65,6 +66,7 @@ impl CsvCodec {
                 at += end;
                 &line[from..at]
             };
+
             match bytes.get(at) {
                 Some(b) if *b != self.delimiter => {
                     return Err(match b {
@@ -80,6 +82,7 @@ impl CsvCodec {
                 }
                 _ => {}
             }
+
             if let Some(column) = rows.columns.get_mut(n) {
                 let field =
                     if *column.ty() == Type::String { field } else { field.trim_matches(' ') };
@@ -91,12 +94,14 @@ impl CsvCodec {
                     })?;
                 }
             }
+
             n += 1;
             if at == bytes.len() {
                 break;
             }
             at += 1;
         }
+
         if n < self.fields.len() {
             let others = [',', ';', '\t', '|'].into_iter().filter(|d| *d as u8 != self.delimiter);
             let other = others

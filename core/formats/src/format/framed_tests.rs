@@ -76,6 +76,7 @@ fn matches_confluent_serializers() {
                 })
             }
         };
+
         let (one, any) = (format(made(&r["schema_id"])), format(made(&Value::Null)));
         let fields = fields_of(&one, of);
         for f in [&one, &any] {
@@ -86,6 +87,7 @@ fn matches_confluent_serializers() {
                 "{kind} {of}"
             );
         }
+
         let columns = decode(&one, &fields, &[&payload]).columns;
         let mut out = Vec::new();
         one.encoder(&fields)
@@ -93,6 +95,7 @@ fn matches_confluent_serializers() {
             .encode(&columns, &mut out, &mut Vec::new())
             .expect("encoded");
         assert_eq!(out, payload, "{kind} {of}");
+
         // Without the id nothing is written, and another one is another schema.
         assert!(
             any.encoder(&fields).err().expect("no id").message().contains("requires schema_id")
@@ -115,6 +118,7 @@ fn matches_confluent_serializers() {
                 .contains("the first byte is 123, but Confluent's wire format starts with 0")
         );
     }
+
     // Another message of the schema is not read as this one.
     let order = format(
         json!({"protobuf": {"descriptors": descriptors, "message": "shop.Order", "framed": true}}),
@@ -168,6 +172,7 @@ fn schemas_are_resolved_as_fastavro_does() {
         let rows = v["rows"].as_array().expect("rows");
         let payloads: Vec<Vec<u8>> = rows.iter().map(hex).collect();
         let slices: Vec<&[u8]> = payloads.iter().map(Vec::as_slice).collect();
+
         let d = decode(&f, &fields, &slices);
         assert_eq!(d.bad, [], "{n}");
         for (i, r) in rows.iter().enumerate() {
@@ -177,6 +182,7 @@ fn schemas_are_resolved_as_fastavro_does() {
                 assert_eq!(plain(cell(&f.ty, c, i)), plain(want), "{n}: {} of row {i}", f.name);
             }
         }
+
         // Also where a record is one column, and where nothing is read.
         if let Some(whole) = v["reader"]["fields"].as_array() {
             let whole: Vec<Field> = whole
@@ -212,6 +218,7 @@ fn incompatible_schemas() {
         };
         Format::AvroWith(options).decoder(&[]).err().expect("an error").message().to_owned()
     };
+
     let begin = "the Avro writer schema is incompatible with the reader schema: ";
     assert_eq!(
         refused(a("long"), a("int")),
@@ -229,6 +236,7 @@ fn incompatible_schemas() {
     );
     let ring = record(json!([{"name": "r", "type": "R", "default": {}}]));
     assert!(refused(a("int"), ring).contains("too deep"));
+
     // A symbol or a branch that the reader has not makes the row bad, and no other.
     let e = |symbols: Value| {
         record(json!([{"name": "e", "type": {"type": "enum", "name": "E", "symbols": symbols}}]))
@@ -245,6 +253,7 @@ fn incompatible_schemas() {
         d.bad,
         [(1, "field \"e\": the symbol \"B\" is not in the reader's schema".to_owned())]
     );
+
     let options = AvroOptions {
         schema: a("int"),
         writers: vec![WriterSchema {

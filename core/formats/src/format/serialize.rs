@@ -127,6 +127,7 @@ impl<'de> Deserialize<'de> for Format {
                 (false, Some(_)) => Err(D::Error::custom(unframed("json"))),
             };
         }
+
         Ok(match FormatRepr::deserialize(value).map_err(D::Error::custom)? {
             FormatRepr::Raw => Format::Raw,
             FormatRepr::Text => Format::Text,

@@ -74,6 +74,7 @@ fn one_column_formats_return_what_they_wrote() {
         Some(-5),
         Some(1_700_000_000_123),
     ]));
+
     for (format, ty, column, first) in [
         (Format::Raw, Type::Bytes, &bytes, &b"\xff"[..]),
         (Format::Text, Type::String, &texts, "é".as_bytes()),
@@ -92,6 +93,7 @@ fn one_column_formats_return_what_they_wrote() {
         encoder.encode(std::slice::from_ref(column), &mut out, &mut ends).expect("encoded");
         assert_eq!(&out[..ends[0]], first, "{format:?} {ty}");
         assert!(ends[1] == ends[0] && encoder.null_is_none(), "a null has no bytes");
+
         let mut from = 0;
         let payloads: Vec<Option<&[u8]>> = ends
             .iter()
@@ -105,6 +107,7 @@ fn one_column_formats_return_what_they_wrote() {
         let d = decode(&format, ty.clone(), &payloads);
         assert_eq!(d.bad, vec![], "{format:?} {ty}");
         assert_eq!(&d.columns[0], column, "{format:?} {ty}");
+
         // Releases before wrote a null as no bytes.
         let d = decode(&format, ty.clone(), &[Some(b"")]);
         assert_eq!(

@@ -168,6 +168,7 @@ impl Registry {
         ];
         headers.extend(authorization.as_deref().map(|value| ("Authorization", value)));
         let request = HttpRequest { method, path, headers: &headers, body };
+
         let mut why = String::new();
         for attempt in 0..ATTEMPTS {
             if attempt > 0 {
@@ -181,6 +182,7 @@ impl Registry {
                     }
                     other => other,
                 };
+
                 match response {
                     Ok(reply) if reply.status == 401 => {
                         let why = format!(
@@ -216,6 +218,7 @@ impl Registry {
                 }
             }
         }
+
         Err(self.error(Code::TRANSPORT, &why))
     }
     fn error(&self, code: Code, why: &str) -> Error {

@@ -95,21 +95,25 @@ impl PartitionLog {
         if !config.cleanup.compact {
             return Ok(CompactionStats::default());
         }
+
         self.load()?;
         let _cleaning = self.cleaning.lock();
         if let Some(e) = self.failed() {
             return Err(e);
         }
+
         self.roll_for_lag(&config, now_ms)?;
         let Some(plan) = self.plan(&config, now_ms, keep_from)? else {
             return Ok(CompactionStats::default());
         };
+
         self.flush_to(plan.end)?;
         self.take_durable_snapshot()?;
         self.dir.checkpoint()?;
         let last_records = self.log()?.producers().last_records();
         let mut producers = ProducerRetention::new(last_records, &self.snapshot_view()?.segments);
         let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan, &producers)? };
+
         let mut done =
             CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
         let segments: Vec<_> =
@@ -124,6 +128,7 @@ impl PartitionLog {
                 Err(e) => return Err(e),
             }
         }
+
         self.folder.store.checkpoints.set_cleaner_offset(
             self.topic(),
             self.partition(),
@@ -177,6 +182,7 @@ impl PartitionLog {
         if first_dirty < view.log_start || first_dirty > view.end.offset {
             first_dirty = view.log_start;
         }
+
         let (mut clean, mut dirty) = (0u64, 0u64);
         let mut plan = CompactionPlan { cleanable: Vec::new(), end: 0, first_dirty };
         let mut overdue = false;
@@ -191,11 +197,13 @@ impl PartitionLog {
                 }
                 Err(e) => return Err(e),
             };
+
             let young = config.min_compaction_lag_ms > 0
                 && times.max.0 > now_ms.saturating_sub(config.min_compaction_lag_ms);
             if next > view.last_stable().min(keep_from) || young {
                 break;
             }
+
             if next <= first_dirty {
                 clean += s.size();
             } else {
@@ -207,6 +215,7 @@ impl PartitionLog {
             plan.cleanable.push(s.clone());
             plan.end = next;
         }
+
         let due = dirty > 0
             && (overdue
                 || dirty as f64 / (clean + dirty) as f64 > config.min_cleanable_dirty_ratio);
@@ -227,6 +236,7 @@ impl PartitionLog {
             end: plan.first_dirty,
             keep_tombstones_from: i64::MAX,
         };
+
         let (mut scratch, mut keys) = (Vec::new(), Vec::new());
         for s in &plan.cleanable {
             let file = s.log.open()?;
@@ -239,6 +249,7 @@ impl PartitionLog {
                     Err(LogError::Corrupt { .. }) => break,
                     Err(e) => return Err(e),
                 };
+
                 let aborted = producers.is_aborted(&h) && !bugs::on(Bug::AbortedKeyCompacts);
                 if h.last_offset() < plan.first_dirty || h.is_control() || aborted {
                     continue;
@@ -248,6 +259,7 @@ impl PartitionLog {
                     map.end = h.base_offset.max(map.end);
                     return Ok(map);
                 }
+
                 // All keys or none: an unreadable batch must not supersede older records.
                 keys.clear();
                 let read = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX).and_then(
@@ -270,6 +282,7 @@ impl PartitionLog {
                 map.end = h.next_offset();
             }
         }
+
         map.end = plan.end;
         Ok(map)
     }
@@ -296,6 +309,7 @@ impl PartitionLog {
             buf: Vec::new(),
             entries: IndexEntries::new(config.index_interval_bytes),
         };
+
         let (mut removed, mut changed) = (0, false);
         let mut scratch = Vec::new();
         for s in group {
@@ -307,6 +321,7 @@ impl PartitionLog {
                     out.put(&batches.raw(pos, &h)?);
                     continue;
                 };
+
                 let mut keyless = 0;
                 let cleaned = clean_batch(
                     (&h, &batch),
@@ -323,6 +338,7 @@ impl PartitionLog {
                     keyless = 0;
                     CleanedBatch::Same
                 });
+
                 done.keyless_removed += keyless;
                 changed |= !matches!(cleaned, CleanedBatch::Same);
                 match cleaned {
@@ -339,6 +355,7 @@ impl PartitionLog {
             }
             done.bytes_before += s.size();
         }
+
         out.flush().map_err(io)?;
         let (bytes_after, mut entries) = (out.at, out.entries);
         done.bytes_after += bytes_after;
@@ -347,6 +364,7 @@ impl PartitionLog {
             crate::files::remove_if_exists(disk, &path)?;
             return Ok(0);
         }
+
         entries.seal();
         file.sync_data()
             .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
@@ -367,6 +385,7 @@ impl PartitionLog {
         let base = group[0].base;
         let mut log = self.log()?;
         self.invalidate_journal(true)?;
+
         let (from, to) = (
             self.path().join(file_name(base, "log.cleaned")),
             self.path().join(file_name(base, "log.swap")),
@@ -380,6 +399,7 @@ impl PartitionLog {
         disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
         disk.sync_dir(self.path())
             .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
+
         for s in group {
             s.retire();
         }
@@ -388,6 +408,7 @@ impl PartitionLog {
             .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
             // A half-done swap fails the partition; the next start completes it.
             .map_err(|e| self.folder.fail(e))?;
+
         segment.install_indexes(disk, entries);
         segment.aborted.install(disk, aborted, &[]);
         log.snapshot_outdated |= group.iter().any(|s| !s.aborted.entries().is_empty());
@@ -395,6 +416,7 @@ impl PartitionLog {
             segment.index.map_sealed();
             segment.time.map_sealed();
         }
+
         self.syncer.swap(group, segment);
         drop(log);
         Ok(())
@@ -523,6 +545,7 @@ fn clean_batch(
     if h.base_offset >= map.end || h.is_control() && (needed || !obsolete_marker) {
         return Ok(CleanedBatch::Same);
     }
+
     let aborted = producers.is_aborted(h);
     let horizon = batch.delete_horizon_ms();
     let expired =
@@ -545,6 +568,7 @@ fn clean_batch(
                     map.last(k).is_none_or(newest) && (has_value || !expired)
                 })
     };
+
     for r in batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
         let r = r?;
         if keep(r.key, r.value.is_some(), r.offset) {
@@ -554,6 +578,7 @@ fn clean_batch(
             *keyless += u64::from(r.key.is_none());
         }
     }
+
     let set_horizon = tombstones && horizon.is_none();
     if kept == batch.record_count() as u64 && !set_horizon {
         // An empty batch from an earlier run is dropped once its producer has written a newer one.
@@ -562,12 +587,14 @@ fn clean_batch(
     if kept == 0 && !needed {
         return Ok(CleanedBatch::Gone);
     }
+
     let mut options = options_of(batch);
     if kept == 0 {
         options = BuilderOptions { codec: Codec::None, delete_horizon_ms: None, ..options };
     } else if set_horizon {
         options.delete_horizon_ms = Some(now_ms.saturating_add(delete_retention_ms));
     }
+
     let mut builder = BatchBuilder::new(options);
     if kept > 0 {
         for r in batch.records(scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {

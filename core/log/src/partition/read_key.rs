@@ -80,6 +80,7 @@ impl PartitionLog {
         if direction == Direction::Backward {
             end = self.decided_end(snapshot, key, start..end)?;
         }
+
         let search = KeySearch { key, offsets: start..end, direction, max_examined_bytes };
         let (mut batches, mut bytes, mut is_complete) = (Vec::new(), 0, false);
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
@@ -97,6 +98,7 @@ impl PartitionLog {
             is_complete |= read.last == Some(batches.len());
             if is_complete { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
+
         let remaining = (!is_complete && !remaining.is_empty()).then_some(remaining);
         match direction {
             Direction::Forward => end = remaining.as_ref().map_or(end, |offsets| offsets.start),

@@ -195,11 +195,13 @@ impl RepairPlan<'_> {
         let (store, folder) = (&self.log.folder.store, self.log.path());
         let (disk, topic, partition) = (&*store.disk, self.log.topic(), self.log.partition());
         let sync = || disk.sync_dir(folder).map_err(|e| LogError::io("syncing", folder, e));
+
         // Loading takes the log for durable, also what `page-cache` had left unsynced.
         for s in &self.segments[..=prefix.segment] {
             let synced = s.log.open()?.sync_data();
             synced.map_err(|e| store.go_offline(&LogError::io("syncing", s.log.path(), e)))?;
         }
+
         for (i, s) in self.segments.iter().enumerate().skip(prefix.segment).rev() {
             s.retire();
             for suffix in INDEX_SUFFIXES {
@@ -216,6 +218,7 @@ impl RepairPlan<'_> {
             }
             sync()?;
         }
+
         if store.checkpoints.cleaner_offset(topic, partition) > prefix.end {
             store.checkpoints.set_cleaner_offset(topic, partition, prefix.end)?;
         }
@@ -228,6 +231,7 @@ impl RepairPlan<'_> {
             CheckpointEntry { durable: prefix.end, start: None, watermark },
         );
         checkpoint.write()?;
+
         self.log.record_start(self.segments[0].base)?;
         remove_if_exists(disk, &folder.join(LEADER_EPOCHS))?;
         marker::remove(disk, folder)?;

@@ -142,6 +142,7 @@ impl PartitionLog {
         if !self.is_loaded() && !by_policy {
             return Ok(RetentionStats::default());
         }
+
         let cleaning = self.cleaning.lock();
         if let Some(e) = self.failed() {
             return Err(e);
@@ -154,18 +155,21 @@ impl PartitionLog {
             // Deleting the sealed segments makes space for the next attempt.
             self.roll_past_start(&mut log).or_else(|e| e.is_full().then_some(()).ok_or(e))?;
         }
+
         let view = self.syncer.view().clone();
         let passes_lso = needs_space && !bugs::on(Bug::TransactionPinsFullDisk);
         let limit = if passes_lso { view.hw.offset } else { view.last_stable() };
         let by_time = now_ms.filter(|_| by_policy && config.retention_ms >= 0);
         let mut total: u64 = view.segments.iter().map(|s| s.size()).sum();
         let mut drop_count = 0;
+
         for (i, s) in view.segments.iter().enumerate() {
             let sealed = i + 1 < view.segments.len();
             let next = view.segments.get(i + 1).map_or(log.end(), |n| n.base);
             if next > limit && !passes_lso || s.size() == 0 && !sealed {
                 break;
             }
+
             let below_start = next <= view.log_start && sealed;
             let newest = self.newest_ms(s, sealed)?;
             let deleted_to = next.min(limit);
@@ -175,6 +179,7 @@ impl PartitionLog {
                 && deleted_to <= bounds.by_size
                 && config.retention_bytes >= 0
                 && total - s.size() >= config.retention_bytes as u64;
+
             if !(below_start || old || excess) {
                 if let Some(now_ms) = by_time
                     && newest.saturating_sub(now_ms) > CLOCK_SKEW_MS
@@ -184,6 +189,7 @@ impl PartitionLog {
                 }
                 break;
             }
+
             if next > limit {
                 // The followers free their copies first, and can then commit the rest.
                 if drop_count == 0 && limit > view.log_start {
@@ -195,6 +201,7 @@ impl PartitionLog {
             total -= s.size();
             drop_count += 1;
         }
+
         if drop_count == 0 {
             return Ok(RetentionStats::default());
         }
@@ -209,6 +216,7 @@ impl PartitionLog {
                 return Ok(RetentionStats::default());
             }
         }
+
         if drop_count == self.syncer.view().segments.len() {
             // All segments have expired, so roll a new active one.
             log.roll_now(&self.syncer, self.folder.store.clock.wall_ms())?;

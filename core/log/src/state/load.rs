@@ -352,6 +352,7 @@ fn clean_end(
     let file = active.log.open()?;
     let disk = &*p.store.disk;
     let interval = p.config().index_interval_bytes;
+
     let from = if active.index.needs_rebuild()? {
         0
     } else {
@@ -364,6 +365,7 @@ fn clean_end(
             None => 0,
         }
     };
+
     let (mut end, mut last) = (active.base, None);
     let mut scan = HeaderScan::new(&*file, from, active.size(), active.base);
     loop {
@@ -380,6 +382,7 @@ fn clean_end(
             Err(e) => return Err(active.scan_error(e)),
         }
     }
+
     active.since_index.store(active.size() - from, std::sync::atomic::Ordering::Relaxed);
     // Load the timestamps, which appends update.
     active.times(disk, interval, false)?;
@@ -406,6 +409,7 @@ fn load_epochs(
         }
         Ok(e)
     };
+
     let path = p.path().join(names::LEADER_EPOCHS);
     let bytes = read_derived(&*p.store.disk, &path, EPOCHS_BYTES_MAX)?;
     let mut epochs = bytes.as_deref().and_then(LeaderEpochCache::parse);
@@ -421,6 +425,7 @@ fn load_epochs(
         log.suspect_batch = Some(h.base_offset..h.next_offset());
         epochs = None;
     }
+
     let scanned_all = recovered.is_some_and(|r| r.from_start);
     log.epochs = match epochs {
         Some(mut e) => {
@@ -437,6 +442,7 @@ fn load_epochs(
             }
             e
         }
+
         None => {
             let mut e = LeaderEpochCache::default();
             if scanned_all {

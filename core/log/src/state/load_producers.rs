@@ -38,12 +38,14 @@ pub(super) fn load_producers(
         }
         tracing::warn!("{} is damaged and ignored", path.display());
     }
+
     let in_files =
         segments.iter().map(|s| s.aborted.read_file(disk)).collect::<Result<Vec<_>, _>>()?;
     let mut aborted = in_files.clone();
     for entries in &mut aborted {
         entries.retain(|txn| (0..at).contains(&txn.last_offset));
     }
+
     // Kafka and earlier releases write no checksums.
     let foreign = checksums.is_empty() && producers.has_transactions();
     // Retention or compaction may have removed the marker of a transaction that was open then.
@@ -52,6 +54,7 @@ pub(super) fn load_producers(
     let stale = at < complete_from && producers.first_open_offset().is_some();
     let confirmed =
         indexes_match(segments, &aborted, checksums) || bugs::on(Bug::LostTxnIndexTrusted);
+
     replay(p, segments, at, &mut producers, &mut aborted)?;
     if foreign || stale || !confirmed {
         tracing::info!("rebuilding the transaction indexes of {}", p.path().display());
@@ -64,6 +67,7 @@ pub(super) fn load_producers(
     for ((segment, entries), in_file) in segments.iter().zip(aborted).zip(&in_files) {
         segment.aborted.install(disk, entries, in_file);
     }
+
     if !producers.is_empty() && at > 0 {
         // Walk the tail for the batches that the snapshot does not name, so that a retry from
         // before the stop is recognized.
@@ -78,6 +82,7 @@ pub(super) fn load_producers(
         }
         producers.refill(&tail);
     }
+
     log.producers =
         if bugs::on(Bug::ProducersForgotten) { ProducerStateManager::default() } else { producers };
     Ok(())

@@ -68,6 +68,7 @@ impl LogState {
             }
             return Ok((active.clone(), None));
         }
+
         self.make_dir(syncer)?;
         let base = base_for(self.end, first, next);
         if self.has_first_offset {
@@ -78,6 +79,7 @@ impl LogState {
             synced.map_err(|e| p.store.go_offline(&LogError::io("syncing", root, e)))?;
             p.store.checkpoints.set_log_start(p.topic(), p.partition(), base)?;
         }
+
         let segment = Segment::create(&p.store.pool, p.path(), base, info.now_ms)
             .map_err(|e| LogError::io("making", &p.path().join(file_name(base, "log")), e))?;
         let segment = Arc::new(segment);

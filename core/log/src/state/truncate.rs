@@ -27,6 +27,7 @@ impl LogState {
         let disk = &*p.store.disk;
         let interval = p.config().index_interval_bytes;
         let now = p.store.clock.wall_ms();
+
         let mut end = offset;
         let mut keep: Vec<Arc<Segment>> = Vec::new();
         let mut cut = None;
@@ -41,6 +42,7 @@ impl LogState {
                 keep.push(s.clone());
             }
         }
+
         // Truncating within a batch removes the whole batch.
         syncer.freeze(end);
         p.store.checkpoints.lower_recovery_point(p.topic(), p.partition(), end)?;
@@ -55,6 +57,7 @@ impl LogState {
         }
         disk.sync_dir(p.path())
             .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+
         if let Some((s, pos)) = cut {
             let file = LogFile::existing(&p.store.pool, s.log.path().to_owned());
             file.open()?.set_len(pos).map_err(|e| LogError::io("cutting", s.log.path(), e))?;
@@ -72,10 +75,12 @@ impl LogState {
                 .map_err(|e| LogError::io("creating a segment in", p.path(), e))?;
             keep.push(Arc::new(s));
         }
+
         for &s in self.snapshots.iter().filter(|&&s| s > end) {
             remove_if_exists(disk, &p.path().join(file_name(s, "snapshot")))?;
         }
         self.snapshots.retain(|&s| s <= end);
+
         let active = keep.last().expect("just put there").clone();
         maintenance::trim(SegmentIndex { folder: p, segment: &active })?;
         active
@@ -85,6 +90,7 @@ impl LogState {
             .map_err(|e| p.store.go_offline(&LogError::io("syncing", active.log.path(), e)))?;
         disk.sync_dir(p.path())
             .map_err(|e| p.store.go_offline(&LogError::io("syncing", p.path(), e)))?;
+
         debug_assert!(end <= offset && offset < self.end, "a truncation only shortens the log");
         self.end = end;
         self.epochs_dirty |= self.epochs.truncate_end(end);

@@ -154,6 +154,7 @@ fn batches_are_checked() {
         b[at] ^= v;
         b
     };
+
     assert_eq!(code(&mut Vec::new()), Code::INVALID_RECORD);
     assert_eq!(code(&mut with(66, 1)), Code::CORRUPT_MESSAGE, "CRC");
     assert_eq!(code(&mut with(16, 3)), Code::UNSUPPORTED_FOR_MESSAGE_FORMAT, "magic 1");
@@ -166,6 +167,7 @@ fn batches_are_checked() {
     assert_eq!(code(&mut batch(&[&"x".repeat(1000)])), Code::MESSAGE_TOO_LARGE);
     let big = batch(&[&"x".repeat(900)]);
     assert_eq!(code(&mut [&big[..], &big, &big].concat()), Code::RECORD_LIST_TOO_LARGE);
+
     let transactional = BuilderOptions {
         transactional: true,
         producer_id: 1,
@@ -177,6 +179,7 @@ fn batches_are_checked() {
         code(&mut batch_of(transactional, NOW, &[(None, Some("x"))])),
         Code::INVALID_TXN_STATE
     );
+
     let late = batch_of(BuilderOptions::default(), NOW + 3_600_001, &[(None, Some("x"))]);
     let e = p.append(&mut late.clone(), info()).unwrap_err();
     assert_eq!(
@@ -187,6 +190,7 @@ fn batches_are_checked() {
     let old =
         batch_of(BuilderOptions::default(), NOW - 1001, &[(None, Some("x")), (None, Some("y"))]);
     assert_eq!(p.append(&mut old.clone(), info()).unwrap_err().record_errors.len(), 1);
+
     p.set_config(LogConfig {
         cleanup: CleanupPolicy { delete: false, compact: true },
         ..LogConfig::default()
@@ -198,6 +202,7 @@ fn batches_are_checked() {
         )
         .unwrap_err();
     assert_eq!((e.code, e.record_errors[0].batch_index), (Code::INVALID_RECORD, 1));
+
     // Nothing of all this is in the log.
     assert_eq!(p.log_end_offset(), 0);
     assert!(dir.partitions_on_disk().is_empty());
@@ -241,12 +246,14 @@ fn idempotence_survives_restarts_clean_and_not() {
         let f = Fixture::real();
         let dir = f.open();
         let p = log(&dir, LogConfig::default());
+
         for i in 0..6 {
             p.append(&mut sequenced(4, 1, i * 2, &[&format!("{i}"), "x"]), info()).unwrap();
         }
         let dup = p.append(&mut sequenced(4, 1, 8, &["4", "x"]), info()).unwrap();
         assert_eq!((dup.base_offset, dup.last_offset, dup.duplicate), (8, 9, true));
         wait_visible(&p, 12);
+
         if clean {
             dir.close().unwrap();
         }
@@ -254,6 +261,7 @@ fn idempotence_survives_restarts_clean_and_not() {
         let dir = f.open();
         assert_eq!(dir.was_clean(), clean);
         let p = log(&dir, LogConfig::default());
+
         // All five retained batches are known, not only the one that a snapshot holds.
         for i in 1..6 {
             let dup =
@@ -268,6 +276,7 @@ fn idempotence_survives_restarts_clean_and_not() {
             p.append(&mut sequenced(4, 0, 0, &["x"]), info()).unwrap_err().code,
             Code::INVALID_PRODUCER_EPOCH
         );
+
         assert_eq!(p.append(&mut sequenced(4, 1, 12, &["y"]), info()).unwrap().base_offset, 12);
         let active = p.active_producers().unwrap();
         assert_eq!(
@@ -289,6 +298,7 @@ fn offsets_are_found_by_time() {
     let config =
         LogConfig { segment_bytes: 400, index_interval_bytes: 100, ..LogConfig::default() };
     let p = log(&dir, config.clone());
+
     // Times go up by 10 a batch of two, with one out of order.
     let mut want: Vec<i64> = Vec::new();
     for i in 0..50 {
@@ -301,6 +311,7 @@ fn offsets_are_found_by_time() {
         want.extend([ts, ts + 1]);
     }
     wait_visible(&p, 100);
+
     let check = |p: &PartitionLog| {
         for t in [
             0,
@@ -328,11 +339,13 @@ fn offsets_are_found_by_time() {
         assert_eq!((max.offset, max.timestamp, max.leader_epoch), (41, NOW + 5_001, 0));
     };
     check(&p);
+
     dir.close().unwrap();
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, config.clone());
     check(&p);
+
     // After DeleteRecords nothing below the log start is found.
     assert_eq!(p.delete_records(43).unwrap(), 43);
     let max = p.max_timestamp_offset().unwrap().unwrap();
@@ -424,6 +437,7 @@ fn truncation_cuts_records_epochs_and_producers() {
         .unwrap();
     }
     p.flush().unwrap();
+
     p.truncate_to(20).unwrap();
     p.truncate_to(12).unwrap();
     assert_eq!(
@@ -432,6 +446,7 @@ fn truncation_cuts_records_epochs_and_producers() {
     );
     assert_eq!(p.latest_epoch(), Some(2));
     assert_eq!(values(&p).len(), 12);
+
     assert_eq!(
         p.append(&mut sequenced(1, 0, 13, &["x"]), info()).unwrap_err().code,
         Code::OUT_OF_ORDER_SEQUENCE_NUMBER
@@ -442,12 +457,14 @@ fn truncation_cuts_records_epochs_and_producers() {
             .base_offset,
         12
     );
+
     p.flush().unwrap();
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, config);
     assert_eq!(values(&p).last().unwrap(), "again");
     assert_eq!(p.latest_epoch(), Some(9));
+
     p.truncate_to(0).unwrap();
     assert_eq!(p.offsets().unwrap().log_end, 0);
     assert_eq!(p.append(&mut batch(&["first"]), info()).unwrap().base_offset, 0);

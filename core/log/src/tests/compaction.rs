@@ -165,11 +165,13 @@ fn a_producers_last_batch_keeps_its_sequence() {
         base_sequence: sequence,
         ..BuilderOptions::default()
     };
+
     put_with(&p, of(0), NOW, &[("a", Some("1"))]);
     put_with(&p, of(1), NOW, &[("a", Some("2")), ("a", Some("3"))]);
     put(&p, &[("a", Some("4"))]);
     seal(&p);
     seal(&p);
+
     p.compact(NOW).unwrap();
     assert_eq!(pairs(&p), kept(&[(3, "a", Some("4"))]));
     let bytes = p.read(0, 1 << 20, ReadUpTo::HighWatermark, true).unwrap().to_bytes().unwrap();
@@ -178,6 +180,7 @@ fn a_producers_last_batch_keeps_its_sequence() {
         (empty.record_count(), empty.base_offset(), empty.last_offset(), empty.base_sequence()),
         (0, 1, 2, 1)
     );
+
     // It is enough to know the producer by after everything else is lost.
     dir.close().unwrap();
     drop((p, dir));
@@ -186,11 +189,13 @@ fn a_producers_last_batch_keeps_its_sequence() {
     {
         std::fs::remove_file(f.file(&name)).unwrap();
     }
+
     let dir = f.open();
     let p = log(&dir, config());
     let mut retry = batch_of(of(1), NOW, &[(Some("a"), Some("2")), (Some("a"), Some("3"))]);
     let dup = p.append(&mut retry, info()).unwrap();
     assert_eq!((dup.base_offset, dup.last_offset, dup.duplicate), (1, 2, true));
+
     assert!(!put_with(&p, of(3), NOW, &[("b", Some("1"))]).duplicate);
     seal(&p);
     seal(&p);
@@ -289,6 +294,7 @@ fn live(
     let f = Fixture::on(sim.disk(), PathBuf::from("/data"), options, None);
     let dir = f.try_open()?;
     let p = dir.partition("t", 0, ID, LogConfig { delete_retention_ms: 1_000, ..config() })?;
+
     let check = |p: &PartitionLog,
                  appended: &mut BTreeMap<i64, (String, Option<String>)>,
                  visible: &mut i64|
@@ -303,6 +309,7 @@ fn live(
             let want = appended.get(offset).expect("only what was appended");
             assert_eq!((k.as_ref(), v), (Some(&want.0), &want.1), "at offset {offset}");
         }
+
         let now_there = table(got.iter().map(|r| (r.1.as_deref().unwrap(), r.2.as_deref())));
         let want = table(appended.values().map(|r| (&r.0[..], r.1.as_deref())));
         let files = f.disk.read_dir(&f.path.join("t-0"));
@@ -315,6 +322,7 @@ fn live(
         Ok(())
     };
     check(&p, appended, visible)?;
+
     for _ in 0..25 {
         match rng.below(10) {
             0..=6 => {
@@ -338,6 +346,7 @@ fn live(
         }
         *visible = (*visible).max(p.offsets()?.high_watermark);
     }
+
     if rng.below(2) == 0 {
         dir.close()?;
     }

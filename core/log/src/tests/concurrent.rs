@@ -23,6 +23,7 @@ fn appends_from_many_threads_keep_every_record_once_and_in_order() {
     let config = LogConfig { segment_bytes: 20_000, ..LogConfig::default() };
     let partitions: Vec<_> =
         (0..4).map(|i| dir.partition("t", i, ID, config.clone()).unwrap()).collect();
+
     let done = AtomicBool::new(false);
     std::thread::scope(|s| {
         let guard = Done(&done);
@@ -40,6 +41,7 @@ fn appends_from_many_threads_keep_every_record_once_and_in_order() {
                 })
             })
             .collect();
+
         for p in &partitions {
             let done = &done;
             s.spawn(move || {
@@ -54,6 +56,7 @@ fn appends_from_many_threads_keep_every_record_once_and_in_order() {
                 assert_eq!(next, 400);
             });
         }
+
         for w in writers {
             w.join().unwrap();
         }
@@ -62,6 +65,7 @@ fn appends_from_many_threads_keep_every_record_once_and_in_order() {
         }
         drop(guard);
     });
+
     for p in &partitions {
         let mut next = std::collections::BTreeMap::new();
         for v in values(p) {
@@ -90,6 +94,7 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
         ..LogConfig::default()
     };
     let p = log(&dir, config);
+
     let (done, newest) = (AtomicBool::new(false), AtomicI64::new(0));
     std::thread::scope(|s| {
         let guard = Done(&done);
@@ -119,6 +124,7 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
                 })
             })
             .collect();
+
         s.spawn(|| {
             while !done.load(Ordering::Relaxed) {
                 p.compact(NOW).unwrap();
@@ -126,6 +132,7 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
                 dir.checkpoint().unwrap();
             }
         });
+
         for i in 0..1_500i64 {
             let (k, v) =
                 (format!("key {}", i % 37), format!("{i} {}", "v".repeat((i % 90) as usize)));
@@ -141,6 +148,7 @@ fn readers_go_on_while_segments_are_compacted_and_deleted() {
                 p.flush().unwrap();
             }
         }
+
         p.flush().unwrap();
         drop(guard);
         for r in readers {

@@ -59,6 +59,7 @@ fn damaged_derived_files_change_no_result() {
         ("zeros", |b, _| b.extend([0; 240])),
         ("huge", |b, _| b.iter_mut().for_each(|b| *b = 0xff)),
     ];
+
     let seed = 11;
     for kind in kinds {
         for clean in [true, false] {
@@ -67,6 +68,7 @@ fn damaged_derived_files_change_no_result() {
             {
                 let mut rng = Rng::seeded(seed);
                 let (f, want) = filled();
+
                 let mut touched = 0;
                 for file in
                     listing(&*f.disk, &f.path.join("t-0")).into_iter().filter(|n| n.ends_with(kind))
@@ -85,9 +87,11 @@ fn damaged_derived_files_change_no_result() {
                 if !clean {
                     fs::remove_file(f.path.join(".kafka_cleanshutdown")).unwrap();
                 }
+
                 let dir = f.open();
                 let p = log(&dir, config());
                 assert_eq!(answers(&p), want, "{kind} {name}, clean {clean}, seed {seed}");
+
                 // The log remains usable.
                 assert_eq!(
                     p.append(&mut sequenced(3, 0, 60, &["next"]), info()).unwrap().base_offset,

@@ -58,6 +58,7 @@ fn live(
     let mut dir = f.try_open()?;
     let mut p = dir.partition("t", 0, ID, config(durability))?;
     check(&p, m)?;
+
     for _ in 0..steps {
         match rng.below(20) {
             0..=9 => {
@@ -81,6 +82,7 @@ fn live(
                 assert_eq!((a.base_offset, a.duplicate), (end, false));
                 m.sequence += n;
             }
+
             10..=14 => {
                 dir.commit_now()?;
             }
@@ -92,6 +94,7 @@ fn live(
                 m.start_asked = m.start_asked.max(to);
                 m.start_done = p.delete_records(to)?;
             }
+
             17 => {
                 p.set_config(LogConfig { retention_bytes: 6_000, ..config(durability) });
                 m.start_asked = m.start_asked.max(p.offsets()?.high_watermark);
@@ -109,6 +112,7 @@ fn live(
                 check(&p, m)?;
             }
         }
+
         m.visible = m.visible.max(p.offsets()?.high_watermark);
     }
     Ok(())
@@ -230,10 +234,12 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
     p.flush().unwrap();
     dir.checkpoint().unwrap();
     drop((p, dir));
+
     // The file ends below the checkpointed recovery point.
     sim.kill();
     let path = f.file("00000000000000000000.log");
     sim.damage(&path, |b| b.truncate(b.len() - 5));
+
     for round in 0..3 {
         let dir = f.open();
         let p = log(&dir, LogConfig::default());
@@ -253,6 +259,7 @@ fn a_log_that_ends_below_its_recovery_point_serves_what_is_there() {
         drop((p, dir));
         sim.power_cut(round as u64);
     }
+
     let kept = sim
         .files()
         .into_iter()
@@ -272,6 +279,7 @@ fn past_the_recovery_point_a_torn_tail_is_truncated_and_other_damage_is_an_error
     };
     let cut: Damage = |b, at| b.truncate(at + 700);
     let header: Damage = |b, at| b[at..at + 61].fill(0xaa);
+
     let fsync = Durability::Fsync;
     for (name, damage, durability, left) in [
         ("flip", flip, fsync, None),
@@ -285,6 +293,7 @@ fn past_the_recovery_point_a_torn_tail_is_truncated_and_other_damage_is_an_error
         let dir = f.open();
         let config = LogConfig { durability, ..LogConfig::default() };
         let p = log(&dir, config.clone());
+
         let mut third = 0;
         for i in 0..5 {
             if i == 2 {
@@ -293,9 +302,11 @@ fn past_the_recovery_point_a_torn_tail_is_truncated_and_other_damage_is_an_error
             p.append(&mut batch(&[&"v".repeat(2000)]), info()).unwrap();
         }
         p.flush().unwrap();
+
         drop((p, dir));
         sim.kill();
         sim.damage(&f.file("00000000000000000000.log"), |b| damage(b, third));
+
         let dir = f.open();
         let p = log(&dir, config);
         match left {

@@ -85,6 +85,7 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
         let q = dir.partition("other", 3, ID, LogConfig::default()).unwrap();
         p.append(&mut batch(&["a"]), info()).unwrap();
         p.flush().unwrap();
+
         let woken = Arc::new(AtomicUsize::new(0));
         for log in [&p, &q] {
             let w = woken.clone();
@@ -92,12 +93,14 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
                 w.fetch_add(1, Ordering::SeqCst);
             }));
         }
+
         sim.inject(op, 1, Fault::Eio);
         // Large enough for a new segment, so that a directory is to be synced too.
         p.append(&mut batch(&[&"b".repeat(100)]), info()).unwrap();
         let e = p.flush().unwrap_err();
         assert_eq!(e.code(), Code::KAFKA_STORAGE_ERROR);
         assert!(matches!(dir.offline(), Some(LogError::Offline(_))));
+
         let syncs = sim.changes();
         for log in [&p, &q] {
             assert!(log.failed().is_some());
@@ -108,6 +111,7 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
         }
         assert!(p.flush().is_err() && dir.checkpoint().is_err() && dir.commit_now().is_err());
         assert_eq!(sim.changes(), syncs, "nothing is written or synced any more");
+
         // Visible records stay readable; the others stay invisible.
         assert_eq!(p.high_watermark(), 1);
         assert_eq!(values(&p), ["a"]);
@@ -116,6 +120,7 @@ fn a_failed_sync_takes_the_directory_offline_and_acknowledges_nothing() {
             assert!(std::time::Instant::now() < deadline, "every partition's waiters are woken");
             std::thread::yield_now();
         }
+
         assert!(dir.close().is_err());
         drop((p, q, dir));
         sim.power_cut(9);

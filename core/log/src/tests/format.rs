@@ -54,6 +54,7 @@ fn kafkas_dump_tool_would_accept_every_index() {
         let config = LogConfig { segment_bytes: 200_000, ..LogConfig::default() };
         let dir = f.open();
         let p = log(&dir, config.clone());
+
         let mut end = 0;
         for _ in 0..800 {
             let n = 1 + rng.below(5) as i64;
@@ -64,6 +65,7 @@ fn kafkas_dump_tool_would_accept_every_index() {
             end += n;
         }
         wait_visible(&p, end);
+
         for _ in 0..300 {
             let from = rng.below(end as u64) as i64;
             let max = rng.below(300_000) as usize;
@@ -79,6 +81,7 @@ fn kafkas_dump_tool_would_accept_every_index() {
             assert!(all.by_ref().all(|b| b.unwrap().verify_crc().is_ok()) && all.rest().is_empty());
             assert!(bytes.len() <= max || all.consumed() == first.len());
         }
+
         dir.close().unwrap();
         drop((p, dir));
         let bases: Vec<i64> = listing(&*f.disk, &f.path.join("t-0"))
@@ -88,6 +91,7 @@ fn kafkas_dump_tool_would_accept_every_index() {
         assert!(bases.len() > 3);
         let counts: Vec<_> = bases.iter().map(|&b| verify_segment(&f, b)).collect();
         assert!(counts[..counts.len() - 1].iter().all(|c| c.0 > 10), "{counts:?}");
+
         // Recovery makes the same indexes again.
         let before: Vec<_> =
             bases.iter().map(|b| fs::read(f.file(&format!("{b:020}.index"))).unwrap()).collect();
@@ -98,6 +102,7 @@ fn kafkas_dump_tool_would_accept_every_index() {
         }
         fs::remove_file(f.path.join(".kafka_cleanshutdown")).unwrap();
         fs::remove_file(f.path.join("recovery-point-offset-checkpoint")).unwrap();
+
         let dir = f.open();
         let p = log(&dir, config);
         assert_eq!(scan(&p).len() as i64, end);
@@ -119,6 +124,7 @@ fn a_closed_directory_has_kafkas_files() {
     p.flush().unwrap();
     p.delete_records(2).unwrap();
     dir.close().unwrap();
+
     assert_eq!(
         listing(&*f.disk, &f.path),
         [
@@ -140,15 +146,18 @@ fn a_closed_directory_has_kafkas_files() {
             "partition.metadata"
         ]
     );
+
     let text = |name: &str| fs::read_to_string(f.path.join(name)).unwrap();
     assert_eq!(text("recovery-point-offset-checkpoint"), "0\n1\nt 0 3\n");
     assert_eq!(text("log-start-offset-checkpoint"), "0\n1\nt 0 2\n");
     assert_eq!(text("t-0/leader-epoch-checkpoint"), "0\n1\n4 2\n", "epochs begin at the log start");
     assert_eq!(text("t-0/partition.metadata"), format!("version: 0\ntopic_id: {ID}\n"));
+
     assert_eq!(fs::read(f.file("00000000000000000000.index")).unwrap(), b"");
     let mut time = (NOW + 2).to_be_bytes().to_vec();
     time.extend(2u32.to_be_bytes());
     assert_eq!(fs::read(f.file("00000000000000000000.timeindex")).unwrap(), time);
+
     let snapshot = fs::read(f.file("00000000000000000003.snapshot")).unwrap();
     let mut want = Vec::new();
     want.extend(1i16.to_be_bytes());

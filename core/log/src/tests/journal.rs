@@ -63,10 +63,12 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
     let f = fixture(sim, options());
     let mut dir = f.try_open()?;
     check(&dir, models)?;
+
     for _ in 0..steps {
         let i = rng.below(PARTITIONS as u64) as usize;
         let m = &mut models[i];
         let p = open(&dir, i, m)?;
+
         match rng.below(40) {
             0..=17 => {
                 m.payload += 1;
@@ -87,6 +89,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
                     p.append(&mut b, info()).map_err(|e| LogError::Invalid(e.message.into()))?;
                 assert_eq!(a.base_offset, end);
             }
+
             18..=28 => {
                 dir.commit_now()?;
             }
@@ -108,6 +111,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
             31..=34 => {
                 p.compact(NOW)?;
             }
+
             35 => {
                 let o = p.offsets()?;
                 let to = (o.log_end - rng.below(4) as i64).max(o.log_start);
@@ -121,6 +125,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
                 p.delete()?;
                 m.gone = true;
             }
+
             38 => {
                 dir.close()?;
                 drop((p, dir));
@@ -136,6 +141,7 @@ fn live(sim: &SimDisk, rng: &mut Rng, models: &mut [Model], steps: usize) -> Res
             }
             _ => {}
         }
+
         for (i, m) in models.iter_mut().enumerate() {
             m.visible = m.visible.max(open(&dir, i, m)?.offsets()?.high_watermark);
         }
@@ -164,6 +170,7 @@ fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
             m.start_done,
             m.start_asked
         );
+
         let got = try_scan_from(&p, o.log_start, 3_000)
             .map_err(|e| LogError::Invalid(e.to_string().into()))?;
         let want: BTreeMap<i64, (String, String)> =
@@ -183,6 +190,7 @@ fn check(dir: &LogDir, models: &mut [Model]) -> Result<(), LogError> {
         } else {
             assert_eq!(got, want, "partition {i}");
         }
+
         m.appended.retain(|&offset, _| offset < o.log_end);
         m.visible = o.log_end;
         (m.start_asked, m.start_done) = (o.log_start, o.log_start);

@@ -279,6 +279,7 @@ impl World {
         let age = self.index_below(6);
         let known = self.versions.iter().rev().take(5).nth(age).copied();
         let from = known.map_or(log.log_start, |(version, _)| version.offset);
+
         let stale = |why| Some(AppendIfOutcome::Stale(why));
         let rejection = if from < log.log_start {
             stale(StaleVersion::BelowLogStart { log_start: log.log_start })
@@ -304,6 +305,7 @@ impl World {
                 }
             })
         };
+
         let new = Expected::AbsentFrom(log.log_start);
         let expected = known.map_or(new, |(version, _)| Expected::Version(version));
         let (batch, info) = self.batch(WRITER, &vec![Some(key.clone()); 1 + age % 2]);
@@ -311,6 +313,7 @@ impl World {
             let condition = AppendCondition { key: key.as_bytes(), expected, max_examined_bytes };
             self.log.append_if(&mut batch.clone(), info, condition).map_err(|e| e.message)
         };
+
         let outcome = match attempt(5_000)? {
             AppendIfOutcome::Incomplete => attempt(u64::MAX)?,
             outcome => outcome,
@@ -319,6 +322,7 @@ impl World {
             let found = (Some(outcome), self.log.log_end_offset());
             return agree(&format!("{expected:?}"), found, (rejection, log.log_end));
         };
+
         agree("version", self.log.check_version(version).unwrap(), None)?;
         let duplicate = AppendResult { duplicate: true, ..first };
         agree("retry", attempt(0)?, AppendIfOutcome::Appended(duplicate, version))

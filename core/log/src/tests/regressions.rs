@@ -335,6 +335,7 @@ fn producer_state_survives_removal_of_its_batches() {
         } else {
             LogConfig { retention_bytes: 700, ..config() }
         };
+
         let dir = f.open();
         let p = log(&dir, config.clone());
         let batch = |i: i32| {
@@ -346,11 +347,13 @@ fn producer_state_survives_removal_of_its_batches() {
             };
             batch_of(options, NOW, &[(Some("k"), Some(&big()))])
         };
+
         for i in 0..6 {
             p.append(&mut batch(i), info()).unwrap();
             dir.commit_now().unwrap();
             dir.checkpoint().unwrap();
         }
+
         if compact {
             assert!(p.compact(NOW).unwrap().records_removed > 0);
         } else {
@@ -359,6 +362,7 @@ fn producer_state_survives_removal_of_its_batches() {
         dir.checkpoint().unwrap();
         drop((p, dir));
         sim.power_cut(cut);
+
         let dir = f.open();
         let p = log(&dir, config);
         for i in 1..6 {
@@ -509,10 +513,12 @@ fn a_gap_between_segments_is_reported() {
             if !clean {
                 sim.power_cut(1);
             }
+
             sim.damage(&segment(&f, bases[which]), |b| {
                 let first = BatchHeader::parse(b).unwrap().len as usize;
                 b.truncate(batches * first);
             });
+
             let dir = f.open();
             let p = log(&dir, config());
             let end = bases[which] + batches as i64;
@@ -528,6 +534,7 @@ fn a_gap_between_segments_is_reported() {
                 };
                 assert!(matches!(&e, ReadError::Log(LogError::Corrupt { .. })), "{e}");
             }
+
             let from = bases[which + 1];
             assert_eq!(
                 try_scan_from(&p, from, 1 << 20).unwrap().first().unwrap().0,
@@ -600,11 +607,13 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
         if !(1..=7).contains(&within) {
             continue;
         }
+
         append(&p, "behind it").unwrap();
         drop((p, dir));
         sim.kill();
         let sector = size / 512 * 512;
         sim.damage(&segment(&f, 0), |b| b[sector..sector + 512].fill(0));
+
         let dir = f.open();
         let p = log(&dir, config.clone());
         p.load().unwrap_or_else(|e| panic!("{len}: {e}"));
@@ -614,6 +623,7 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
             "{len}: what is torn and what is behind it are cut off"
         );
         seen.insert(within);
+
         // A sector in which something is left was written: a record ends with the number of its
         // headers, a zero, and before it is the value.
         let sim = SimDisk::new();
@@ -628,6 +638,7 @@ fn a_tear_that_takes_the_zeros_of_the_next_batch_is_a_tear() {
         let dir = f.open();
         assert!(matches!(log(&dir, config.clone()).load(), Err(LogError::Corrupt { .. })), "{len}");
     }
+
     assert_eq!(seen.len(), 7, "{seen:?}");
 }
 

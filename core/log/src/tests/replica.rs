@@ -48,17 +48,20 @@ fn reads_stop_at_the_high_watermark() {
                 ..LogConfig::default()
             },
         );
+
         let called = Arc::new(AtomicUsize::new(0));
         let calls = called.clone();
         p.set_on_advance(Arc::new(move || {
             calls.fetch_add(1, Ordering::Relaxed);
         }));
+
         assert!(!p.set_high_watermark(0).unwrap());
         for i in 0..300 {
             p.append(&mut batch(&[&format!("{i}")]), info()).unwrap();
         }
         assert!(called.load(Ordering::Relaxed) >= 300, "followers hear of each append");
         assert_eq!((p.ends().unwrap().appended, offsets(&p)), (300, (0, 0, 300)));
+
         dir.commit_now().unwrap();
         assert_eq!((offsets(&p), scan(&p).len()), ((0, 0, 300), 0), "a sync alone shows nothing");
         if durability == Durability::Fsync {
@@ -67,6 +70,7 @@ fn reads_stop_at_the_high_watermark() {
                 LogEnds { appended: 300, durable: 300, unsynced_transaction: None }
             );
         }
+
         // The first ones are looked up in the segments, the last ones are known.
         for cap in (0..=300).step_by(7).chain([250, 11, 300]) {
             p.set_high_watermark(cap).unwrap();
@@ -75,6 +79,7 @@ fn reads_stop_at_the_high_watermark() {
             assert_eq!(p.read(cap, 1 << 20, ReadUpTo::LogEnd, true).unwrap().high_watermark, cap);
         }
         assert!(!p.set_high_watermark(1_000).unwrap(), "there is no more");
+
         p.append(&mut batch(&["x"]), info()).unwrap();
         p.set_unreplicated();
         dir.commit_now().unwrap();
@@ -170,6 +175,7 @@ fn a_follower_restarts_at_the_leaders_log_start() {
         }
         dir.commit_now().unwrap();
         p.set_high_watermark(written).unwrap();
+
         p.truncate_fully_and_start_at(1_000, 2).unwrap();
         assert_eq!(
             (offsets(&p), p.ends().unwrap()),
@@ -182,6 +188,7 @@ fn a_follower_restarts_at_the_leaders_log_start() {
             (p.latest_epoch(), p.read(1_000, 100, ReadUpTo::LogEnd, true).unwrap().len()),
             (None, 0)
         );
+
         p.append_as_follower(&mut led(1_000, 3, 2), 2).unwrap();
         p.append_as_follower(&mut led(1_003, 1, 2), 2).unwrap();
         dir.commit_now().unwrap();
@@ -193,16 +200,19 @@ fn a_follower_restarts_at_the_leaders_log_start() {
                 ["1000 of 2", "1001 of 2", "1002 of 2"].map(String::from).to_vec()
             )
         );
+
         PartitionLog::raise_starts(&[(&p, 1_002)]).remove(0).unwrap();
         assert_eq!(offsets(&p).0, 1_002);
         PartitionLog::raise_starts(&[(&p, 5_000)]).remove(0).unwrap();
         assert_eq!(offsets(&p).0, 1_003, "only what is visible goes");
+
         dir.close().unwrap();
         drop((p, dir));
         let dir = f.open();
         let p = log(&dir, config);
         assert_eq!((offsets(&p), p.checkpointed_watermark()), ((1_003, 1_004, 1_004), 1_003));
         assert_eq!(p.epoch_of(1_003), 2);
+
         // A cut below the log's start leaves nothing either.
         p.truncate_as_follower(700, 3).unwrap();
         assert_eq!(offsets(&p), (700, 700, 700));
@@ -249,6 +259,7 @@ fn follow(
             ..LogConfig::default()
         },
     )?;
+
     let o = p.offsets()?;
     // After a restart the follower's log has everything that it acknowledged. Records from before a
     // truncation may follow; the leader detects them by their epoch.
@@ -258,12 +269,14 @@ fn follow(
         assert_eq!(p.epoch_of(offset), m.records[(offset - m.first) as usize], "offset {offset}");
     }
     assert!(p.checkpointed_watermark() <= o.log_end);
+
     m.records = (m.first..o.log_end).map(|offset| p.epoch_of(offset)).collect();
     if o.log_end == o.log_start {
         // The log may have been reset, or the reset may have been interrupted.
         (m.first, m.records) = (o.log_end, Vec::new());
     }
     p.set_high_watermark(p.checkpointed_watermark())?;
+
     for _ in 0..steps {
         let end = p.ends()?.appended;
         match rng.below(12) {
@@ -273,6 +286,7 @@ fn follow(
                 m.records.extend((0..n).map(|_| m.epoch));
                 p.append_as_follower(&mut led(end, n, m.epoch), m.epoch)?;
             }
+
             6..=8 => {
                 dir.commit_now()?;
                 let ends = p.ends()?;
@@ -280,6 +294,7 @@ fn follow(
                 m.held = ends.durable;
                 p.set_high_watermark(m.first.max(m.held - rng.below(5) as i64))?;
             }
+
             9 => dir.checkpoint()?,
             10 => {
                 m.epoch += 1;
@@ -291,6 +306,7 @@ fn follow(
                 m.held = held.min(p.ends()?.appended);
                 m.records.truncate((p.ends()?.appended - m.first) as usize);
             }
+
             _ if rng.below(4) == 0 => {
                 m.held = 0;
                 let at = end + rng.below(50) as i64 + 1;

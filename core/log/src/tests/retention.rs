@@ -45,6 +45,7 @@ fn old_segments_go() {
         assert_eq!(logs, left);
         dir.close().unwrap();
     }
+
     // Everything has expired: the log continues at its end in a new segment.
     let (f, dir, p) = ten(&LogConfig { retention_ms: hour, ..LogConfig::default() });
     assert_eq!(p.retain(NOW + 50 * hour).unwrap().segments_deleted, 10);
@@ -55,6 +56,7 @@ fn old_segments_go() {
     assert_eq!(p.size_bytes(), 0);
     assert_eq!(p.append(&mut at(NOW), info()).unwrap().base_offset, 10);
     p.flush().unwrap();
+
     drop((p, dir));
     let dir = f.open();
     let p = log(&dir, LogConfig::default());

@@ -450,6 +450,7 @@ fn random_histories_match_a_model() {
         for _ in 0..10 {
             let dir = f.open();
             let p = log(&dir, config.clone());
+
             let check = |events: &[Event]| {
                 let ((stable, keys), read) = (model(events), committed(&p));
                 assert_eq!(p.last_stable_offset(), stable, "seed {seed}");
@@ -460,6 +461,7 @@ fn random_histories_match_a_model() {
                 }
             };
             check(&events);
+
             for _ in 0..25 {
                 let (producer, key) = (rng.below(3) as i64, rng.below(6));
                 match rng.below(25) {
@@ -482,8 +484,10 @@ fn random_histories_match_a_model() {
                     }
                 }
             }
+
             dir.commit_now().unwrap();
             check(&events);
+
             (cleaned, now) = (p.log_end_offset(), now + 5 * DAY);
             sim.power_off_at(sim.changes() + rng.below(200));
             let done = if compacts { p.compact(now).map(drop) } else { p.retain(now).map(drop) };
@@ -491,6 +495,7 @@ fn random_histories_match_a_model() {
                 done.unwrap();
                 check(&events);
             }
+
             assert!(dir.close().is_ok() || sim.is_off());
             sim.power_cut(seed);
             for file in [files(&sim, "txnindex"), files(&sim, "snapshot")].concat() {

@@ -32,6 +32,7 @@ async fn a_thousand_slow_clients_are_closed_without_blocking_a_healthy_one() {
     let (server, mut healthy) = start(Arc::new(Echo::default()), ServerOptions::default()).await;
     let count = room_for(1_000);
     assert!(count >= 200, "this machine lets a process open {count} connections only");
+
     let mut slow = tokio::task::JoinSet::new();
     for _ in 0..count {
         let mut c = connect(&healthy).await;
@@ -52,9 +53,11 @@ async fn a_thousand_slow_clients_are_closed_without_blocking_a_healthy_one() {
             }
         });
     }
+
     // All of them are in before the clock counts.
     let mut open = server.shared.open.subscribe();
     open.wait_for(|n| *n == count + 1).await.unwrap();
+
     let mut served = 0;
     let mut lived = Vec::new();
     while lived.len() < count {
@@ -73,6 +76,7 @@ async fn a_thousand_slow_clients_are_closed_without_blocking_a_healthy_one() {
         }
         assert!(served < 100, "{} of {count} slow clients are closed after 100 s", lived.len());
     }
+
     let (first, last) = (lived.iter().min().unwrap(), lived.iter().max().unwrap());
     assert!(
         *first >= PARTIAL_REQUEST_TIMEOUT
@@ -187,6 +191,7 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
         ..Default::default()
     };
     let (server, mut healthy) = start(Arc::default(), options).await;
+
     let mut c = connect(&healthy).await;
     let greedy = tokio::spawn(async move {
         let _ =
@@ -199,6 +204,7 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
             }
         }
     });
+
     tokio::time::sleep(10 * partial_request_timeout).await;
     assert!(!greedy.is_finished(), "nobody waited, and it came fast enough");
     assert_eq!(
@@ -208,6 +214,7 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
         ),
         (0, 0)
     );
+
     let requested = Instant::now();
     let (mut r, mut w) = healthy.split();
     let frame = framed(&vec![b'x'; 2 << 20]);
@@ -216,6 +223,7 @@ async fn memory_that_others_wait_for_is_not_held_for_long() {
         r.read_exact(&mut out).await.map(|_| out.len())
     };
     let (sent, len) = tokio::join!(w.write_all(&frame), response);
+
     sent.unwrap();
     assert_eq!(len.unwrap(), 2 << 20);
     assert!(

@@ -58,6 +58,7 @@ async fn process_requests(
     let mut ended = pin!(reached(shared, Stage::Ended));
     let mut queue: VecDeque<ServiceReply> = VecDeque::new();
     let mut stopping = false;
+
     loop {
         while let Some(front) = queue.pop_front() {
             match front {
@@ -80,9 +81,11 @@ async fn process_requests(
                 }
             }
         }
+
         if stopping && queue.is_empty() {
             return CloseReason::Normal;
         }
+
         let room = has_capacity(&queue, &shared.options) && !stopping;
         tokio::select! {
             biased;

@@ -118,6 +118,7 @@ impl ReceiveBuffer {
                 }
             });
         }
+
         if self.buf.is_empty() {
             self.clock = None;
             return Ok(None);
@@ -125,6 +126,7 @@ impl ReceiveBuffer {
         if self.clock.is_none() {
             self.clock = Some(FrameClock::start(Instant::now(), options.partial_request_timeout));
         }
+
         let Some(declared) = self.declared() else { return Ok(None) };
         // The smallest request header is 8 bytes: key, version, correlation id.
         let len = match usize::try_from(declared) {
@@ -150,6 +152,7 @@ impl ReceiveBuffer {
                 ));
             }
         };
+
         if self.buf.len() < 4 + len {
             return Ok(None);
         }

@@ -147,6 +147,7 @@ impl<'a> TcpConnection<'a> {
         let mut ended = pin!(reached(self.shared, Stage::Ended));
         let mut alarm = pin!(tokio::time::sleep(options.partial_request_timeout));
         let mut stopping = false;
+
         loop {
             if !stopping {
                 self.call_whole_frames()?;
@@ -161,6 +162,7 @@ impl<'a> TcpConnection<'a> {
                 }
                 continue;
             }
+
             if matches!(self.queue.front(), Some(ServiceReply::Close(_))) {
                 let Some(ServiceReply::Close(reason)) = self.queue.pop_front() else {
                     unreachable!("the front is Close")
@@ -170,12 +172,14 @@ impl<'a> TcpConnection<'a> {
             if stopping && self.queue.is_empty() {
                 return Ok(CloseReason::Normal);
             }
+
             let room = has_capacity(&self.queue, options) && !stopping;
             if room {
                 self.input.resume_clock();
             } else {
                 self.input.stop_clock();
             }
+
             let head = self.queue.front_mut();
             let waiting = head.is_some();
             tokio::select! {

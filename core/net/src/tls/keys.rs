@@ -90,6 +90,7 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
              CERT/,/END CERT/p' OLD.pem >> NEW.pem"
             .into());
     }
+
     if let Some(begin) = text.find(&format!("-----BEGIN {ENCRYPTED}-----")) {
         let body = text[begin..]
             .lines()
@@ -105,6 +106,7 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
             .ok_or("its key is encrypted, and no password was given (ssl.key.password)")?;
         found.key = Some(PrivatePkcs8KeyDer::from(encrypted_key::decrypt(&der, password)?).into());
     }
+
     for section in text.split("-----BEGIN TRUSTED CERTIFICATE-----\n").skip(1) {
         let body = section.lines().next().unwrap_or_default();
         let der = data_encoding::BASE64.decode(body.as_bytes()).map_err(|_| NO_BASE64)?;
@@ -114,6 +116,7 @@ fn pem(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
             found.certificates.push(der[..der.len() - settings.len()].to_vec().into());
         }
     }
+
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
         let (kind, der) = section.map_err(|_| NO_BASE64)?;
         match kind {

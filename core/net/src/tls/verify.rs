@@ -88,6 +88,7 @@ impl TrustStore {
         if intermediates.len() >= CHAIN_LENGTH_MAX {
             return Err(reject(format!("its chain has more than {CHAIN_LENGTH_MAX} certificates")));
         }
+
         let presented = std::iter::once(&leaf[..]).chain(intermediates.iter().map(|c| &c[..]));
         let mut chain: Vec<_> = presented
             .map(x509::parse)
@@ -99,11 +100,13 @@ impl TrustStore {
                 chain.extend(x509::parse(der));
             }
         }
+
         let (presented, issuers) = chain.split_at(presented);
         if self.pins(leaf) {
             legacy::check_use(&chain[0], role, now)?;
             return Ok(chain);
         }
+
         if !issuers.iter().any(x509::may_sign) {
             if !issuers.iter().any(|issuer| x509::signed_by(&chain[0], issuer)) {
                 return Err(CertificateError::UnknownIssuer.into());
@@ -113,6 +116,7 @@ impl TrustStore {
                  basicConstraints=CA:TRUE and keyUsage=keyCertSign, {PIN}"
             )));
         }
+
         let verdict = if legacy::applies(&chain[0]) {
             legacy::verify_path(presented, issuers, role, now)
         } else {

@@ -70,6 +70,7 @@ impl CachedScan {
         {
             return None;
         }
+
         let mut stored: HashMap<_, Vec<_>> = HashMap::new();
         for name in entries.into_iter().filter(|name| name.topic == topic_id) {
             stored
@@ -77,6 +78,7 @@ impl CachedScan {
                 .or_default()
                 .push(name);
         }
+
         let mut scan = CachedScan {
             cluster: cluster.clone(),
             topic: topic.clone(),
@@ -90,6 +92,7 @@ impl CachedScan {
             first_digests: Vec::new(),
             digests_failed: AtomicBool::new(false),
         };
+
         scan.first_digests = scan.digests_from(0);
         scan.first_digests.iter().any(Option::is_some).then(|| Arc::new(scan))
     }

@@ -49,11 +49,13 @@ impl Export {
             let why = format!("COPY FROM is not supported: use `wellhead load {filename}`");
             return Err(Error::invalid_arg(why));
         }
+
         let local = filename.strip_prefix("file://").unwrap_or(filename);
         if local.contains("://") {
             let why = format!("COPY writes local files: use a sink for {filename}");
             return Err(Error::invalid_arg(why));
         }
+
         let path = paths::resolve(local);
         let is_compressed = PACKED.contains(&extension(&path).as_str());
         let mut export = Export {
@@ -67,6 +69,7 @@ impl Export {
         for option in options.iter().cloned().map(Ok).chain(legacy_options.iter().map(modern)) {
             export.set(option?)?;
         }
+
         let why = match (export.text_format(), export.format.as_str()) {
             (None | Some(Format::Json), _) if export.escape_formulas => {
                 "ESCAPE_FORMULAS is an option of csv and tsv".to_owned()

@@ -36,6 +36,7 @@ pub fn table(paths: Vec<PathBuf>) -> Result<Table> {
             if info.beyond.contains(name) {
                 arrow = ty.arrow();
             }
+
             match merged.iter_mut().find(|(known, ..)| known.name() == name) {
                 _ if partitioning.columns.iter().any(|(column, _)| column == name) => {}
                 None => merged.push((Field::new(name, arrow, true), ty, path)),
@@ -53,6 +54,7 @@ pub fn table(paths: Vec<PathBuf>) -> Result<Table> {
             }
         }
     }
+
     let (mut columns, fields): (Vec<_>, Vec<_>) =
         merged.into_iter().map(|(field, ty, _)| ((field.name().clone(), ty), field)).unzip();
     columns.extend(partitioning.columns.iter().map(|(name, ty)| (name.clone(), ty.into())));

@@ -76,6 +76,7 @@ impl Translator<'_> {
         if calls.over.as_ref().is_some_and(|over| !is_native_over(&call, &result, over)) {
             return self.fold_frames(&call, &result, calls);
         }
+
         let args = self.scalars(&call.args)?;
         let clauses = self.clauses(&call, calls.over.is_some())?;
         if call.foreign {
@@ -85,6 +86,7 @@ impl Translator<'_> {
         let Some(value) = args.first() else {
             return Ok(self.add_call(calls, &clauses.call("count", "*", DataType::Int64)));
         };
+
         let input = self.type_of(&call.args[0])?;
         let of = |function: &str, value: &Value| {
             value.with_sql(clauses.call(function, &value.sql, value.ty.clone()).sql)
@@ -109,6 +111,7 @@ impl Translator<'_> {
                 let value = self.physical(value, &(&input).into())?;
                 return self.exact_sum(&value, name == "mean", &result, &clauses, calls);
             }
+
             _ if name == "collect" || !is_native(&call, &result) => {
                 let lists = DataType::new_list(value.ty.clone(), true);
                 let mut values =
@@ -121,6 +124,7 @@ impl Translator<'_> {
                     _ => self.apply(fold::of_lists(&call, input, &result)?, &[values]),
                 };
             }
+
             "string_agg" => {
                 let texts = self.coerced(&call.args, &Type::String, 0)?;
                 clauses.call(name, &list(&texts), DataType::LargeUtf8)
@@ -130,6 +134,7 @@ impl Translator<'_> {
                 of(&name.replace("mean", "avg").replace("variance", "var"), &value)
             }
         };
+
         Ok(self.add_call(calls, &native))
     }
 

@@ -75,6 +75,7 @@ impl Translator<'_> {
         {
             return self.lateral_unnest(rows, join);
         }
+
         let mut right = self.item(&join.right, pushed)?;
         let mut on = self.conjuncts(&join.on)?;
         let right_time = right.metadata.get("_timestamp");
@@ -91,6 +92,7 @@ impl Translator<'_> {
                 self.filter(&call("between", [right, low, call("+", [left, lit(after_ms)])]))?,
             );
         }
+
         if let (Some(time), Some(other)) = (rows.metadata.get_mut("_timestamp"), right_time)
             && right.is_stream
             && !join.right.qualifier.starts_with(SUBQUERY)
@@ -98,6 +100,7 @@ impl Translator<'_> {
         {
             *time = latest(time, other);
         }
+
         if let Some(nearest) = &join.nearest {
             on.push(self.nearest_match(rows, &mut right, join, nearest)?);
         }

@@ -59,11 +59,13 @@ pub fn translate(
     bound.query.visit_expressions(&mut |e| {
         rewrite(e, &mut |part| arguments(part, PROCTIME).map(|_| now.clone()));
     });
+
     let output = bound.query.output.iter().map(|id| &bound.columns[*id]);
     let mut output: Vec<_> = output.map(|c| (c.name.clone(), c.ty.clone())).collect();
     wellhead_sql::rules::one_off(&mut bound)?;
     let mut read = HashSet::new();
     bound.query.visit_expressions(&mut |e| read.extend(ColumnId::all_in(e)));
+
     let mut translator = Translator {
         catalog,
         columns: bound.columns,
@@ -79,6 +81,7 @@ pub fn translate(
         cancellation: Cancellation::default(),
         disabled_rule: None,
     };
+
     let sql = translator.result(&bound.query, &mut output, export.as_ref())?;
     tracing::debug!("{sql}");
     let Translator {
@@ -90,6 +93,7 @@ pub fn translate(
         disabled_rule,
         ..
     } = translator;
+
     text_dates.propagate(&mut bound.query);
     let is_text = |id| export.is_some() || text_dates.0.contains(id);
     let output = Output::new(output, bound.query.output.iter().map(is_text).collect())?;

@@ -36,6 +36,7 @@ impl Translator<'_> {
             use {FrameBound::Following, FrameBound::Preceding, Scalar::Float};
             matches!(bound, Preceding(Float(_)) | Following(Float(_)))
         });
+
         let mut keys = Vec::new();
         for key in &window.order_by {
             let mut value = self.sort_value(key)?;
@@ -46,6 +47,7 @@ impl Translator<'_> {
             }
             keys.push(if value.constant.is_some() { self.add_column(rows, value) } else { value });
         }
+
         let is_time = is_distance && keys.iter().any(|key| key.ty.is_temporal());
         let offset = |n: &Scalar| match n {
             Scalar::String(interval) => format!("INTERVAL '{interval}'"),
@@ -64,6 +66,7 @@ impl Translator<'_> {
             FrameUnits::Range => "RANGE",
             FrameUnits::Groups => "GROUPS",
         };
+
         let sql = format!(
             " OVER ({}{} {units} BETWEEN {} AND {})",
             clause("PARTITION BY", &list(&partition)),

@@ -23,6 +23,7 @@ impl Translator<'_> {
         if let Some(window) = &item.window {
             self.read.extend(window.partition_by.iter().chain([&window.time]));
         }
+
         let columns = item.columns.iter().copied().zip(table.columns.clone());
         let (ids, columns): (Vec<_>, Vec<_>) =
             columns.filter(|(id, _)| self.read.contains(id)).unzip();
@@ -33,6 +34,7 @@ impl Translator<'_> {
                 named.filter_map(|(name, id)| Some((id, topic.topic.find(name)?))).collect();
             self.push_into_scan(topic, &fields, pushed)?;
         }
+
         let mut parts = Vec::new();
         for (constants, source) in partitions(&table) {
             let mut rows = Rows::new(format!("input_{}", self.inputs.len()));
@@ -42,6 +44,7 @@ impl Translator<'_> {
                     rows.metadata.insert(name, self.stored(&table, name, &ty.into())?);
                 }
             }
+
             let value = |(name, ty): &(String, SqlType)| match constants.get(name) {
                 Some(text) => {
                     let text = Expr::Lit(text.clone().map_or(Scalar::Null, Scalar::String));
@@ -54,6 +57,7 @@ impl Translator<'_> {
             self.inputs.push(Input { table: rows.from.clone(), name, schema, source });
             parts.push(Block::new(rows, values));
         }
+
         let (mut rows, values) = self.combine(parts, "UNION ALL");
         if let Some((_, id)) = item.metadata.iter().find(|(name, _)| *name == ROW_NUMBER) {
             let number = match table.source {
@@ -63,6 +67,7 @@ impl Translator<'_> {
             };
             self.values.insert(*id, number);
         }
+
         for ((id, (_, ty)), value) in ids.iter().zip(&columns).zip(&values) {
             if !ty.is_physical() && !needs_export(&value.ty, ty) {
                 self.text_dates.0.insert(*id);

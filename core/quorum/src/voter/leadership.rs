@@ -243,6 +243,7 @@ impl Leadership {
             if !self.raft.is_leader() {
                 continue;
             }
+
             // Heartbeats need no disk, so a stalled leader would never be replaced. Transfers are
             // rate-limited in case all disks are slow.
             let now = clock.mono_ms();
@@ -255,6 +256,7 @@ impl Leadership {
                      leadership of the metadata quorum"
                 );
             }
+
             let (votes, joint) = {
                 let metrics = self.raft.metrics();
                 let m = metrics.borrow_watched();
@@ -264,6 +266,7 @@ impl Leadership {
                     membership_committed(&m) && members.get_joint_config().len() > 1,
                 )
             };
+
             let done = if stuck || !votes {
                 self.transfer_leadership().await
             } else if joint && let Ok(_one) = self.change_lock.try_lock() {

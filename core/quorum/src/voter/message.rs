@@ -335,6 +335,7 @@ impl Response {
         if version != VERSION && kind != 255 {
             return Err(Malformed("the response has an unknown version"));
         }
+
         let response = match kind {
             0 => Self::Append(AppendEntriesResponse::Success),
             1 => Self::Append(AppendEntriesResponse::PartialSuccess(r.option(Reader::log_id)?)),
@@ -376,6 +377,7 @@ impl Response {
             }),
             _ => return Err(Malformed("the response has an unknown type")),
         };
+
         if version == VERSION {
             r.end()?;
         }

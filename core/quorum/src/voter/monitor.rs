@@ -317,6 +317,7 @@ impl Monitor {
             self.state.lock().next_probe.remove(&id);
             return;
         }
+
         let theirs = match response.ok().and_then(|bytes| Response::decode(bytes).ok()) {
             Some(Response::PeerStatus(position)) => {
                 self.state.lock().probing.insert(id);
@@ -335,10 +336,12 @@ impl Monitor {
             }
             _ => None,
         };
+
         if let Some(theirs) = &theirs {
             self.compare(&peer, &before, theirs).await;
             self.yield_to(theirs).await;
         }
+
         {
             let mut state = self.state.lock();
             state.next_probe.insert(id, Some(Instant::now() + self.probe_interval() / 2));

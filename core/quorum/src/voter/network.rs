@@ -97,6 +97,7 @@ impl PeerClient {
             })?;
         let response = Response::decode(bytes)
             .map_err(|e| network(&format!("cannot decode the response from {to}: {e}")))?;
+
         let peer_vote = match &response {
             Response::Rejected(why) => {
                 let text = match why {
@@ -115,6 +116,7 @@ impl PeerClient {
                         format!("{to} is checking its metadata")
                     }
                 };
+
                 if matches!(why, Rejection::Malformed | Rejection::Version(_))
                     && self.warnings.due()
                 {
@@ -126,6 +128,7 @@ impl PeerClient {
             // openraft itself handles a vote answer with a term that this voter has forgotten.
             _ => None,
         };
+
         peer_vote
             .map_or(Ok(()), |vote| validate::check_vote(vote, &request.body.vote()))
             .map_err(|why| self.invalid_response(why))?;

@@ -148,6 +148,7 @@ impl Quorum {
                 o.dir.path().display()
             )));
         }
+
         let checkpoints = checkpoints(&o, &state_file);
         let (dir, disk, clock, image, blocking) =
             (o.dir.clone(), o.disk.clone(), o.clock.clone(), o.image.clone(), o.blocking);
@@ -159,6 +160,7 @@ impl Quorum {
             Ok((entries, applier, reserve))
         };
         let (entries, applier, reserve) = blocking.run(work).await?;
+
         let config = config(&o.times)?;
         let (contact_timeout, append_timeout) = (
             Duration::from_millis(o.times.election_ms_max),
@@ -167,12 +169,14 @@ impl Quorum {
         let mine = Arc::new(OnceLock::new());
         let links =
             NetworkFactory { me, peers: o.peers.clone(), append_timeout, metrics: mine.clone() };
+
         let progress = applier.progress.clone();
         let started = Raft::new(me, Arc::new(config), links, entries.clone(), applier);
         let raft = Seeded::scope(o.seed, started).await.map_err(io::Error::other)?;
         // The first metrics are empty, which the monitor would take for a lost log.
         raft.with_raft_state(|_| ()).await.map_err(io::Error::other)?;
         let _ = mine.set(raft.metrics());
+
         let leadership = Arc::new(Leadership {
             raft: raft.clone(),
             contact_timeout,
@@ -184,6 +188,7 @@ impl Quorum {
             Tokio::spawn(leadership.clone().run(entries.clone(), o.clock)),
             Tokio::spawn(monitor.clone().run(leadership.clone())),
         ];
+
         Ok(Self {
             me: o.me,
             scrubber: Scrubber {

@@ -84,6 +84,7 @@ impl Receiver {
         if let Some(response) = self.monitor.intercept(&request).await {
             return Some(response);
         }
+
         let checked = validate::check_request(&request.body, &self.raft.metrics().borrow_watched());
         if let Err(why) = checked {
             self.monitor.on_contradiction(request.body.vote());
@@ -95,6 +96,7 @@ impl Receiver {
             }
             return Some(Response::Rejected(Rejection::Malformed));
         }
+
         Some(match request.body {
             RequestBody::Append(a) => {
                 // A heartbeat waits for nothing.
@@ -108,6 +110,7 @@ impl Receiver {
             RequestBody::TransferLeader(t) => {
                 Response::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?)
             }
+
             RequestBody::SnapshotChunk(p) => {
                 let mine = self.raft.metrics().borrow_watched().vote;
                 if p.vote.partial_cmp(&mine).is_none_or(std::cmp::Ordering::is_lt) {

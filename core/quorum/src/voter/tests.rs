@@ -93,6 +93,7 @@ fn asks() -> impl Strategy<Value = RequestBody> {
             RequestBody::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
         },
     );
+
     let pieces = (leaders(), ids(), memberships(), vec(any::<u8>(), 1..50), 0..100u64).prop_map(
         |(vote, last, members, bytes, position)| {
             let meta = SnapshotMeta {
@@ -110,6 +111,7 @@ fn asks() -> impl Strategy<Value = RequestBody> {
             })
         },
     );
+
     prop_oneof![
         appends,
         elections().prop_map(RequestBody::Vote),
@@ -355,6 +357,7 @@ async fn a_node_alone_becomes_the_first_voter() {
         let refused = Quorum::open(o).await.err().unwrap().to_string();
         assert!(refused.contains("metadata of its own"), "{refused}");
     }
+
     let mut expected: Vec<_> =
         ["a", "b", "c"].iter().enumerate().map(|(n, v)| (n as i64, (*v).to_owned())).collect();
     for life in 0..3 {
@@ -367,6 +370,7 @@ async fn a_node_alone_becomes_the_first_voter() {
         let quorum = Quorum::open(o).await.unwrap();
         leads(&quorum).await;
         assert_eq!(*image.0.lock(), expected, "life {life}");
+
         for n in 0..8 {
             let value = format!("{life}-{n}");
             let committed = quorum.propose(batch(&[&value])).await.unwrap();
@@ -376,6 +380,7 @@ async fn a_node_alone_becomes_the_first_voter() {
         assert_eq!(*image.0.lock(), expected);
         let status = quorum.status();
         assert_eq!((status.leader, status.voters), (Some(member(1)), vec![member(1)]));
+
         quorum.close().await;
         assert!(matches!(quorum.propose(batch(&["late"])).await, Err(QuorumError::Stopped(_))));
         drop(quorum);
@@ -490,6 +495,7 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
             RequestBody::Append(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
         },
     );
+
     let pieces = (leader(), of(near()), of(near()), memberships()).prop_map(
         |(vote, last_log_id, members_at, members)| {
             let meta = SnapshotMeta {
@@ -509,15 +515,18 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
             })
         },
     );
+
     let votes = (0..6u64, speakers(), of(near()), any::<[bool; 2]>()).prop_map(
         |(t, n, last_log_id, [leadership_transfer, pre])| {
             let request = VoteRequest { vote: Vote::new(t, n), last_log_id, leadership_transfer };
             if pre { RequestBody::PreVote(request) } else { RequestBody::Vote(request) }
         },
     );
+
     let transfers = (leader(), 1..9u64, of(near())).prop_map(|(v, to, last)| {
         RequestBody::TransferLeader(TransferLeaderRequest::new(v, to, last))
     });
+
     prop_oneof![
         6 => appends,
         2 => pieces,

@@ -131,6 +131,7 @@ fn headers_that_lie_are_refused() {
         b[at..at + v.len()].copy_from_slice(v);
         BatchRef::parse(&b).map(|b| b.len())
     };
+
     for magic in [0u8, 1, 3, 0xff] {
         assert_eq!(patched(16, &[magic]), Err(BatchError::BadMagic(magic as i8)));
     }
@@ -141,6 +142,7 @@ fn headers_that_lie_are_refused() {
         patched(8, &1_000_000i32.to_be_bytes()),
         Err(BatchError::Incomplete { need: 1_000_012 })
     ));
+
     for count in [-1, i32::MIN, i32::MAX, 3] {
         assert!(
             matches!(patched(57, &count.to_be_bytes()), Err(BatchError::BadCount { .. })),
@@ -153,6 +155,7 @@ fn headers_that_lie_are_refused() {
             "{delta}"
         );
     }
+
     for codec in 5..8 {
         assert_eq!(patched(21, &[0, codec]), Err(BatchError::UnknownCodec(codec)));
     }
@@ -160,6 +163,7 @@ fn headers_that_lie_are_refused() {
     for base in [i64::MAX, i64::MAX - 1] {
         assert!(matches!(patched(0, &base.to_be_bytes()), Err(BatchError::BadHeader(_))), "{base}");
     }
+
     // A claim of two billion records in a few bytes, compressed so that the header alone cannot
     // tell.
     let mut b = sample(Codec::Zstd);

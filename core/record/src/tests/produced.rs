@@ -72,6 +72,7 @@ fn records_of_every_length_are_walked() {
         Some(8_192),
         Some(9_000),
     ];
+
     let mut b = BatchBuilder::new(BuilderOptions::default());
     let pairs = lengths.iter().flat_map(|k| lengths.iter().map(move |v| (k, v))).cycle();
     for (i, (key, value)) in (0_i64..8_500).zip(pairs) {
@@ -87,6 +88,7 @@ fn records_of_every_length_are_walked() {
         .unwrap();
     }
     let batch = b.finish().unwrap();
+
     let b = BatchRef::parse(&batch).unwrap();
     let sum = b.validate_produced(&ValidationRules { keys_required: true, ..ANY }).unwrap();
     let keyless: Vec<u32> = read(&batch)

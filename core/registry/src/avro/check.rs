@@ -170,6 +170,7 @@ impl<'a> Checker<'a> {
                 }
                 all
             }
+
             (_, Node::Union(branches)) => {
                 let each = branches.iter().enumerate();
                 each.flat_map(|(i, b)| self.within(i, |c| c.nodes(reader, b))).collect()
@@ -184,6 +185,7 @@ impl<'a> Checker<'a> {
                 }
                 self.missing_branch(writer)
             }
+
             (Node::Array(r, _), Node::Array(w, _)) => self.within("items", |c| c.nodes(r, w)),
             (Node::Map(r, _), Node::Map(w, _)) => self.within("values", |c| c.nodes(r, w)),
             (Node::Primitive(r, _), Node::Primitive(w, _))
@@ -199,6 +201,7 @@ impl<'a> Checker<'a> {
             {
                 Vec::new()
             }
+
             (Node::Name(r), Node::Name(w)) => {
                 let (r, w) = (self.reader.named(r), self.writer.named(w));
                 if self.budget.spend(steps(r) + steps(w)).is_err() {

@@ -109,6 +109,7 @@ impl Avro {
         if depth > super::NESTED_MAX || budget.spend(4 + node.name_len() / 16).is_err() {
             return false;
         }
+
         match node {
             Node::Primitive(Primitive::Null, _) => value.is_null(),
             Node::Primitive(Primitive::Boolean, _) => value.as_bool().is_some(),

@@ -195,6 +195,7 @@ impl Writer<'_> {
                 let _ = write!(self.out, "{size}");
                 Ok(())
             }
+
             Shape::Enum { symbols, default } => {
                 self.member("symbols");
                 Json::texts(symbols).write(&mut self.out, FloatFormat::Double);
@@ -203,6 +204,7 @@ impl Writer<'_> {
                 }
                 Ok(())
             }
+
             Shape::Record { fields, .. } => {
                 self.member("fields");
                 self.list(fields, |w, field| {

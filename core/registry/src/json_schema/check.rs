@@ -209,6 +209,7 @@ impl<'a> Checker<'a> {
         if fits {
             return;
         }
+
         match (&was.shape, &is.shape) {
             (Shape::Nothing, _) | (_, Shape::Any) => {}
             (Shape::Text(was), Shape::Text(is)) => self.strings(was, is),

@@ -137,6 +137,7 @@ impl<'a> Loader<'a> {
                 ));
             }
         };
+
         let entries: usize =
             members.iter().map(|(_, v)| 1 + v.items().len() + v.members().len()).sum();
         self.budget.allocate(size_of::<Node>() + NODE_BYTES * entries)?;
@@ -145,6 +146,7 @@ impl<'a> Loader<'a> {
         // Referenced schemas are stored already, whatever the rules were then.
         let strict =
             self.validation == Validation::Strict && self.index.resources[base].document == 0;
+
         let mut parts = Vec::new();
         let mut bare = false;
         if let Some(reference) = json.get("$ref") {
@@ -152,6 +154,7 @@ impl<'a> Loader<'a> {
             parts.push(Shape::Reference(self.lookup(base, reference)?));
             bare = !modern;
         }
+
         // A dynamic reference is compared by its initial target.
         for keyword in ["$dynamicRef", "$recursiveRef"].into_iter().filter(|_| modern) {
             match json.get(keyword).and_then(Json::as_str).map(|r| self.lookup(base, r)) {
@@ -160,6 +163,7 @@ impl<'a> Loader<'a> {
                 _ => {}
             }
         }
+
         if strict && !bare {
             validate::keywords(json, draft, self.budget)?;
             for subschema in validate::uncompared(json, draft) {
@@ -169,6 +173,7 @@ impl<'a> Loader<'a> {
         if !bare {
             self.parts(base, json, members.iter().map(|(n, _)| &**n).collect(), &mut parts)?;
         }
+
         let shape = if parts.len() > 1 {
             Shape::Combined(Combinator::All, parts.into_iter().map(|p| self.add(p)).collect())
         } else {
@@ -197,6 +202,7 @@ impl<'a> Loader<'a> {
             let values = values.iter().map(|v| self.fingerprint(v, FloatFormat::Double));
             parts.push(Shape::Enum(values.collect::<Load<_>>()?));
         }
+
         for combinator in [Combinator::All, Combinator::Any, Combinator::One] {
             let Some(several) = json.get(combinator.name()) else { continue };
             let Json::List(several) = several else {
@@ -214,12 +220,14 @@ impl<'a> Loader<'a> {
             }
             parts.push(Shape::Combined(combinator, branches));
         }
+
         if let Some(not) = json.get("not") {
             parts.push(Shape::Not(self.child(base, not)));
         }
         if let Some(value) = json.get("const") {
             parts.push(Shape::Const(self.fingerprint(value, FloatFormat::Exact)?));
         }
+
         let mut of_type = |loader: &mut Self, name: &Json| {
             let name = name.as_str().ok_or("type must be a string or an array of strings")?;
             let (shape, own): (_, &[&str]) = match name {
@@ -234,6 +242,7 @@ impl<'a> Loader<'a> {
             left.retain(|k| !own.contains(k));
             Ok(shape)
         };
+
         match json.get("type") {
             None => {}
             Some(Json::List(types)) => {
@@ -245,6 +254,7 @@ impl<'a> Loader<'a> {
             }
             Some(one) => parts.push(of_type(self, one)?),
         }
+
         let has = |keywords: &[&str]| keywords.iter().any(|k| left.contains(k));
         if has(&ARRAY) {
             parts.push(self.array(base, json)?);

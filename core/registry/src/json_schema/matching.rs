@@ -21,12 +21,14 @@ pub fn is_complete(
             (owners[right], partners[left]) = (Some(left), Some(right));
         }
     }
+
     let mut free: VecDeque<usize> = (0..right_len).filter(|r| owners[*r].is_none()).collect();
     let mut spare = hints.len().saturating_sub(right_len);
     'branches: for start in 0..hints.len() {
         if partners[start].is_some() || free.is_empty() {
             continue;
         }
+
         for _ in 0..free.len() {
             if fits(start, free[0])? {
                 owners[free[0]] = Some(start);
@@ -35,6 +37,7 @@ pub fn is_complete(
             }
             free.rotate_left(1);
         }
+
         // Breadth-first search for a path that ends at a free branch.
         let mut queue = VecDeque::from([start]);
         let mut reached_from = vec![None; right_len];
@@ -50,6 +53,7 @@ pub fn is_complete(
                     queue.push_back(owner);
                     continue;
                 }
+
                 free.retain(|other| *other != right);
                 let mut next = Some(right);
                 while let Some(right) = next {
@@ -59,6 +63,7 @@ pub fn is_complete(
                 continue 'branches;
             }
         }
+
         if spare == 0 {
             return Some(false);
         }

@@ -131,6 +131,7 @@ impl Checker<'_> {
                 });
             }
         }
+
         for (name, new) in is.properties.iter().filter(|(n, _)| !was.properties.contains_key(*n)) {
             let required = is.required.contains(name);
             let default = to.node(*new).has_default;

@@ -146,6 +146,7 @@ impl<'a> Index<'a> {
         self.budget.spend(base.uri.len() / 8 + self.documents.len())?;
         let uri = join(&base.uri, relative);
         let standard = if uri == base.uri { Some(from) } else { self.by_uri.get(&uri).copied() };
+
         // Stored schemas also ignore nested `$id`s, and name documents literally.
         let home = self.documents[base.document].1;
         let literal = self.documents.iter().find(|(name, root)| {
@@ -159,6 +160,7 @@ impl<'a> Index<'a> {
                 || *name == relative.trim_start_matches("./")
                 || standard.is_none() && id()
         });
+
         let fallback = if relative.is_empty() {
             Some(home)
         } else {
@@ -167,6 +169,7 @@ impl<'a> Index<'a> {
                 .map(|d| d.1)
                 .or_else(|| self.by_uri.get(&join(&self.resources[home].uri, relative)).copied())
         };
+
         if standard.or(fallback).is_none() {
             return Err(format!(
                 "$ref \"{reference}\" is in none of the schema's references, and nothing is \

@@ -15,6 +15,7 @@ pub fn keywords(schema: &Json, draft: Draft, budget: &Budget) -> Result<(), Stri
             "an integer",
         );
         let object = (matches!(value, Json::Object(_)), "an object");
+
         let (valid, expected) = match &**keyword {
             "exclusiveMinimum" | "exclusiveMaximum" if draft == Draft::V4 => {
                 (boolean.0, "a boolean in draft 4")
@@ -43,6 +44,7 @@ pub fn keywords(schema: &Json, draft: Draft, budget: &Budget) -> Result<(), Stri
             }
             _ => continue,
         };
+
         if !valid {
             return Err(format!("{keyword} must be {expected}"));
         }

@@ -214,6 +214,7 @@ impl<'a> Checker<'a> {
         if !self.seen.insert((std::ptr::from_ref(old).addr(), std::ptr::from_ref(new).addr())) {
             return;
         }
+
         let (before, after) = (by_number(old), by_number(new));
         let members = before.len() + after.len() + old.messages.len() + new.messages.len();
         let names = self.scope.iter().chain(old.oneofs.iter().chain(&new.oneofs).map(|o| &o.name));
@@ -224,8 +225,10 @@ impl<'a> Checker<'a> {
         if self.budget.descend(self.depth).and(self.budget.spend(steps)).is_err() {
             return;
         }
+
         self.depth += 1;
         self.oneofs(new, &before);
+
         // Removing a whole oneof is allowed.
         let left = before.iter().filter(|(n, _)| after.contains_key(n));
         let left = left.filter_map(|(_, (_, o))| *o).collect::<BTreeSet<_>>();
@@ -253,6 +256,7 @@ impl<'a> Checker<'a> {
                 _ => {}
             }
         }
+
         self.messages(&old.messages, &new.messages);
         self.depth -= 1;
     }

@@ -136,6 +136,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
     if depth == NESTED_MAX {
         return Err(format!("more than {NESTED_MAX} nested messages"));
     }
+
     let raw = RawMessage::of(bytes)?;
     let oneof = |raw: Read<RawMessage<'_>>| Ok(Oneof { name: raw?.text(1)?, ..Oneof::default() });
     let extension = |range: Read<RawMessage<'_>>| Ok((vec![span(&range?, 1)], Vec::new()));
@@ -150,6 +151,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
         reserved: reserved(&raw, (9, 10), 1)?,
         ..Message::default()
     };
+
     let mut groups = Vec::new();
     for declared in raw.messages(2) {
         let (one, oneof, group) = field(&declared?, proto3)?;
@@ -165,6 +167,7 @@ fn message(bytes: &[u8], proto3: bool, depth: usize, budget: &Budget) -> Read<Me
             None => m.fields.push(one),
         }
     }
+
     budget.spend(bytes.len() * (1 + depth + groups.len()))?;
     for field in groups.iter().rev() {
         let group = group(field, &mut m.messages).ok_or_else(|| unsupported_group(field))?;

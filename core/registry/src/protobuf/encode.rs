@@ -75,6 +75,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
     let mut out = Writer::default();
     out.text(1, &m.name);
     names.budget.allocate(2 * full.len())?;
+
     let mut entries = Vec::new();
     // Each proto3 optional field has a synthetic oneof, after the declared ones.
     let mut synthetic_oneofs: Vec<String> = Vec::new();
@@ -99,6 +100,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
                     ..Message::default()
                 };
                 entries.push(message(&entry, &full, false, names)?);
+
                 let mut one = common_field(f, None);
                 one.number(4, 3);
                 one.number(5, 11);
@@ -110,11 +112,13 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
         out.bytes(2, &one.0);
         synthetic_oneofs.extend(optional.then(|| format!("_{}", f.name)));
     }
+
     for g in &m.groups {
         let (one, inner) = group(g, &full, proto3, names)?;
         out.bytes(2, &one.0);
         entries.push(inner);
     }
+
     for inner in &m.messages {
         out.bytes(3, &message(inner, &full, proto3, names)?.0);
     }
@@ -123,6 +127,7 @@ fn message(m: &Message, scope: &str, proto3: bool, names: &SymbolTable<'_>) -> E
     m.extensions.iter().for_each(|(all, _)| spans(&mut out, (5, 10), all, 1));
     extends(&mut out, 6, &m.extends, &full, proto3, names)?;
     out.message_unless_empty(7, &encode_options(&m.options, MESSAGE_OPTIONS));
+
     for name in m.oneofs.iter().map(|o| &o.name).chain(&synthetic_oneofs) {
         let mut oneof = Writer::default();
         oneof.text(1, name);

@@ -32,6 +32,7 @@ impl Reader<'_> {
             if self.tokens.take(';') {
                 continue;
             }
+
             let word = self.tokens.word("a declaration")?;
             match &*word {
                 "syntax" if first => {
@@ -75,6 +76,7 @@ impl Reader<'_> {
             }
             first = false;
         }
+
         let mut names: Vec<&String> = file
             .messages
             .iter()

@@ -126,6 +126,7 @@ impl Scanner<'_> {
             let Some((at, c)) = self.chars.peek().copied() else {
                 return Ok((Token::End, self.line, self.text.len() - self.begin + 1));
             };
+
             let place = (self.line, at - self.begin + 1);
             let word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
             let token = match c {

@@ -55,6 +55,7 @@ impl Changes {
         let syntaxes: Vec<&Syntax> = (0..table.columns.len()).map(syntax).collect();
         let (value_columns, has_key, mut json) =
             (table.value_columns(), !table.key.is_empty(), Vec::new());
+
         for (row, record) in rows.metadata.iter().enumerate() {
             let write = |i: usize, json: &mut Vec<u8>| {
                 json.push(if json.is_empty() { b'{' } else { b',' });
@@ -62,6 +63,7 @@ impl Changes {
                 json.push(b':');
                 values::write(&table.columns[i].ty, syntaxes[i], &rows.columns[i], row, json);
             };
+
             json.clear();
             table.key.iter().for_each(|i| write(*i, &mut json));
             let (key_end, mut operation) = (json.len(), Operation::Upsert);
@@ -74,10 +76,12 @@ impl Changes {
                 }
             }
             json.push(b'}');
+
             // A replacement in the key could merge two rows.
             if !strict && values::replace_nul(&mut json[key_end..]) {
                 self.altered = Some((rows.partition, record.offset, NUL_REPLACED));
             }
+
             let data = std::str::from_utf8(&json).expect("JSON is UTF-8");
             let null_keys = table.key.iter().filter(|i| rows.columns[**i].is_null(row)).count();
             let change = Change {
@@ -92,6 +96,7 @@ impl Changes {
                 is_last_attempt: false,
             };
             self.memory_bytes += size_of::<Change>() + key_end + data.len();
+
             // A null is a group of its own, unless it stands for a key that the record lacks.
             let lacks_key = if table.is_stream {
                 null_keys == table.key.len() || record.is_tombstone

@@ -123,6 +123,7 @@ impl PostgresTarget {
         if let Some((partition, offset, how)) = altered {
             next.warn(&next.cause(partition, offset, how));
         }
+
         for (change, reason) in &invalid {
             self.check_may_pass(change, reason)?;
             failures::reject(session, table, change, reason, next)?;
@@ -130,6 +131,7 @@ impl PostgresTarget {
         if next.placement == Placement::ARBITRARY && !valid.is_empty() {
             versions::retain_latest(session, table, &mut valid, next)?;
         }
+
         if next.deferred > 0 {
             let bytes_max = self.policy.commit_bytes;
             let retries =
@@ -138,10 +140,12 @@ impl PostgresTarget {
             next.deferred = failures::count(session, table, "retries")?.unwrap_or(0);
             valid.splice(..0, retries);
         }
+
         let changes = changes::merge_patches(valid);
         if changes.iter().any(|c| c.has_null_key && c.operation != Operation::Delete) {
             schema::allow_null_keys(session, table)?;
         }
+
         let mut failed = Vec::new();
         for part in changes.chunk_by(|a, b| a.deferred_at.is_some() == b.deferred_at.is_some()) {
             self.apply(session, &statements, part, &mut failed)?;
@@ -151,6 +155,7 @@ impl PostgresTarget {
         } else {
             RETRY_ROWS_MIN
         };
+
         if !failed.is_empty() {
             self.record_failures(session, &changes, failed, next)?;
         }

@@ -77,11 +77,13 @@ impl Offsets {
             None if !has_start => find_unnamed(session, table, &rows)?,
             found => found,
         };
+
         let Some(row) = found else {
             let found_rows = !has_start && check_first_start(session, table)?;
             *self = Offsets { found_rows, ..Offsets::default() };
             return Ok(None);
         };
+
         let (binding, mut checkpoint) = (row.binding(), row.parse(table)?);
         *self = Offsets { stored: Some(row.checkpoint.clone()), binding, found_rows: false };
         let loss = if !row.is_own {
@@ -95,6 +97,7 @@ impl Offsets {
         } else {
             None
         };
+
         if let Some(cause) = loss {
             checkpoint.needs_refill = true;
             checkpoint.warn(&format!("{cause}: the sink writes what the topic still has again"));
@@ -103,6 +106,7 @@ impl Offsets {
             self.binding.has_unlogged_marker = false;
             self.store(session, table, &checkpoint)?;
         }
+
         // An empty successor is a new table, to which the option `from` applies again.
         let is_new = !row.is_own && loss.is_some() && count(session, table, 1)? == Some(0);
         Ok((!is_new).then_some(checkpoint))

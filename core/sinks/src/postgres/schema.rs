@@ -189,11 +189,13 @@ fn alter_columns(
             (quote(&column.name), column_type(&column.ty), mark(table, column));
         session.script(&format!("ALTER TABLE {qualified} ADD {name} {ty}; {comment}"))?;
     }
+
     let created = session.query(
         "SELECT attname::text FROM pg_attribute WHERE attrelid = $1::regclass AND NOT attisdropped \
          AND col_description(attrelid, attnum) = $2",
         &[qualified, CREATED_COMMENT],
     )?;
+
     // The topic of a table has all of its rows, while PostgreSQL may have a stream's only copy.
     let is_mirror = !table.is_stream && !is_shared;
     for (name, attribute) in existing.iter().filter(|(name, _)| is_mirror && created.contains(name))

@@ -132,6 +132,7 @@ impl Table {
                 column_definition(field)
             )));
         }
+
         let attribute = |i: &usize| &types[&self.columns[*i].name];
         let typed = |columns: &[usize]| {
             list(columns.iter().map(|i| format!("{} {}", self.names(&[*i], ""), attribute(i).ty)))
@@ -140,6 +141,7 @@ impl Table {
         let all: Vec<_> = (0..self.columns.len()).filter(|i| !attribute(i).is_generated).collect();
         let mut values = self.value_columns();
         values.retain(|i| all.contains(i) && !attribute(i).is_identity);
+
         let insert =
             format!("INSERT INTO {table} AS t ({}) OVERRIDING SYSTEM VALUE", self.names(&all, ""));
         let key = self.names(&self.key, "");
@@ -152,6 +154,7 @@ impl Table {
                 self.names(&values, "excluded.")
             ),
         };
+
         let [stored, given] = ["t.", "r."].map(|prefix| self.names(&self.key, prefix));
         Ok(Statements {
             delete_null_keys: format!(

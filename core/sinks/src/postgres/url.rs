@@ -61,6 +61,7 @@ fn split(url: &str) -> Option<(Parameters, Option<Vec<u8>>)> {
         credentials.split_once(':').map_or((credentials, None), |(u, p)| (u, Some(p)));
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (servers, database) = rest.split_once('/').unwrap_or((rest, ""));
+
     let (mut hosts, mut ports) = (Vec::new(), Vec::new());
     for server in servers.split(',').filter(|server| !server.is_empty()) {
         let with_port = server.rsplit_once(':').filter(|_| !server.ends_with(']'));
@@ -68,6 +69,7 @@ fn split(url: &str) -> Option<(Parameters, Option<Vec<u8>>)> {
         hosts.push(decode(host.trim_matches(['[', ']']))?);
         ports.push(decode(port)?);
     }
+
     let mut parameters =
         Parameters::from([("user".into(), decode(user)?), ("dbname".into(), decode(database)?)]);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -83,6 +85,7 @@ fn split(url: &str) -> Option<(Parameters, Option<Vec<u8>>)> {
             _ => return None,
         }
     }
+
     hosts.retain(|host| !host.is_empty());
     if hosts.is_empty() {
         let addresses = parameters.get("hostaddr").map_or(SOCKET_FOLDER, String::as_str);
@@ -92,6 +95,7 @@ fn split(url: &str) -> Option<(Parameters, Option<Vec<u8>>)> {
     if ports.len() > hosts.len() {
         ports.drain(..hosts.len());
     }
+
     parameters.extend([("host".into(), hosts.join(",")), ("port".into(), ports.join(","))]);
     parameters.retain(|_, value| !value.is_empty());
     Some((parameters, password.map(|text| percent_decode_str(text).collect())))
@@ -152,9 +156,11 @@ fn take_tls(
     let (has_root, trusts_system) = (root.is_some(), root.as_deref() == Some("system"));
     let ca_location = root.or(options.get("ssl.ca.location").map(String::from));
     let ca_location = ca_location.filter(|_| !trusts_system);
+
     let aliases = [take("ssl"), take("requiressl")];
     let is_required = aliases.iter().flatten().any(|value| value == "true" || value == "1");
     let name = take("sslmode").unwrap_or(if is_required { "require" } else { "prefer" }.into());
+
     // libpq's weak modes apply only on request, because URLs that verify must keep doing so.
     let is_libpq = options.flag("sslmode.libpq")?.unwrap_or(false);
     let weak = if ca_location.is_some() { Verification::Chain } else { Verification::None };
@@ -169,6 +175,7 @@ fn take_tls(
         }
         _ => return Err(malformed()),
     };
+
     let mut version = |name, default| match take(name) {
         Some(given) => {
             TLS_VERSIONS.iter().position(|v| v.eq_ignore_ascii_case(&given)).ok_or_else(malformed)
@@ -180,6 +187,7 @@ fn take_tls(
     if range.is_empty() {
         return Err(Error::invalid_arg("the url must allow TLSv1.2 or TLSv1.3"));
     }
+
     let settings = TlsSettings {
         verification,
         ca_location,

@@ -33,6 +33,7 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
     let millis = || column.as_primitive::<TimestampMillisecondType>().value(row);
     let text = || column.as_string::<i32>().value(row);
     let plain = |out: &mut Vec<u8>| write_json(&ty.physical(), column, row, out);
+
     match (ty, syntax) {
         _ if column.is_null(row) => out.extend_from_slice(b"null"),
         (SqlType::Float, _) if !float().is_finite() => write_json_text(&float().to_string(), out),
@@ -45,6 +46,7 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
                 out.truncate(fraction - 1);
             }
         }
+
         (SqlType::Timestamp | SqlType::Date, Syntax::Integer | Syntax::Number) => plain(out),
         (SqlType::Timestamp | SqlType::Date, Syntax::Time) => {
             write_json_text(&(time::format(millis().rem_euclid(DAY_MS) * 1000) + "Z"), out);
@@ -58,6 +60,7 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
             plain(out);
             out.extend_from_slice(b" ms\"");
         }
+
         (SqlType::String, Syntax::Json) if serde_json::from_str::<IgnoredAny>(text()).is_ok() => {
             out.extend_from_slice(text().as_bytes());
         }
@@ -76,6 +79,7 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
             }
             out.push(b']');
         }
+
         (SqlType::Struct(members), Syntax::Composite(attributes)) => {
             for (n, (name, ty)) in members.iter().enumerate() {
                 out.push(if n == 0 { b'{' } else { b',' });

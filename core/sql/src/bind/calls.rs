@@ -216,6 +216,7 @@ impl Binder<'_> {
             operands.push(self.with_parameters(parameters, e)?);
             Ok(operands[operands.len() - 1].expr.clone())
         })?;
+
         // The only other expression is the value of arg_max, which has the type of the first.
         let typed = |e: &Expr| {
             let found = operands.iter().find(|operand| operand.expr == *e).or(operands.first());
@@ -228,6 +229,7 @@ impl Binder<'_> {
             .order_by
             .iter_mut()
             .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
+
         let args: Vec<Typed> = bound.args.iter().map(typed).collect();
         let ours = match (!bound.foreign)
             .then(|| built_in(bound.clone(), args.first().cloned(), self.mode))
@@ -236,6 +238,7 @@ impl Binder<'_> {
             Some(typed) => return typed,
             None => None,
         };
+
         let call =
             self.foreign(FunctionKind::Aggregate, name, args).map_err(|e| ours.unwrap_or(e))?;
         bound.distinct |= bound.function.ends_with("_distinct") && !name.ends_with("_distinct");

@@ -82,6 +82,7 @@ pub fn select(select: &Select) -> Checked {
         value_table_mode,
         flavor: _,
     } = select;
+
     let modified = select_modifiers.is_some() || value_table_mode.is_some();
     never(modified, "SELECT with a modifier", REMOVE)?;
     never(exclude.is_some(), "EXCLUDE after the select list", LIST_COLUMNS)?;
@@ -91,6 +92,7 @@ pub fn select(select: &Select) -> Checked {
     never(!connect_by.is_empty(), "CONNECT BY", "use WITH RECURSIVE in a one-off query")?;
     never(!cluster_by.is_empty(), "CLUSTER BY", "use ORDER BY")?;
     never(!sort_by.is_empty(), "SORT BY", "use ORDER BY")?;
+
     let (GroupByExpr::All(modifiers) | GroupByExpr::Expressions(_, modifiers)) = group_by;
     if let Some(modifier) = modifiers.first() {
         return never(true, modifier, "write GROUP BY ROLLUP (a, b), CUBE or GROUPING SETS");

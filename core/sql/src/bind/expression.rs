@@ -77,6 +77,7 @@ impl Binder<'_> {
                 typing::interval(self.expr(&interval.value)?, unit.as_deref(), last.as_deref())
                     .map_err(|x| self.syntax_error(e, x.message()))
             }
+
             E::Cast { kind, expr, data_type, format: None } => {
                 let value = self.expr(expr)?;
                 let to = cast_target(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
@@ -88,6 +89,7 @@ impl Binder<'_> {
                     if is_try { typing::try_cast(value, &to) } else { typing::cast(value, &to) }?;
                 self.count_nodes(size(&cast).saturating_sub(before)).map(|()| cast)
             }
+
             E::Tuple(values) => {
                 let mut args = Vec::new();
                 for (nth, value) in values.iter().enumerate() {
@@ -101,6 +103,7 @@ impl Binder<'_> {
                 let any = self.connect("or", rows)?;
                 self.negate_if(*negated, any)
             }
+
             E::AtTimeZone { timestamp, time_zone } if self.is_foreign("at time zone") => {
                 self.call_with("at time zone", &[timestamp, time_zone])
             }

@@ -182,6 +182,7 @@ impl Binder<'_> {
         }
         self.block().unnest_before_grouping();
         self.add_dependent_bounds();
+
         let block = self.block();
         let mut grouped = block.grouped();
         for (id, args) in std::mem::take(&mut block.groupings) {
@@ -194,11 +195,13 @@ impl Binder<'_> {
                 None => grouped.keys.push((id.expr(), lit(0))),
             }
         }
+
         let mut read = Vec::new();
         for (e, position) in after_grouping(&mut block.select) {
             grouped.apply(e, true).map_err(|e| position.annotate(&e))?;
             read.extend(ColumnId::all_in(e));
         }
+
         for subquery in block.select.subqueries.iter_mut().rev() {
             if !read.contains(&subquery.id) {
                 continue;
@@ -214,6 +217,7 @@ impl Binder<'_> {
             }
             applied.map_err(|e| subquery.position.annotate(&e))?;
         }
+
         block.select.group_by = Some(std::mem::take(&mut block.group_by));
         Ok(())
     }

@@ -229,6 +229,7 @@ impl Binder<'_> {
                 ));
             }
         }
+
         let is_timed = more.within.is_some()
             || more.grace_ms.or(more.ttl_ms).is_some()
             || join.as_of.is_some();
@@ -236,6 +237,7 @@ impl Binder<'_> {
             let why = "WITHIN, GRACE, TTL and FOR SYSTEM_TIME need a name or a SELECT after JOIN";
             return Err(error(more.position, why));
         }
+
         if !more.is_asof {
             return Ok(());
         }
@@ -243,6 +245,7 @@ impl Binder<'_> {
             join.kind = JoinKind::Left; // as in Snowflake
             join.on.push(self.condition(condition)?);
         }
+
         let inputs = &self.block().inputs[sides.right.clone()];
         let right: Vec<_> = inputs.iter().flat_map(|b| ColumnId::all_in(&b.value.expr)).collect();
         let found: Vec<_> = join.on.extract_if(.., |e| inequality(e, &right).is_some()).collect();
@@ -269,6 +272,7 @@ impl Binder<'_> {
                 equated.extend(input(b, &sides.right).map(|right| (input(a, &sides.left), right)));
             }
         }
+
         // Released queries name a left column that shares its name with a replaced right key.
         if let (true, Source::Scan(scan), None) =
             (is_continuous, &join.right.source, &join.right.window)
@@ -286,10 +290,12 @@ impl Binder<'_> {
                 inputs[k].secondary |= collides && !is_kept;
             }
         }
+
         for (_, right) in equated.iter().filter(|(left, _)| is_continuous && left.is_none()) {
             let collides = sides.left.clone().any(|at| inputs[at].name == inputs[*right].name);
             inputs[*right].secondary |= collides && !matches!(join.right.source, Source::Scan(_));
         }
+
         let mut pairs = Vec::new();
         for (left, right) in equated.into_iter().filter_map(|(l, r)| Some((l?, r))) {
             let class = inputs[left].equal_to.clone().or(Some(inputs[left].value.expr.clone()));

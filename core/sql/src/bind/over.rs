@@ -39,6 +39,7 @@ impl Binder<'_> {
                 "OVER is only allowed in the select list, QUALIFY and ORDER BY",
             ));
         }
+
         let spec = match over {
             ast::WindowType::NamedWindow(name) => find_window(name, &block.named_windows)?,
             ast::WindowType::WindowSpec(spec) => extend_window(spec, &block.named_windows)?,
@@ -48,6 +49,7 @@ impl Binder<'_> {
         let bound = self.over(name, f, &spec, position);
         self.block().named_windows = named;
         let (mut call, result) = bound?;
+
         let read: Vec<_> =
             call.expressions_mut().iter().flat_map(|e| ColumnId::all_in(e)).collect();
         let select = &mut self.block().select;
@@ -58,6 +60,7 @@ impl Binder<'_> {
                 "window functions cannot be nested, or read unnest(): use a subquery",
             ));
         }
+
         let is_same = |w: &&WindowCall| {
             (&w.function, &w.partition_by, &w.order_by, &w.frame)
                 == (&call.function, &call.partition_by, &call.order_by, &call.frame)

@@ -97,12 +97,14 @@ impl TokenCursor<'_> {
         } else {
             self.kind("CREATE")?
         };
+
         let if_not_exists = self.accept("IF");
         if if_not_exists {
             self.expect("NOT")?;
             self.expect("EXISTS")?;
         }
         let name = self.name(if kind == Kind::Stream { "a stream" } else { "a table" })?;
+
         if view {
             let with = vec![(option::QUERY.to_owned(), Scalar::String(self.view_query(&name)?))];
             return Ok(Statement::Create { kind, name, if_not_exists, columns: Vec::new(), with });
@@ -119,6 +121,7 @@ impl TokenCursor<'_> {
                 query: self.query()?,
             });
         }
+
         let columns = if self.accept_token(&Token::LParen) { Some(self.columns()?) } else { None };
         let (at, mut with) = (self.location(), self.options()?);
         let connector =
@@ -130,6 +133,7 @@ impl TokenCursor<'_> {
                 .source
                 .error(at, format!("the connector {other} is not supported: declare a topic")));
         }
+
         if self.accept("AS") {
             if columns.is_some() {
                 return Err(self.unexpected(
@@ -149,6 +153,7 @@ impl TokenCursor<'_> {
                 query: self.query()?,
             });
         }
+
         // A format with a schema can supply the columns.
         let columns = match columns {
             Some(list) => {
@@ -167,6 +172,7 @@ impl TokenCursor<'_> {
                 )));
             }
         };
+
         if kind != Kind::Stream && !columns.iter().any(|c| c.key) {
             return Err(self.unexpected(format!(
                 "a table needs a key: write KEY after the type of a column of {name}"

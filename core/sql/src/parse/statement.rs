@@ -110,6 +110,7 @@ impl TokenCursor<'_> {
         if self.accept("CREATE") {
             return self.create();
         }
+
         if self.accept("INSERT") {
             self.expect("INTO")?;
             let into = self.name("a stream")?;
@@ -120,6 +121,7 @@ impl TokenCursor<'_> {
             }
             return Ok(Statement::Insert { into, query: self.query()? });
         }
+
         if self.accept("SHOW") || self.accept("LIST") {
             let all = [
                 ("STREAMS", Show::Streams),
@@ -134,6 +136,7 @@ impl TokenCursor<'_> {
                 }
             };
         }
+
         if self.accept("DESCRIBE") || self.accept("DESC") {
             self.accept_before_name(&["STREAM", "TABLE"]);
             return Ok(Statement::Describe(self.name("a stream or table")?));
@@ -145,6 +148,7 @@ impl TokenCursor<'_> {
             self.accept_before_name(&["QUERY"]);
             return Ok(Statement::Terminate(self.name("a query")?));
         }
+
         if self.accept("DROP") {
             let kind = if self.accept_view() {
                 Kind::Stream
@@ -164,6 +168,7 @@ impl TokenCursor<'_> {
             }
             return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
         }
+
         if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
             return Err(self.unexpected(format!("{word} is not supported: {hint}")));
         }
@@ -201,9 +206,11 @@ impl TokenCursor<'_> {
                 ));
             }
         }
+
         self.expect("VALUES")?;
         let text = Annotations { script: self.script.clone(), ..Annotations::default() };
         let mut rows = Vec::new();
+
         loop {
             let at = self.location();
             self.expect_token(&Token::LParen)?;
@@ -217,6 +224,7 @@ impl TokenCursor<'_> {
                 }
             }
             self.expect_token(&Token::RParen)?;
+
             if let Some(n) = columns.as_ref().map(Vec::len).filter(|n| *n != row.len()) {
                 return Err(self.source.error(
                     at,

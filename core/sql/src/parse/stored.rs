@@ -66,6 +66,7 @@ impl TokenCursor<'_> {
             let sink = CreateSink { name, replace, if_not_exists, from, with };
             return Ok(Statement::CreateSink(sink));
         }
+
         let replace = self.accept_all(&["CREATE", "OR", "REPLACE", "QUERY"]);
         if replace || self.accept_all(&["CREATE", "QUERY"]) {
             return self.named_insert(replace);
@@ -77,6 +78,7 @@ impl TokenCursor<'_> {
         if self.accept_all(&["SHOW", "SINKS"]) || self.accept_all(&["LIST", "SINKS"]) {
             return Ok(Statement::ShowSinks);
         }
+
         if self.accept("PAUSE") {
             return self.query_name().map(Statement::Pause);
         }
@@ -89,6 +91,7 @@ impl TokenCursor<'_> {
                 action: RecoveryAction::Replay,
             });
         }
+
         if self.accept("SKIP") {
             let Token::SingleQuotedString(record) = self.peek().clone() else {
                 return Err(self.unexpected("a record such as 'orders-0@17'"));
@@ -100,6 +103,7 @@ impl TokenCursor<'_> {
                 action: RecoveryAction::Skip(record),
             });
         }
+
         let is_last = matches!(self.p.peek_nth_token_ref(2).token, Token::SemiColon | Token::EOF);
         if (is_last || is_word(self.peek_second(), "QUERY")) && self.accept("EXPLAIN") {
             return self.query_name().map(Statement::ExplainStored);

@@ -67,6 +67,7 @@ impl TokenCursor<'_> {
         if self.at_end() {
             return Err(self.unexpected("expected SELECT"));
         }
+
         let (level, outer, grouped, referenced) = Default::default();
         let mut pass =
             Pass { text: self, standard: prefix, found, level, outer, grouped, referenced };
@@ -81,6 +82,7 @@ impl TokenCursor<'_> {
                 .source
                 .error(*at, "this function needs the same window in GROUP BY"));
         }
+
         let Pass { mut standard, mut found, level, .. } = pass;
         found.escape_formulas = take_copy_flag(&mut standard, "ESCAPE_FORMULAS");
         let may_be_deep = standard.len().min(depth_max) > SHALLOW_DEPTH
@@ -88,6 +90,7 @@ impl TokenCursor<'_> {
             || !found.versions.is_empty();
         let (source, script, text) =
             (self.source, self.script.clone(), self.text_since(start).to_owned());
+
         let parse = move || {
             let p = Parser::new(&Sql)
                 .with_recursion_limit(depth_max)
@@ -110,6 +113,7 @@ impl TokenCursor<'_> {
                 "expected the end of the statement"
             }))
         };
+
         if may_be_deep { with_large_stack(parse) } else { parse() }
     }
 }
@@ -150,6 +154,7 @@ impl Pass<'_, '_> {
         if self.file_name() || self.grouping_sets() {
             return Ok(());
         }
+
         let is_name = self.standard.last().is_some_and(|t| t.token == Token::Period)
             || *self.text.peek_second() == Token::Period
             || (self.follows("AS") && !self.text.at_word("SELECT"));
@@ -166,6 +171,7 @@ impl Pass<'_, '_> {
                 return Ok(());
             }
         }
+
         match self.text.peek() {
             Token::LParen | Token::LBracket | Token::LBrace => {
                 self.outer.push(std::mem::take(&mut self.level));
@@ -176,6 +182,7 @@ impl Pass<'_, '_> {
             }
             _ => {}
         }
+
         let comma = *self.text.peek() == Token::Comma;
         self.copy();
         if comma {
@@ -306,6 +313,7 @@ impl Pass<'_, '_> {
         if (names_table && self.window_table()?) || self.window_bound()? {
             return Ok(true);
         }
+
         let (position, t) = (self.text.position(), &mut *self.text);
         if let Some(name) = window_name(t, 0) {
             if self.level.clause == Part::GroupBy {
@@ -328,6 +336,7 @@ impl Pass<'_, '_> {
             self.outline(Part::GroupBy, position);
             return Ok(true);
         }
+
         if names_table {
             return Ok(false);
         }
@@ -338,6 +347,7 @@ impl Pass<'_, '_> {
             self.outline(Part::Other, position);
             return Ok(true);
         }
+
         if t.at_duration_after(&["STATE", "TTL"]) {
             t.accept_all(&["STATE", "TTL"]);
             self.found.state_ttl_ms = Some((positive(t, "STATE TTL")?, position));
@@ -347,6 +357,7 @@ impl Pass<'_, '_> {
             self.outline(Part::Other, position);
             return Ok(true);
         }
+
         if t.at_words(&["PARTITION", "BY"]) && self.level.clause != Part::Other {
             let span = t.p.next_token().span;
             self.flush_window();
@@ -355,6 +366,7 @@ impl Pass<'_, '_> {
             self.outline(Part::Other, position);
             return Ok(true);
         }
+
         match self.level.clause {
             _ if t.accept_all(&["FOR", "SYSTEM_TIME"]) => {
                 self.table_version(position).map(|()| true)
@@ -436,11 +448,13 @@ impl Pass<'_, '_> {
             }
             _ => return Ok(false),
         };
+
         if matches!(clause, Part::Having | Part::Limit | Part::Other) {
             self.flush_window();
         }
         let position = self.text.position();
         self.copy();
+
         match clause {
             Part::Select => (self.level.select, self.level.has_window) = (position, false),
             Part::From if self.text.at_end() => {
@@ -462,6 +476,7 @@ impl Pass<'_, '_> {
             }
             _ => {}
         }
+
         self.level.clause = clause;
         self.outline(clause, position);
         self.mark_start();
@@ -519,6 +534,7 @@ impl Pass<'_, '_> {
         let span = t.p.next_token().span;
         let mut call =
             vec![TokenWithSpan { token: Token::make_word(name, None), span }, t.p.next_token()];
+
         if !t.at_duration() {
             let mut depth = 0;
             while depth > 0 || *t.peek() != Token::Comma {
@@ -532,6 +548,7 @@ impl Pass<'_, '_> {
             }
             call.push(t.p.next_token());
         }
+
         let as_in_flink = call.len() > 2 && t.at_word("INTERVAL");
         let mut size_ms = positive(t, name)?;
         let window = match name {
@@ -548,6 +565,7 @@ impl Pass<'_, '_> {
             }
             _ => return Err(t.unexpected("HOP('10s', '2s') has two lengths: size and advance")),
         };
+
         call.push(TokenWithSpan::wrap(number(size_ms)));
         if let TimeWindow::Hopping { advance_ms, .. } = window {
             call.extend([Token::Comma, number(advance_ms)].map(TokenWithSpan::wrap));

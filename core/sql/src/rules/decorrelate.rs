@@ -172,6 +172,7 @@ impl Rewriter<'_> {
                 return Err(refusal(query.position, why));
             }
         }
+
         let domain = self.renumber(domain.clone())?;
         let domain = self.derived_table("_domain", domain);
         let (select, keys) = (self.ensure_select(query)?, domain.columns.clone());
@@ -184,6 +185,7 @@ impl Rewriter<'_> {
                        move the condition to WHERE";
             return Err(refusal(select.position, why));
         }
+
         for (id, key) in ids.iter().zip(keys) {
             self.partition_by(query, key.expr())?;
             let select = block(query);

@@ -126,6 +126,7 @@ impl Rewriter<'_> {
             let why = "LATERAL is not supported in a RIGHT or FULL JOIN: use JOIN or LEFT JOIN";
             return Err(refusal(join.right.position, why));
         }
+
         let mut query = (**query).clone();
         self.reduce_clauses(&mut query)?;
         let always_matches = matches!(join.kind, JoinKind::Inner | JoinKind::Left)
@@ -139,16 +140,19 @@ impl Rewriter<'_> {
         } else {
             self.keep_empty_group(&mut query)?;
         }
+
         let mut on = self.decorrelate(&mut query, at.rows())?;
         let (output, item) = (query.output.clone(), self.derived_table(&at.qualifier(), query));
         let columns = renaming(&output, &item.columns);
         on.iter_mut().chain(&mut values).for_each(|e| substitute(e, &columns));
+
         let join = &mut at.select.joins[at.next];
         if join.right.window.is_some() {
             let why = "a column of the outer query inside a window table function is not \
                        supported: move the condition to WHERE";
             return Err(refusal(join.right.position, why));
         }
+
         let values: Vec<_> = take(&mut join.right.columns).into_iter().zip(values).collect();
         join.right.qualifier = format!("{SUBQUERY}_{}", join.right.qualifier);
         (join.right.source, join.right.columns) = (item.source, item.columns);

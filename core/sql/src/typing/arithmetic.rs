@@ -18,6 +18,7 @@ pub(super) fn additive(operator: &str, a: Typed, b: Typed) -> Result<Typed> {
     let (left, right) = (a.ty.clone(), b.ty.clone());
     let (a, b) = (beside(a, &right)?, beside(b, &left)?);
     let (plus, apply) = (operator == "+", |a, b| call(operator, [a, b]));
+
     Ok(match (&a.ty, &b.ty) {
         (Int | Json | Time, Date)
         | (Interval | FractionalDuration, Date | Timestamp)
@@ -32,6 +33,7 @@ pub(super) fn additive(operator: &str, a: Typed, b: Typed) -> Result<Typed> {
             let ms = constant.map_or_else(|| call("*", [b.millis(), lit(DAY_MS)]), lit);
             Typed::new(apply(a.expr, ms), Date)
         }
+
         (Date, Date) if !plus => Typed::new(call(DAYS, [apply(a.expr, b.expr), lit(DAY_MS)]), Int),
         (Date | Timestamp, Date | Timestamp) if !plus => {
             Typed::new(apply(a.expr, b.expr), Duration)
@@ -44,6 +46,7 @@ pub(super) fn additive(operator: &str, a: Typed, b: Typed) -> Result<Typed> {
         (Time, Time) if !plus => {
             Typed::new(call("div", [apply(a.micros(), b.micros()), lit(1000)]), Duration)
         }
+
         (Time, _) if b.is_interval() || b.ty == Null => {
             Typed::of_micros(apply(a.micros(), call("*", [b.millis(), lit(1000)])))
         }

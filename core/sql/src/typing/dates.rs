@@ -112,6 +112,7 @@ pub(super) fn time_bucket(mut args: Vec<Typed>) -> Result<Typed> {
     let gives_date = args[1].ty == SqlType::Date
         && ms % DAY_MS == 0
         && origin.as_ref().is_none_or(|o| o.ty == SqlType::Date);
+
     let january_2000 = |day| literal(Scalar::Timestamp(days_of(2000, 1, day) * DAY_MS));
     let default = match (months, ms % (7 * DAY_MS)) {
         (0, 0) => january_2000(3),
@@ -127,6 +128,7 @@ pub(super) fn time_bucket(mut args: Vec<Typed>) -> Result<Typed> {
         None => default,
     };
     origin.check_copies("time_bucket", 2)?;
+
     let start = match (months, ms) {
         (0, _) if origin.expr == lit(Scalar::Timestamp(0)) => physical::call("time_bucket", args)?,
         (0, _) => {

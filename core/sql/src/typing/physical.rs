@@ -42,6 +42,7 @@ fn result_type(
             }
             _ => (None, expr),
         };
+
         let operand = match ty {
             SqlType::Opaque(_) => {
                 return Err(Error::invalid_arg(format!("{expr} is {ty}: CAST it to another type")));
@@ -58,6 +59,7 @@ fn result_type(
             None => operand,
         });
     }
+
     build(operands).ty(&*Schema::new(fields, 0)?).map_err(|e| {
         let named = args.iter().enumerate().fold(e.message().to_owned(), |text, (i, arg)| {
             let (name, physical) = (placeholder(i), arg.ty.physical());

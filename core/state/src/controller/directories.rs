@@ -123,12 +123,14 @@ fn assign(
             format!("Broker {broker} holds no replica of this partition."),
         ));
     }
+
     let gone = placed.directory == LOST_DIR;
     let directory = if gone { TopicId::ZERO } else { placed.directory };
     let same = p.directory_of(broker) == directory;
     if same && !(gone && p.counts_on(broker)) {
         return Ok(None);
     }
+
     let directories = p
         .replicas
         .iter()
@@ -140,6 +142,7 @@ fn assign(
         directories: Some(directories),
         ..PartitionChange::default()
     };
+
     // The election must see the new assignment.
     let mut after = p.clone();
     after.change(&only);

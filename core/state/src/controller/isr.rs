@@ -104,12 +104,14 @@ fn alter(
             ),
         ))
     };
+
     if request.leader_epoch > p.leader_epoch || request.partition_epoch > p.partition_epoch {
         return reject(Code::NOT_CONTROLLER, "The request has a newer epoch than this controller.");
     }
     if request.leader_epoch < p.leader_epoch {
         return reject(Code::FENCED_LEADER_EPOCH, "The request has a stale leader epoch.");
     }
+
     let members: BTreeSet<i32> = request.isr.iter().map(|(b, _)| *b).collect_btree();
     let leaves = p.isr.contains(&sender)
         && members.len() + 1 == p.isr.len()
@@ -120,6 +122,7 @@ fn alter(
     if request.partition_epoch < p.partition_epoch {
         return reject(Code::INVALID_UPDATE_VERSION, "The request has a stale partition epoch.");
     }
+
     if members.len() != request.isr.len()
         || members.is_empty()
         || !(leaves || members.contains(&sender))
@@ -137,6 +140,7 @@ fn alter(
              return to recovery.",
         );
     }
+
     let ineligible = |(b, epoch): &&(i32, i64)| {
         let known = image.node(*b);
         let fenced = !image.replica_available(p, *b) && !bugs::on(Bug::FencedInIsr);
@@ -154,6 +158,7 @@ fn alter(
             ),
         );
     }
+
     let isr: Vec<i32> = members.into_iter().collect();
     let next = PartitionTarget { isr, recovering: request.recovering, ..PartitionTarget::of(p) };
     let update = match image.partition_change(
@@ -172,6 +177,7 @@ fn alter(
             ..PartitionChange::default()
         },
     };
+
     let mut after = p.clone();
     after.change(&update);
     let altered = AlteredPartition {

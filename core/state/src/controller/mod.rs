@@ -162,6 +162,7 @@ impl Controller {
         if let Err(e) = self.check(at, image, &new) {
             return Decision { records: Vec::new(), response: Err(e) };
         }
+
         let known = image.node(new.id);
         let clean_shutdown = known.is_none_or(|b| b.epoch == new.previous_epoch);
         let broker = Broker {
@@ -176,6 +177,7 @@ impl Controller {
             stopping: false,
             directories: new.directories,
         };
+
         if let Some(b) = known.filter(|b| b.incarnation == new.incarnation) {
             // The same process retries, or has new listeners.
             let amended =
@@ -187,6 +189,7 @@ impl Controller {
             };
             return Decision { records, response: Ok(b.epoch) };
         }
+
         let others = |b: &Broker| {
             !b.directories.is_empty()
                 && !b.directories.iter().any(|d| broker.directories.contains(d))
@@ -197,11 +200,13 @@ impl Controller {
             Some(b) if (0..b.epoch).contains(&new.previous_epoch) => DataLoss::Restored(b.id),
             _ => DataLoss::Unsynced(new.id),
         };
+
         let unfence_offset = broker.fenced.then_some(at.offset);
         self.sessions
             .insert(new.id, BrokerSession { unfence_offset, ..BrokerSession::new(at.now_ms) });
         self.last_rejections.remove(&new.id);
         debug_assert!(known.is_none_or(|b| b.epoch < broker.epoch), "broker epochs increase");
+
         let sole = known
             .filter(|_| matches!(lost, DataLoss::All(_)))
             .map(|old| directories::replaced(image, old, &broker));
@@ -236,6 +241,7 @@ impl Controller {
             );
             return reject(Code::INCONSISTENT_CLUSTER_ID, why);
         }
+
         if id < 0 {
             return reject(
                 Code::INVALID_REGISTRATION,
@@ -249,6 +255,7 @@ impl Controller {
                 format!("Node {first} holds all partitions and must register first."),
             );
         }
+
         let texts = new
             .endpoints
             .iter()
@@ -264,6 +271,7 @@ impl Controller {
             );
             return reject(Code::INVALID_REGISTRATION, why);
         }
+
         let taken =
             |b: &Broker| b.id != id && b.directories.iter().any(|d| new.directories.contains(d));
         if let Some(b) = image.nodes().find(|b| taken(b)) {
@@ -274,6 +282,7 @@ impl Controller {
             );
             return reject(Code::INVALID_REGISTRATION, why);
         }
+
         if let Some((feature, level)) = image.unsupported_feature(&new.features) {
             let why = format!(
                 "The cluster uses {feature} at level {level}, which broker {id} does not support. \
@@ -281,6 +290,7 @@ impl Controller {
             );
             return reject(Code::UNSUPPORTED_VERSION, why);
         }
+
         let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else {
             return Ok(());
         };
@@ -299,6 +309,7 @@ impl Controller {
             );
             return reject(Code::DUPLICATE_BROKER_REGISTRATION, why);
         }
+
         if known.epoch >= at.offset {
             // A log that Kafka once took over from ZooKeeper may hold such epochs.
             let why = format!(
@@ -323,6 +334,7 @@ impl Controller {
             Ok(broker) => broker,
             Err(e) => return Decision { records: Vec::new(), response: Err(e) },
         };
+
         let session = self.sessions.entry(beat.id).or_insert(BrokerSession::new(at.now_ms));
         (session.last_heartbeat_ms, session.offset, session.exited) =
             (at.now_ms, beat.offset, false);
@@ -330,6 +342,7 @@ impl Controller {
         let back = broker.fenced && !broker.is_apache_kafka();
         session.unfence_offset = back.then(|| session.unfence_offset.unwrap_or(at.offset - 1));
         let caught_up = beat.offset >= session.unfence_offset.unwrap_or(0).max(broker.epoch);
+
         let mut result = HeartbeatResult { fenced: broker.fenced, caught_up, stop: false };
         let change = |fenced, stopping| Record::BrokerChange {
             id: beat.id,
@@ -338,6 +351,7 @@ impl Controller {
             stopping,
             directories: Vec::new(),
         };
+
         let mut records = Vec::new();
         if broker.fenced {
             if beat.want_stop {
@@ -379,6 +393,7 @@ impl Controller {
                 self.mark_exited(beat.id);
             }
         }
+
         if records.is_empty() && !result.fenced {
             (records, result.fenced) = directories::failed(image, broker, failed);
         }

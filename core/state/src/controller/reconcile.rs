@@ -120,6 +120,7 @@ impl Reconciler {
                     self.returns.extend(recent.map(reset));
                     continue;
                 }
+
                 let mut state = known.unwrap_or(LeaderReturn {
                     delay_ms: RETURN_DELAY_MS,
                     in_sync_since_ms: None,
@@ -131,6 +132,7 @@ impl Reconciler {
                     if self.restarted.contains(&key) { RETURN_DELAY_AFTER_OUTAGE_MS } else { 0 };
                 let wait_ms = state.delay_ms.max(minimum_ms);
                 let due = state.in_sync_since_ms.is_some_and(|ms| now_ms - ms >= wait_ms);
+
                 if due && records.len() < ELECTIONS_PER_STEP_MAX {
                     records.extend(reassignment::preferred(image, topic, index, p));
                     let delay_ms = (state.delay_ms * 2).min(RETURN_DELAY_MAX_MS);
@@ -160,11 +162,13 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
         } else {
             growth::managed_factor(image, topic)
         };
+
         let factors = image.remembered_factors(topic);
         for (index, p) in (0..).zip(&topic.partitions) {
             if records.len() >= RECORDS_PER_STEP_MAX {
                 return records;
             }
+
             let remembered = factors.get(&index).copied();
             let drains = p.replicas.iter().any(|b| leaving.contains(b) && !p.removing.contains(b));
             // A partition without a leader has nothing to copy from.
@@ -176,6 +180,7 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
                     .extend(remembered.map(|_| Record::replication_factor(topic.id, index, None)));
                 continue;
             }
+
             let current = p.target();
             let factor = remembered.unwrap_or(0).max(current.len());
             let placer = placers[usize::from(internal)].get_or_insert_with(|| {
@@ -189,6 +194,7 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
             {
                 continue;
             }
+
             if target.len() > current.len() {
                 placer.balance_leader(&mut target);
             }

@@ -132,6 +132,7 @@ impl Controller {
         let logs = round.candidates(image, p);
         let eligible: Vec<_> = logs.iter().filter(|(id, _)| p.eligible.contains(id)).collect();
         let available = p.replicas.iter().filter(|b| image.replica_available(p, **b)).count();
+
         let confident = match eligible[..] {
             [] => rules.unclean,
             [(_, log)] => log.verified,
@@ -154,6 +155,7 @@ impl Controller {
         if at.now_ms - round.since_ms < wait_ms {
             return None;
         }
+
         let unclean_epoch = image.unclean_epoch(key.0, key.1);
         let (leader, best) = choose(p, &logs, unclean_epoch)?;
         let short = eligible.iter().find(|(_, log)| !log.has_committed(best, unclean_epoch));
@@ -172,6 +174,7 @@ impl Controller {
                 log.end
             ));
         }
+
         let election = if eligible.is_empty() { Election::Unclean } else { Election::Any };
         let lost = short.map(|(id, _)| *id);
         let next =

@@ -420,13 +420,16 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
             "no such topic",
         ),
     ];
+
     for (from, ask, code, why) in cases {
         let before = c.image.clone();
         assert_eq!(c.alter(from, ask), Err(code), "{why}");
         assert_eq!(c.image, before, "{why}");
     }
+
     assert_eq!(c.alter(1, good.clone()), Ok(vec![1, 2]));
     assert_eq!(c.alter(1, good), Err(Code::INVALID_UPDATE_VERSION), "the same again");
+
     // A broker with another incarnation, and a fenced one.
     let old = c.ask("t", &[1, 2, 3]);
     c.die(3);
@@ -434,6 +437,7 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
     c.join(3, 33, -1).unwrap();
     assert_eq!(c.alter(1, old), Err(Code::INELIGIBLE_REPLICA));
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3])), Ok(vec![1, 2, 3]));
+
     // Taken back: nothing changes but the partition epoch, which voids late copies.
     let (late, epoch) = (c.ask("t", &[1, 2]), c.p("t").partition_epoch);
     assert_eq!(c.alter(1, c.ask("t", &[1, 2, 3])), Ok(vec![1, 2, 3]));
@@ -441,6 +445,7 @@ fn an_isr_is_taken_from_its_leader_of_this_moment_only() {
         (c.p("t").partition_epoch, c.alter(1, late)),
         (epoch + 1, Err(Code::INVALID_UPDATE_VERSION))
     );
+
     let twice = [c.ask("t", &[1]), c.ask("t", &[1, 2])];
     let epoch = c.image.node(1).unwrap().epoch;
     let both = c.run(|c, _, image| c.alter_partitions(image, (1, epoch), &twice)).unwrap();
@@ -713,6 +718,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
         replication_factor: factor,
         ..NewTopic::default()
     };
+
     for seed in 0..20 {
         let command =
             CreateTopics { topics: vec![new(&format!("t{seed}"), 20, 3)], validate_only: false };
@@ -720,6 +726,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             .result
             .as_ref()
             .unwrap();
+
         let topic = c.image.topic(&format!("t{seed}")).unwrap();
         for id in 1..=5 {
             assert_eq!(
@@ -745,6 +752,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             );
         }
     }
+
     let refused = |c: &Cluster, new| {
         let d = c.image.create_topics(
             &CreateTopics { topics: vec![new], validate_only: false },
@@ -758,6 +766,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             && e.message().contains("only 5 broker(s) are registered"),
         "{e}"
     );
+
     for _ in 0..10 {
         let command = CreateTopics {
             topics: vec![new(&format!("big{}", c.offset), 9_000, 1)],
@@ -769,6 +778,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             .unwrap();
     }
     assert_eq!(refused(&c, new("x", 9_000, 2)).code, Code::POLICY_VIOLATION);
+
     // With one of five fenced, the others take over its share.
     c.die(5);
     let command = CreateTopics { topics: vec![new("y", 4, 4)], validate_only: false };
@@ -784,6 +794,7 @@ fn new_partitions_are_spread_over_brokers_and_racks() {
             .iter()
             .all(|p| !p.replicas.contains(&5) && p.isr.len() == 4)
     );
+
     // One that was stopped in order is as good as one that was killed, as nodes restart.
     c.beat(4, true);
     c.die(4);

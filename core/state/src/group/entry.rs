@@ -82,6 +82,7 @@ impl Group {
         if let Err(code) = self.membership.admit_commit(now, request) {
             return fx.reply(token, Reply::Commit(vec![code; request.offsets.len()]));
         }
+
         let expire_ms =
             (request.retention_ms >= 0).then(|| now.wall_ms.saturating_add(request.retention_ms));
         let (mut records, mut offsets) = (Vec::new(), Vec::new());
@@ -92,6 +93,7 @@ impl Group {
                 codes.push(Code::UNKNOWN_TOPIC_OR_PARTITION);
                 continue;
             }
+
             let metadata = new.metadata.as_deref().unwrap_or_default();
             // Kafka applies the byte limit to UTF-16 code units.
             if metadata.len() > metadata_bytes_max
@@ -100,6 +102,7 @@ impl Group {
                 codes.push(Code::OFFSET_METADATA_TOO_LARGE);
                 continue;
             }
+
             codes.push(Code::NONE);
             let c = OffsetAndMetadata {
                 offset: new.offset,
@@ -113,6 +116,7 @@ impl Group {
             self.offsets.begin_commit(new.topic.clone(), new.partition, request.producer_id);
             offsets.push((new.topic.clone(), new.partition, Some(c)));
         }
+
         if records.is_empty() {
             return fx.reply(token, Reply::Commit(codes));
         }

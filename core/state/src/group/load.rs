@@ -30,6 +30,7 @@ impl GroupMetadataManager {
                 }
                 self.forget_if_blank(&group);
             }
+
             GroupRecord::Group { group, value } => {
                 if let Some(loading) = self.loading.get_mut(&group) {
                     loading.superseded |= value.is_some();
@@ -42,6 +43,7 @@ impl GroupMetadataManager {
                 entry.membership = Box::new(classic);
                 self.forget_if_blank(&group);
             }
+
             GroupRecord::Membership { group, record_type, name, value } => {
                 let loading = self.loading.entry(group.clone()).or_default();
                 if bugs::on(Bug::ReplayTrustsOrder) && record_type == Consumer::RECORDS.current {

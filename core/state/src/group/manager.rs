@@ -304,6 +304,7 @@ impl GroupMetadataManager {
             AfterAppend::Reply { token, reply } => {
                 fx.reply(token, if code.is_ok() { reply } else { reply.failed(code) });
             }
+
             AfterAppend::Deleted { incarnation, token } => {
                 let deleted = self.deleting.remove(&incarnation);
                 debug_assert!(deleted.is_some(), "no deletion of {group} is pending");
@@ -318,6 +319,7 @@ impl GroupMetadataManager {
                     fx.reply(token, Reply::Done(code));
                 }
             }
+
             AfterAppend::Offsets { incarnation, offsets, producer_id, token, codes } => {
                 let is_commit = !codes.is_empty();
                 if let Some(g) = self.incarnations_of(group).find(|g| g.incarnation == incarnation)
@@ -338,6 +340,7 @@ impl GroupMetadataManager {
                 }
                 self.forget_if_blank(group);
             }
+
             AfterAppend::Assignment { generation, assignments } => {
                 if let Some(g) = self.groups.get_mut(group) {
                     g.update_classic(|c| {

@@ -76,6 +76,7 @@ fn a_user_is_changed_whole_or_not_at_all() {
             iterations,
         }),
     };
+
     let d = image.alter_users(&[
         alter("ann", 1, Some(4096)),
         alter("ann", 2, Some(8192)),
@@ -89,6 +90,7 @@ fn a_user_is_changed_whole_or_not_at_all() {
         alter("max", 1, Some(20_000)),
     ]);
     let outcomes = replayed(&mut image, d);
+
     let codes: Vec<(&str, i16)> = outcomes
         .iter()
         .map(|(n, r)| (n.as_str(), r.as_ref().err().map_or(0, |e| e.code.get())))
@@ -110,6 +112,7 @@ fn a_user_is_changed_whole_or_not_at_all() {
         image.users().map(|(n, all)| (n.to_owned(), all.count())).collect::<Vec<_>>(),
         [("ann".to_owned(), 2)]
     );
+
     let d = image.alter_users(&[alter("ann", 1, None), alter("ann", 2, None)]);
     assert!(replayed(&mut image, d)[0].1.is_ok() && image.users().next().is_none());
 }

@@ -44,6 +44,7 @@ impl MetadataImage {
         let staying: Vec<&Broker> = self.nodes().filter(stays).collect();
         let active = staying.iter().filter(|b| !b.fenced).count();
         let factor = usize::try_from(factor).unwrap_or(0).max(1);
+
         let fail = |why: String| {
             Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
@@ -61,12 +62,14 @@ impl MetadataImage {
         if active == 0 {
             return fail("All brokers are currently fenced.".into());
         }
+
         let (mut up, mut all) = (Placer::default(), Placer::default());
         for b in staying {
             up.add_node(b.id, b.rack.as_deref(), !b.fenced);
             all.add_node(b.id, b.rack.as_deref(), true);
         }
         existing.iter().for_each(|p| up.add_partition(&p.target()));
+
         let place = |_| {
             let replicas = up.create(factor, rng);
             all.add_partition(&replicas);

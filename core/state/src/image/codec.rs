@@ -378,6 +378,7 @@ fn from_kafka(m: MetadataRecord) -> MetadataEntry {
         MetadataRecord::RemoveAccessControlEntry(a) => {
             MetadataEntry::Record(Record::RemoveAcl { id: a.id })
         }
+
         MetadataRecord::UserScramCredential(u) => match Mechanism::from_id(u.mechanism) {
             Some(mechanism) => MetadataEntry::Record(Record::User {
                 name: u.name,
@@ -416,6 +417,7 @@ fn from_kafka(m: MetadataRecord) -> MetadataEntry {
         MetadataRecord::RemoveDelegationToken(t) => {
             MetadataEntry::Record(Record::RemoveToken { id: t.token_id })
         }
+
         MetadataRecord::RegisterBroker(b) => MetadataEntry::Record(Record::Broker(registered(b))),
         MetadataRecord::UnregisterBroker(b) => {
             MetadataEntry::Record(Record::RemoveBroker { id: b.broker_id, epoch: b.broker_epoch })

@@ -246,6 +246,7 @@ impl MetadataImage {
                         format!("Error due to duplicate config keys: {dup}"),
                     ));
                 }
+
                 let nulls: Vec<&str> = configs
                     .iter()
                     .filter(|c| c.op != AlterOp::Delete && c.value.is_none())
@@ -257,10 +258,12 @@ impl MetadataImage {
                         format!("Null value not supported for : {}", nulls.join(",")),
                     ));
                 }
+
                 if matches!(resource, Resource::Broker(name) if name == Self::CONTROLLER_STATE) {
                     return image.alter_desired_state(configs);
                 }
                 image.check_resource(resource)?;
+
                 let mut next = image.current(resource).clone();
                 for change in configs {
                     let given = change.value.as_deref().unwrap_or_default();
@@ -308,6 +311,7 @@ impl MetadataImage {
         for (resource, _) in &resources {
             *count.entry(resource).or_default() += 1;
         }
+
         let (mut records, mut response, mut answered) = (Vec::new(), Vec::new(), BTreeSet::new());
         for (resource, configs) in &resources {
             if !answered.insert(*resource) {
@@ -331,6 +335,7 @@ impl MetadataImage {
                     Ok(next)
                 })
             };
+
             let result = decided.map(|next| {
                 if !validate_only {
                     records.extend(difference(resource, self.current(resource), &next));
@@ -338,6 +343,7 @@ impl MetadataImage {
             });
             response.push(ResourceResult { resource: (*resource).clone(), result });
         }
+
         records.extend(self.elections_after_config_change(&records));
         Decision { records, response }
     }

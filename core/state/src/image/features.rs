@@ -195,6 +195,7 @@ impl MetadataImage {
         if update.level < 0 {
             return Err("A feature version cannot be less than 0.".into());
         }
+
         let Some(feature) = self.features().into_iter().find(|f| f.name == update.name) else {
             // An absent feature is already at level 0.
             return if update.level == 0 && SWITCHED_OFF.contains(&update.name.as_str()) {
@@ -212,6 +213,7 @@ impl MetadataImage {
                 self.settings.node_id, feature.min, feature.max
             ));
         }
+
         // Every node must be able to read the records that are written.
         let is_ours = update.name == WELLHEAD_VERSION.0;
         let behind = |b: &&Broker| {
@@ -224,6 +226,7 @@ impl MetadataImage {
                 b.id
             ));
         }
+
         match update.level.cmp(&feature.level) {
             std::cmp::Ordering::Equal => Ok(None),
             std::cmp::Ordering::Greater if update.upgrade == UpgradeType::Upgrade => {

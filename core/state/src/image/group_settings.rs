@@ -96,6 +96,7 @@ impl GroupSettings {
                 size_max: int(&format!("group.{protocol}.max.size")) as usize,
             }
         };
+
         let policy = value("group.consumer.migration.policy");
         let backoff_ms = int("wellhead.share.retry.backoff.ms");
         Self {

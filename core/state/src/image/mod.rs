@@ -498,6 +498,7 @@ impl MetadataImage {
             Record::Config { resource: Resource::Group(group), name, value } => {
                 self.replay_group_config(group, name, value.as_deref());
             }
+
             Record::Acl { .. }
             | Record::RemoveAcl { .. }
             | Record::User { .. }
@@ -606,6 +607,7 @@ impl MetadataImage {
                 .map(|(name, level)| Record::Feature { name: name.clone(), level: *level }),
         );
         out.extend(self.nodes.values().map(|b| Record::Broker((**b).clone())));
+
         for topic in self.topics.values() {
             out.push(Record::Topic { name: topic.name.to_string(), id: topic.id });
             for (i, state) in topic.partitions.iter().enumerate() {
@@ -621,6 +623,7 @@ impl MetadataImage {
                 value: Some(value.clone()),
             }));
         }
+
         let brokers = self.brokers.iter().map(|(id, c)| (Resource::Broker(id.clone()), &**c));
         let groups = self.configured_groups().map(|(id, c)| (Resource::Group(id.into()), c));
         for (resource, configs) in brokers.chain(groups) {
@@ -630,6 +633,7 @@ impl MetadataImage {
                 value: Some(value.clone()),
             }));
         }
+
         out.extend(self.access_records().chain(self.token_records()).chain(self.quota_records()));
         if self.next_producer_id > 0 {
             out.push(Record::ProducerIds {

@@ -56,6 +56,7 @@ impl MetadataImage {
                         "Duplicate entity in the request.",
                     ));
                 }
+
                 let mut own = Vec::new();
                 for c in changes {
                     check(&entity, c)?;
@@ -72,6 +73,7 @@ impl MetadataImage {
                 Ok(())
             })
             .collect();
+
         if records.len() > METADATA_RECORDS_PER_REQUEST_MAX {
             let why = || {
                 api_error(
@@ -84,6 +86,7 @@ impl MetadataImage {
                 response: requests.iter().map(|_| Err(why())).collect(),
             };
         }
+
         if validate_only {
             records.clear();
         }

@@ -67,6 +67,7 @@ fn create_returns_kafkas_error_messages() {
     let mut w = World::new(1);
     assert_eq!(w.create(vec![topic("a", -1)])[0].as_ref().unwrap().num_partitions, 3);
     w.create(vec![topic("x.y", 1)])[0].as_ref().unwrap();
+
     let cases: Vec<(NewTopic, Code, &str)> = vec![
         (topic("a", 1), Code::TOPIC_ALREADY_EXISTS, "Topic 'a' already exists."),
         (
@@ -143,11 +144,13 @@ fn create_returns_kafkas_error_messages() {
             "Creation of internal topic __cluster_metadata is prohibited.",
         ),
     ];
+
     for (new, code, message) in cases {
         let before = w.image.clone();
         assert_eq!(w.create(vec![new.clone()])[0], Err((code, message.to_owned())), "{new:?}");
         assert_eq!(w.image, before);
     }
+
     assert_eq!(
         w.create(vec![topic("d", 1), topic("d", 1)]),
         vec![Err((Code::INVALID_REQUEST, "Duplicate topic name.".to_owned()))]
@@ -579,6 +582,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
     use wellhead_auth::scram::{Credential, Mechanism};
     use wellhead_wire::records::client_quota_record::EntityData;
     use wellhead_wire::records::*;
+
     let c = Credential::from_password(Mechanism::Sha256, "pw", b"salt", 4096);
     let user = UserScramCredentialRecord {
         name: "ann".into(),
@@ -598,6 +602,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
             remove,
         })
     };
+
     let log = vec![
         entry(1, 2).into(),
         entry(2, 2).into(),
@@ -610,6 +615,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
         quota(Some("bob"), 1.0, false),
         quota(Some("bob"), 0.0, true),
     ];
+
     let image = replay(&kafkas(log.into_iter().chain(quotas))).unwrap();
     let may = |who: &str| {
         image.acls().authorize(
@@ -622,6 +628,7 @@ fn kafkas_users_entries_and_quotas_are_in_force() {
         )
     };
     assert!(may("ann") && !may("bob"));
+
     assert!(
         image
             .credential(Mechanism::Sha256, "ann")
@@ -667,6 +674,7 @@ fn the_directory_of_a_partition_is_kept() {
         }
         .into(),
     ];
+
     let mut read = ImageLoader::new(MetadataImage::new(settings()));
     for value in kafkas(log) {
         read.value(&value).unwrap();
@@ -676,6 +684,7 @@ fn the_directory_of_a_partition_is_kept() {
         [id(6), id(7)],
         "the last start counts"
     );
+
     let image = read.finish().unwrap();
     let directories = |image: &MetadataImage| {
         image.topic("t").unwrap().partitions.iter().map(|p| p.directory_of(1)).collect::<Vec<_>>()
@@ -683,6 +692,7 @@ fn the_directory_of_a_partition_is_kept() {
     assert_eq!(directories(&image), [id(6), TopicId::ZERO, TopicId::ZERO, id(7)]);
     let mut ours = replay(&encode_records(&image.snapshot())).unwrap();
     assert_eq!(ours, image);
+
     let change = Record::PartitionChange(PartitionChange {
         topic: id(1),
         partition: 1,
@@ -813,12 +823,14 @@ fn registrations_count_in_a_cluster_alone() {
         TopicRecord { name: "t".into(), topic_id: id }.into(),
         partition.into(),
     ];
+
     let read = |mut replay: ImageLoader, more: Vec<MetadataRecord>| {
         for value in kafkas(log.iter().cloned().chain(more)) {
             replay.value(&value).unwrap();
         }
         replay.finish().unwrap()
     };
+
     let alone = read(ImageLoader::new(MetadataImage::new(settings())), Vec::new());
     let plain = Partition {
         replicas: [1].into(),
@@ -829,6 +841,7 @@ fn registrations_count_in_a_cluster_alone() {
         ..Partition::default()
     };
     assert_eq!((alone.partition("t", 0).unwrap(), alone.nodes().len()), (&plain, 0));
+
     let member = read(ImageLoader::for_cluster(MetadataImage::new(settings())), Vec::new());
     let p = member.partition("t", 0).unwrap();
     assert_eq!(
@@ -837,6 +850,7 @@ fn registrations_count_in_a_cluster_alone() {
     );
     assert!(member.active(1) && member.node(1).unwrap().rack.as_deref() == Some("r"));
     assert_eq!(MetadataImage::restore(settings(), &member.snapshot()).unwrap(), member);
+
     // The older records for the same.
     let fence = FenceBrokerRecord { id: 1, epoch: 4 };
     let fenced = read(
@@ -846,6 +860,7 @@ fn registrations_count_in_a_cluster_alone() {
     assert!(
         fenced.node(1).unwrap().fenced && fenced.partition("t", 0).unwrap().eligible.is_empty()
     );
+
     let gone = UnregisterBrokerRecord { broker_id: 1, broker_epoch: 4 };
     assert!(
         read(ImageLoader::for_cluster(MetadataImage::new(settings())), vec![gone.into()])

@@ -207,6 +207,7 @@ mod tests {
             renewers: vec!["User:bob".into()],
             lifetime_ms,
         };
+
         let d = image.create_token(new(250), LIVES, 0, &mut rng);
         let (id, token) = replayed(&mut image, d).expect("a token");
         assert_eq!((token.max_ms, token.expires_ms), (250, 100));
@@ -216,6 +217,7 @@ mod tests {
             principal: Some(principal.into()),
             period_ms,
         };
+
         let d = image.renew_token(&request("User:bob", -1), LIVES, 50);
         assert_eq!(replayed(&mut image, d), Ok(150));
         let d = image.renew_token(&request("User:ann", 1000), LIVES, 60);
@@ -224,6 +226,7 @@ mod tests {
             image.renew_token(&request("User:eve", -1), LIVES, 60).response,
             Err(Code::DELEGATION_TOKEN_OWNER_MISMATCH)
         );
+
         let other = TokenRequest { password: token_password(b"x", &id), ..request("User:ann", -1) };
         assert_eq!(
             image.renew_token(&other, LIVES, 60).response,
@@ -234,6 +237,7 @@ mod tests {
             image.renew_token(&request("User:ann", -1), LIVES, 250).response,
             Err(Code::DELEGATION_TOKEN_EXPIRED)
         );
+
         // The next one takes its place.
         let d = image.create_token(new(0), LIVES, 300, &mut rng);
         let (second, token) = replayed(&mut image, d).expect("a token");
@@ -246,6 +250,7 @@ mod tests {
             MetadataImage::restore(settings(), &image.snapshot()).expect("an image").tokens,
             image.tokens
         );
+
         let d = image.expire_token(&request(10), 310);
         assert_eq!(replayed(&mut image, d), Ok(320));
         let d = image.expire_token(&request(-1), 311);

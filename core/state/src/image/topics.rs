@@ -118,6 +118,7 @@ impl MetadataImage {
         for t in &command.topics {
             *named.entry(&t.name).or_default() += 1;
         }
+
         let (mut records, mut response) = (Vec::new(), Vec::new());
         let (mut answered, mut taken) = (HashSet::new(), HashMap::new());
         let mut size = 0;
@@ -144,6 +145,7 @@ impl MetadataImage {
             };
             response.push(CreatedTopic { name: new.name.clone(), result });
         }
+
         // As Kafka: all of them or none.
         if size > METADATA_RECORDS_PER_REQUEST_MAX {
             records.clear();
@@ -276,6 +278,7 @@ impl MetadataImage {
                      -1.",
                 ));
             }
+
             let mut by_index: BTreeMap<i32, Arc<[i32]>> = BTreeMap::new();
             let mut factor = None;
             for (index, brokers) in &new.assignments {
@@ -292,6 +295,7 @@ impl MetadataImage {
                 factor = Some(brokers.len());
                 by_index.insert(*index, brokers.as_slice().into());
             }
+
             if !by_index.keys().copied().eq(0..by_index.len() as i32) {
                 return Err(api_error(
                     Code::INVALID_REPLICA_ASSIGNMENT,
@@ -300,6 +304,7 @@ impl MetadataImage {
             }
             return Ok(by_index.into_values().collect());
         }
+
         if new.replication_factor < -1 || new.replication_factor == 0 {
             return Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
@@ -312,6 +317,7 @@ impl MetadataImage {
                 "Number of partitions was set to an invalid non-positive value.",
             ));
         }
+
         let factor = if new.replication_factor == -1 {
             self.settings.default_replication_factor
         } else {
@@ -390,6 +396,7 @@ impl MetadataImage {
         for t in topics {
             *asked.entry(t).or_default() += 1;
         }
+
         let look_up = |t: &DeleteTopic| match (&t.name, t.id.is_zero()) {
             (Some(_), false) => Err(api_error(
                 Code::INVALID_REQUEST,
@@ -403,6 +410,7 @@ impl MetadataImage {
                 api_error(Code::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.")
             }),
         };
+
         for t in topics {
             let out = |result| DeletedTopic { name: t.name.clone(), id: t.id, result };
             let times = match asked.get_mut(t) {
@@ -418,6 +426,7 @@ impl MetadataImage {
                 ))));
                 continue;
             }
+
             match look_up(t).and_then(check_not_catalog) {
                 Err(e) => response.extend((0..times).map(|_| out(Err(e.clone())))),
                 Ok(topic) => match found.get(&topic.id) {
@@ -438,6 +447,7 @@ impl MetadataImage {
                 },
             }
         }
+
         records.extend(
             response.iter().filter(|t| t.result.is_ok()).map(|t| Record::RemoveTopic { id: t.id }),
         );
@@ -493,6 +503,7 @@ impl MetadataImage {
             ));
         }
         check_can_add_partitions(topic)?;
+
         let more = grow.count - have;
         if more > *left {
             let why = format!(
@@ -502,6 +513,7 @@ impl MetadataImage {
             );
             return Err(api_error(Code::POLICY_VIOLATION, why));
         }
+
         let factor = topic.partitions.first().map_or(1, |p| p.target().len());
         let placement = match &grow.assignments {
             None => {
@@ -529,6 +541,7 @@ impl MetadataImage {
                 assignments.iter().map(|b| b.as_slice().into()).collect()
             }
         };
+
         *left -= more;
         // New partitions of a topic that lacks replicas are refilled with the others.
         let remembered = self.remembered_factor(topic.id, 0).into_iter().flat_map(|factor| {

@@ -279,6 +279,7 @@ impl Leader {
         if self.proposed_at_ms.is_some_and(|since| now_ms - since < RETRY_MS) {
             return None;
         }
+
         let available =
             |b: i32| self.role.available.iter().find(|(id, _)| *id == b).map(|(_, epoch)| *epoch);
         // Joining and staying use the same lag test, so that a new member is not removed at once.
@@ -296,6 +297,7 @@ impl Leader {
                     || self.role.protected_from_epoch.is_none())
                 && keeps_up(follower)
         };
+
         let wanted = |b: &i32| match self.followers.get(b) {
             None => *b == self.me,
             Some(follower) if self.role.isr.contains(b) => keeps_up(follower),
@@ -308,6 +310,7 @@ impl Leader {
         if same && self.proposed.is_empty() && !self.role.recovering {
             return None;
         }
+
         let epoch = |b: i32| match self.followers.get(&b) {
             // Before a member's first fetch, use its registered epoch.
             Some(follower) if follower.broker_epoch >= 0 => follower.broker_epoch,
@@ -320,6 +323,7 @@ impl Leader {
                 debug_assert!(!added || follower.end >= required, "{id} joins too early: {self:?}");
             }
         }
+
         let members = isr.iter().map(|b| (*b, epoch(*b))).collect();
         self.proposed.extend(isr.iter().filter(|b| !self.role.isr.contains(b)));
         self.proposed_at_ms = Some(now_ms);

@@ -61,6 +61,7 @@ impl Acknowledgements {
             let message = format!("The acknowledgement of offsets {first} to {last} {problem}.");
             Err(Error::new(Code::INVALID_REQUEST, message))
         };
+
         if first < self.ranges.last().map_or(0, |a| a.offsets.end)
             || last < first
             || last == i64::MAX
@@ -70,6 +71,7 @@ impl Acknowledgements {
         if types.len() != 1 && types.len() as i64 != last - first + 1 {
             return invalid("needs one type, or one per offset");
         }
+
         let reason = reason.map(|text| Arc::from(crate::clip(text, REASON_BYTES_MAX)));
         let mut start = first;
         for run in types.chunk_by(i8::eq) {
@@ -83,6 +85,7 @@ impl Acknowledgements {
                 4 => return invalid("renews a lock without IsRenewAck"),
                 _ => return invalid("has an unknown type"),
             };
+
             let end = if types.len() == 1 { last + 1 } else { start + run.len() as i64 };
             self.ranges.push(Acknowledgement {
                 offsets: start..end,

@@ -164,6 +164,7 @@ impl<T> ShareStateManager<T> {
                 };
                 self.snapshot(now, key);
             }
+
             StateRequest::Read { leader_epoch } => {
                 if leader_epoch >= 0 {
                     let state = &mut self.get_or_create(key).state;
@@ -181,6 +182,7 @@ impl<T> ShareStateManager<T> {
                     .map(|entry| entry.state.clone())
                     .unwrap_or_default());
             }
+
             StateRequest::Write(update) => self.update(key, update)?,
             StateRequest::Delete => {
                 self.remove(key);

@@ -123,6 +123,7 @@ impl World {
                 s.retry_backoff_ms *= QUEUE_STEP_MS;
             }
         });
+
         let mut world = World {
             rng,
             faulty: true,
@@ -139,6 +140,7 @@ impl World {
             state_log: Vec::new(),
             state_log_start: 0,
         };
+
         for step in 0..STEPS_MAX {
             world.faulty = step < FAULTY_STEPS;
             world.step()?;
@@ -217,9 +219,11 @@ impl World {
             let token = Token::Leader { epoch: leader.epoch, sequence: leader.sequence };
             self.network.extend(leader.request.clone().map(|request| (token, request)));
         }
+
         let Some(mut machine) = leader.machine.take() else { return Ok(()) };
         machine.advance(self.now, &self.settings, self.log_start);
         leader.locks.retain(|_, lock| lock.1 > self.now.mono_ms);
+
         let member = MEMBERS[self.below(MEMBERS.len())];
         let ShareSettings { is_queue, delivery_count_limit, .. } = self.settings.share;
         match self.below(6) {
@@ -243,6 +247,7 @@ impl World {
             }
             _ => {}
         }
+
         for (_, offsets, kind, at) in leader.unconfirmed.extract_if(.., |a| machine.is_durable(a.0))
         {
             for record in &mut self.log[offsets.start as usize..offsets.end as usize] {
@@ -254,12 +259,14 @@ impl World {
                 }
             }
         }
+
         let in_flight = machine.stats(self.end()).in_flight;
         ensure!(
             is_queue || in_flight == leader.locks.len() as i64,
             "S-LOCK {in_flight}, {:?}",
             leader.locks
         );
+
         leader.request = machine.poll_write().map(StateRequest::Write).or(leader.request.take());
         leader.machine = Some(machine);
         Ok(())
@@ -280,6 +287,7 @@ impl World {
             ..Default::default()
         };
         self.read_log(machine, &mut fetch);
+
         let locks_before = leader.locks.len();
         for range in fetch.acquired {
             let offsets = range.first_offset..range.last_offset + 1;
@@ -304,6 +312,7 @@ impl World {
             }
             leader.deliveries.push((member, offsets));
         }
+
         let acquired = (leader.locks.len() - locks_before) as i64;
         ensure!(!strict || acquired <= limit, "S-LIMIT {acquired} records instead of {limit}");
         Ok(())

@@ -58,6 +58,7 @@ impl World {
                          has it on a disk that failed"
                     ));
                 }
+
                 let Some(truth) = self.truths.get(&key) else { continue };
                 let all = truth.records.len();
                 for b in p.isr.iter().chain(&p.eligible) {
@@ -69,6 +70,7 @@ impl World {
                     if unnoticed || all == 0 {
                         continue;
                     }
+
                     let missing = |has: i64| {
                         format!(
                             "broker {b} may lead {key:?} and has {has} of {all} records that were \

@@ -438,6 +438,7 @@ impl Node {
                     leader.on_alter_partition_response(now, partition_epoch, answer);
                 }
             }
+
             Message::Fetch { key, number, fetch } => {
                 let Some(part) = self.parts.get_mut(&key) else { return };
                 let Replica::Leader(leader) = &mut part.replica else { return };
@@ -457,6 +458,7 @@ impl Node {
                     Message::Records { key, number, leader_epoch, answer, watermark, records },
                 );
             }
+
             Message::Records { key, number, leader_epoch, answer, watermark, records } => {
                 let failed = self.failed(&key) || now < self.full_until;
                 let Some(part) =
@@ -466,6 +468,7 @@ impl Node {
                 };
                 part.asked = None;
                 let Replica::Follower(follower) = &mut part.replica else { return };
+
                 match follower.on_fetch_response(leader_epoch, answer, part.log.ends(), |epoch| {
                     part.log.end_of(epoch)
                 }) {

@@ -33,6 +33,7 @@ pub(super) fn same_visible(
         if epoch < truth.since {
             continue;
         }
+
         let Some(shown) = part.log.records.get(..visible) else {
             return Err(format!(
                 "broker {} shows {visible} records of {key:?} and has {}",
@@ -40,6 +41,7 @@ pub(super) fn same_visible(
                 part.log.end()
             ));
         };
+
         let known = visible.min(truth.records.len());
         if let Some(at) = (part.good.min(known)..known).find(|at| shown[*at] != truth.records[*at])
         {
@@ -49,6 +51,7 @@ pub(super) fn same_visible(
             ));
         }
         part.good = part.good.max(known);
+
         if visible > known {
             let returns =
                 |old: &Vec<(i32, u64)>| old.get(..visible).is_some_and(|old| old == shown);

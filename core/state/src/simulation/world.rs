@@ -83,6 +83,7 @@ impl World {
             settings: flip(4),
             disks: flip(3),
         };
+
         let mut net = Network::default();
         (net.lost, net.doubled, net.late) =
             (rng.below(3) * 30, rng.below(3) * 20, [0, 20, 200][rng.below(3) as usize]);
@@ -91,6 +92,7 @@ impl World {
         let batch = [3, 12][rng.below(2) as usize];
         let nodes: BTreeMap<i32, Node> = (1..=count).map(|id| (id, Node::new(id, batch))).collect();
         let image = nodes[&1].image.clone();
+
         let mut world = Self {
             now: 0,
             rng,
@@ -323,6 +325,7 @@ impl World {
                 let end = self.history.len();
                 (self.controller.is_some() && end > applied).then_some(Message::Log { end })
             }
+
             Message::Alter { epoch, ask } => {
                 let (key, partition_epoch) = ((ask.topic, ask.partition), ask.partition_epoch);
                 let members = ask.isr.clone();
@@ -330,6 +333,7 @@ impl World {
                     self.decide(|c, _, image| c.alter_partitions(image, (from, epoch), &[ask]));
                 let one = |a: Result<Vec<_>, _>| a.and_then(|mut all| all.remove(0)).map(drop);
                 let answer = code(one(answer?));
+
                 // The leader's state for a broker is valid only for that incarnation.
                 let other = |(b, epoch): &&(i32, i64)| {
                     *epoch != -1 && self.image.node(*b).is_none_or(|n| n.epoch != *epoch)
@@ -388,6 +392,7 @@ impl World {
             (happens(plan.moves, 80), happens(plan.elections, 100), happens(plan.unclean, 150));
         let settings = happens(plan.settings, 150);
         let (disk, full) = (happens(plan.disks, 300), happens(plan.disks, 300));
+
         let id = self.any_node();
         if power || kill {
             self.end(id, power);
@@ -401,6 +406,7 @@ impl World {
                 self.end(id, true);
             }
         }
+
         if disk && let Some(node) = self.nodes.get_mut(&id).filter(|n| n.up && n.has_two_disks()) {
             node.disk_failed = true;
             self.note(|| format!("a disk of broker {id} fails"));
@@ -416,6 +422,7 @@ impl World {
             self.note(|| format!("broker {id} is stuck for {ms} ms"));
             self.nodes.get_mut(&id).expect("one of them").stuck_until = now + ms;
         }
+
         if cut {
             let other = if self.rng.below(2) == 0 { CONTROLLER } else { self.any_node() };
             let way = if self.rng.below(2) == 0 { (id, other) } else { (other, id) };
@@ -425,6 +432,7 @@ impl World {
         if heal {
             self.net.cut.pop_first();
         }
+
         if controller {
             self.note(|| "the controller is gone".into());
             self.controller = None;
@@ -434,6 +442,7 @@ impl World {
             self.note(|| format!("broker {id} is asked to stop"));
             self.nodes.get_mut(&id).expect("one of them").wants_stop = true;
         }
+
         if moves {
             self.reassign();
         }

@@ -487,6 +487,7 @@ proptest! {
         let (mut c, mut producers) = (Coordinator::idle(epoch), vec![p(epoch)]);
         let (mut outcomes, mut unmarked) = (BTreeMap::new(), Vec::<(ProducerEpoch, _)>::new());
         let settle = [(0, 0), (15, 0)].repeat(3).into_iter().chain([(1, 0)]);
+
         for (step, n) in steps.into_iter().chain(settle) {
             let producer = producers[producers.len().saturating_sub(1 + n.saturating_sub(5))];
             let mut markers = Vec::new();
@@ -501,6 +502,7 @@ proptest! {
                 9 | 10 => c.send(end(producer, step == 9, V2)),
                 _ => drop(c.sync()),
             }
+
             let mut decide = |ProducerEpoch { id, epoch }, commit| {
                 assert_eq!(*outcomes.entry((id, epoch)).or_insert(commit), commit);
             };
@@ -509,6 +511,7 @@ proptest! {
                 decide(ended, m.commit);
                 unmarked.retain(|(owner, at)| *owner != ended || !m.partitions.contains(at));
             }
+
             for (request, reply) in c.answered() {
                 match (request, &reply) {
                     (Request::End { producer, commit, .. }, Ok(_)) => decide(producer, commit),
@@ -523,6 +526,7 @@ proptest! {
                 }
             }
         }
+
         prop_assert_eq!(unmarked, []);
     }
 }

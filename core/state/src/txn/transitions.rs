@@ -104,6 +104,7 @@ pub(super) fn decide(
         (Some(m), &Request::Init { timeout_ms, current: Some(producer), unused_id, .. }) => {
             m.recover(producer, timeout_ms, unused_id)
         }
+
         (Some(m), Request::Add { producer, partitions, v2 }) => {
             m.check_owner(*producer)?;
             m.add(partitions, *v2, wall_ms)

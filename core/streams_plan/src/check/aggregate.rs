@@ -17,6 +17,7 @@ impl Checker<'_> {
         let table = from.shape == Kind::Table;
         Self::aggregate_options(a, table)?;
         let span = span(a.window, a.grace_ms)?;
+
         let mut by = Vec::new();
         for name in &a.by {
             by.push((name.clone(), Expr::Col(name.clone())));
@@ -28,6 +29,7 @@ impl Checker<'_> {
         let keyed = if keyed { input } else { self.regroup(id, input, &by, a)? };
         let at = self.ensure_partitioned(id, keyed, by.len())?;
         let schema = self.nodes[at].schema.clone();
+
         let mut fields = schema.key_fields().to_vec();
         if a.window.is_some() {
             fields.push(Field::new(WINDOW_START, Type::Timestamp));
@@ -37,6 +39,7 @@ impl Checker<'_> {
         for (name, g) in &a.columns {
             fields.push(Field::new(name, agg::result_type(g, &schema, table)?));
         }
+
         let retention = a.window.map(|w| match w {
             // Rows are kept, and a new window may begin a size before the earliest row that is not
             // late.

@@ -25,6 +25,7 @@ impl Checker<'_> {
         if self.strict {
             Self::joined_by_key(&l, &r, j)?;
         }
+
         let schema = joined_schema(&l.schema, &r.schema, &j.prefix, self.reads_sides(id))?;
         // A global table is looked up at once, whatever the grace period (`Checked::warnings`).
         let grace_ms = j.grace_ms.filter(|_| r.shape != Kind::Global);
@@ -43,6 +44,7 @@ impl Checker<'_> {
             store,
             origin: id,
         };
+
         Ok(match (l.shape, r.shape) {
             (Kind::Stream, Kind::Stream) => {
                 check_key_types(&l, &r)?;
@@ -58,6 +60,7 @@ impl Checker<'_> {
                 let located = self.nodes[left].located;
                 self.add(out([left, right], Kind::Stream, located, store))
             }
+
             (Kind::Stream, Kind::Table) => {
                 reject_outer(j, "stream-table")?;
                 check_key_types(&l, &r)?;
@@ -68,6 +71,7 @@ impl Checker<'_> {
                 let located = self.nodes[left].located;
                 self.add(out([left, materialized], Kind::Stream, located, store))
             }
+
             (_, Kind::Global) => {
                 reject_outer(j, "global table")?;
                 Self::require_stream(&l)?;
@@ -77,6 +81,7 @@ impl Checker<'_> {
                 Self::lookup_types(&on, &l, &r)?;
                 self.add(out([left, right], Kind::Stream, l.located, None))
             }
+
             (Kind::Table, Kind::Table) if j.on.is_some() => {
                 self.foreign_key_join(id, left, right, j, schema.clone())?
             }
@@ -94,6 +99,7 @@ impl Checker<'_> {
                 let located = self.nodes[left].located;
                 self.add(out([left, right], Kind::Table, located, None))
             }
+
             (Kind::Table, Kind::Stream) => {
                 return Err(Error::invalid_arg(
                     "a table cannot be joined with a stream: put the stream first",
@@ -160,6 +166,7 @@ impl Checker<'_> {
         {
             return Ok((left, right));
         }
+
         let by = if l.window.is_some() && r.window.is_some() {
             l.schema.key_len() - 2
         } else {
@@ -167,6 +174,7 @@ impl Checker<'_> {
         };
         let (mut left, mut right) = (left, right);
         let placed = [l, r].map(|side| side.located == Some(by));
+
         // With different key formats, a stream adopts its table's format, and a right table the
         // left's.
         let to_table = placed[1] && (l.shape, r.shape) == (Kind::Stream, Kind::Table);
@@ -217,6 +225,7 @@ impl Checker<'_> {
         let on = j.on.clone().unwrap_or_default();
         let (l, r) = (self.nodes[left].clone(), self.nodes[right].clone());
         Self::lookup_types(&on, &l, &r)?;
+
         let right = self.materialize(id, right);
         let store = Some(self.store(id, "foreign-left", None));
         // A subscription is keyed by the foreign key. It has the left key, the row's version, and
@@ -239,8 +248,10 @@ impl Checker<'_> {
             store,
             origin: id,
         });
+
         let format = self.key_format(right);
         let there = self.repartition(id, subscriptions, key, None, Some(format))?;
+
         // A response is keyed by the left key. It has the version and the right row, if any.
         let mut fields = l.schema.key_fields().to_vec();
         let key = fields.len();
@@ -257,6 +268,7 @@ impl Checker<'_> {
             store,
             origin: id,
         });
+
         let by = l.located.unwrap_or(key);
         let format = self.key_format(left);
         let back = self.repartition(id, responses, by, None, Some(format))?;

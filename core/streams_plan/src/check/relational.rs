@@ -20,6 +20,7 @@ impl Checker<'_> {
         let input = self.partition_by(id, input, &rank.by)?;
         let from = self.nodes[input].clone();
         check_order(&rank.order, &from.schema, is_append_only(&self.nodes, input))?;
+
         let mut fields = from.schema.key_fields().to_vec();
         let mut column = rank.column.as_ref().map(|name| Field::new(name, Type::Int));
         if !rank.is_single_row() {
@@ -28,6 +29,7 @@ impl Checker<'_> {
         }
         let key = fields.len();
         fields.extend(from.schema.value_fields().iter().cloned().chain(column));
+
         for (name, function) in &rank.columns {
             if let OverFunction::Aggregate {
                 frame: Frame::Range { preceding_ms: Some(_) }, ..
@@ -38,6 +40,7 @@ impl Checker<'_> {
             check_function(function, &rank.order, &from.schema)?;
             fields.push(Field::new(name, function.result_type(&from.schema)?));
         }
+
         let at = self.add_relational(id, &[input], Schema::new(fields, key)?, Kind::Table);
         if let Some(Lifetime::Window { .. }) = lifetime(&self.nodes, at) {
             let emit_final = rank.emit_final || is_final(&self.nodes, input);
@@ -72,6 +75,7 @@ impl Checker<'_> {
                 "an OVER window on a stream must be ordered by ascending event time, not by {first}"
             )));
         }
+
         let mut fields = from.schema.fields().to_vec();
         for (name, function) in &over.columns {
             match function {
@@ -97,6 +101,7 @@ impl Checker<'_> {
             }
             fields.push(Field::new(name, function.result_type(&from.schema)?));
         }
+
         let input = self.partition_by(id, input, &over.by)?;
         let schema = Schema::new(fields, from.schema.key_len())?;
         let at = self.add_relational(id, &[input], schema, Kind::Stream);
@@ -124,6 +129,7 @@ impl Checker<'_> {
         if by > 0 || right.schema.key_len() > 0 {
             check_key_types(&left, &right)?;
         }
+
         if let Some(condition) = &join.condition {
             let pair = joined_schema(&left.schema, &right.schema, &join.prefix, false)?;
             check_stored(condition, &pair, false)?;
@@ -136,6 +142,7 @@ impl Checker<'_> {
         }
         let matches = self.plan.nodes[id].join_rules.clone().matches;
         check_matches(&matches, join, [&left.schema, &right.schema])?;
+
         // One side stays in its partitions if it can, and the other adopts its key format.
         let stays = usize::from(left.located != Some(by) && right.located == Some(by));
         sides[stays] = self.ensure_partitioned(id, sides[stays], by)?;
@@ -143,6 +150,7 @@ impl Checker<'_> {
         if self.nodes[other].located != Some(by) || self.key_format(other) != format {
             sides[1 - stays] = self.repartition(id, other, by, None, Some(format))?;
         }
+
         let schema =
             joined_schema(&left.schema, &right.schema, &join.prefix, self.reads_sides(id))?;
         if join.how == How::Inner
@@ -151,6 +159,7 @@ impl Checker<'_> {
         {
             return Ok(self.add_relational(id, &sides, schema, Kind::Stream));
         }
+
         let mut fields = schema.fields().to_vec();
         fields.insert(by, Field::new(unused_name(ROW_ID, &schema), Type::String));
         Ok(self.add_relational(id, &sides, Schema::new(fields, by + 1)?, Kind::Table))

@@ -75,6 +75,7 @@ impl Checked {
                 _ => {}
             }
         }
+
         for at in 0..self.nodes.len() {
             let joins = matches!(
                 self.nodes[at].kind,
@@ -91,6 +92,7 @@ impl Checked {
                 subtopologies[n].copartitioned.extend(topics);
             }
         }
+
         self.subtopologies = subtopologies;
     }
 

@@ -75,6 +75,7 @@ impl Extent {
             let path = source.path();
             return Err(unavailable(format!("{path} has been truncated since the restore began")));
         }
+
         let mut copy = target.first.clone();
         copy.restart_at(listed.start.max(self.offsets.start).min(end));
         let chunks = source.chunks_within(listed, copy.start..end).await?;
@@ -86,6 +87,7 @@ impl Extent {
             }
             _ => listed.open.clone(),
         };
+
         let aborted = open.into_iter().map(|(producer_id, first)| Aborted {
             producer_id,
             first,
@@ -93,6 +95,7 @@ impl Extent {
         });
         let earlier = listed.aborted.iter().map(|a| Aborted { last: a.last.min(end - 1), ..*a });
         let aborted: Arc<[Aborted]> = aborted.chain(earlier).filter(|a| a.first < end).collect();
+
         let mut copies = Vec::new();
         for chunk in chunks {
             let (object, last_epoch) = (new_object(rng), listed.epoch_of(chunk.offsets.end - 1));
@@ -103,6 +106,7 @@ impl Extent {
             copy.push(entry, &epochs);
             copy.data_end = data_end.or(copy.data_end);
         }
+
         copy.epochs.push((target.leader_epoch, end));
         copy.aborted.extend(aborted.iter().filter(|_| !target.keeps_local));
         Ok(copy)

@@ -23,6 +23,7 @@ impl Writer {
         if let Some(current) = self.current.as_ref().filter(|_| !self.archive.needs_load()) {
             return Ok(current.clone());
         }
+
         self.current = None;
         let found = match self.preloaded.take().filter(|_| !self.archive.needs_load()) {
             Some(manifest) => manifest,
@@ -36,6 +37,7 @@ impl Writer {
             }
             return Ok(self.current.insert(found).clone());
         }
+
         // A restart keeps a single node's epoch, so the first manifest of that epoch is our own.
         let is_rival = found.leader_epoch > self.leader_epoch
             || found.leader_epoch == self.leader_epoch && self.has_committed;
@@ -50,6 +52,7 @@ impl Writer {
                 self.leader_epoch
             )));
         }
+
         if let Some(plan) = CatchUp::plan(&self.archive, &found, &self.log).await? {
             let (path, missing) = (self.archive.path(), plan.missing());
             let reason = format!(
@@ -58,6 +61,7 @@ impl Writer {
             );
             return Err(Error::new(Code::LEADER_NOT_AVAILABLE, reason));
         }
+
         let mut next = Manifest::clone(&found);
         if !bugs::on(Bug::ArchiveNotCompared) {
             self.unlist_diverged(&mut next, settings).await?;
@@ -66,6 +70,7 @@ impl Writer {
             let offsets = self.with_log(|log| log.offsets().map_err(log_error)).await?;
             next.restart_at(offsets.log_start);
         }
+
         // This replica as a follower, or the one that it has copied, may have expired tombstones.
         self.check_compaction(&next, settings).await?;
         self.commit(next, settings).await
@@ -109,6 +114,7 @@ impl Writer {
             manifest.trim_end(local_start);
             self.unfold(manifest, manifest.entries.len().saturating_sub(1)).await?;
         }
+
         let Some(oldest) = oldest else { return Ok(()) };
         // A log that shares nothing with the archive is more likely an empty disk.
         let was_elected = settings.unclean_epoch > manifest.leader_epoch && !manifest.is_empty();
@@ -122,6 +128,7 @@ impl Writer {
                 self.archive.path()
             )));
         }
+
         tracing::warn!(
             "{topic}-{partition}: after an unclean election, the archive's offsets from {from} to \
              {end} are replaced by those of the log. Their objects stay in {}",

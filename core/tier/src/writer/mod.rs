@@ -127,6 +127,7 @@ impl Writer {
             self.archive.get_page(&page).await?;
             next.entries.splice(range, [page]);
         }
+
         let next = Manifest {
             number: next.number + 1,
             leader_epoch: self.leader_epoch,
@@ -135,6 +136,7 @@ impl Writer {
             topic: settings.topic.clone(),
             ..next
         };
+
         // A follower's log may have been truncated since it was read.
         if !(self.is_leader)() {
             return Err(Error::new(Code::NOT_LEADER_OR_FOLLOWER, "this node no longer leads"));
@@ -149,9 +151,11 @@ impl Writer {
                 "another writer has committed manifest {number} of {path}"
             )));
         }
+
         (self.has_committed, self.needs_sweep) = (true, needs_sweep);
         let next = self.archive.publish(next);
         self.current = Some(next.clone());
+
         // The previous one stays, so that a concurrent listing finds at least one. The next commit
         // repeats a failed deletion.
         if numbers.pop() != Some(next.number - 1) {

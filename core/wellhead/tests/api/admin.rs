@@ -75,6 +75,7 @@ fn alter_configs(a: &Admin) {
             .value
     };
     assert_eq!(value("retention.ms").as_deref(), Some("-1"));
+
     let change = |name: &str, v: &str| {
         vec![(
             t.clone(),
@@ -90,6 +91,7 @@ fn alter_configs(a: &Admin) {
         Code::NO_ERROR
     );
     assert_eq!(value("retention.ms").as_deref(), Some("86400000"));
+
     assert_eq!(
         code(
             &a.incremental_alter_configs(&change("retention.ms", "soon"), LONG, false).unwrap()[0]
@@ -97,6 +99,7 @@ fn alter_configs(a: &Admin) {
         ),
         Code::INVALID_CONFIG
     );
+
     assert_eq!(
         code(
             &a.alter_configs(
@@ -115,6 +118,7 @@ fn alter_configs(a: &Admin) {
         Some("86400000"),
         "alter_configs replaces them all"
     );
+
     assert_eq!(
         code(&a.alter_configs(&[(t.clone(), vec![])], LONG, false).unwrap()[0].1),
         Code::NO_ERROR
@@ -166,6 +170,7 @@ fn manage_group(a: &Admin, pairs: [(&str, &str); 3]) {
             .sum::<usize>();
     }
     c.commit(None, LONG).unwrap();
+
     let (groups, errors) = a.list_groups(&["Stable"], &[], LONG).unwrap();
     assert!(
         errors.is_empty() && groups.iter().any(|g| g.group_id == "g" && g.state == "Stable"),
@@ -179,6 +184,7 @@ fn manage_group(a: &Admin, pairs: [(&str, &str); 3]) {
     assert_eq!(code(&a.delete_groups(&["g"], LONG).unwrap()[0].1), Code::NON_EMPTY_GROUP);
     c.admin().unwrap().describe_cluster(LONG).unwrap();
     c.close(LONG).unwrap();
+
     let committed = || {
         a.list_group_offsets("g", None, true, LONG)
             .unwrap()
@@ -187,6 +193,7 @@ fn manage_group(a: &Admin, pairs: [(&str, &str); 3]) {
             .collect::<Vec<_>>()
     };
     assert_eq!(committed(), [(0, 10)]);
+
     a.alter_group_offsets("g", &[tp.at(5), TopicPartition::new("t", 1).at(0)], LONG)
         .unwrap()
         .iter()
@@ -196,6 +203,7 @@ fn manage_group(a: &Admin, pairs: [(&str, &str); 3]) {
         a.delete_group_offsets("g", std::slice::from_ref(&tp), LONG).unwrap()[0].error.is_none()
     );
     assert_eq!(committed(), [(1, 0)]);
+
     assert_eq!(code(&a.delete_groups(&["g", "none"], LONG).unwrap()[0].1), Code::NO_ERROR);
     assert!(committed().is_empty());
 }

@@ -184,6 +184,7 @@ fn rebalances_are_reported_and_answered_by_futures() {
             for value in [b"0", b"1", b"2"] {
                 p.send(&ProducerRecord::to(strategy).value(value)).await.unwrap();
             }
+
             let consumer = || {
                 let pairs = [
                     ("bootstrap.servers", at.as_str()),
@@ -194,6 +195,7 @@ fn rebalances_are_reported_and_answered_by_futures() {
                 ];
                 AsyncConsumer::new(pairs).unwrap()
             };
+
             let reported: Arc<Mutex<Vec<&str>>> = Arc::default();
             let c = consumer();
             let recorder = reported.clone();
@@ -208,6 +210,7 @@ fn rebalances_are_reported_and_answered_by_futures() {
                 };
                 recorder.lock().unwrap().push(what);
             });
+
             c.subscribe(&[strategy]).unwrap();
             assert_eq!(c.recv().await.unwrap().offset(), 0);
             c.sync().unsubscribe().unwrap();

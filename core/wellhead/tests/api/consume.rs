@@ -111,6 +111,7 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
             &[("compression.type", codec), ("batch.num.messages", "70")],
         );
     }
+
     // The first record must not wait for any of these, which are longer than the test waits.
     let c = w.consumer(&[
         ("group.id", "g"),
@@ -126,11 +127,13 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
         take(events, &mut got);
     }
     assert_eq!(total(&got), 1, "poll keeps to its bound");
+
     while total(&got) < 1500 {
         take(c.poll(1000, LONG).unwrap(), &mut got);
     }
     assert_eq!(got[&0], (0..1500).map(|i| (i, i as u64)).collect::<Vec<_>>());
     assert_eq!(c.position(&[tp(0)])[0].offset, 1500);
+
     let done = c.commit(None, LONG).unwrap();
     assert!(done.iter().all(|d| d.error.is_none()), "{done:?}");
     assert_eq!(
@@ -139,6 +142,7 @@ fn every_codec_comes_back_in_order_and_a_new_group_reads_at_once() {
     );
     assert_eq!(c.query_watermarks(&tp(0), LONG).unwrap(), (0, 1500));
     c.close(LONG).unwrap();
+
     // The next member goes on from there.
     w.produce("t", 0, 1500..1501, &[]);
     let c = w.consumer(&[("group.id", "g")]);
@@ -154,17 +158,20 @@ fn without_a_group_positions_are_chosen_by_offset_end_time_and_seek() {
     w.produce("t", 0, 0..1000, &[("batch.num.messages", "10")]);
     let c = w.consumer(&[("enable.partition.eof", "true")]);
     assert_eq!(c.subscribe(&["t"]).unwrap_err().code, Code::UNKNOWN_GROUP);
+
     let first = |c: &Consumer| read(c, 1).0[&0][0].0;
     for (offset, want) in [(OFFSET_BEGINNING, 0), (17, 17), (offset_tail(5), 995)] {
         c.assign(&[tp(0).at(offset)]).unwrap();
         assert_eq!(first(&c), want);
     }
+
     c.seek(&tp(0), 990, LONG).unwrap();
     let (got, _) = read(&c, 10);
     assert_eq!(got[&0].first(), Some(&(990, 990)));
     for (time, want) in [(1_000_500, 500), (9_000_000, OFFSET_END)] {
         assert_eq!(c.offsets_for_times(&[tp(0).at(time)], LONG).unwrap()[0].offset, want);
     }
+
     // At the end: reported once, and what comes later wakes the waiting fetch.
     c.assign(&[tp(0).at(OFFSET_END)]).unwrap();
     let until = Instant::now() + LONG;
@@ -179,6 +186,7 @@ fn without_a_group_positions_are_chosen_by_offset_end_time_and_seek() {
     assert_eq!(eof, 1000);
     w.produce("t", 0, 1000..1001, &[]);
     assert_eq!(first(&c), 1000);
+
     c.pause(&[tp(0)]).unwrap();
     w.produce("t", 0, 1001..1002, &[]);
     let mut got = Got::new();
@@ -186,9 +194,11 @@ fn without_a_group_positions_are_chosen_by_offset_end_time_and_seek() {
     assert!(got.is_empty(), "paused: {got:?}");
     c.resume(&[tp(0)]).unwrap();
     assert_eq!(first(&c), 1001);
+
     // Out of range, by policy.
     c.assign(&[tp(0).at(5_000_000)]).unwrap();
     assert_eq!(first(&c), 0);
+
     let strict = w.consumer(&[("auto.offset.reset", "error")]);
     strict.assign(&[tp(0).at(5_000_000)]).unwrap();
     let e = loop {
@@ -205,6 +215,7 @@ fn members_share(strategy: &str) {
     for p in 0..3 {
         w.produce("t", p, 0..200, &[]);
     }
+
     let conf = [
         ("group.id", "g"),
         ("partition.assignment.strategy", strategy),
@@ -217,6 +228,7 @@ fn members_share(strategy: &str) {
     for m in &members {
         m.subscribe(&["t"]).unwrap();
     }
+
     let sizes =
         |members: &[Consumer]| members.iter().map(|m| m.assignment().len()).collect::<Vec<_>>();
     let mut twice = 0;
@@ -232,11 +244,13 @@ fn members_share(strategy: &str) {
         }
         assert!(Instant::now() < until, "{} records, {:?}", seen.len(), sizes(&members));
     }
+
     println!("{strategy}: {twice} records came twice");
     assert_eq!(
         members[0].rebalance_protocol(),
         if strategy.starts_with("coop") { "COOPERATIVE" } else { "EAGER" }
     );
+
     // One leaves; the others take over what it had.
     members.pop().unwrap().close(LONG).unwrap();
     while sizes(&members).iter().sum::<usize>() != 3 || sizes(&members).contains(&0) {
@@ -245,6 +259,7 @@ fn members_share(strategy: &str) {
         }
         assert!(Instant::now() < until, "{:?}", sizes(&members));
     }
+
     for m in members {
         m.close(LONG).unwrap();
     }

@@ -67,6 +67,7 @@ fn a_broker_restart_causes_no_loss_or_duplicates() {
         ("retry.backoff.ms", "5"),
     ];
     let p = Producer::new(pairs).unwrap();
+
     let mut b = Some(b);
     let (mut sent, total) = (0u64, 6_000u64);
     while sent < total {
@@ -84,6 +85,7 @@ fn a_broker_restart_causes_no_loss_or_duplicates() {
         }
     }
     assert_eq!(p.flush(LONG), 0);
+
     let mut offsets: HashMap<i64, u64> = HashMap::new();
     let mut last: Option<(u64, i64)> = None;
     for r in reports(&p, total as usize) {
@@ -98,6 +100,7 @@ fn a_broker_restart_causes_no_loss_or_duplicates() {
             last = Some((*token, at));
         }
     }
+
     assert_eq!(offsets.len(), total as usize);
     assert_eq!(last.unwrap().1, total as i64 - 1, "no gap and nothing twice in the log");
     p.close(LONG);

@@ -77,10 +77,12 @@ fn each_sasl_mechanism_authenticates_only_valid_users() {
             ("listener.name.sasl_plaintext.plain.sasl.jaas.config", line),
         ],
     );
+
     // The program that opened the broker needs no login.
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
     owner.set_password("ann", "anns", SOON).unwrap();
+
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"] {
         let (sent, listed) = try_both(&as_user(&broker, mechanism, "ann", "anns"), "t");
         assert!(
@@ -89,6 +91,7 @@ fn each_sasl_mechanism_authenticates_only_valid_users() {
         );
     }
     assert!(try_both(&as_user(&broker, "PLAIN", "tom", "toms"), "t").0.is_ok());
+
     for (mechanism, user, password) in [
         ("SCRAM-SHA-256", "ann", "x"),
         ("SCRAM-SHA-512", "bob", "x"),
@@ -101,10 +104,12 @@ fn each_sasl_mechanism_authenticates_only_valid_users() {
             "{mechanism} {user}: {sent:?} {listed:?}"
         );
     }
+
     // Without a login nothing is served.
     let plain = vec![("bootstrap.servers", broker.listen_addrs()[0].to_string())];
     let (sent, listed) = try_refused(&plain, "t");
     assert!(sent.is_err() && listed.is_err());
+
     // The directory's owner needs no user.
     let (user, password) = Broker::owner_login(dir.path()).unwrap();
     assert!(try_both(&as_user(&broker, "SCRAM-SHA-512", &user, &password), "t").0.is_ok());
@@ -122,11 +127,13 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
     owner.set_password("ann", "anns", SOON).unwrap();
+
     let mut properties = as_user(&broker, "SCRAM-SHA-256", "ann", "anns");
     let producer = Producer::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     properties.extend([("group.id", "g".to_owned()), ("auto.offset.reset", "earliest".to_owned())]);
     let consumer = Consumer::new(properties.iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     consumer.subscribe(&["t"]).unwrap();
+
     let (mut sent, mut read) = (0, 0);
     // Two sessions. A client has the last 15 % of each to renew it, also on a busy machine.
     let until = Instant::now() + Duration::from_millis(8500);
@@ -144,6 +151,7 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
             }
         }
     }
+
     for stats in [producer.stats(), consumer.stats()] {
         assert!(
             stats.brokers.iter().all(|b| b.disconnects == 0 && b.tx_errors == 0),
@@ -151,6 +159,7 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
             stats.brokers
         );
     }
+
     drop((owner, producer, consumer));
     broker.close().unwrap();
 }
@@ -169,8 +178,10 @@ fn access_is_denied_by_default_once_an_acl_exists() {
     for user in ["ann", "bob", "root"] {
         owner.set_password(user, "pw", SOON).unwrap();
     }
+
     let of = |user| as_user(&broker, "SCRAM-SHA-256", user, "pw");
     assert!(try_both(&of("bob"), "secrets").0.is_ok(), "there are no entries yet");
+
     let acl = |name: &str, operation, kind| Acl {
         resource_type: kind,
         name: name.into(),
@@ -184,6 +195,7 @@ fn access_is_denied_by_default_once_an_acl_exists() {
         .create_acls(&[acl("orders", 4, 2), acl("orders", 3, 2), acl("readers", 3, 3)], SOON)
         .unwrap();
     assert!(made.iter().all(Result::is_ok), "{made:?}");
+
     let (sent, listed) = try_both(&of("ann"), "orders");
     assert!(
         sent.is_ok() && listed.as_ref().is_ok_and(|n| *n == 1),
@@ -196,6 +208,7 @@ fn access_is_denied_by_default_once_an_acl_exists() {
     let (sent, listed) = try_both(&of("bob"), "orders");
     assert_eq!((sent.unwrap_err().code, listed.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
     assert_eq!(try_both(&of("root"), "secrets").1.unwrap(), 2);
+
     // A member of her group, and of another one.
     for (group, want) in [("readers", None), ("others", Some(Code::GROUP_AUTHORIZATION_FAILED))] {
         let mut properties = of("ann");
@@ -216,12 +229,14 @@ fn access_is_denied_by_default_once_an_acl_exists() {
         }
         assert_eq!(got, want.map_or(Ok(()), |c| Err(Some(c))), "{group}");
     }
+
     // Ann may not give rights; after a restart everything is as it was.
     let admin = Admin::new(of("ann").iter().map(|(k, v)| (*k, v.as_str()))).unwrap();
     assert_eq!(
         admin.describe_acls(&AclFilter::default(), SOON).unwrap_err().code,
         Code::CLUSTER_AUTHORIZATION_FAILED
     );
+
     drop((owner, admin));
     broker.close().unwrap();
     let broker = open(
@@ -270,6 +285,7 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
             ("ssl.keystore.location", &made[0].identity.to_string_lossy()),
         ],
     );
+
     let sees = |i: usize| {
         let own = [
             ("bootstrap.servers", broker.listen_addrs()[0].to_string()),
@@ -281,6 +297,7 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
             .metadata(None, Duration::from_secs(4))
             .map(drop)
     };
+
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     let id = owner.metadata(None, SOON).unwrap().brokers[0].id.to_string();
     let of = |name: &str| ConfigResource { kind: ResourceType::Broker, name: name.into() };
@@ -294,6 +311,7 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
             .1
     };
     assert!(sees(0).is_ok() && sees(1).is_err());
+
     let refused = alter(&id, name, AlterOp::Set, Some("/nowhere/k.pem".into())).unwrap_err();
     assert!(refused.message().contains("/nowhere/k.pem"), "{refused}");
     let refused =
@@ -302,11 +320,13 @@ fn a_listener_gets_another_certificate_while_the_node_runs() {
     assert!(refused.message().contains("no listener OTHER"), "{refused}");
     assert!(alter("", name, AlterOp::Set, Some("/k".into())).is_err(), "each node has its own");
     assert!(sees(0).is_ok());
+
     let other = made[1].identity.to_string_lossy().into_owned();
     alter(&id, name, AlterOp::Set, Some(other.clone())).unwrap();
     assert!(sees(1).is_ok() && sees(0).is_err());
     let reported = owner.describe_configs(&[of(&id)], SOON).unwrap().remove(0).1.unwrap();
     assert!(reported.iter().any(|c| c.name == name && c.value.as_ref() == Some(&other)));
+
     alter(&id, name, AlterOp::Delete, None).unwrap();
     assert!(sees(0).is_ok() && sees(1).is_err());
     drop(owner);
@@ -324,6 +344,7 @@ fn schemas_follow_the_acls_of_their_topic() {
         ("registry.listeners", "127.0.0.1:0"),
     ];
     let broker = open(dir.path(), &own);
+
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     for user in ["ann", "bob", "eve"] {
         owner.set_password(user, "pw", SOON).unwrap();
@@ -340,6 +361,7 @@ fn schemas_follow_the_acls_of_their_topic() {
     assert!(
         owner.create_acls(&[acl("ann", 4), acl("bob", 3)], SOON).unwrap().iter().all(Result::is_ok)
     );
+
     let url = broker.registry_url().unwrap();
     let authorities =
         tls::read_ca_certificates(&std::fs::read(&made.authority).unwrap(), None).unwrap();
@@ -355,6 +377,7 @@ fn schemas_follow_the_acls_of_their_topic() {
         let response = place.request(&question, Some(&trusted)).unwrap();
         (response.status, String::from_utf8(response.body).unwrap())
     };
+
     let schema = r#"{"schema":"\"int\""}"#;
     let register = |login: &str| ask(login, "POST", "/subjects/t/versions", schema).0;
     assert_eq!([register(""), register("ann:wrong@"), register("nobody:pw@")], [401; 3]);
@@ -362,6 +385,7 @@ fn schemas_follow_the_acls_of_their_topic() {
     assert_eq!(register("ann:pw@"), 200);
     assert_eq!(ask("bob:pw@", "GET", "/subjects", ""), (200, r#"["t"]"#.to_owned()));
     assert_eq!(ask("eve:pw@", "GET", "/subjects", "").0, 403);
+
     let why = HttpEndpoint::parse(&url)
         .unwrap()
         .request(&HttpRequest { method: "GET", path: "/subjects", ..HttpRequest::default() }, None)

@@ -136,6 +136,7 @@ fn unknown_tagged_fields_are_passed_over() {
             Ok(x)
         })
     };
+
     assert_eq!(known(&[0]), Ok(None));
     assert_eq!(known(&[3, 0, 2, 9, 9, 1, 2, 0, 7, 5, 0]), Ok(Some(7)));
     for (b, why) in [
@@ -146,6 +147,7 @@ fn unknown_tagged_fields_are_passed_over() {
     ] {
         assert_eq!(known(b), Err(DecodeError::Tags), "{why}");
     }
+
     assert_eq!(
         known(&[1, 1, 1, 0, 7]),
         Err(DecodeError::Truncated { need: 2, have: 1 }),
@@ -156,6 +158,7 @@ fn unknown_tagged_fields_are_passed_over() {
         Err(DecodeError::Truncated { need: 9, have: 2 }),
         "a size beyond the frame"
     );
+
     let many = written(|w| {
         w.uvarint(UNKNOWN_TAGS_MAX as u32 + 1);
         for tag in 0..=UNKNOWN_TAGS_MAX as u32 {

@@ -70,6 +70,7 @@ impl<'a> FetchRequestView<'a> {
         let topics = Items::required(r, v, f, 6, topic)?;
         let forgotten = if v >= 7 { Some(Items::required(r, v, f, 6, forgotten)?) } else { None };
         let rack_id = if v >= 11 { r.str(f)? } else { "" };
+
         let mut view = Self {
             version,
             cluster_id: None,
@@ -85,6 +86,7 @@ impl<'a> FetchRequestView<'a> {
             topics,
             forgotten,
         };
+
         if f {
             let mut t = r.tags()?;
             while let Some(tag) = r.next_tag(&mut t)? {

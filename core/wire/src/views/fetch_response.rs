@@ -125,6 +125,7 @@ fn partition<'a>(r: &mut Reader<'a>, v: i16) -> Result<FetchedPartitionView<'a>,
     let preferred_read_replica = if v >= 11 { r.i32()? } else { -1 };
     let records = r.opt_slice(f)?;
     let range = range_of(r, records);
+
     let mut p = FetchedPartitionView {
         partition,
         error_code,
@@ -138,6 +139,7 @@ fn partition<'a>(r: &mut Reader<'a>, v: i16) -> Result<FetchedPartitionView<'a>,
         range,
         aborted,
     };
+
     if f {
         let mut t = r.tags()?;
         while let Some(tag) = r.next_tag(&mut t)? {
@@ -255,6 +257,7 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
     ) -> Result<(), EncodeError> {
         assert!(self.partitions_left > 0, "as many partitions as announced");
         self.partitions_left -= 1;
+
         let (w, v, f) = (&mut self.w, self.version, self.version >= FLEXIBLE);
         w.i32(p.partition);
         w.i16(p.error_code);
@@ -263,6 +266,7 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
         if v >= 5 {
             w.i64(p.log_start_offset);
         }
+
         match p.aborted {
             None => w.null(f),
             Some(a) => {
@@ -279,11 +283,13 @@ impl<P: From<Bytes>> FetchResponseWriter<P> {
         if v >= 11 {
             w.i32(p.preferred_read_replica);
         }
+
         w.length(records_len, f)?;
         if records_len > 0 {
             self.parts.push(P::from(w.take()));
             self.parts.extend(records);
         }
+
         if f {
             let t = w.tags();
             if let Some((epoch, end_offset)) = p.diverging_epoch {

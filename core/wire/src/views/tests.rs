@@ -135,9 +135,11 @@ fn produce_response_writer_matches_the_struct() {
             throttle_time_ms: 9,
             ..Default::default()
         };
+
         let mut w = Writer::new();
         encode_response_header(&mut w, 0, v, 5);
         m.encode(&mut w, v).expect("a valid message");
+
         let mut p = ProduceResponseWriter::new(v, 5, 2).expect("a valid version");
         for t in &m.responses {
             p.topic(&t.name, t.topic_id, t.partition_responses.len()).expect("a short name");
@@ -153,6 +155,7 @@ fn produce_response_writer_matches_the_struct() {
                 .expect("a short message");
             }
         }
+
         assert_eq!(p.finish(9), w.into_bytes(), "v{v}");
     }
 }
@@ -174,6 +177,7 @@ fn fetch_request_view_matches_the_struct() {
             partition_max_bytes: 77,
             ..Default::default()
         };
+
         if v >= 5 {
             p.log_start_offset = 12;
         }
@@ -206,11 +210,13 @@ fn fetch_request_view_matches_the_struct() {
         if v >= 18 {
             p.high_watermark = 99;
         }
+
         let second = fetch_request::FetchPartition { partition: 4, ..Default::default() };
         m.topics = vec![fetch_request::FetchTopic { topic, topic_id, partitions: vec![p, second] }];
         let mut w = Writer::new();
         m.encode(&mut w, v).expect("a valid message");
         let frame = w.into_bytes();
+
         let mut r = Reader::new(&frame);
         let view = FetchRequestView::parse(&mut r, v).expect("a valid message");
         assert_eq!(r.remaining(), 0);
@@ -221,6 +227,7 @@ fn fetch_request_view_matches_the_struct() {
             (500, 1, 9000, 1)
         );
         assert_eq!((view.session_id, view.session_epoch), (m.session_id, m.session_epoch));
+
         assert_eq!(view.topics().len(), 1);
         for (t, mt) in view.topics().zip(&m.topics) {
             assert_eq!((t.name, t.id), (mt.topic.as_str(), mt.topic_id));
@@ -241,6 +248,7 @@ fn fetch_request_view_matches_the_struct() {
                 .collect();
             assert_eq!(parts, expected, "v{v}");
         }
+
         let forgotten: Vec<_> = view
             .forgotten()
             .map(|t| (t.name.to_owned(), t.id, t.partitions().collect::<Vec<_>>()))
@@ -275,6 +283,7 @@ fn fetch_response(v: i16) -> FetchResponse {
     };
     empty.records = Some(Bytes::new());
     let mut m = FetchResponse { throttle_time_ms: 4, ..Default::default() };
+
     if v >= 5 {
         p.log_start_offset = 5;
     }
@@ -296,6 +305,7 @@ fn fetch_response(v: i16) -> FetchResponse {
             rack: None,
         }];
     }
+
     let t = |partitions| fetch_response::FetchableTopicResponse {
         topic: topic.clone(),
         topic_id,

@@ -51,6 +51,7 @@ fn seeds() {
     for target in wellhead_fuzz::parsers::TARGETS {
         (target.seeds)().iter().for_each(|seed| c.add(target.name, seed));
     }
+
     let vectors = Path::new(env!("CARGO_MANIFEST_DIR")).join("../vectors");
     for v in lines(&vectors.join("clients.jsonl")) {
         let number = |key: &str| v[key].as_i64().expect("a number") as i16;
@@ -61,6 +62,7 @@ fn seeds() {
         let framed = [&(request.len() as i32).to_be_bytes()[..], &request].concat();
         c.add("connection_state", &[&[2, 3, 20][..], &framed, &framed].concat());
     }
+
     for entry in fs::read_dir(vectors.join("wire/protocol")).expect("vectors of messages").flatten()
     {
         let name = entry.path().file_stem().expect("a name").to_string_lossy().into_owned();
@@ -78,6 +80,7 @@ fn seeds() {
             if name.starts_with("ConsumerProtocol") {
                 c.add("group_protocol", &[&version.to_be_bytes()[..], &bytes].concat());
             }
+
             let Some(api) = api else { continue };
             if name.ends_with("Request") {
                 let flexible = wellhead_wire::request_header_version(api.key as i16, version) >= 2;
@@ -94,6 +97,7 @@ fn seeds() {
             }
         }
     }
+
     let mut batches = Vec::new();
     for v in lines(&vectors.join("batches.jsonl"))
         .into_iter()
@@ -102,6 +106,7 @@ fn seeds() {
         batches.push(unhex(&v["hex"]));
         c.add("record_batch", batches.last().expect("just put there"));
     }
+
     for name in ["group-records", "metadata-records"] {
         for entry in
             fs::read_dir(vectors.join("wire").join(name)).expect("vectors of records").flatten()
@@ -114,6 +119,7 @@ fn seeds() {
             }
         }
     }
+
     logs(&mut c);
     // Calls in any order: what they are follows from the bytes.
     let mut rng = Rng::seeded(1);
@@ -129,6 +135,7 @@ fn logs(c: &mut Corpus) {
     let sim = SimDisk::new();
     let d = log_dir(sim.disk()).expect("a directory");
     let p = d.partition("t", 0, TopicId::ZERO, log_config()).expect("a partition");
+
     for i in 0..12 {
         let options = BuilderOptions {
             producer_id: 3,
@@ -144,6 +151,7 @@ fn logs(c: &mut Corpus) {
             AppendInfo { leader_epoch: i / 4, origin: AppendOrigin::Client, now_ms: 1_000_000 };
         p.append(&mut b, info).expect("appended");
     }
+
     d.commit_now().expect("committed");
     d.close().expect("closed");
     let read = |name: &str| sim.content(&Path::new("/d").join(name)).unwrap_or_default();
@@ -153,6 +161,7 @@ fn logs(c: &mut Corpus) {
     let (snapshot, epochs) =
         (read("t-0/00000000000000000012.snapshot"), read("t-0/leader-epoch-checkpoint"));
     assert!(!log.is_empty());
+
     for how in [0u8, 0x1e, 0x1f, 0x07, 0x18] {
         c.add("segment_recover", &joined(&[&[how], &index, &times, &snapshot, &epochs, &log]));
         c.add(
@@ -160,6 +169,7 @@ fn logs(c: &mut Corpus) {
             &joined(&[&[how], &index, &times, &snapshot, &epochs, &log[..log.len() - 10]]),
         );
     }
+
     let (recovery, starts) =
         (read("recovery-point-offset-checkpoint"), read("log-start-offset-checkpoint"));
     let meta = b"version=1\ncluster.id=abc\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n";

@@ -105,6 +105,7 @@ impl Librdkafka {
                 Err(_) if !out.is_empty() => break,
                 Err(e) => return Err(from_library(e)),
             };
+
             let headers = m.headers().map_or(Vec::new(), |h| {
                 h.iter()
                     .map(|h| Name {
@@ -125,6 +126,7 @@ impl Librdkafka {
                 break;
             }
         }
+
         if !out.is_empty() {
             // Where it fails the records are read again by whoever has the partition then.
             let _ = consumer.commit_consumer_state(CommitMode::Sync);
@@ -187,6 +189,7 @@ impl Client for Librdkafka {
                     .set_metadata(&r.metadata);
                 json!(consumer.commit(&list, CommitMode::Sync).map_err(from_library)?)
             }
+
             "committed" => self.committed(r)?,
             "offset" => json!(self.offset(r)?),
             "create" => {
@@ -224,6 +227,7 @@ impl Client for Librdkafka {
                         .collect::<HashMap<_, _>>()
                 )
             }
+
             "config" => {
                 let asked = [&ResourceSpecifier::Topic(&r.topic)];
                 let got = runtime
@@ -255,6 +259,7 @@ impl Client for Librdkafka {
                 got.elements()[0].error().map_err(from_library)?;
                 Value::Null
             }
+
             "groups" => {
                 let list =
                     self.admin.inner().fetch_group_list(None, PATIENCE).map_err(from_library)?;

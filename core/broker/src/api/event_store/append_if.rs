@@ -163,6 +163,7 @@ impl Call {
             if matches!(attempt, Ok(AppendIfOutcome::Incomplete)) {
                 (append, attempt) = Box::pin(self.attempt_blocking(append)).await?;
             }
+
             if let Ok(AppendIfOutcome::Stale(StaleVersion::BelowLogStart { log_start })) = attempt {
                 let checked = append.check_archive(&self.node, log_start, self.deadline);
                 let Some(rejection) = Box::pin(checked).await? else {
@@ -172,6 +173,7 @@ impl Call {
                 };
                 attempt = Ok(rejection);
             }
+
             let target = &append.target;
             let committed = |offset, leader_epoch| {
                 wait_for_acks(&self.node, &target.partition, offset, leader_epoch, self.deadline)
@@ -204,6 +206,7 @@ impl Call {
                 Ok(AppendIfOutcome::Incomplete) => index_unavailable(target).into(),
                 Err(failure) => failure,
             };
+
             if needs_current_leader(&failure.error) {
                 Box::pin(target.confirm_leadership(&self.node, self.deadline)).await?;
             }

@@ -120,6 +120,7 @@ async fn read_page(
     let after = request.after.map(|version| target.position_of(version)).transpose()?;
     let start = request.start_offset.max(after.map_or(0, |after| after.offset));
     let backwards = request.last > 0;
+
     let page = loop {
         let (log_start, mut unchecked) = (log.offsets()?.log_start, after);
         let archived_version = after.filter(|after| after.offset < log_start);
@@ -135,6 +136,7 @@ async fn read_page(
                 }
                 unchecked = None;
             }
+
             if reads_archive {
                 let read = key_read(request, start, request.end_offset.min(log_start));
                 let mut page = reader.read_key(&read, limit).await?;
@@ -144,9 +146,11 @@ async fn read_page(
                 break page;
             }
         }
+
         if after.is_some_and(|after| archive::has_diverged_at_log_start(node, target, after)) {
             return Err(target.stale_version(&StaleVersion::Diverged));
         }
+
         let (owned, query) = (target.clone(), request.clone());
         let read = move || read_log(&owned, &query, start, unchecked);
         let page = run_lookup(node, context, deadline, read).await?;
@@ -160,6 +164,7 @@ async fn read_page(
             return Err(Code::REQUEST_TIMED_OUT.into());
         }
     };
+
     partition.bytes_out.add(page.batches.len() as u64);
     Ok(ReadKeyResponse {
         status: success(&target.topic),

@@ -58,12 +58,14 @@ pub(super) fn read_changed(
     if session.epoch() != fetch_context.epoch {
         return out;
     }
+
     let mut left = params.max_bytes;
     for slot in session.pending() {
         let Some(e) = session.entry(slot) else {
             session.clear_pending(slot);
             continue;
         };
+
         let Some(allowance) = throttle_allowance(node, params, e) else { continue };
         let f = read_partition(
             node,
@@ -75,6 +77,7 @@ pub(super) fn read_changed(
         if allowance < i64::MAX {
             node.config.throttles.record(ThrottleSide::Leader, f.len);
         }
+
         if f.len == 0
             && !f.more
             && !f.offsets_changed
@@ -85,6 +88,7 @@ pub(super) fn read_changed(
             session.clear_pending(slot);
             continue;
         }
+
         left -= f.len as i64;
         out.push(PartitionRead { slot, ..f });
         if left <= 0 {

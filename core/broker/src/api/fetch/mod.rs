@@ -102,6 +102,7 @@ async fn delayed_fetch(
             wait.on(&p.waiters);
         }
     }
+
     let mut until = deadline;
     loop {
         // The follower's next request has arrived and supersedes this one.
@@ -109,11 +110,13 @@ async fn delayed_fetch(
         {
             return respond(&node, &context, Code::NONE, fetch_context.id, &params, &[]);
         }
+
         params.reauthorize(&node, &context);
         let fetched = read_session(&node, &fetch_context, &params);
         if is_satisfied(&fetched, &params, false) || node.stopping() {
             return finish(&node, &context, &fetch_context, &params, fetched, false);
         }
+
         if until == deadline && fetched.iter().any(|f| f.offsets_changed) {
             until = deadline.min(Instant::now() + WATERMARK_WAIT);
         }

@@ -203,6 +203,7 @@ fn read_records(
     {
         return PartitionRead::failed(e, code);
     }
+
     // Retries once if the topic was deleted, because it may have been recreated.
     for again in [true, false] {
         let handle = match resolve_partition(node, e) {
@@ -215,6 +216,7 @@ fn read_records(
         {
             return PartitionRead::failed(e, code);
         }
+
         let leader_state = handle.leader_state();
         if let Err(code) = check_readable(&handle, leader_state, e, params) {
             return PartitionRead {
@@ -225,6 +227,7 @@ fn read_records(
         if let Some(header) = redirect_or_divergence(node, &handle, leader_state, e, params) {
             return PartitionRead::empty(e, header);
         }
+
         let max = i64::from(e.bytes_max).min(left).max(0) as usize;
         match handle.log.read(e.fetch_offset, max, params.read_up_to(), min_one) {
             // A new leader may have more records.
@@ -260,6 +263,7 @@ fn read_records(
             }
         }
     }
+
     PartitionRead::failed(e, Code::UNKNOWN_TOPIC_OR_PARTITION)
 }
 

@@ -89,6 +89,7 @@ fn encode(
     // Kafka returns an empty list of aborted transactions for unknown partitions.
     let unknown =
         |code: Code| matches!(code, Code::UNKNOWN_TOPIC_OR_PARTITION | Code::UNKNOWN_TOPIC_ID);
+
     let runs = || fetched.chunk_by(|a, b| a.topic == b.topic);
     let mut w = FetchResponseWriter::<Part>::new(
         context.version(),
@@ -98,6 +99,7 @@ fn encode(
         session_id,
         runs().count(),
     )?;
+
     let mut leaders: Vec<NodeEndpoint> = Vec::new();
     for run in runs() {
         w.topic(&run[0].topic.name, run[0].topic.id, run.len())?;
@@ -115,6 +117,7 @@ fn encode(
             } else {
                 None
             };
+
             let header = FetchPartitionHeader {
                 partition: h.partition,
                 error_code: h.code.get(),
@@ -127,6 +130,7 @@ fn encode(
                 preferred_read_replica: h.preferred_replica,
                 current_leader: leader_hint.as_ref().map(|l| (l.leader, l.leader_epoch)),
             };
+
             if let Some(l) =
                 leader_hint.filter(|l| leaders.iter().all(|known| known.node_id != l.leader))
             {
@@ -140,5 +144,6 @@ fn encode(
             w.partition(&header, f.len, f.records.iter().cloned())?;
         }
     }
+
     w.finish(&leaders)
 }

@@ -25,10 +25,12 @@ pub fn handle(
     let scope = lock_scope(node, &context, session.0, request.queue_protocol);
     let acknowledgements = acknowledgements!(request, scope);
     let begun = MemberRequest::begin(node, &context, session, scope, validity, acknowledgements);
+
     Ok(context.respond_later(async move {
         let mut response = ShareAcknowledgeResponse::default();
         (response.error_code, response.error_message) = error_fields(begun.as_ref().err());
         let Ok(mut member) = begun else { return response };
+
         for topic in request.topics {
             for partition in topic.partitions {
                 member.result((topic.topic_id, partition.partition_index));
@@ -36,6 +38,7 @@ pub fn handle(
         }
         member.wait_loaded().await;
         member.wait_durable().await;
+
         response.queue_protocol = member.uses_queue_protocol();
         let mut nodes = BTreeMap::new();
         for (&topic_id, results) in &member.results {
@@ -61,6 +64,7 @@ pub fn handle(
                 .responses
                 .push(ShareAcknowledgeTopicResponse { topic_id, partitions: partitions.collect() });
         }
+
         for (node_id, n) in nodes {
             response.node_endpoints.push(NodeEndpoint {
                 node_id,
@@ -69,6 +73,7 @@ pub fn handle(
                 rack: n.rack,
             });
         }
+
         if member.context.version() >= 2 {
             response.acquisition_lock_timeout_ms = member.lock_duration_ms();
         }

@@ -81,6 +81,7 @@ impl Query {
         if self.group.is_empty() {
             return Err(Code::INVALID_GROUP_ID.into());
         }
+
         let mut topics = BTreeMap::<String, BTreeSet<i32>>::new();
         if requested.is_none() {
             let ids = match self.node.coordinator.share_topics(&self.group, false).await {
@@ -100,11 +101,13 @@ impl Query {
         for topic in requested.into_iter().flatten() {
             topics.entry(topic.topic_name).or_default().extend(topic.partitions);
         }
+
         let mut results = Vec::new();
         for (topic_name, indexes) in topics {
             let access = authorizer.topic(Operation::Describe, &topic_name);
             let topic = self.node.topic(&topic_name).filter(|_| access.is_ok());
             let topic_id = topic.as_ref().map(|topic| topic.id).unwrap_or_default();
+
             let describe = |partition_index| {
                 let (this, topic) = (self.clone(), topic.clone());
                 async move {
@@ -122,6 +125,7 @@ impl Query {
                     }
                 }
             };
+
             let partitions = join_all(indexes.into_iter().collect(), describe).await;
             results.push(TopicResult { topic_name, topic_id, partitions });
         }

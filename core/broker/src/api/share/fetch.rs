@@ -156,6 +156,7 @@ impl PendingFetch {
             complete = self.attempt(&mut Wait::new());
             self.dequeue();
         }
+
         self.request.wait_durable().await;
         while !complete {
             let mut wait = Wait::new();
@@ -172,12 +173,14 @@ impl PendingFetch {
                 tokio::task::consume_budget().await;
             }
         }
+
         self.dequeue();
         self.request.wait_durable().await;
         let throttle_ms = self.quota.as_ref().map_or(0, |quota| {
             quota.charge(self.response_bytes as f64);
             quota.throttle(&self.request.context.peer)
         });
+
         match fetch_response::encode(&self.request, throttle_ms) {
             Ok(frame) => ServiceReply::Now(frame),
             Err(e) => {

@@ -25,10 +25,12 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
         w.i16(code);
         w.opt_string(message.as_deref(), FLEXIBLE, true, "error_message")
     };
+
     encode_response_header(&mut w, header.api_key, version, header.correlation_id);
     w.i32(throttle_ms);
     write_error(&mut w, None)?;
     w.i32(request.lock_duration_ms());
+
     w.length(request.results.len(), FLEXIBLE)?;
     for (&topic, results) in &request.results {
         w.uuid(topic);
@@ -42,6 +44,7 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
             LeaderIdAndEpoch { leader_id, leader_epoch }.write(&mut w, version, FLEXIBLE)?;
             write_batches(&mut w, &mut parts, &request.node.shares.excerpts, &result.batches)?;
             w.array(&result.acquired, version, FLEXIBLE)?;
+
             let tags = w.tags();
             if !result.lost.is_empty() {
                 let start = w.tag(tags, LOST_RECORDS_TAG);
@@ -51,17 +54,20 @@ pub(super) fn encode(request: &MemberRequest, throttle_ms: i32) -> Result<Frame,
         }
         w.u8(NO_TAGS);
     }
+
     w.length(nodes.len(), FLEXIBLE)?;
     for (node_id, n) in nodes {
         NodeEndpoint { node_id, host: n.host, port: n.port, rack: n.rack }
             .write(&mut w, version, FLEXIBLE)?;
     }
+
     let tags = w.tags();
     if request.uses_queue_protocol() {
         let start = w.tag(tags, QUEUE_PROTOCOL_TAG);
         w.bool(true);
         w.end_tag(start)?;
     }
+
     parts.push(Part::Bytes(w.into_bytes()));
     Ok(Frame(parts))
 }

@@ -101,6 +101,7 @@ impl MemberRequest {
             return Err(Error::new(Code::INVALID_REQUEST, message));
         }
         validity?;
+
         let mut this = Self {
             session: node.shares.sessions.request(
                 (group.into(), member.into()),
@@ -118,6 +119,7 @@ impl MemberRequest {
             acknowledged: Vec::new(),
             counted: Vec::new(),
         };
+
         for (id, acknowledgements) in acknowledgements {
             this.result(id).acknowledge_error = this.acknowledge(id, acknowledgements).err();
         }

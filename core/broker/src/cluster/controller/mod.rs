@@ -119,6 +119,7 @@ impl Cluster {
             *lead = None;
             return Err(quorum_error(&QuorumError::NotLeader(self.quorum.leader())));
         };
+
         let local = self.local.upgrade().ok_or_else(stopping)?;
         let (batch, offset, response) = {
             let image = local.metadata.image();
@@ -133,6 +134,7 @@ impl Cluster {
                 ),
             };
             let controller = &mut lead.insert(known.unwrap_or_else(begin)).controller;
+
             // An empty log starts with a bootstrap record.
             let first = image.first_record();
             let end = local.metadata.log_state().map_err(Error::code)?.log_end;
@@ -143,12 +145,14 @@ impl Cluster {
                 &image,
                 &mut local.rng.lock(),
             );
+
             if records.is_empty() {
                 return Ok(response);
             }
             let records: Vec<Record> = first.into_iter().chain(records).collect();
             (encode_batch(&records, 0, local.clock.wall_ms()), end, response)
         };
+
         let committed = match batch.and_then(|b| {
             MetadataBatch::new(b.into()).map_err(|reason| Error::new(Code::INVALID_REQUEST, reason))
         }) {
@@ -159,6 +163,7 @@ impl Cluster {
         };
         // The in-memory state assumed that the records would commit.
         let committed = committed.inspect_err(|_| *lead = None)?;
+
         if committed.offset != offset {
             *lead = None;
             tracing::error!(
@@ -215,6 +220,7 @@ impl Cluster {
             (local.clock.mono_ms(), local.config.int("wellhead.voter.absence.max.ms"));
         let voters_wanted = usize::try_from(local.config.int("wellhead.voters")).unwrap_or(1);
         drop(local);
+
         // Missing heartbeats say nothing about the brokers while this node is unreachable.
         let reachable = self.quorum.probed_by_majority();
         let expired = voters.expired.clone();
@@ -223,6 +229,7 @@ impl Cluster {
                 image.nodes().filter(|b| b.active()).map(|b| b.id).collect_btree();
             let silent = controller.brokers_to_probe(at.now_ms, image);
             let suspects = if new_term { active.iter().copied().collect() } else { silent };
+
             let mut records = Vec::new();
             if reachable && at.now_ms >= controller.wake_at() {
                 records = controller.on_time(at, image).records;
@@ -230,6 +237,7 @@ impl Cluster {
             if records.is_empty() {
                 records = controller.reconcile(at, image, &policy);
             }
+
             let mut manual = ManualVoters::read(image);
             if manual.take_if(|choice| choice.is_obsolete(image, voters_wanted, &expired)).is_some()
             {
@@ -243,12 +251,14 @@ impl Cluster {
                 response: (suspects, active, image.decommissioning_nodes(), manual),
             }
         });
+
         match decided.await {
             Ok((suspects, mut active, leaving, manual)) => {
                 for id in suspects {
                     let cluster = self.clone();
                     Task::spawn(async move { cluster.probe_node(id).await });
                 }
+
                 active.retain(|id| !leaving.contains(id));
                 let status = self.quorum.status();
                 let staying = status.members().filter(|m| !leaving.contains(&m.node_id));

@@ -106,6 +106,7 @@ async fn send_to_all(
     let (mut pending, mut requested) = (FuturesUnordered::new(), BTreeSet::new());
     let mut reasons = BTreeSet::new();
     let mut deadline = Instant::now() + ATTEMPT_TIMEOUT;
+
     loop {
         for to in targets.drain(..).filter(|to| requested.insert(to.clone())) {
             pending.push(async move { request.send(links, &to).await });
@@ -139,6 +140,7 @@ async fn send_to_all(
             Err(e) => drop(reasons.insert(e.to_string())),
         }
     }
+
     let reasons = if reasons.is_empty() {
         "no controller answers".to_owned()
     } else {

@@ -38,6 +38,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
         Err(_) if config.seeds.is_empty() => return Ok(()),
         Err(e) => return Err(open_error(&metadata_dir, &e)),
     };
+
     adopt_node_id(dir, config)?;
     if config.text(kafka::TAKEOVER) != "no" && !config.kafka_controllers.is_empty() {
         kafka::takeover::prepare(&metadata_dir, &*disk, config, runtime)?;
@@ -45,6 +46,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if !config.kafka_controllers.is_empty() {
         return kafka::prepare::prepare(&metadata_dir, &meta, &*disk, config, runtime);
     }
+
     let token =
         configured_token(config)?.map(|t| reconcile(&metadata_dir, &meta, t)).transpose()?;
     // Opening the directory explains that it has lost its identity.
@@ -54,6 +56,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
     if data_format(&metadata_dir, &meta)?.member {
         return prepare_member(&metadata_dir, &meta, token, runtime);
     }
+
     // A file system of its own has this folder.
     let has_data = disk
         .read_dir(&metadata_dir)
@@ -72,6 +75,7 @@ pub(crate) fn prepare(dir: &Path, config: &mut Config, runtime: &Handle) -> Resu
         ));
     }
     check_supported()?;
+
     match meta.get("cluster.id") {
         Some(id) if *id == token.cluster => prepare_founder(&metadata_dir, config, &token, runtime),
         None if !has_data => prepare_empty(&metadata_dir, config, &token, runtime),
@@ -215,6 +219,7 @@ fn prepare_member(
     let (disk, dir) = (real_disk(), metadata_dir.display());
     let cluster = meta.get("cluster.id").cloned().unwrap_or_default();
     let mut stored = secret_file::read(&*disk, metadata_dir).ok().flatten();
+
     match token {
         Some(t) if t.cluster != cluster => {
             return Err(Error::invalid_arg(format!(
@@ -249,10 +254,12 @@ fn prepare_member(
         }
         None => kafka::takeover::check_has_cluster(metadata_dir, &*disk)?,
     }
+
     // If another process has this very directory open, opening it reports that.
     let lock = metadata_dir.join(".lock");
     let in_use = lock.exists() && disk.lock(&lock).is_err();
     let Some(secret) = stored.filter(|_| !in_use) else { return Ok(()) };
+
     let directory = meta.get("directory.id").and_then(|id| TopicId::parse(id));
     let previous = addresses(&address_file::read(&*disk, metadata_dir));
     let is_original = move |peer: AuthenticatedNode| Some(peer.directory) == directory;

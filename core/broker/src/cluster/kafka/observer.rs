@@ -198,6 +198,7 @@ impl MetadataFetcher {
             }],
             ..FetchRequest::default()
         };
+
         let response = match self
             .links
             .request(&self.target(), Lane::Entries, &request, FETCH, REQUEST_TIMEOUT)
@@ -209,6 +210,7 @@ impl MetadataFetcher {
                 return Err(e.into());
             }
         };
+
         if response.error_code != 0 {
             self.forget_leader();
             let code = Code(response.error_code);
@@ -219,6 +221,7 @@ impl MetadataFetcher {
                 FetchError::Retriable(reason)
             });
         }
+
         let Some(found) =
             response.responses.into_iter().next().and_then(|t| t.partitions.into_iter().next())
         else {
@@ -229,6 +232,7 @@ impl MetadataFetcher {
             self.forget_leader();
             return Err(FetchError::Retriable("the controller has a stale epoch".into()));
         }
+
         match Code(found.error_code) {
             Code::NONE => {}
             Code::FENCED_LEADER_EPOCH
@@ -245,6 +249,7 @@ impl MetadataFetcher {
                 return Err(FetchError::Retriable(format!("the controller returned {code}")));
             }
         }
+
         if found.snapshot_id.end_offset >= 0 {
             self.restore(found.snapshot_id.end_offset, found.snapshot_id.epoch).await?;
             return Ok(Step::More);
@@ -254,6 +259,7 @@ impl MetadataFetcher {
                 "the controllers' log has diverged from the applied metadata".into(),
             ));
         }
+
         let records = found.records.unwrap_or_default();
         self.apply_committed(&records, found.high_watermark)?;
         if self.offset >= found.high_watermark && found.high_watermark >= 0 {
@@ -343,6 +349,7 @@ impl MetadataFetcher {
                     partitions: vec![partition],
                 }],
             };
+
             let response = self
                 .links
                 .request(&self.target(), Lane::Entries, &request, FETCH_SNAPSHOT, REQUEST_TIMEOUT)
@@ -366,11 +373,13 @@ impl MetadataFetcher {
                     chunk.size
                 )));
             }
+
             bytes.extend_from_slice(&chunk.unaligned_records);
             if bytes.len() as i64 >= chunk.size {
                 break;
             }
         }
+
         let bytes: Bytes = bytes.freeze();
         self.publisher.restore(end, &bytes).map_err(FetchError::Fatal)?;
         (self.offset, self.last_epoch, self.pending) = (end, epoch, None);

@@ -42,6 +42,7 @@ pub(crate) fn prepare(
              not assign one"
         ));
     }
+
     if data_format(dir, meta)?.member {
         if dir.join("cluster.secret").exists() {
             return reject(format!(
@@ -51,6 +52,7 @@ pub(crate) fn prepare(
         }
         return Ok(());
     }
+
     if meta.contains_key("cluster.id")
         || disk.read_dir(dir).is_ok_and(|all| all.iter().any(|(_, is_dir)| *is_dir))
     {
@@ -59,6 +61,7 @@ pub(crate) fn prepare(
             dir.display()
         ));
     }
+
     let at = config.kafka_controllers.clone();
     let (done, wait) = std::sync::mpsc::sync_channel(1);
     Task::spawn_on(runtime, async move {

@@ -96,6 +96,7 @@ pub(in crate::cluster) fn prepare(
         clear_kafka_config(config);
         return Ok(());
     }
+
     let Some((end, _)) = saved_snapshots(disk, dir).map_err(|e| io(&e))?.pop() else {
         return Err(Error::invalid_arg(format!(
             "{} has no metadata to take over: a broker under Apache Kafka's controllers saves \
@@ -104,6 +105,7 @@ pub(in crate::cluster) fn prepare(
             dir.display()
         )));
     };
+
     let (at, unchecked) = (config.kafka_controllers.clone(), config.text(TAKEOVER) == "unchecked");
     let (done, wait) = std::sync::mpsc::sync_channel(1);
     Task::spawn_on(runtime, async move {
@@ -145,6 +147,7 @@ pub(in crate::cluster) fn prepare(
         let _ = done.send(answers.await);
     });
     wait.recv().map_err(|_| Error::new(Code::FAIL, "the runtime has shut down"))??;
+
     secret_file::read_or_create(dir)?;
     config.takeover_snapshot = Some(end);
     clear_kafka_config(config);

@@ -142,6 +142,7 @@ impl Repairs {
         let local = &membership.local;
         let metadata_offset = local.metadata.applied();
         let controller_takes_reports = local.metadata.image().feature_level() > 0;
+
         let (mut reports, mut ready) = (Vec::new(), Vec::new());
         for (key, case) in &mut self.damaged {
             let Some((p, state)) = case.partition.upgrade().zip(state_of(local, *key)) else {
@@ -156,6 +157,7 @@ impl Repairs {
                 log_loads: p.log.load().is_ok(),
                 lag_ms: local.config.int("replica.lag.time.max.ms"),
             };
+
             match case.repair.step(&input) {
                 RepairStep::Report => {
                     let readable = input.log_loads && p.log.failed().is_none();
@@ -168,6 +170,7 @@ impl Repairs {
                 RepairStep::Begin | RepairStep::Wait => {}
             }
         }
+
         if !ready.is_empty() {
             let membership = membership.clone();
             self.running = Some(local.spawn_blocking(move || {
@@ -180,6 +183,7 @@ impl Repairs {
                 }
             }));
         }
+
         reports
     }
 

@@ -57,6 +57,7 @@ fn replay_batch(
     let checksum = batch.verify_crc().map_err(|e| e.to_string());
     let (offset, mut left) = (batch.base_offset(), i64::from(batch.record_count()));
     let producer_id = batch.producer_id();
+
     let error = 'decode: {
         if (batch.is_control() && checksum.is_err()) || left <= 0 {
             break 'decode checksum.err();
@@ -65,6 +66,7 @@ fn replay_batch(
             Ok(records) => records,
             Err(e) => break 'decode Some(e.to_string()),
         };
+
         for record in records {
             match record {
                 Err(e) => break 'decode Some(e.to_string()),
@@ -89,6 +91,7 @@ fn replay_batch(
         }
         None
     };
+
     let Some(reason) = &error else { return Ok(()) };
     sink(LogEntry::Unreadable { offset, records: left.max(1), reason })
 }

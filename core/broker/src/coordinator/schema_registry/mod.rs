@@ -226,6 +226,7 @@ impl SchemaRegistry {
             Ok(message) => message,
             Err(e) => return failed(format!("cannot forward the request to node {leader}: {e}")),
         };
+
         let lane = Lane::Schemas { changes: request.may_write, large: budget == Budget::Full };
         let sent =
             cluster.links.send_internal(RpcKind::Schemas, &address, lane, message, FORWARD_TIMEOUT);
@@ -239,6 +240,7 @@ impl SchemaRegistry {
                 sleep(RETRY_BACKOFF).await;
             }
         };
+
         tokio::select! {
             biased;
             result = sent => match result {

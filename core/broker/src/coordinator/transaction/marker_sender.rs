@@ -125,6 +125,7 @@ fn send(
     let is_local = leader == membership.local.node_id();
     // Local calls are separate, so that a slow partition delays only its own transactions.
     let partitions_max = if is_local { 0 } else { CLIENT_REQUEST_ELEMENTS_MAX };
+
     while !deliveries.is_empty() {
         let mut partitions = 0;
         let fitting = deliveries.iter().rev().take_while(|delivery| {
@@ -134,11 +135,13 @@ fn send(
         let batch = deliveries.split_off(deliveries.len() - fitting.count().max(1));
         let request =
             WriteTxnMarkersRequest { markers: batch.iter().map(Delivery::marker).collect() };
+
         if is_local {
             let written = write_markers(&membership.local, groups, request);
             in_flight.spawn(async move { on_response(batch, written.await).await });
             continue;
         }
+
         let cluster = membership.cluster().cloned();
         let response = async move {
             let cluster = cluster?;
@@ -171,11 +174,13 @@ async fn on_response(mut batch: Vec<Delivery>, response: WriteTxnMarkersResponse
             }
         }
     }
+
     batch.retain_mut(|Delivery { transaction, partitions, attempts }| {
         let (sent, markers) = (partitions.len(), &transaction.markers);
         let transactional_id = &*markers.transactional_id;
         *attempts = attempts.saturating_add(1);
         let mut warn = *attempts == WARN_AFTER_ATTEMPTS;
+
         partitions.retain(|(topic, index)| {
             let code = codes.get(&(markers.producer.id, &**topic, *index)).copied();
             match code.unwrap_or(Code::LEADER_NOT_AVAILABLE) {
@@ -200,9 +205,11 @@ async fn on_response(mut batch: Vec<Delivery>, response: WriteTxnMarkersResponse
                 }
             }
         });
+
         transaction.acknowledge(sent - partitions.len());
         !partitions.is_empty()
     });
+
     if let Some(attempts) = batch.iter().map(|delivery| delivery.attempts).min() {
         let backoff = BACKOFF_MIN.saturating_mul(2u32.saturating_pow(attempts - 1));
         tokio::time::sleep(backoff.min(BACKOFF_MAX)).await;

@@ -142,6 +142,7 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
             .filter(|e| e.name.as_ref().is_none_or(|n| !controllers.contains(n)))
             .collect())
     };
+
     let listeners = entries("listeners", &texts.listeners)?;
     let advertised = entries("advertised.listeners", &texts.advertised)?;
     if listeners.is_empty() && items(&texts.listeners).next().is_some() {
@@ -150,6 +151,7 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
         return Err(invalid_value("listeners", &texts.listeners, reason));
     }
     let protocols = protocols(&texts.protocols, &listeners)?;
+
     // An unnamed listener matches any name.
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
         let names: Vec<&str> = listeners.iter().filter_map(|l| l.name.as_deref()).collect();
@@ -162,6 +164,7 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
                 Err(invalid_value(property, text, &reason()))
             }
         };
+
         for a in &advertised {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
         }
@@ -173,6 +176,7 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
             tracing::warn!("{}. The value is ignored", e.message());
         }
     }
+
     let mut seen: BTreeMap<Option<String>, usize> = BTreeMap::new();
     listeners
         .into_iter()

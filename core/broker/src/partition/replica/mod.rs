@@ -54,6 +54,7 @@ impl Partition {
         if role.replicas == [me] && role.leader == me {
             return self.assign_sole_replica(&role);
         }
+
         // Loads before taking the state lock, which must be held only briefly.
         let _ = self.log.load();
         // A node without a replica does not follow.
@@ -61,6 +62,7 @@ impl Partition {
             if role.replicas.contains(&me) { role } else { PartitionRole { leader: -1, ..role } };
         let (epoch, leads, has_min_isr) =
             (role.leader_epoch, role.leader == me, role.isr.len() >= role.min_isr);
+
         let shared = &*self.replica_state;
         {
             let mut state = shared.state.lock();
@@ -73,6 +75,7 @@ impl Partition {
                 // log changes for their own commits.
                 shared.set_leader_state(LeaderState::new(epoch, false, false));
             }
+
             if !shared.replicated.swap(true, Ordering::AcqRel) {
                 // The first replicated role since startup, or since it was the sole replica.
                 let known = if state.partition_epoch >= 0 {
@@ -85,6 +88,7 @@ impl Partition {
                     Replica::Idle { watermark: known.min(log_ends(&self.log).appended) };
                 state.may_be_stale = log_ends(&self.log).appended > 0;
             }
+
             state.partition_epoch = role.partition_epoch;
             if role.leader >= 0
                 && std::mem::replace(&mut state.last_leader, role.leader) != role.leader
@@ -92,6 +96,7 @@ impl Partition {
                 state.may_be_stale |= log_ends(&self.log).appended > 0;
             }
             state.was_in_sync |= role.leader >= 0 && role.isr.contains(&me);
+
             // Fences the previous epoch's appends before reading the log end.
             let fenced = self.log.fence(epoch);
             let begins = state.replica.assign(now_ms, me, role, log_ends(&self.log));
@@ -104,6 +109,7 @@ impl Partition {
             shared.set_leader_state(LeaderState::new(epoch, leads, leads && has_min_isr));
             shared.assert_consistent(&state.replica);
         }
+
         shared.wake();
     }
 
@@ -139,17 +145,20 @@ impl Partition {
             }
             return Err(unusable(e));
         }
+
         let mut ours = epoch_end(&self.log, fetch.last_epoch).map_err(unusable)?;
         if ours.epoch < 0 {
             // That epoch was deleted, so it ended at or before the log start.
             ours = EpochEnd { epoch: fetch.last_epoch, end: self.log.log_start_offset() };
         }
+
         let mut state = self.replica_state.state.lock();
         self.replica_state.assert_consistent(&state.replica);
         state.note_follower_disk(now_ms, fetch);
         let Replica::Leader(leader) = &mut state.replica else {
             return Err(Code::NOT_LEADER_OR_FOLLOWER);
         };
+
         let before = leader.watermark();
         // The follower may know of an append before its hook has run. The ends are read under the
         // lock: older ones would undo a sync, and stall the high watermark until the next append.
@@ -157,6 +166,7 @@ impl Partition {
         leader.on_log_advanced(replica_ends(written));
         leader.set_log_start(self.start_for_followers(self.log.log_start_offset()));
         let outcome = leader.fetch(now_ms, fetch, |_| ours)?;
+
         debug_assert!(leader.watermark() >= before, "a leader's high watermark moved back");
         debug_assert!(
             leader.watermark() <= before.max(written.appended),
@@ -166,6 +176,7 @@ impl Partition {
             leader.watermark() == before || self.leader_state().has_min_isr(),
             "the high watermark advanced below min.insync.replicas"
         );
+
         let moved = set_high_watermark(&self.log, leader.watermark());
         drop(state);
         if moved {
@@ -325,6 +336,7 @@ impl Partition {
             }
             _ => return Ok(()),
         };
+
         match step {
             FollowerStep::Ignore => return Ok(()),
             FollowerStep::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
@@ -351,6 +363,7 @@ impl Partition {
             }
             FollowerStep::Append => {}
         }
+
         let empty = offsets.log_start == offsets.log_end;
         // The leader forgets the epochs below its start, and then matches any log that ends there.
         // An earlier leader's uncommitted batches may have taken the place of a transaction marker.
@@ -372,6 +385,7 @@ impl Partition {
             }
             self.log.append_as_follower(response.records, epoch)?;
         }
+
         let end = log_ends(&self.log).appended;
         let mut state = self.replica_state.state.lock();
         if let Replica::Follower(f) = &mut state.replica

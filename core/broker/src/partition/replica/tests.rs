@@ -128,6 +128,7 @@ impl Cluster {
         let follower = self.broker(id).p();
         let Some(ask) = follower.fetch_position() else { return false };
         let leader = self.broker(ask.leader).p();
+
         let (leader_epoch, offset, last_epoch, log_start) =
             (ask.leader_epoch, ask.offset, ask.last_epoch, ask.log_start);
         let fetch = ReplicaFetch {
@@ -140,6 +141,7 @@ impl Cluster {
         };
         let response =
             leader.on_follower_fetch(self.now(), &fetch).unwrap_or_else(|e| panic!("{ask:?}: {e}"));
+
         let offsets = leader.log.offsets().unwrap();
         let (mut records, diverges) = match response {
             LogMatch::Diverges(at) => (Vec::new(), Some(at)),
@@ -149,6 +151,7 @@ impl Cluster {
                 (read.map_or(Vec::new(), |s| s.to_bytes().unwrap().to_vec()), None)
             }
         };
+
         let (leader_epoch, high_watermark, log_start) =
             (ask.leader_epoch, offsets.high_watermark, offsets.log_start);
         follower
@@ -452,6 +455,7 @@ fn acknowledged_records_survive_every_election() {
         let mut c = Cluster::new(&[1, 2, 3]);
         let mut waiting: Vec<(AppendResult, String)> = Vec::new();
         let mut acknowledged: Vec<(i64, i32, String)> = Vec::new();
+
         for n in 0..400 {
             c.clock.advance(10);
             let any = 1 + rng.below(3) as i32;
@@ -494,6 +498,7 @@ fn acknowledged_records_survive_every_election() {
                 }
                 _ => {}
             }
+
             if !up(&c, c.role.leader) {
                 continue;
             }
@@ -507,11 +512,13 @@ fn acknowledged_records_survive_every_election() {
                 }
             });
         }
+
         for b in c.brokers.iter_mut().filter(|b| b.open.is_none()) {
             b.start();
         }
         c.elect(c.role.leader);
         c.settle();
+
         let all = c.leader().records();
         all_acknowledged += acknowledged.len();
         for a in &acknowledged {
@@ -521,6 +528,7 @@ fn acknowledged_records_survive_every_election() {
             assert_eq!(b.records(), all, "seed {seed}, broker {}", b.id);
         }
     }
+
     assert!(all_acknowledged > 500, "only {all_acknowledged} records were acknowledged");
 }
 
@@ -675,6 +683,7 @@ fn distrusted_after_compaction(has_marker: bool) -> [Option<i64>; 3] {
             ..LogConfig::default()
         });
     }
+
     if has_marker {
         let abort = crate::partition::TxnMarker {
             producer_id: 9,
@@ -688,6 +697,7 @@ fn distrusted_after_compaction(has_marker: bool) -> [Option<i64>; 3] {
         assert!(c.fetch(2, 1) && c.fetch(3, 1));
         c.brokers.iter().for_each(Broker::sync);
     }
+
     for _ in 0..4 {
         let mut batch = BatchBuilder::new(BuilderOptions::default());
         batch.append(1, Some(b"k"), Some(b"v"), NO_HEADERS).unwrap();
@@ -700,10 +710,12 @@ fn distrusted_after_compaction(has_marker: bool) -> [Option<i64>; 3] {
         assert!(c.fetch(2, 1));
         c.brokers.iter().for_each(Broker::sync);
     }
+
     assert_eq!(c.broker(2).p().log.compact(c.now()).unwrap().records_removed, 2);
     assert!(c.fetch(3, 1));
     c.elect(2);
     c.settle();
+
     let distrusted = |id| c.broker(id).p().log.defect().and_then(|d| d.distrust_from);
     [1, 2, 3].map(distrusted)
 }

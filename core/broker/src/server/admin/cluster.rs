@@ -17,6 +17,7 @@ pub fn gauges(node: &Node) -> Vec<Gauge> {
     let count = |matches: &dyn Fn(&Partition) -> bool| {
         image.topics().flat_map(|topic| &topic.partitions).filter(|p| matches(p)).count()
     };
+
     let (mut under_min_isr, mut missing_replicas) = (0, 0);
     for topic in image.topics() {
         let (rules, factors) = (image.rules(topic), image.remembered_factors(topic));
@@ -26,6 +27,7 @@ pub fn gauges(node: &Node) -> Vec<Gauge> {
                 usize::from(factors.get(&index).is_some_and(|n| *n > established(p)));
         }
     }
+
     let down = |id: i32| !image.is_standalone() && !image.active(id);
     let mut gauges = vec![
         (
@@ -100,6 +102,7 @@ pub fn gauges(node: &Node) -> Vec<Gauge> {
             node.clock.expiry_ms().is_some().into(),
         ),
     ];
+
     if !voters.is_empty() {
         let voters_down = voters.iter().filter(|id| down(**id)).count();
         gauges.push(("wellhead_cluster_voters", "Voters of the metadata quorum", voters.len()));

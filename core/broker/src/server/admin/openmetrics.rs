@@ -216,6 +216,7 @@ impl MetricsSnapshot {
                 rows: unlabeled(Value::Counter(self.hanging_transactions_aborted)),
             },
         ];
+
         families.iter().try_for_each(|f| f.write(encoder))
     }
 
@@ -412,6 +413,7 @@ impl MetricsSnapshot {
             rows: members,
         }
         .write(encoder)?;
+
         let epochs = self.groups.iter().map(|g| {
             (vec![("group", &*g.name), ("protocol", g.protocol)], Value::Gauge(g.epoch.into()))
         });
@@ -422,6 +424,7 @@ impl MetricsSnapshot {
             rows: epochs.collect(),
         }
         .write(encoder)?;
+
         let unknown = |g: &GroupMetrics| g.lags.iter().filter(|(_, lag)| lag.is_none()).count();
         MetricFamily {
             name: "wellhead_group_lag_unknown_partitions",
@@ -434,6 +437,7 @@ impl MetricsSnapshot {
                 .collect(),
         }
         .write(encoder)?;
+
         let mut lags = Vec::new();
         for group in &self.groups {
             for (at, lag) in &group.lags {
@@ -454,6 +458,7 @@ impl MetricsSnapshot {
                 })
                 .collect()
         };
+
         MetricFamily {
             name: "wellhead_group_lag_records",
             help: "Records that the group has not committed yet",

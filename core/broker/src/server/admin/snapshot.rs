@@ -107,6 +107,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
         )
     });
     let (topics, cluster, process, disk) = gathered.await.unwrap_or_default();
+
     MetricsSnapshot {
         uptime_seconds: node.clock.mono_ms().saturating_sub(node.started_ms).max(0) as f64 / 1000.0,
         connections,

@@ -9,6 +9,7 @@ pub(super) fn metrics(node: &Node) -> Vec<Metric> {
     if !tier.has_connection() && !tier.is_setup_failing() && topics.is_empty() {
         return Vec::new();
     }
+
     let by_topic = |name, help, value: fn(&TopicStatus) -> f64| {
         let samples = topics.iter().map(|(topic, s)| (vec![("topic", topic.clone())], value(s)));
         Metric { name, help, counter: false, samples: samples.collect() }
@@ -20,6 +21,7 @@ pub(super) fn metrics(node: &Node) -> Vec<Metric> {
         samples: vec![(Vec::new(), value as f64)],
     };
     let counter = |name, help, value| Metric { counter: true, ..gauge(name, help, value) };
+
     let totals = &tier.store.metrics;
     vec![
         by_topic("tier_upload_age_seconds", "Age of the oldest record that is not uploaded", |s| {

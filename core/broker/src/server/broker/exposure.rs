@@ -24,6 +24,7 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
             ));
         }
     }
+
     // HTTPS has the settings of the first TLS listener.
     let mutual_tls = config
         .listener_security
@@ -31,6 +32,7 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
         .find(|security| security.tls().is_some())
         .is_some_and(ListenerSecurity::requires_certificate);
     let is_open = |l: &&Listener| l.is_exposed() && !(l.protocol.tls && mutual_tls);
+
     let registry =
         config.registry.iter().map(|l| (l, "the schema registry", "change and delete schemas"));
     let ingest = config.ingest.iter().map(|l| (l, "HTTP ingest", "write to every topic"));
@@ -48,6 +50,7 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
             ));
         }
     }
+
     warnings.extend(config.admin.iter().filter(is_open).map(|listener| {
         format!(
             "the admin listener {} {OPEN}. It is read-only, but shows the names of topics and \

@@ -187,6 +187,7 @@ impl Ingest {
                         .with_status(StatusCode::REQUEST_TIMEOUT)
                 },
             )??;
+
         let topic = if let Some(topic) = existing {
             topic
         } else {
@@ -195,6 +196,7 @@ impl Ingest {
             memory.shrink_to(body.len());
             topics::create(&self.node, name).await?
         };
+
         let (batches, warnings, mut memory) =
             self.encode(client, Some(&topic), params, body, memory).await?;
         let bytes = batches.values().flatten().map(|batch| batch.bytes.len()).sum();
@@ -203,12 +205,14 @@ impl Ingest {
         if let Some(signal) = params.signal {
             topics::store_schema(&self.node, signal).await;
         }
+
         let offsets = self.writer.write(&self.node, &topic, batches, params.producer).await?;
         let records: i32 = offsets.iter().map(|range| range.records).sum();
         self.report(name, records as u64, &warnings);
         if params.signal.is_some() {
             return Ok(otlp::success_body(&warnings));
         }
+
         let mut response = json!({ "records": records, "offsets": offsets });
         if let Some(message) = warnings.message() {
             response["rejected"] = warnings.rejected.into();
@@ -279,11 +283,13 @@ impl Ingest {
             compacted: config.cleanup.compact,
             key_placement: config.key_placement,
         };
+
         let (params, quota, bytes_max) =
             (params.clone(), client.time_quota.clone(), self.body_bytes_max);
         let (read_limit, flattened_bytes_max) =
             (self.read_limit(&params), self.buffer.flattened_bytes_max);
         let (clock, rng) = (node.clock.clone(), Rng::seeded(node.rng.lock().next_u64()));
+
         let encoded = self.parsers.run(move || {
             let start_us = clock.mono_us();
             let batches = params.encoding.decode(body, read_limit).and_then(|body| {

@@ -38,6 +38,7 @@ impl Params {
             is_json_lines: JSON_LINES.contains(&&*media_type(request.headers())),
             ..Params::default()
         };
+
         let (mut producer, mut sequence) = (None, None);
         for pair in request.uri().query().unwrap_or("").split('&').filter(|p| !p.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -78,6 +79,7 @@ impl Params {
                 return Err(bad("this parameter only once"));
             }
         }
+
         params.producer = producer.zip(sequence).filter(|_| params.partition.is_some());
         if params.producer.is_none() && (producer.is_some() || sequence.is_some()) {
             return Err(IngestError::invalid(

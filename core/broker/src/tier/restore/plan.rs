@@ -136,6 +136,7 @@ impl Tier {
                 expiring.push(format!("{percent} % of {}", topic.name));
             }
         }
+
         let named = |is_named: &dyn Fn(&RestoredTopic) -> bool| {
             some_of(topics.iter().filter(|t| is_named(t)).map(|t| t.topic.name.to_string()))
         };
@@ -145,6 +146,7 @@ impl Tier {
             options.until_ms.is_some()
                 && t.archive.is_some_and(|a| a.keeps_local && !is_system(&t.topic))
         });
+
         let notes = [
             some_of(expiring.into_iter()).map(|parts| {
                 format!(
@@ -316,6 +318,7 @@ impl RestoredTopic {
             let reason = format!("the topic {name} exists: delete it, or add --as NEW");
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, reason));
         }
+
         let new = NewTopic {
             name: name.to_string(),
             num_partitions: self.extents.len() as i32,
@@ -326,6 +329,7 @@ impl RestoredTopic {
         let command = CreateTopics { topics: vec![new], validate_only: false };
         let mut created = image.create_topics_on(ignores_case, &command, rng);
         created.response.remove(0).result.map_err(|error| of_topic(name, &error))?;
+
         let mut records = created.records;
         for record in &mut records {
             match record {
@@ -336,6 +340,7 @@ impl RestoredTopic {
                 _ => {}
             }
         }
+
         records.extend(self.purpose_record());
         if let Some(archive) = self.archive {
             records.extend([archive.record(*id), Record::unfinished_archive(archive.id, false)]);
@@ -345,6 +350,7 @@ impl RestoredTopic {
                 records.extend((log.end > 0).then(|| log.record(*id, partition)));
             }
         }
+
         records.iter().try_for_each(|record| image.replay(record)).map_err(invalid_metadata)?;
         if !self.schema.is_empty() {
             let stored = image.set_topic_schema(name, &image.topic_schema(name)?.0, &self.schema);

@@ -33,6 +33,7 @@ impl Tier {
         let bucket = options.connection.as_deref().map(open).transpose()?;
         let mut clusters = self.store.sibling(bucket.clone(), "").names().await?;
         clusters.retain(|name| options.cluster.as_ref().is_none_or(|wanted| name == wanted));
+
         let (mut found, mut problems) = (Vec::new(), Vec::new());
         for cluster in clusters {
             let store = self.store.sibling(bucket.clone(), &cluster);
@@ -43,12 +44,14 @@ impl Tier {
             if archives.is_empty() {
                 continue;
             }
+
             let snapshot = self.read_snapshot(&store).await;
             let snapshot = snapshot.unwrap_or_else(|error| {
                 problems.push(error.message().to_owned());
                 None
             });
             let (image, snapshot_ms) = snapshot.unwrap_or_else(|| (self.empty_image(), 0));
+
             for topic in archives {
                 let (cluster, store, image) = (cluster.clone(), store.clone(), image.clone());
                 // The target of an interrupted restore is not a source.
@@ -58,6 +61,7 @@ impl Tier {
                 }
             }
         }
+
         if found.len() > 1 {
             found.sort_by_key(|(candidate, _)| candidate.uploaded_ms);
             return Ok(Err(found.into_iter().map(|(candidate, _)| candidate).collect()));

@@ -13,6 +13,7 @@ fn every_partition_has_its_leader_already() {
     let node = Node::start(&[]);
     let mut c = node.client();
     c.create("t", 2, &[]);
+
     for version in versions(ApiKey::ElectLeaders) {
         let requested = |topic: &str, partitions: &[i32]| elect_leaders_request::TopicPartitions {
             topic: topic.into(),
@@ -23,6 +24,7 @@ fn every_partition_has_its_leader_already() {
             timeout_ms: 1000,
             ..Default::default()
         };
+
         for election_type in 0..=i8::from(version > 0) {
             request.election_type = election_type;
             let r = c.call(version, &request);
@@ -43,6 +45,7 @@ fn every_partition_has_its_leader_already() {
             );
             assert_eq!(r.error_code, 0);
         }
+
         // All there are: each topic, and no partition of it that needed one.
         let r = c.call(
             version,
@@ -55,6 +58,7 @@ fn every_partition_has_its_leader_already() {
                 .collect::<Vec<_>>(),
             [("t", 0)]
         );
+
         if version > 0 {
             request.election_type = 7;
             let r = c.call(version, &request);
@@ -72,6 +76,7 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
     let mut c = node.client();
     c.create("t", 1, &[]);
     let me = node.broker.as_ref().unwrap().node().node_id();
+
     let rows: &[(&str, i32, Option<&[i32]>, Code)] = &[
         ("t", 0, Some(&[me]), Code::NONE),
         ("t", 0, Some(&[me + 1]), Code::INVALID_REPLICA_ASSIGNMENT),
@@ -83,6 +88,7 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
         ("t", -1, None, Code::UNKNOWN_TOPIC_OR_PARTITION),
         ("u", 0, Some(&[me]), Code::UNKNOWN_TOPIC_OR_PARTITION),
     ];
+
     for version in versions(ApiKey::AlterPartitionReassignments) {
         use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
         let topics = rows.iter().map(|(topic, partition_index, replicas, _)| ReassignableTopic {
@@ -96,6 +102,7 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
             version,
             &AlterPartitionReassignmentsRequest { topics: topics.collect(), ..Default::default() },
         );
+
         assert_eq!((r.error_code, r.responses.len()), (0, rows.len()));
         for (response, row) in r.responses.iter().zip(rows) {
             let p = &response.partitions[0];
@@ -106,6 +113,7 @@ fn a_partition_can_be_assigned_to_its_one_holder_only() {
             );
             assert_eq!(p.error_message.is_none(), row.3.is_ok(), "{row:?}");
         }
+
         // Nothing is in progress, regardless of the request.
         let requested = list_partition_reassignments_request::ListPartitionReassignmentsTopics {
             name: "t".into(),
@@ -134,6 +142,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
                     .collect(),
             }],
         };
+
         c.create(&format!("t{round}"), 1, &[]);
         let r = c.call(version, &describe("__cluster_metadata", &[0]));
         let log = node.broker.as_ref().unwrap().node().metadata.log_state().unwrap();
@@ -151,6 +160,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
             (p.high_watermark, p.current_voters[0].log_end_offset),
             (log.high_watermark, log.log_end)
         );
+
         // Each topic is three records or more (with its partition and, once, the feature), and a
         // restart takes none back.
         assert!(p.high_watermark > last_end && p.high_watermark == log.log_end, "{last_end} {p:?}");
@@ -162,6 +172,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
             );
             assert_eq!((r.nodes.len(), r.nodes[0].node_id, r.nodes[0].listeners.len()), (1, me, 1));
         }
+
         for (topic, partitions) in [
             ("t0", &[0][..]),
             ("__cluster_metadata", &[1]),
@@ -178,6 +189,7 @@ fn the_quorum_is_this_node_and_its_log_is_where_it_is() {
                 partitions.iter().map(|p| (*p, Code::UNKNOWN_TOPIC_OR_PARTITION)).collect();
             assert_eq!(got, want, "{topic}");
         }
+
         drop(c);
         node.restart(TCP);
     }
@@ -188,6 +200,7 @@ fn features_match_api_versions() {
     use update_features_request::FeatureUpdateKey;
     let node = Node::start(&[]);
     let mut c = node.client();
+
     let response = |c: &mut Client| {
         let r = c.call(
             4,
@@ -209,10 +222,12 @@ fn features_match_api_versions() {
         assert!(r.finalized_features_epoch >= 0);
         (supported, finalized)
     };
+
     let want = [("metadata", 30), ("transaction", 2), ("group", 1), ("share", 2), ("streams", 1)]
         .map(|(name, level)| (format!("{name}.version"), level, level))
         .to_vec();
     assert_eq!(response(&mut c), (want.clone(), want.clone()));
+
     let rows: &[(&str, i16, i8, Code)] = &[
         ("metadata.version", 30, 1, Code::NONE),
         ("metadata.version", 31, 1, Code::INVALID_UPDATE_VERSION),
@@ -224,6 +239,7 @@ fn features_match_api_versions() {
         ("eligible.leader.replicas.version", 1, 1, Code::INVALID_UPDATE_VERSION),
         ("eligible.leader.replicas.version", 0, 2, Code::NONE),
     ];
+
     for version in versions(ApiKey::UpdateFeatures) {
         for (feature, max_version_level, upgrade_type, code) in
             rows.iter().filter(|r| version > 0 || r.2 == 1)
@@ -244,6 +260,7 @@ fn features_match_api_versions() {
                 timeout_ms: 1000,
                 ..Default::default()
             };
+
             let r = c.call(version, &request);
             assert_eq!(
                 Code(r.error_code),
@@ -256,5 +273,6 @@ fn features_match_api_versions() {
             assert_eq!(r.results.len(), if code.is_ok() && version < 2 { 2 } else { 0 });
         }
     }
+
     assert_eq!(response(&mut c).1, want);
 }

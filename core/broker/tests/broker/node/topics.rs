@@ -92,6 +92,7 @@ fn configs_are_altered_described_and_in_effect() {
     let mut node = Node::start(&[("log.retention.hours", "5")]);
     let mut c = node.client();
     c.create("t", 1, &[("segment.ms", "60000")]);
+
     let resource = |configs| incremental_alter_configs_request::AlterConfigsResource {
         resource_type: 2,
         resource_name: "t".into(),
@@ -114,6 +115,7 @@ fn configs_are_altered_described_and_in_effect() {
         );
         Code(r.responses[0].error_code)
     };
+
     assert_eq!(
         alter(
             &mut c,
@@ -129,6 +131,7 @@ fn configs_are_altered_described_and_in_effect() {
         Code::INVALID_CONFIG
     );
     assert_eq!(Code(c.produce("t", 0, &[&"x".repeat(200)]).error_code), Code::MESSAGE_TOO_LARGE);
+
     drop(c);
     node.restart(&[("log.retention.hours", "5")]);
     let mut c = node.client();
@@ -152,6 +155,7 @@ fn configs_are_altered_described_and_in_effect() {
             .map(|x| (x.name.clone(), (x.value.clone().unwrap_or_default(), x.config_source)))
             .collect::<std::collections::BTreeMap<_, _>>()
     };
+
     let got = describe(&mut c);
     for (name, value, source) in [
         ("max.message.bytes", "100", 1),
@@ -163,6 +167,7 @@ fn configs_are_altered_described_and_in_effect() {
     ] {
         assert_eq!(got[name], (value.to_owned(), source), "{name}");
     }
+
     assert_eq!(alter(&mut c, vec![set("max.message.bytes", 1, None)]), Code::NONE);
     assert_eq!(describe(&mut c)["max.message.bytes"], ("1048588".into(), 5));
 }
@@ -229,6 +234,7 @@ fn a_snapshot_bounds_the_metadata_log_and_gives_the_same_cluster() {
             let name = format!("t{round}-{i}");
             ids.insert(name.clone(), c.create(&name, 1 + i % 3, &[("segment.ms", "60000")]));
         }
+
         for i in (0..30).step_by(2) {
             let name = format!("t{round}-{i}");
             let topics = vec![delete_topics_request::DeleteTopicState {
@@ -241,6 +247,7 @@ fn a_snapshot_bounds_the_metadata_log_and_gives_the_same_cluster() {
                 0
             );
         }
+
         drop(c);
         node.restart(&properties);
         let all = node.client().call(12, &MetadataRequest { topics: None, ..Default::default() });
@@ -248,6 +255,7 @@ fn a_snapshot_bounds_the_metadata_log_and_gives_the_same_cluster() {
             all.topics.iter().map(|t| (t.name.clone().unwrap(), t.topic_id)).collect();
         assert_eq!(got, ids, "round {round}");
     }
+
     let names: Vec<String> = std::fs::read_dir(node.dir.path().join("__cluster_metadata-0"))
         .unwrap()
         .map(|e| e.unwrap().file_name().into_string().unwrap())
@@ -261,6 +269,7 @@ fn a_snapshot_bounds_the_metadata_log_and_gives_the_same_cluster() {
             < 8,
         "what the snapshot covers is dropped: {names:?}"
     );
+
     // Kafka opens a snapshot by its header and footer, and a log that has at least one record.
     let dir = node.dir.path().join("__cluster_metadata-0");
     let snapshot =
@@ -279,6 +288,7 @@ fn a_snapshot_bounds_the_metadata_log_and_gives_the_same_cluster() {
         batches.windows(2).all(|w| w[1].base_offset() == w[0].last_offset() + 1),
         "offsets go on without a gap"
     );
+
     let end = |name: &str| name.split(['.', '-']).next().unwrap().parse::<i64>().unwrap();
     let start =
         std::fs::read_to_string(node.dir.path().join("log-start-offset-checkpoint")).unwrap();

@@ -98,6 +98,7 @@ fn coordinator_requests_need_their_acls() {
     let (node, mut c) = start(&[LISTENER, AUTHORIZER]);
     let (old, txn) = (Txn::init(&mut c, "a"), Txn::init(&mut c, "a"));
     txn.add_partition(&mut c);
+
     let mut allow = |operation: Operation, kind: Kind, name: &str| {
         let acl = create_acls_request::AclCreation {
             resource_type: kind as i8,
@@ -110,6 +111,7 @@ fn coordinator_requests_need_their_acls() {
         };
         assert_eq!(c.call(3, &CreateAclsRequest { creations: vec![acl] }).results[0].error_code, 0);
     };
+
     let visible = || {
         let find = FindCoordinatorRequest { key: "a".into(), key_type: 1, ..Default::default() };
         let described = remote(&node, 0, &describe_request("a")).transaction_states.remove(0);
@@ -117,21 +119,25 @@ fn coordinator_requests_need_their_acls() {
         let listed = remote(&node, 2, &ListTransactionsRequest::default()).transaction_states;
         (Code(described.error_code), listed.len(), described.topics.len())
     };
+
     allow(Operation::Write, Kind::TransactionalId, "b");
     assert_eq!(visible(), (DENIED, 0, 0));
     allow(Operation::Describe, Kind::TransactionalId, "a");
     assert_eq!((visible(), producer_requests(&node, 3, txn)), ((Code::NONE, 1, 0), [DENIED; 4]));
+
     allow(Operation::Write, Kind::TransactionalId, "a");
     assert_eq!(
         producer_requests(&node, 3, old)[..2],
         [Code::TOPIC_AUTHORIZATION_FAILED, Code::GROUP_AUTHORIZATION_FAILED]
     );
+
     allow(Operation::Write, Kind::Topic, "t");
     allow(Operation::Read, Kind::Group, GROUP);
     assert_eq!(
         (visible(), producer_requests(&node, 3, old)),
         ((Code::NONE, 1, 1), [Code::PRODUCER_FENCED; 4])
     );
+
     assert_eq!(add(&node, 5, txn, "t", &[0]), [Code::CLUSTER_AUTHORIZATION_FAILED]);
     allow(Operation::ClusterAction, Kind::Cluster, CLUSTER);
     assert_eq!(add(&node, 5, txn, "t", &[0]), [Code::NONE]);

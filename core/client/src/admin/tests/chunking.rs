@@ -100,6 +100,7 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
                     &created(r.topics.into_iter().map(|t| (t.name, Code::NO_ERROR, None))),
                 ))
             }
+
             CreatePartitionsRequest::API_KEY => {
                 let r = CreatePartitionsRequest::decode(&mut r, h.api_version).unwrap();
                 let t = &r.topics[0];
@@ -116,6 +117,7 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
             _ => None,
         }
     });
+
     let admin = Admin::with_cluster(cluster(&fleet.first), "tests");
     let large =
         NewTopic { name: "large".into(), partitions: 25_000, replication: 1, ..Default::default() };
@@ -124,11 +126,13 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
         ["large: ok"]
     );
     assert_eq!(*made.lock(), [MAX as i32 - 1, 2 * MAX as i32 - 1, 25_000]);
+
     assert_eq!(
         summarize(&admin.create_partitions(&[("large", 36_000, vec![])], LONG, false).unwrap()),
         ["large: ok"]
     );
     assert_eq!(made.lock()[3..], [25_000 + MAX as i32, 36_000]);
+
     // Small ones share requests.
     made.lock().clear();
     let small: Vec<_> = (0..MAX)

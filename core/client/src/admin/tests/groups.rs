@@ -51,6 +51,7 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
             member_assignment: assigned.clone(),
             ..Default::default()
         };
+
         let group = |id: &String| {
             let g = DescribedGroup {
                 group_id: id.clone(),
@@ -88,11 +89,13 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
                 }
             }
         };
+
         Some(DescribeGroupsResponse {
             groups: r.groups.iter().map(group).collect(),
             ..Default::default()
         })
     });
+
     // A broker without the newer group types.
     s.fleet.map.lock().only = &[(3, 0, 12), (10, 0, 4), (15, 0, 6), (18, 0, 3)];
     let rows = s.admin.describe_groups(&["g", "gone", "secret", "connect"], LONG).unwrap();
@@ -105,6 +108,7 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
             "connect: ok"
         ]
     );
+
     let group = |i: usize| rows[i].1.as_ref().unwrap();
     let g = group(0);
     assert_eq!(
@@ -117,6 +121,7 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
         ),
         ("g", "Stable", "range", 2, 5)
     );
+
     let m = &g.members[0];
     assert_eq!(
         (
@@ -131,6 +136,7 @@ fn a_group_is_described_by_its_coordinator_wherever_it_moved() {
     assigned.sort();
     assert_eq!(assigned, [tp("t", 0), tp("t", 1)]);
     assert!(g.members[1].assignment.is_empty() && g.members[2].assignment.is_empty());
+
     assert_eq!((group(1).state.as_str(), group(1).group_id.as_str()), ("Dead", "gone"));
     assert!(group(3).members[0].assignment.is_empty());
     assert_eq!(s.asked().iter().map(|a| a.0).collect::<Vec<_>>(), [1, 2]);
@@ -303,6 +309,7 @@ fn a_streams_group_is_found_after_the_other_types_and_its_tasks_become_partition
                 answer(h, &$response { groups: vec![group], ..Default::default() })
             }};
         }
+
         let tasks = |p| vec![streams::TaskIds { subtopology_id: "0".into(), partitions: vec![p] }];
         let assignment = streams::Assignment {
             active_tasks: tasks(2),
@@ -318,6 +325,7 @@ fn a_streams_group_is_found_after_the_other_types_and_its_tasks_become_partition
             }],
             ..Default::default()
         };
+
         Some(match h.api_key {
             15 => response!(DescribeGroupsResponse, describe_groups_response,
                 group_state: "Dead".into()),
@@ -332,6 +340,7 @@ fn a_streams_group_is_found_after_the_other_types_and_its_tasks_become_partition
             })),
         })
     });
+
     let admin = Admin::with_cluster(cluster(&fleet.first), "tests");
     let g = admin.describe_group_details(&["app"], LONG).unwrap().remove(0).1.unwrap();
     assert_eq!((g.group_type, g.group_epoch), (GroupType::Streams, Some(7)));

@@ -89,6 +89,7 @@ async fn reconcile(driver: &mut GroupDriver, shared: &Shared) -> Exit {
     // The subscription and metadata versions of the last pass.
     let (mut subscription, mut metadata) = (None, None);
     let (mut first, mut resync) = (true, false);
+
     loop {
         changes.mark_seen();
         if let Some(action) = shared.removed.lock().take() {
@@ -99,6 +100,7 @@ async fn reconcile(driver: &mut GroupDriver, shared: &Shared) -> Exit {
         if subscribed && driver.poll_overdue() {
             return Exit::PollTimeout;
         }
+
         let version = lock(&inner).subscription.version;
         resync |= subscription.replace(version) != Some(version);
         resync |= shared.target_changed.swap(false, Ordering::AcqRel);
@@ -109,11 +111,13 @@ async fn reconcile(driver: &mut GroupDriver, shared: &Shared) -> Exit {
             let _ = tokio::time::timeout(wait, changes.changed()).await;
             continue;
         }
+
         if subscribed {
             let topics = inner.resolve_now().unwrap_or_else(|| lock(&inner).subscription.named());
             shared.member.lock().set_topics(topics);
             shared.member_changed.notify_one();
         }
+
         let joined = shared.member.lock().epoch > 0;
         if revoke(driver, shared, first && joined).await {
             resync = true;
@@ -124,6 +128,7 @@ async fn reconcile(driver: &mut GroupDriver, shared: &Shared) -> Exit {
             driver.revoke(Vec::new(), false).await;
             return shared.removed.lock().take().map_or(Exit::Unsubscribed, Exit::Removed);
         }
+
         let new = acquire(&inner, shared, std::mem::take(&mut resync));
         // As in the classic protocol, even an empty first assignment is an event.
         if !new.is_empty() || first && joined && shared.member.lock().target.is_empty() {
@@ -192,6 +197,7 @@ async fn send_heartbeats(inner: &Inner, group: &str, shared: &Shared) {
             let _ = tokio::time::timeout(delay, shared.member_changed.notified()).await;
             continue;
         }
+
         let coordinator = heartbeat::coordinator(&inner.cluster, group).await;
         // A join that overtook the leaving heartbeat would leave a dead member in the group.
         let _not_leaving = inner.leaving.lock().await;
@@ -204,6 +210,7 @@ async fn send_heartbeats(inner: &Inner, group: &str, shared: &Shared) {
                 membership.member_id.clone_from(&shared.member_id);
             }
         }
+
         let request = shared.member.lock().next_request();
         let reply = match coordinator {
             Ok(_) => send(inner, group, &shared.member_id, request).await,
@@ -216,6 +223,7 @@ async fn send_heartbeats(inner: &Inner, group: &str, shared: &Shared) {
         if epoch > 0 {
             inner.member.lock().generation = epoch;
         }
+
         match outcome {
             HeartbeatOutcome::Unchanged => {}
             HeartbeatOutcome::Assigned => {
@@ -228,6 +236,7 @@ async fn send_heartbeats(inner: &Inner, group: &str, shared: &Shared) {
             HeartbeatOutcome::Fatal(e) => break GroupAction::Fatal(e),
         }
     };
+
     lock(inner).lost_meanwhile();
     *shared.removed.lock() = Some(action);
     inner.notify_tasks();

@@ -41,10 +41,12 @@ impl ConsumerState {
         {
             return Readiness::Known(Ready::Event);
         }
+
         let backpressure = self.queue.errors > 0 || self.has_backpressure(cfg);
         if self.queue.items.is_empty() || self.queue.records < records && !backpressure {
             return Readiness::Known(Ready::No);
         }
+
         // The header counts suffice, but they include aborted records and those before the fetch
         // offset.
         let mut seen = self.queue.decoded;
@@ -77,6 +79,7 @@ impl ConsumerState {
             }
             seen.items += 1;
         }
+
         Readiness::Known(Ready::Records)
     }
 

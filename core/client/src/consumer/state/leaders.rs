@@ -145,11 +145,13 @@ impl ConsumerState {
         }) else {
             return false;
         };
+
         let known = epoch >= 0 && end >= 0;
         if known && end >= validation.offset {
             c.validated_epoch = c.validated_epoch.max(validation.leader_epoch);
             return false;
         }
+
         let divergence = known.then(|| c.epochs.divergence_offset(epoch, end));
         if divergence.is_some_and(|at| at >= c.next) {
             // Only undelivered records were truncated, so refetch silently.
@@ -158,6 +160,7 @@ impl ConsumerState {
             self.purge_orphans();
             return false;
         }
+
         let (read, mut epochs) = (c.next, std::mem::take(&mut c.epochs));
         c.version = version;
         (c.eof_at, c.eof_delivered, c.halt) = (-1, -1, None);
@@ -175,6 +178,7 @@ impl ConsumerState {
                 )
             },
         );
+
         let mut error = None;
         match (divergence, cfg.reset) {
             (_, OffsetReset::Error) => {
@@ -193,6 +197,7 @@ impl ConsumerState {
                     divergence.unwrap_or(OFFSET_INVALID),
                 ));
             }
+
             (Some(at), _) => {
                 tracing::warn!("{gone}; resuming at {at}");
                 epochs.truncate(at);
@@ -204,6 +209,7 @@ impl ConsumerState {
                     (stored.0, stored.1) = (at, c.epochs.epoch_before(at));
                 }
             }
+
             (None, reset) => {
                 tracing::warn!("{gone}; applying auto.offset.reset");
                 c.reset_to(FetchPosition::Lookup(if reset == OffsetReset::Earliest {
@@ -214,6 +220,7 @@ impl ConsumerState {
                 c.stored = None;
             }
         }
+
         self.processing.remove(tp);
         self.purge_orphans();
         let wake = error.is_some();

@@ -129,6 +129,7 @@ impl ConsumerState {
             // The close decides whether to commit. A commit from here could follow its LeaveGroup.
             return RevocationStep::Wait;
         }
+
         let Some(mut l) = self.revocation.take() else { return RevocationStep::Done };
         if l.stage == Stage::Notified {
             let waits = self.rebalance_pending;
@@ -141,6 +142,7 @@ impl ConsumerState {
             }
             (l.stage, l.until_ms) = (Stage::Commits(self.begun()), now_ms + COMMITS_MS);
         }
+
         if let Stage::Commits(begun) | Stage::Last(begun) = l.stage
             && !l.lost
             && now_ms < l.until_ms
@@ -150,6 +152,7 @@ impl ConsumerState {
             self.revocation = Some(l);
             return RevocationStep::Wait;
         }
+
         if let Stage::Commits(_) = l.stage {
             let nothing = l.lost
                 || !self.auto_commit
@@ -173,6 +176,7 @@ impl ConsumerState {
                 return RevocationStep::Commit(last);
             }
         }
+
         self.forget(&l.partitions, l.lost);
         RevocationStep::Done
     }

@@ -589,6 +589,7 @@ fn every_revocation_path_commits_consumed_offsets() {
         ("incremental_unassign", |s| s.unassign(&[tp()])),
         ("assign others", |s| s.assign(&[TopicPartition::new("t", 1).at(0)])),
     ];
+
     for (what, way) in ways {
         let cfg = cfg(&[]);
         for (auto_commit, want) in [(true, vec![3]), (false, vec![])] {
@@ -602,6 +603,7 @@ fn every_revocation_path_commits_consumed_offsets() {
                 (want.clone(), auto_commit),
                 "{what}"
             );
+
             // Assigned again before the commit was answered, it goes on there.
             let mut again = ConsumerState { auto_commit, ..member() };
             std::mem::swap(&mut again, &mut s);
@@ -620,6 +622,7 @@ fn every_revocation_path_commits_consumed_offsets() {
             assert!(offsets(&mut again).is_empty() && again.unassigned.is_empty(), "{what}");
         }
     }
+
     // What the group took, or gave to others, is not committed afterwards.
     let (mut s, cfg) = (member(), cfg(&[]));
     s.assign(&[tp().at(0)]);

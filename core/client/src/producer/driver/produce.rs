@@ -53,9 +53,11 @@ pub(super) fn encode(
             }
         }
     }
+
     let by_id = topics.iter().all(|t| !t.1.is_zero());
     let version_max = sender.produce_version_max().min(if by_id { i16::MAX } else { 12 });
     let version = connection.versions.newest::<ProduceRequest>(version_max)?;
+
     let refused = |e: wellhead_wire::EncodeError| Error::new(Code::INVALID_ARG, e.to_string());
     let cluster = &core.cluster;
     let acks = core.cfg.acks;
@@ -69,6 +71,7 @@ pub(super) fn encode(
         topics.len(),
     )
     .map_err(refused)?;
+
     let mut indexes = HashMap::new();
     for (name, id, partitions) in topics {
         w.topic(&name, id, partitions.len()).map_err(refused)?;

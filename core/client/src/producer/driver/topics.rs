@@ -92,6 +92,7 @@ impl Driver {
     pub(super) fn poll_metadata(&mut self, now: i64) -> Option<i64> {
         let mut next: Option<i64> = None;
         let mut later = |at: i64| next = Some(next.map_or(at, |n| n.min(at)));
+
         // Records that wait for a topic too long.
         if self.core.cfg.message_timeout_ms > 0 {
             let timeout = self.core.cfg.message_timeout_ms * 1000;
@@ -110,6 +111,7 @@ impl Driver {
                 self.report_failed(&name, late, now);
             }
         }
+
         if let Some(every) = self.core.cluster.cfg.metadata_refresh
             && !self.topics.is_empty()
         {
@@ -121,6 +123,7 @@ impl Driver {
             }
             later(self.refresh_at_us.unwrap_or(now + every));
         }
+
         if !self.stale.is_empty() && !self.metadata_in_flight {
             if now >= self.metadata_not_before_us {
                 let names: Vec<Arc<str>> =
@@ -146,6 +149,7 @@ impl Driver {
                 later(self.metadata_not_before_us);
             }
         }
+
         next
     }
 
@@ -176,11 +180,13 @@ impl Driver {
             self.without_partitions(name, info.error, now);
             return;
         }
+
         (tracked.gone_since_us, tracked.known_missing) = (None, false);
         // A recreated topic has no state for this producer.
         if !info.id.is_zero() && std::mem::replace(&mut tracked.id, info.id) != info.id {
             tracked.accumulators.iter().for_each(|acc| self.sender.on_new_log(acc.index));
         }
+
         let before = std::mem::replace(&mut tracked.partitions, info.partitions.len());
         let mut leaderless = false;
         for (p, at) in info.partitions.iter().enumerate() {
@@ -198,6 +204,7 @@ impl Driver {
             self.sender.on_leader(tracked.accumulators[p].index, at.leader, at.leader_epoch);
             leaderless |= at.leader < 0;
         }
+
         if tracked.partitions != before || self.unknown.contains(name) {
             let parts = tracked.accumulators[..tracked.partitions].to_vec();
             let (begun, lost) = tracked.topic.set_partitions(
@@ -211,6 +218,7 @@ impl Driver {
             self.unknown.remove(name);
             self.report_failed(name, lost, now);
         }
+
         if leaderless {
             self.stale.insert(name.clone());
         }
@@ -235,6 +243,7 @@ impl Driver {
                 Some(Error::new(code, format!("topic \"{name}\": {}", code.description())))
             }
         };
+
         let (mut lost, mut given_up) = (Vec::new(), None);
         let known = match &mut *tracked.topic.state.write() {
             TopicState::Unknown { waiting, since_us, dormant } => {
@@ -252,6 +261,7 @@ impl Driver {
             tracked.topic.forget();
             given_up = Some(e);
         }
+
         if let Some(e) = &given_up {
             tracked.known_missing = true;
             // Also for a topic that is already forgotten: batches may have been in flight then.
@@ -265,6 +275,7 @@ impl Driver {
         } else {
             self.stale.insert(name.clone());
         }
+
         self.report_failed(name, lost, now);
     }
 }

@@ -10,6 +10,7 @@ impl Sender {
         if self.cfg.message_timeout_ms == 0 {
             return;
         }
+
         let timeout = self.cfg.message_timeout_ms * 1000;
         for &i in &self.active {
             let p = &mut self.partitions[i];
@@ -27,6 +28,7 @@ impl Sender {
                     *next = Some(next.map_or(at, |n| n.min(at)));
                     break;
                 }
+
                 let batch = if sent { p.retry.pop_front() } else { p.acc.queue.lock().take() };
                 let Some(batch) = batch else { break };
                 let persisted = batch.persisted();
@@ -36,6 +38,7 @@ impl Sender {
                         "a record timed out and its successors would leave a gap",
                     ));
                 }
+
                 out.push(report(
                     &p.acc,
                     batch,

@@ -44,6 +44,7 @@ impl Sender {
         let mut out = Vec::new();
         // The request was sent, so any failure is ambiguous.
         let code = if is_ambiguous(error.code) { error.code } else { Code::TRANSPORT };
+
         let ended = self.end_request(node, request);
         let request_max = &mut self.sinks.entry(node).or_default().request_max;
         if *request_max == RequestMax::Unknown
@@ -53,6 +54,7 @@ impl Sender {
             *request_max = RequestMax::Requested;
             out.push(Effect::DescribeRequestMax(node));
         }
+
         let too_large = match *request_max {
             RequestMax::Known(max) if ended.bytes > max => Some(max),
             _ => None,
@@ -64,6 +66,7 @@ impl Sender {
                 base_offset: -1,
                 log_append_time_ms: -1,
             };
+
             let f = self.partitions[i].in_flight.iter_mut().find(|f| f.request == request);
             let response = match (too_large, f.and_then(|f| f.batch.as_mut())) {
                 (Some(max), Some(batch)) if batch.size() > max => {
@@ -102,6 +105,7 @@ impl Sender {
             self.settle(i);
             return;
         };
+
         let bytes = batch.size();
         // Split a batch that was rejected as too large.
         let parts = match limit_of_size(code) {
@@ -111,6 +115,7 @@ impl Sender {
             }
             _ => None,
         };
+
         let sequence_lost = idempotent
             && matches!(
                 code,
@@ -118,6 +123,7 @@ impl Sender {
                     | Code::UNKNOWN_PRODUCER_ID
                     | Code::INVALID_PRODUCER_EPOCH
             );
+
         if code.is_ok() || (idempotent && code == Code::DUPLICATE_SEQUENCE_NUMBER) {
             let batch = p.take_in_flight(at);
             (p.failures, p.last_error) = (0, None);
@@ -158,6 +164,7 @@ impl Sender {
             if !code.is_local() {
                 p.last_error = Some(delivery_error(&response, &p.acc.topic, bytes));
             }
+
             // Back off only once per group of in-flight batches, and not if a newer leader is
             // known.
             let already_handled = p.in_flight.iter().any(|f| f.retry)
@@ -182,6 +189,7 @@ impl Sender {
             }
             p.report_in_order(batch, now_us, Err((error, persisted)), out);
         }
+
         self.settle(i);
     }
 

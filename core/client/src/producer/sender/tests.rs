@@ -46,6 +46,7 @@ impl Rig {
             level: cfg.level,
             transactional: false,
         };
+
         let mut sender = Sender::new(cfg, Backoff { first_ms: 10, max_ms: 10 });
         for i in 0..partitions {
             let acc = Accumulator {
@@ -58,6 +59,7 @@ impl Rig {
             sender.add(Arc::new(acc));
             sender.on_leader(i, 1, 0);
         }
+
         sender.on_up(1);
         sender.on_up(2);
         if sender.idempotent {
@@ -68,6 +70,7 @@ impl Rig {
                 (p.ids, p.known) = (sender.ids, true);
             }
         }
+
         Rig {
             sender,
             limits,
@@ -690,6 +693,7 @@ fn oversized_records_fail_once_the_request_limit_is_known() {
         r.sender.accumulator(0).queue.lock().append(&r.limits, &record, bytes, 1, || 0).unwrap();
         r.sender.on_wake(0, 0);
     };
+
     let sizes = |effects: &[Effect]| -> Vec<(u64, usize)> {
         let size = |e: &Effect| {
             if let Effect::Send { request, batches, .. } = e {
@@ -700,6 +704,7 @@ fn oversized_records_fail_once_the_request_limit_is_known() {
         };
         effects.iter().filter_map(size).collect()
     };
+
     let mut r = Rig::new(
         &[("batch.num.messages", "2"), ("message.max.bytes", "1000000"), ("batch.size", "1000000")],
         1,
@@ -707,6 +712,7 @@ fn oversized_records_fail_once_the_request_limit_is_known() {
     large(&mut r, 60_000);
     large(&mut r, 60_000);
     large(&mut r, 200_000);
+
     let (mut requested, mut delivered) = (0, Vec::new());
     for _ in 0..20 {
         r.now += 10_000;
@@ -727,6 +733,7 @@ fn oversized_records_fail_once_the_request_limit_is_known() {
             };
             effects.extend(ends);
         }
+
         if effects.iter().any(|e| matches!(e, Effect::DescribeRequestMax(1))) {
             requested += 1;
             r.sender.on_request_max(1, Some(100_000));
@@ -734,11 +741,13 @@ fn oversized_records_fail_once_the_request_limit_is_known() {
         effects.retain(|e| !matches!(e, Effect::Send { .. }));
         r.take(effects);
     }
+
     assert_eq!(
         (requested, delivered.len()),
         (1, 2),
         "the two that are too large together go one by one"
     );
+
     let failed: Vec<_> = r
         .reports
         .iter()
@@ -790,6 +799,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
     let mut r = Rig::new(&[("message.timeout.ms", "60000")], 1);
     r.append(0, 7);
     assert_eq!(r.poll(), Some(1_000_000), "it looks after a second");
+
     r.now = 1_000_000;
     for _ in 0..2 {
         r.poll();
@@ -797,6 +807,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
         assert_eq!(r.out.len(), 5, "the same leader is waited for");
         r.now += 1_000_000;
     }
+
     let lost: Vec<_> = r.out.drain(..).collect();
     r.sender.on_leader(0, 2, 1);
     r.poll();
@@ -811,6 +822,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
         r.poll();
     }
     assert_eq!(again, [0, 1, 2, 3, 4, 5, 6]);
+
     // The broker was only paused, and now responds.
     for (request, node, sent) in lost {
         let response = PartitionResponse {
@@ -827,6 +839,7 @@ fn a_silent_leader_is_left_when_another_one_is_named_and_order_is_kept() {
         );
         r.take(effects);
     }
+
     r.poll();
     assert!(r.out.is_empty());
     let tokens: Vec<u64> = r.reports.iter().flat_map(|x| x.tokens.clone()).collect();

@@ -51,6 +51,7 @@ impl Model {
     pub fn handle(&mut self, session: Session, request: &Request) -> Result<Option<Session>, Code> {
         let from = (session.producer_id, session.epoch);
         let is_retry = self.previous == Some(from);
+
         match request {
             Request::InitProducerId if self.expired => {
                 self.expired = false;
@@ -67,6 +68,7 @@ impl Model {
                 self.end(false);
                 self.bump();
             }
+
             Request::AddPartitions(_) | Request::AddOffsets(_) if self.v2 => panic!("{request:?}"),
             Request::AddPartitions(partitions) => self.added.extend(partitions.iter().map(|p| p.1)),
             Request::AddOffsets(_) => self.added.extend([OFFSETS]),
@@ -75,6 +77,7 @@ impl Model {
                 self.pending.retain(|(partition, _)| *partition != OFFSETS);
                 self.pending.push((OFFSETS, sent.offsets[0].offset));
             }
+
             Request::EndTxn { commit } if !self.added.is_empty() || (self.v2 && !commit) => {
                 self.end(*commit);
                 self.last_result = Some(*commit);
@@ -85,6 +88,7 @@ impl Model {
             Request::EndTxn { commit } if !self.v2 && self.last_result == Some(*commit) => {}
             Request::EndTxn { .. } => return Err(Code::INVALID_TXN_STATE),
         }
+
         let ((producer_id, epoch), v2) = (self.current, self.v2);
         let has_session = matches!(request, Request::InitProducerId | Request::RecoverEpoch)
             || (v2 && matches!(request, Request::EndTxn { .. }));

@@ -99,6 +99,7 @@ impl ShareState {
             && let Some(buffered) = self.buffered.front_mut()
         {
             let Buffered { node, partition, expires_ms, .. } = *buffered;
+
             let is_queue = self.sessions[&node].is_queue;
             let suspicion = match buffered.batches.ranges.front() {
                 Some(r) if r.suspect => Suspicion::Reported,
@@ -110,6 +111,7 @@ impl ShareState {
             if suspicion != Suspicion::None && count > 0 {
                 break;
             }
+
             let room = if suspicion == Suspicion::None { max - count } else { 1 };
             buffered.active_ms = now_ms;
             // Another member may have a record whose lock has expired.
@@ -122,6 +124,7 @@ impl ShareState {
             {
                 self.release_buffered(&rest, now_ms);
             }
+
             let Some((range, content)) = taken else { continue };
             let AcquiredRecords { first_offset, last_offset, delivery_count, .. } = range;
             let kind = match content {
@@ -147,6 +150,7 @@ impl ShareState {
                     batches.push(ShareBatch { id, records, delivery_count, panicked });
                     continue;
                 }
+
                 Content::Gap => None,
                 // The damage may be transient, so the delivery count limit decides when to give up.
                 Content::Unreadable(cause) => {
@@ -164,6 +168,7 @@ impl ShareState {
                     Some(AcknowledgeType::Release)
                 }
             };
+
             self.enqueue(
                 node,
                 partition,

@@ -90,6 +90,7 @@ impl ShareState {
         let leaders = || self.sessions.iter().filter(|(_, s)| !s.assigned.is_empty());
         let competitors = || leaders().filter(|(_, s)| competes(s));
         let parallel = session.is_queue && self.quick_streak >= PARALLEL_FETCH_STREAK;
+
         let mut records = match (self.cfg.record_limit, competes(session)) {
             (false, _) => demand,
             (true, true) if parallel => {
@@ -100,6 +101,7 @@ impl ShareState {
         };
         let busy = !session.pending.is_empty() || self.holds_locks(node, now_ms);
         let mut wait_ms = if busy { SHORT_WAIT_MS } else { FETCH_WAIT_MAX_MS };
+
         if records == 0 {
             let ready = || competitors().filter(|(_, s)| self.can_fetch(s, now_ms));
             let has_turn = |node: i32| node == self.turn.0 && now_ms < self.turn.1;
@@ -114,6 +116,7 @@ impl ShareState {
             }
             self.session(node).exclusive_until_ms = now_ms + TURN_MS;
         }
+
         let suspects = match self.pools.values().next() {
             None => SuspectMode::Poll,
             Some(pool) if pool.process.lock().defers_suspects(now_ms) => SuspectMode::Decline,
@@ -121,6 +124,7 @@ impl ShareState {
         };
         let max_wait_ms = wait_ms.min(self.cfg.fetch_wait_ms);
         let limits = FetchLimits { max_records: records as i32, max_wait_ms, suspects };
+
         self.sequence += 1;
         let session = self.sessions.get_mut(&node)?;
         session.last_fetch = self.sequence;
@@ -145,6 +149,7 @@ impl ShareState {
     ) -> bool {
         self.wake.sessions = true;
         self.wake.heartbeat |= self.closed;
+
         let (version, response) = match response.and_then(|(v, r)| Ok((v, self.validated(r)?))) {
             Ok(valid) => valid,
             Err(e) => {
@@ -160,12 +165,14 @@ impl ShareState {
         if response.queue_protocol {
             self.detach_failed_partitions(node, &response, now_ms);
         }
+
         let session = self.session(node);
         // `finish_close` may have ended the session.
         let Some((kind, mut sent)) = session.in_flight.take() else { return true };
         session.advance();
         session.is_queue = response.queue_protocol;
         (session.supports_renewal, session.exclusive_until_ms) = (version >= RENEWAL_VERSION, 0);
+
         self.wake.application |= !sent.is_empty();
         self.fetch_errors.remove(&None);
         if response.acquisition_lock_timeout_ms > 0 {
@@ -174,6 +181,7 @@ impl ShareState {
         for partition in sent.reclaimed.iter().filter(|p| sent.partitions.contains_key(p)) {
             self.reclaims.remove(partition);
         }
+
         let (mut acquired, mut failed) = (false, false);
         for topic in response.responses {
             for mut p in topic.partitions {
@@ -193,10 +201,12 @@ impl ShareState {
                 }
             }
         }
+
         for (partition, ranges) in sent.partitions {
             let e = Error::new(Code::BAD_MSG, "the partition is missing from the response");
             self.on_acknowledged(node, partition, &ranges, &Err(e), now_ms);
         }
+
         match kind {
             RequestKind::Close => self.end_session(node, &LockLoss::SessionEnded.error()),
             RequestKind::Acknowledge => {}

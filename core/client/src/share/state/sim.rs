@@ -54,6 +54,7 @@ impl Brokers {
         let (epoch, listed) = contents(request);
         let renews = listed.values().flatten().any(|r| r.2 == Renew as i8);
         assert_eq!(renews, matches!(request, ShareRequest::Acknowledge(r) if r.is_renew_ack));
+
         if epoch == 0 {
             assert!(
                 matches!(request, ShareRequest::Fetch(_)) && listed.values().all(Vec::is_empty)
@@ -63,6 +64,7 @@ impl Brokers {
         let session = self.sessions.get_mut(&id).ok_or(Code::SHARE_SESSION_NOT_FOUND)?;
         assert!(epoch == session.0 || epoch == -1);
         session.0 += 1;
+
         let mut wanted = 0;
         if let ShareRequest::Fetch(r) = request {
             session.1.extend(listed.keys());
@@ -71,6 +73,7 @@ impl Brokers {
             }
             wanted = r.max_records as usize;
         }
+
         let (fetched, mut partitions) = (session.1.clone(), Vec::new());
         for p in 0..PARTITIONS as i32 {
             let mut data = PartitionData {
@@ -90,6 +93,7 @@ impl Brokers {
             }
             partitions.push(data);
         }
+
         if epoch == -1 {
             self.disconnect(id);
         }

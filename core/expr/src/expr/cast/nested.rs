@@ -22,6 +22,7 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
                 cast(&decode::from_json_or_null(args[0].array().as_string(), &parsed))
             })
         }
+
         (Type::List(from), Type::List(to)) => {
             let cast = child(from, &to)?;
             Arc::new(move |args, _| {
@@ -32,6 +33,7 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
                 Ok(nested::list_array(&to, list.offsets().clone(), elements, list.nulls().cloned()))
             })
         }
+
         (Type::Map(from_key, from_value), Type::Map(key, value)) => {
             let (cast_key, cast_value) = (child(from_key, &key)?, child(from_value, &value)?);
             Arc::new(move |args, _| {
@@ -42,6 +44,7 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
                 Ok(nested::map_array((&key, &keys), (&value, &values), map.offsets(), map.nulls()))
             })
         }
+
         (Type::Struct(from), Type::Struct(to)) => {
             // The fields of `ROW(a, b)` have no names of their own.
             let anonymous = |(i, f): (usize, &Field)| {
@@ -57,6 +60,7 @@ pub(super) fn kernel(from: &Type, to: &Type) -> Result<Option<Kernel>> {
             if sources.iter().all(Option::is_none) {
                 return Ok(None);
             }
+
             Arc::new(move |args, _| {
                 let given = args[0].array().as_struct();
                 let columns = sources.iter().zip(&to).map(|(source, member)| match source {

@@ -137,6 +137,7 @@ fn bind_add_sub(
                 args.coerce(i, &Type::Timestamp)?;
             }
         }
+
         let result = match (is(args, 0), is(args, 1)) {
             (true, true) if minus => Type::Int,
             (true, false) => {
@@ -160,6 +161,7 @@ fn bind_add_sub(
             ints2(result, move |a, b| null_on_overflow(int(a, b))),
         ));
     }
+
     bind_binary(args, move |a, b| null_on_overflow(int(a, b)), move |a, b| (float(a, b), true))
 }
 
@@ -212,10 +214,12 @@ fn bind_rounding(
     if args.len() == 1 {
         return bind_unary(args, |a| (a, true), move |a| (float(a), true));
     }
+
     args.coerce(1, &Type::Int)?;
     if let Some(exact) = decimal_arith::unary(args)? {
         return Ok(exact);
     }
+
     if args.coerce_number(0)? == Type::Int {
         let one = move |a: i64, digits: i64| {
             if digits >= 0 {
@@ -230,6 +234,7 @@ fn bind_rounding(
         };
         return Ok(BoundCall::Kernel(Type::Int, ints2(Type::Int, one)));
     }
+
     Ok(BoundCall::Kernel(
         Type::Float,
         strict(Type::Float, move |args, rows, nulls| {

@@ -215,6 +215,7 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
             *h = if a.is_null(i) { xxh64(&[], *h ^ NULL_SEED) } else { f(i, *h) };
         }
     };
+
     match ty {
         Type::Int | Type::Timestamp => {
             let n = NumberArg::ints(v).values;

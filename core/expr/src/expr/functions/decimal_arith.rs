@@ -17,6 +17,7 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     if !decimal(args, 0) && !decimal(args, 1) {
         return Ok(None);
     }
+
     for i in 0..2 {
         match args.ty(i) {
             Some(Type::Int) => args.cast(i, &Type::Decimal { precision: 20, scale: 0 })?,
@@ -24,6 +25,7 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
             _ => {}
         }
     }
+
     let (
         Some(Type::Decimal { precision: p1, scale: s1 }),
         Some(Type::Decimal { precision: p2, scale: s2 }),
@@ -36,6 +38,7 @@ pub(super) fn binary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     let (up1, up2) = (places - s1, places - s2);
     let at = |x: i128, up: u8| x.checked_mul(pow10(up));
     let whole = (p1 - s1).max(p2 - s2);
+
     Ok(Some(match args.function {
         "+" => binary_kernel(whole + places + 1, places, move |a, b| {
             at(a, up1)?.checked_add(at(b, up2)?)
@@ -110,6 +113,7 @@ pub(super) fn unary(args: &mut Args<'_>) -> Result<Option<BoundCall>> {
     let unit = pow10(scale);
     // Rounding can carry into a new digit: 9.5 becomes 10.
     let up = if scale == 0 { precision } else { precision - scale + 1 };
+
     Ok(Some(match args.function {
         "neg" => unary_kernel(precision, scale, |x| Some(-x)),
         "abs" => unary_kernel(precision, scale, |x| Some(x.abs())),

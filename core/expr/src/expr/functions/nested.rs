@@ -186,6 +186,7 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
         args.coerce(1, &key)?;
         return Ok(BoundCall::Kernel((*value).clone(), access::map_lookup(*value)));
     }
+
     args.coerce(1, &Type::Int)?;
     if args.ty(0) == Some(&Type::Json) {
         return Ok(BoundCall::Kernel(
@@ -198,6 +199,7 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
             }),
         ));
     }
+
     let Some(Type::List(of)) = args.ty(0).cloned() else {
         return Err(args.error(format!("{} is not a list", args.describe(0))));
     };
@@ -239,12 +241,14 @@ pub(super) fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
     }
     args.coerce(1, &of)?;
     let eq: Kernel = compare::kernel(CompareOp::Eq, &of);
+
     Ok(BoundCall::Kernel(
         Type::Bool,
         strict(Type::Bool, move |args, rows, nulls| {
             let (list, step) = lists(&args[0]);
             let offsets = list.value_offsets();
             let items = list.values().len();
+
             // Align each element with its row's value, so that one comparison covers the chunk.
             let same = if args[1].is_scalar() {
                 eq(&[Value::Array(list.values().clone()), args[1].clone()], items)?
@@ -266,6 +270,7 @@ pub(super) fn list_contains(args: &mut Args<'_>) -> Result<BoundCall> {
                     pairs.0.len(),
                 )?
             };
+
             let same = same.as_boolean();
             let hit = |i: usize| same.is_valid(i) && same.value(i);
             let mut at = 0;

@@ -70,6 +70,7 @@ impl Pattern {
                 items.push(Item::Literal(c));
                 continue;
             }
+
             let padded = rest.next_if_eq(&'-').is_none();
             let number = |part, width| Item::Number(part, if padded { width } else { 1 });
             let item = match rest.next().unwrap_or_default() {
@@ -202,6 +203,7 @@ impl Pattern {
         let rest = &mut { text };
         let (mut year, mut month, mut day, mut day_of_year) = (1970, 1, 1, None);
         let (mut hour, mut minute, mut second, mut ms, mut afternoon) = (0, 0, 0, 0, false);
+
         for (i, item) in self.0.iter().enumerate() {
             match *item {
                 // Like syslog, some formats pad a number with spaces.
@@ -240,6 +242,7 @@ impl Pattern {
                 }
             }
         }
+
         let date = match day_of_year {
             Some(n) => Some(midnight(year, 1, 1)? + (n - 1) * DAY_MS)
                 .filter(|t| date_of(t / DAY_MS).0 == year)?,

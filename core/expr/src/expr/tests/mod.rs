@@ -29,11 +29,13 @@ pub(super) fn chunk() -> Chunk {
         ("Odd name", Type::Int),
     ];
     let schema = Schema::new(fields.map(|(n, t)| Field::new(n, t)).to_vec(), 1).unwrap();
+
     let mut l = ListBuilder::new(StringBuilder::new());
     l.append_value([Some("u"), None, Some("w")]);
     l.append_null();
     l.append_value([] as [Option<&str>; 0]);
     l.append_value([Some("w")]);
+
     let columns: Vec<ArrayRef> = vec![
         Arc::new(Int64Array::from(vec![Some(1), Some(-7), None, Some(i64::MAX)])),
         Arc::new(Int64Array::from(vec![Some(2), Some(0), None, Some(3)])),
@@ -64,6 +66,7 @@ pub(super) fn chunk() -> Chunk {
         Arc::new(l.finish()),
         Arc::new(Int64Array::from(vec![Some(5), Some(6), None, Some(7)])),
     ];
+
     let mut c = Chunk::new(schema, columns, vec![1000, 2000, 3000, 4000]);
     c.origin = Some(Arc::new(Origin {
         topic: "bids".into(),

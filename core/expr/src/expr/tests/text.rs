@@ -59,6 +59,7 @@ fn read_and_written() {
         ("a is true", "coalesce(a, false)"),
         ("1_000", "1000"),
     ];
+
     for (text, want) in rows {
         let e = Expr::parse(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
         assert_eq!(e.to_string(), want, "{text}");
@@ -238,6 +239,7 @@ fn any_expr() -> impl Strategy<Value = Expr> {
             .prop_map(|(u, s)| Expr::Lit(Scalar::Decimal(Decimal::new(u.into(), s).unwrap()))),
         Just(Expr::Lit(Scalar::Null)),
     ];
+
     leaf.prop_recursive(4, 40, 4, |e| {
         let ty = prop_oneof![
             Just(Type::Int),
@@ -249,6 +251,7 @@ fn any_expr() -> impl Strategy<Value = Expr> {
             Just(Type::Decimal { precision: 10, scale: 2 }),
             Just(Type::List(Box::new(Type::Int)))
         ];
+
         prop_oneof![
             (0..all().count(), proptest::collection::vec(e.clone(), 1..4)).prop_map(
                 |(i, mut args)| {

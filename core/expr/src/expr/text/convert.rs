@@ -58,6 +58,7 @@ impl<'a> ExprConverter<'a> {
                 self.error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep"))
             );
         }
+
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
         Ok(match e {
             ast::Expr::Identifier(i) => {
@@ -226,6 +227,7 @@ impl<'a> ExprConverter<'a> {
                 }
                 call(name, [sub(expr)?])
             }
+
             ast::Expr::Position { expr, r#in } => {
                 self.scalar_call(e, "strpos", vec![sub(r#in)?, sub(expr)?])?
             }
@@ -306,6 +308,7 @@ impl<'a> ExprConverter<'a> {
     ) -> Result<Expr> {
         use ast::BinaryOperator as B;
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
+
         let name = match op {
             B::Plus => "+",
             B::Minus => "-",
@@ -352,6 +355,7 @@ impl<'a> ExprConverter<'a> {
             }
             _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
         };
+
         // Months have no fixed length, so they need calendar arithmetic.
         if let (B::Plus, ast::Expr::Interval(i)) = (op, left)
             && !matches!(right, ast::Expr::Interval(_))
@@ -369,6 +373,7 @@ impl<'a> ExprConverter<'a> {
                 return Ok(if ms == 0 { time } else { call(name, [time, ms.into()]) });
             }
         }
+
         // These operators are variadic, so that a long chain stays flat.
         if !matches!(op, B::And | B::Or | B::StringConcat) {
             return Ok(call(name, [sub(left)?, sub(right)?]));
@@ -519,6 +524,7 @@ impl<'a> ExprConverter<'a> {
         if let Some(time) = clock(f) {
             return Ok(time);
         }
+
         if let Some(instead) = functions::deterministic_alternative(&name.value) {
             return Err(self.error_at(
                 e,
@@ -541,6 +547,7 @@ impl<'a> ExprConverter<'a> {
                 ),
             ));
         }
+
         let args = self.args(e, f)?;
         if name.value == lambda::LAMBDA {
             return self.lambda(e, &args, depth);

@@ -91,11 +91,13 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
         /// The deepest item before the last comma.
         before: usize,
     }
+
     impl Level {
         fn depth(&self) -> usize {
             self.before.max(self.tokens + self.within)
         }
     }
+
     let mut open: Vec<Level> = Vec::new();
     let mut at = Level::default();
     for (index, t) in tokens.iter().enumerate() {
@@ -117,6 +119,7 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
             }
             _ => at.tokens += 1,
         }
+
         if at.tokens + at.within > TOKENS_MAX {
             return Some(index);
         }

@@ -135,6 +135,7 @@ fn first(mut e: &ast::Expr, before: &mut Vec<LeadingKeywords>) -> Option<Locatio
                 before.push(&["EXISTS"]);
                 return query_location(subquery, before);
             }
+
             E::CompoundFieldAccess { root: part, .. }
             | E::JsonAccess { value: part, .. }
             | E::IsFalse(part)
@@ -190,6 +191,7 @@ fn first(mut e: &ast::Expr, before: &mut Vec<LeadingKeywords>) -> Option<Locatio
             E::Cube(sets) => (Some(&["CUBE"]), sets.iter().flatten().next()?),
             E::Rollup(sets) => (Some(&["ROLLUP"]), sets.iter().flatten().next()?),
         };
+
         before.extend(words);
         e = part;
     }

@@ -32,6 +32,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     // The position in `out` of the last token that is not whitespace.
     let mut last = 0;
     let mut rest = &tokens[..];
+
     while let [next, after @ ..] = rest {
         rest = after;
         let spanned = |token| TokenWithSpan::new(token, next.span);
@@ -39,6 +40,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         if matches!(token, Token::Comma | Token::RParen) && std::mem::take(&mut current.in_lambda) {
             out.push(spanned(Token::RParen));
         }
+
         match (&next.token, current.function.as_str()) {
             (Token::Whitespace(_), _) => {
                 out.push(next.clone());
@@ -55,6 +57,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                     Bracket { function, name_at: last, at: out.len(), ..Bracket::default() };
                 open.push(std::mem::replace(&mut current, inner));
             }
+
             (Token::RParen | Token::RBracket | Token::RBrace, function) => {
                 // With one item, this is a subscript of a column named `map`.
                 if token == Token::RBracket && function == "map" && current.argument > 0 {
@@ -64,6 +67,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 }
                 current = open.pop().unwrap_or_default();
             }
+
             (Token::Assignment, "map") => {
                 out[current.name_at].token = Token::make_word("map_of", None);
                 token = Token::Comma;
@@ -73,6 +77,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 quote(&mut out[last].token);
                 token = Token::Comma;
             }
+
             (Token::Comma, function) => {
                 current.argument += 1;
                 let takes_unit = matches!(function, "timestampadd" | "timestampdiff" | "date_diff");
@@ -83,6 +88,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 {
                     quote(&mut out[last].token);
                 }
+
                 // With two arguments, `reduce` is the aggregate.
                 let function = if function == "reduce" { "array_reduce" } else { function };
                 if lambda::position(function).is_some_and(|first| current.argument >= first)
@@ -95,6 +101,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                     (rest, current.in_lambda) = (body, true);
                 }
             }
+
             (Token::Arrow, _) => {
                 let mut ahead = rest;
                 if let Some(field) = advance(&mut ahead).and_then(word) {
@@ -105,6 +112,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
             }
             _ => {}
         }
+
         last = out.len();
         out.push(spanned(token));
     }

@@ -346,6 +346,7 @@ fn random_rotations_deliver_each_line_once() {
         let mut logs = Logs::new(["app.log", "app*", "*.log"][seed as usize % 3]);
         let (mut rng, mut choices) = (Rng::seeded(seed), Rng::seeded(!seed));
         let (mut written, mut read) = (Vec::new(), String::new());
+
         let mut interleave = |logs: &mut Logs| match (choices.below(8), &mut logs.follower) {
             (0 | 1, _) => read += &logs.poll(),
             (2, follower) => *follower = None,
@@ -355,6 +356,7 @@ fn random_rotations_deliver_each_line_once() {
             }
             _ => {}
         };
+
         let mut write = |logs: &Logs, name: &str, lines: u64| {
             for _ in 0..lines {
                 let line = format!("{:04}{}", written.len(), "x".repeat(seed as usize % 4 * 200));
@@ -362,6 +364,7 @@ fn random_rotations_deliver_each_line_once() {
                 written.push(line);
             }
         };
+
         logs.append("app.log", "");
         logs.poll();
         for generation in 0..8 {
@@ -369,6 +372,7 @@ fn random_rotations_deliver_each_line_once() {
                 write(&logs, "app.log", rng.below(3));
                 interleave(&mut logs);
             }
+
             let archive = match rng.below(2) {
                 0 => format!("app.log.{generation}"),
                 _ => format!("app-2026-01-0{generation}.log"),
@@ -386,12 +390,14 @@ fn random_rotations_deliver_each_line_once() {
             }
             logs.write("app.log", "");
             interleave(&mut logs);
+
             if rng.below(2) == 0 {
                 logs.write(&format!("{archive}.gz"), &logs.gzipped(&archive)[..15]);
                 interleave(&mut logs);
                 logs.compress(&archive, &format!("{archive}.gz"));
             }
         }
+
         read += &(logs.poll() + &logs.restart());
         let mut read: Vec<&str> = read.split_whitespace().collect();
         read.sort_unstable();

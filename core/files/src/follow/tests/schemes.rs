@@ -137,6 +137,7 @@ fn simulate(seed: u64) -> Result<(), String> {
     let drawn @ [method, shifts, compression, size, poll_rate] =
         [6, 2, 3, 2, 8].map(|n| rng.below(n));
     let (line_bytes, written, read) = (64 + 500 * size as usize, Vec::new(), String::new());
+
     logs.create_folder_of(live);
     if live.starts_with("pods") {
         logs.link(live);
@@ -144,12 +145,14 @@ fn simulate(seed: u64) -> Result<(), String> {
     let mut sim = Simulation { logs, rng, line_bytes, written, read, poll_rate };
     sim.write(live, 1);
     sim.read += &sim.logs.poll();
+
     for generation in 1..=5 {
         for _ in 0..2 {
             let lines = sim.rng.below(3);
             sim.write(live, lines);
             sim.interleave();
         }
+
         sim.logs.create_folder_of(&archive(generation));
         let (newest, previous) = if shifts == 1 { (1, 2) } else { (generation, generation - 1) };
         (newest..generation).rev().for_each(|n| sim.shift(&archive(n), &archive(n + 1)));
@@ -164,6 +167,7 @@ fn simulate(seed: u64) -> Result<(), String> {
             sim.read += &sim.logs.settle();
         }
     }
+
     sim.read += &(sim.logs.settle() + &sim.logs.restart());
     let mut read: Vec<&str> = sim.read.split_whitespace().collect();
     read.sort_unstable();

@@ -488,6 +488,7 @@ impl<'a> Cursor<'a> {
         let schema = self.schema;
         let node = schema.node(id);
         let json_column = *column.ty() == Type::Json;
+
         if let Node::Union(_) = node
             && (!json_column || schema.optional(id))
         {
@@ -498,6 +499,7 @@ impl<'a> Cursor<'a> {
             let (logical, raw) = self.raw(logical, node)?;
             return logical.append(raw, column);
         }
+
         match node {
             Node::Null => column.null(),
             Node::Default(bytes, of) => Cursor::new(schema, bytes).read(*of, column, depth)?,
@@ -512,6 +514,7 @@ impl<'a> Cursor<'a> {
                 column.bytes_with(|to| self.json(id, to, depth))?;
                 debug_assert!(self.at >= before);
             }
+
             Node::Bool => column.bool(self.bool()?),
             Node::Int | Node::Long => {
                 let x = if *node == Node::Int { self.int()? } else { self.long()? };
@@ -538,6 +541,7 @@ impl<'a> Cursor<'a> {
                     }
                 }
             }
+
             Node::Bytes | Node::Fixed(_) | Node::Decimal { .. } | Node::Rest => {
                 let bytes = self.content(node)?;
                 if *column.ty() == Type::String {
@@ -572,6 +576,7 @@ impl<'a> Cursor<'a> {
         fn put<T: serde::Serialize + ?Sized>(x: &T, to: &mut Vec<u8>) {
             serde_json::to_writer(to, x).expect("writing to memory cannot fail");
         }
+
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
         let node = schema.node(id);
@@ -580,6 +585,7 @@ impl<'a> Cursor<'a> {
             put(&logical.text(raw)?, to);
             return Ok(());
         }
+
         match node {
             Node::Null => to.extend_from_slice(b"null"),
             Node::Bool => put(&self.bool()?, to),
@@ -606,6 +612,7 @@ impl<'a> Cursor<'a> {
                 let (_, branch) = self.branch(id)?;
                 self.json(branch, to, depth)?;
             }
+
             Node::Record(fields) => {
                 to.push(b'{');
                 let mut first = true;
@@ -623,6 +630,7 @@ impl<'a> Cursor<'a> {
                 }
                 to.push(b'}');
             }
+
             Node::Array(of) | Node::Map(of) => {
                 let map = matches!(node, Node::Map(_));
                 to.push(if map { b'{' } else { b'[' });

@@ -198,6 +198,7 @@ impl Resolver<'_> {
                         .collect(),
                 )
             }
+
             (Node::Record(writer_items), Node::Record(reader_items)) => {
                 self.record(writer_items, r, reader_items)?
             }
@@ -212,6 +213,7 @@ impl Resolver<'_> {
                 };
                 Node::Symbols(writer_items.iter().map(one).collect())
             }
+
             // Int and long share an encoding, and so do string and bytes. The reader's type
             // interprets it.
             (Node::Int | Node::Date, Node::Float | Node::Double) => Node::Int,
@@ -236,6 +238,7 @@ impl Resolver<'_> {
         let extra = |i: usize| reader.field_attributes.get(&(r, i));
         let mut found = vec![false; reader_items.len()];
         let mut fields = Vec::with_capacity(writer_items.len());
+
         for (name, w) in writer_items {
             let by_alias = || {
                 (0..reader_items.len())
@@ -251,11 +254,13 @@ impl Resolver<'_> {
                 fields.push((String::new(), *w));
                 continue;
             };
+
             found[i] = true;
             let of =
                 self.node(*w, reader_items[i].1).map_err(|e| format!("field \"{name}\": {e}"))?;
             fields.push((reader_items[i].0.clone(), of));
         }
+
         for (i, (name, of)) in reader_items.iter().enumerate().filter(|(i, _)| !found[*i]) {
             let default = extra(i).and_then(|e| e.default.as_ref());
             let default = default.ok_or_else(|| {
@@ -282,6 +287,7 @@ fn encode_default(
     if depth > DEPTH_MAX {
         return Err("it is nested too deep".to_owned());
     }
+
     let depth = depth + 1;
     let wrong = || format!("{v} does not match the field's type");
     match (schema.node(id), v) {
@@ -303,6 +309,7 @@ fn encode_default(
         (Node::Double, Value::String(s)) => {
             out.extend(s.parse::<f64>().map_err(|_| wrong())?.to_le_bytes());
         }
+
         (Node::String, Value::String(s)) => prefixed(s.as_bytes(), out),
         (Node::Bytes | Node::Fixed(_) | Node::Decimal { .. }, Value::String(s)) => {
             let bytes = s
@@ -322,6 +329,7 @@ fn encode_default(
         (Node::Enum(symbols), Value::String(s)) => {
             long(symbols.iter().position(|x| x == s).ok_or_else(wrong)? as i64, out);
         }
+
         (Node::Array(of), Value::Array(items)) => {
             if !items.is_empty() {
                 long(items.len() as i64, out);
@@ -339,6 +347,7 @@ fn encode_default(
             }
             out.push(0);
         }
+
         (Node::Record(fields), Value::Object(members)) => {
             for (i, (name, f)) in fields.iter().enumerate() {
                 let own = || schema.field_attributes.get(&(id, i)).and_then(|e| e.default.as_ref());
@@ -351,6 +360,7 @@ fn encode_default(
                 )?;
             }
         }
+
         (Node::Union(branches), _) => {
             let start = out.len();
             for (i, b) in branches.iter().enumerate() {

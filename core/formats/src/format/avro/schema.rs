@@ -309,6 +309,7 @@ impl<'a> Builder<'a> {
         if let Some(id) = self.ids.get(name) {
             return Ok(*id);
         }
+
         // The id is assigned first, since a record may contain itself.
         let id = self.add(Node::Null);
         self.ids.insert(name, id);
@@ -316,6 +317,7 @@ impl<'a> Builder<'a> {
         let properties = object(&definition.properties);
         let aliases = definition.aliases.iter().map(avro::Name::full).collect();
         let mut named = NamedType { name: name.to_owned(), aliases, default: None };
+
         let node = match &definition.shape {
             Shape::Enum { symbols, default } => {
                 named.default.clone_from(default);
@@ -342,6 +344,7 @@ impl<'a> Builder<'a> {
                 Node::Record(columns)
             }
         };
+
         self.schema.logical.extend(annotation(&node, &properties, &named.aliases).map(|l| (id, l)));
         self.schema.named.insert(id, named);
         self.schema.nodes[id] = node;

@@ -45,6 +45,7 @@ fn matches_fastavro() {
             .into();
         assert_eq!(got, *want, "row {i}");
     }
+
     // And the same bytes from the columns.
     let (mut out, mut ends) = (Vec::new(), Vec::new());
     format
@@ -57,6 +58,7 @@ fn matches_fastavro() {
         assert_eq!(out[from..*end], want[..], "row {i}");
         from = *end;
     }
+
     // Some of the columns, in another order, also a whole record beside a field in it.
     let some = [
         Field::new("buyer.age", Type::Float),
@@ -102,6 +104,7 @@ fn unreadable_records_have_reasons() {
         {"name": "l", "type": {"type": "array", "items": "long"}},
     ]));
     let fields = f.fields("").expect("a schema").expect("fields");
+
     for (bytes, why) in [
         (
             &b"\x80\x80\x80\x80\x20"[..],
@@ -133,6 +136,7 @@ fn unreadable_records_have_reasons() {
         assert_eq!(d.bad, [(0, why.to_owned())], "{bytes:x?}");
         assert!(d.columns.iter().all(|c| c.is_null(0)));
     }
+
     // A negative count brings the block's size.
     let d = decode(&f, &fields, &[b"\x00\x00\x00\x00\x03\x04\x02\x04\x02\x06\x00"]);
     assert_eq!((d.bad.len(), cell(&fields[4].ty, &d.columns[4], 0)), (0, json!([1, 2, 3])));
@@ -258,6 +262,7 @@ fn schemas_and_columns_that_do_not_fit() {
     ] {
         assert_eq!(avro(schema.as_str()).fields("").expect_err(&schema).message(), why);
     }
+
     let f =
         record(json!([{"name": "amount", "type": "double"}, {"name": "who", "type": "string"}]));
     let message = |e: Option<wellhead_base::Error>| e.expect("an error").message().to_owned();
@@ -270,11 +275,13 @@ fn schemas_and_columns_that_do_not_fit() {
         read("amount", Type::Bool),
         "column \"amount\" is bool, but the Avro schema's field is float"
     );
+
     let write = |fields: &[Field]| message(f.encoder(fields).err());
     assert_eq!(
         write(&[Field::new("amount", Type::Float)]),
         "the Avro schema's field \"who\" has no column, and it cannot be null"
     );
+
     let columns: [arrow_array::ArrayRef; 2] = [
         std::sync::Arc::new(arrow_array::Int64Array::from(vec![1])),
         std::sync::Arc::new(arrow_array::StringArray::from(vec![None::<&str>])),
@@ -322,6 +329,7 @@ fn decimals() {
     let fixed = avro(schema(
         r#"{"type":"fixed","name":"F","size":4,"logicalType":"decimal","precision":9,"scale":2}"#,
     ));
+
     for (format, fields, hexes) in [
         // As the specification has it: 12.50, -0.01, 0, 1.28 (whose 0x80 needs a byte for the
         // sign).
@@ -338,6 +346,7 @@ fn decimals() {
             (0..4).map(|i| cell(&fs[0].ty, &d.columns[0], i)).collect::<Vec<_>>(),
             [json!("12.50"), json!("-0.01"), json!("0.00"), json!("1.28")]
         );
+
         let (mut out, mut ends) = (Vec::new(), Vec::new());
         format
             .encoder(&fs)
@@ -345,6 +354,7 @@ fn decimals() {
             .encode(&d.columns, &mut out, &mut ends)
             .expect("encoded");
         assert_eq!(out, payloads.concat());
+
         // Into other columns.
         for (ty, want) in [
             ("float", json!(12.5)),
@@ -356,6 +366,7 @@ fn decimals() {
             assert_eq!(cell(&f[0].ty, &decode(format, &f, &slices).columns[0], 0), want, "{ty}");
         }
     }
+
     // Java writes as many bytes as it likes, and a number too long for a column is a bad row.
     let long = [&[36][..], &[0xff; 17], &[0x85]].concat();
     let wide = [&[34][..], &[1; 17]].concat();
@@ -372,12 +383,14 @@ fn decimals() {
             (2, "field \"x\": a decimal has no bytes".to_owned())
         ]
     );
+
     // Types that would need rounding are rejected before the first record.
     let refused = bytes.encoder(&[Field::new("x", Type::Float)]).err().expect("an error");
     assert_eq!(
         refused.message(),
         "column \"x\" is float, but the Avro schema's field is decimal(10,2)"
     );
+
     let json_column: arrow_array::ArrayRef =
         std::sync::Arc::new(arrow_array::StringArray::from(vec!["12.5", "\"-0.01\""]));
     let (mut out, mut ends) = (Vec::new(), Vec::new());

@@ -126,10 +126,12 @@ impl AvroEncoder {
         } else if inner != id {
             long(0, out);
         }
+
         let node = schema.node(inner);
         if column.is_null(row) && *ty != Type::Json && *node != Node::Null {
             return Err("the schema does not allow null".into());
         }
+
         match (node, ty) {
             (Node::Null, _) if column.is_null(row) => {}
             (Node::Null, _) => return Err("the schema allows only null".into()),
@@ -145,6 +147,7 @@ impl AvroEncoder {
                 };
                 self.json(inner, &v, out)?;
             }
+
             (Node::Bool, _) => out.push(u8::from(column.as_boolean().value(row))),
             (Node::Int | Node::Long | Node::Date | Node::Time(_), Type::Float) => {
                 let x = column.as_primitive::<Float64Type>().value(row);
@@ -157,6 +160,7 @@ impl AvroEncoder {
                 let unit = time_node(schema, inner).filter(|_| *ty == Type::Timestamp);
                 integer(unit.as_ref().unwrap_or(node), integers(column)[row], out)?;
             }
+
             (Node::Float | Node::Double, Type::Int) => {
                 let x = integers(column)[row] as f64;
                 if *node == Node::Float {
@@ -195,6 +199,7 @@ impl AvroEncoder {
             (Node::Decimal { .. }, Type::String) => {
                 self.json(inner, &Value::from(column.as_string::<i32>().value(row)), out)?;
             }
+
             _ if ty.is_nested() => self.nested(node, ty, column, row, out)?,
             (_, Type::Bytes) => bytes(node, column.as_binary::<i32>().value(row), out)?,
             (_, Type::String) => bytes(node, column.as_string::<i32>().value(row).as_bytes(), out)?,
@@ -233,6 +238,7 @@ impl AvroEncoder {
             }
             _ => unreachable!("`can_write` rejects {ty} for {node:?}"),
         };
+
         let (entries, mut name) = (nested::range(offsets, row), Vec::new());
         if !entries.is_empty() {
             long(entries.len() as i64, out);
@@ -265,6 +271,7 @@ impl AvroEncoder {
             (Node::Double, Value::Number(n)) => {
                 out.extend_from_slice(&n.as_f64().unwrap_or_default().to_le_bytes());
             }
+
             (Node::Decimal { precision, scale, size }, Value::String(_) | Value::Number(_)) => {
                 let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
                 // A JSON number was parsed as a double, which only preserves 15 digits.
@@ -278,11 +285,13 @@ impl AvroEncoder {
                     _ => return Err(format!("{text} is not a valid decimal({precision},{scale})")),
                 }
             }
+
             (Node::String | Node::Enum(_), Value::String(s)) => bytes(node, s.as_bytes(), out)?,
             (Node::Bytes | Node::Fixed(_) | Node::Rest, Value::String(s)) => {
                 let content = BASE64.decode(s).map_err(|e| format!("not base64: {e}"))?;
                 bytes(node, &content, out)?;
             }
+
             (Node::Array(of), Value::Array(items)) => {
                 if !items.is_empty() {
                     long(items.len() as i64, out);
@@ -302,6 +311,7 @@ impl AvroEncoder {
                 }
                 out.push(0);
             }
+
             (Node::Record(fields), Value::Object(members)) => {
                 if let Some(other) = members.keys().find(|k| !fields.iter().any(|(n, _)| n == *k)) {
                     return Err(format!("the schema's record has no field \"{other}\""));
@@ -311,6 +321,7 @@ impl AvroEncoder {
                         .map_err(|e| format!("\"{name}\": {e}"))?;
                 }
             }
+
             (Node::Union(branches), _) => {
                 let start = out.len();
                 for (i, b) in branches.iter().enumerate() {

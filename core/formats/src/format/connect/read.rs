@@ -198,6 +198,7 @@ fn append(node: Option<&Node>, value: &[u8], column: &mut Column) -> Result<(), 
     {
         return append_logical(logical, value, column);
     }
+
     let child = |name: &str| node?.children.get(name);
     match (column.ty(), value[0]) {
         (Type::Struct(_), b'{') => {

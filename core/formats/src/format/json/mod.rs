@@ -243,12 +243,14 @@ fn scan_object(
     if depth >= scan::DEPTH_MAX {
         return scan.error("arrays and objects are nested more than 128 deep");
     }
+
     scan.at += 1;
     scan.skip_whitespace();
     if scan.peek() == b'}' {
         scan.at += 1;
         return Ok(());
     }
+
     // Fields usually arrive in column order, so each search starts after the previous match.
     let mut hint = 0;
     loop {
@@ -286,6 +288,7 @@ fn scan_object(
                 depth: depth + 1,
             });
         }
+
         scan.skip_whitespace();
         match scan.peek() {
             b',' => scan.at += 1,
@@ -324,6 +327,7 @@ fn scan_nested_field(
             }
         }
     }
+
     let escapes = if reached && scan.peek() == b'{' {
         work.overlap |= found.is_some();
         let before = work.prefix.len();
@@ -336,6 +340,7 @@ fn scan_nested_field(
         work.leaves.push(Leaf { start, end: scan.at, field: found, reached, depth: depth + 1 });
         escapes
     };
+
     if let Some(i) = found
         && (out[i].is_none() || work.depth[i] >= depth)
     {

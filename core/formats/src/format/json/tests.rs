@@ -184,6 +184,7 @@ fn unreadable_records_have_reasons() {
     ] {
         assert_eq!(one(&field(f), text.as_bytes()), Err(why.to_owned()), "{f} of {text}");
     }
+
     assert_eq!(
         one(&field("x int"), b"{\"y\":\"\xff\"}"),
         Err("not a JSON object: not UTF-8 at byte 6".into())
@@ -437,6 +438,7 @@ fn expected(ty: &Type, v: Option<&Value>) -> Option<Result<Value, ()>> {
         None | Some(Value::Null) => return Some(Ok(Value::Null)),
         Some(v) => v,
     };
+
     let whole = |v: &Value| match v.as_i64() {
         Some(i) => Some(Ok(i.into())),
         None if v.is_u64() => Some(Err(())),
@@ -451,6 +453,7 @@ fn expected(ty: &Type, v: Option<&Value>) -> Option<Result<Value, ()>> {
             }
         }
     };
+
     Some(match (ty, v) {
         (Type::Json, v) => Ok(v.clone()),
         (Type::Bool, Value::Bool(_)) | (Type::String, Value::String(_)) => Ok(v.clone()),
@@ -524,10 +527,12 @@ proptest! {
         let records: Vec<Vec<u8>> =
             picks.iter().map(|(i, d)| damaged(&texts[i.index(texts.len())], d)).collect();
         let payloads: Vec<Option<&[u8]>> = records.iter().map(|r| Some(r.as_slice())).collect();
+
         let got = JsonDecoder::new(&fs).decode(&payloads);
         let plain = JsonDecoder::unpredicted(&fs).decode(&payloads);
         prop_assert_eq!(&got.columns, &plain.columns);
         prop_assert_eq!(&got.bad, &plain.bad);
+
         for (row, bytes) in records.iter().enumerate() {
             let why = got.bad.iter().find(|b| b.0 == row).map(|b| &b.1);
             let syntax = std::str::from_utf8(bytes).is_ok()
@@ -541,6 +546,7 @@ proptest! {
                 );
                 continue;
             }
+
             // Half a surrogate pair and numbers beyond a double are refused by serde_json even
             // where they are skipped.
             let Ok(value) = serde_json::from_slice::<Value>(bytes) else { continue };
@@ -555,6 +561,7 @@ proptest! {
                 );
                 continue;
             }
+
             prop_assert!(why.is_none(), "{} {why:?}", value);
             for ((f, c), w) in fs.iter().zip(&got.columns).zip(want) {
                 let (g, w) = (cell(&f.ty, c, row), w.expect("checked"));
@@ -623,6 +630,7 @@ proptest! {
             "t timestamp",
             "j json",
         ]);
+
         let mut cols: Vec<Column> = fs.iter().map(|f| Column::new(&f.ty, rows.len())).collect();
         for (i, f, s, b, y, l) in &rows {
             match i {
@@ -670,10 +678,12 @@ proptest! {
                 None => cols[5].null(),
             }
         }
+
         let columns: Vec<ArrayRef> = cols.into_iter().map(Column::finish).collect();
         let (mut out, mut ends) = (Vec::new(), Vec::new());
         Format::Json.encoder(&fs)?.encode(&columns, &mut out, &mut ends)?;
         prop_assert_eq!(ends.len(), rows.len());
+
         let starts = std::iter::once(0).chain(ends.iter().copied());
         let payloads: Vec<Option<&[u8]>> =
             starts.zip(&ends).map(|(a, b)| Some(&out[a..*b])).collect();
@@ -686,6 +696,7 @@ proptest! {
                 prop_assert_eq!(cell(&f.ty, c, row), was, "{} of row {}", &f.name, row);
             }
         }
+
         for p in payloads.iter().flatten() {
             prop_assert!(
                 serde_json::from_slice::<Value>(p).is_ok(),

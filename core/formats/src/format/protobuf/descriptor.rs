@@ -330,6 +330,7 @@ impl<'a> Builder<'a> {
         if indexes.len() > NESTED_MAX {
             return Err("message declarations are nested too deep".into());
         }
+
         let full = |name: String| if within.is_empty() { name } else { format!("{within}.{name}") };
         for e in parts.all(enums) {
             let e = RawMessage::of(e)?;
@@ -341,6 +342,7 @@ impl<'a> Builder<'a> {
             self.names.insert(full(e.text(1)?), (false, self.enums.len()));
             self.enums.push(values);
         }
+
         for (i, m) in parts.all(messages).enumerate() {
             let m = RawMessage::of(m)?;
             let indexes = [indexes, &[i as u32]].concat();
@@ -402,6 +404,7 @@ impl<'a> Builder<'a> {
                 )
             })
         };
+
         let number =
             f.number(3).and_then(|n| u32::try_from(n).ok()).filter(|n| (1..1 << 29).contains(n));
         let kind = match f.number(5) {
@@ -435,6 +438,7 @@ impl<'a> Builder<'a> {
                 return Err(format!("field \"{name}\" has the unknown type {other:?}"));
             }
         };
+
         let repeated = f.number(4) == Some(3);
         let number = number.ok_or_else(|| format!("field \"{name}\" has no valid number"))?;
         let packed = f.message(8)?.number(2);

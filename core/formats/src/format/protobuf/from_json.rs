@@ -29,6 +29,7 @@ impl DescriptorSet {
                 let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else {
                     return Err("a map without key and value".to_owned());
                 };
+
                 for (name, v) in entries {
                     if v.is_null() {
                         return Err(format!("a Protobuf map cannot hold a null (key \"{name}\")"));
@@ -39,6 +40,7 @@ impl DescriptorSet {
                     } else {
                         serde_json::from_str(name).unwrap_or_default()
                     };
+
                     put_tag(f.number, 2, out);
                     let start = out.len();
                     for (f, v) in [(key, &k), (value, v)] {
@@ -49,6 +51,7 @@ impl DescriptorSet {
                 }
                 Ok(())
             }
+
             Value::Array(items) if f.repeated && !self.is_map(f) => {
                 if items.iter().any(Value::is_null) {
                     return Err("a repeated Protobuf field cannot hold a null".to_owned());
@@ -66,6 +69,7 @@ impl DescriptorSet {
                 }
                 Ok(())
             }
+
             _ if f.repeated => Err(format!(
                 "found {v}, expected {}",
                 if self.is_map(f) { "a map" } else { "a list" }
@@ -116,6 +120,7 @@ impl DescriptorSet {
                     .or_else(|| name.parse().ok());
                 put_varint(i64::from(number.ok_or_else(wrong)?) as u64, out);
             }
+
             (Kind::Message(_) | Kind::Group(_), _) if self.is_timestamp(f.kind) => {
                 let ms = v.as_i64().or_else(|| calendar::parse(v.as_str()?)).ok_or_else(wrong)?;
                 Self::delimited(f, out, |out| {
@@ -138,6 +143,7 @@ impl DescriptorSet {
                     Ok(())
                 })?;
             }
+
             (
                 Kind::Double
                 | Kind::Float

@@ -108,6 +108,7 @@ impl ProtobufDecoder {
                 f.kind.wire_type()
             ));
         }
+
         for c in &action.clears.0 {
             row.pending[*c] = PendingValue::Nothing;
             // Also discard this row's list elements.
@@ -117,6 +118,7 @@ impl ProtobufDecoder {
         for n in &action.clears.1 {
             row.present[*n] = false;
         }
+
         let inner = match value {
             Value::Bytes(b) | Value::Group(b) => b,
             _ => &[],
@@ -133,6 +135,7 @@ impl ProtobufDecoder {
                 row.pending[c] = PendingValue::One(value);
             }
         }
+
         if let Some((node, plan)) = &action.within {
             row.present[*node] = true;
             self.message(plan, inner, row, rows)?;
@@ -182,6 +185,7 @@ impl ProtobufDecoder {
                     self.append(f.kind, Value::Bytes(bytes), column)
                 }
             };
+
             done.map_err(|e| format!("field \"{}\": {e}", f.name))?;
         }
         Ok(())
@@ -202,6 +206,7 @@ impl ProtobufDecoder {
                     }
                 }
             }
+
             (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Decimal { .. }) => {
                 column.decimal_text(b)?;
             }
@@ -214,6 +219,7 @@ impl ProtobufDecoder {
                 }
                 column.bytes(b)?;
             }
+
             (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b))
                 if matches!(column.ty(), Type::Struct(_)) =>
             {
@@ -237,6 +243,7 @@ impl ProtobufDecoder {
             (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
                 column.bytes_with(|to| self.json(m, b, to, 0))?;
             }
+
             _ => {
                 let x = integer(kind, value)?;
                 if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
@@ -289,12 +296,14 @@ impl ProtobufDecoder {
             Value::Bytes(b) | Value::Group(b) => b.to_vec(),
             _ => Vec::new(),
         };
+
         if let Some(v) = values
             .iter()
             .find(|v| v.wire_type() != wire_type && !(f.repeated && v.wire_type() == 2))
         {
             return Err(format!("found wire type {}, expected {wire_type}", v.wire_type()));
         }
+
         if self.set.is_map(f) {
             let parts: Vec<Vec<u8>> = values.iter().map(bytes).collect();
             let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
@@ -307,6 +316,7 @@ impl ProtobufDecoder {
             }
             return self.value(f.kind, values.last().copied().unwrap_or(zero(f.kind)), to, depth);
         }
+
         // `elements` also unpacks numbers, but it writes to a column instead of JSON text.
         to.push(b'[');
         let mut first = true;
@@ -316,6 +326,7 @@ impl ProtobufDecoder {
             }
             self.value(f.kind, v, to, depth)
         };
+
         for v in values {
             match v {
                 Value::Bytes(b) if wire_type != 2 => {
@@ -348,6 +359,7 @@ impl ProtobufDecoder {
         let (Some(key), Some(value)) = (entry.field(1), entry.field(2)) else {
             return Err("a map without key and value".to_owned());
         };
+
         let mut entries: BTreeMap<Vec<u8>, Vec<Value>> = BTreeMap::new();
         for part in parts {
             let (mut k, mut v) = (zero(key.kind), Vec::new());
@@ -362,6 +374,7 @@ impl ProtobufDecoder {
                     _ => {}
                 }
             }
+
             let mut text = Vec::new();
             self.value(key.kind, k, &mut text, depth)?;
             // JSON names are strings, even for numeric keys.
@@ -371,6 +384,7 @@ impl ProtobufDecoder {
             }
             entries.insert(text, v);
         }
+
         to.push(b'{');
         for (i, (name, values)) in entries.iter().enumerate() {
             if i > 0 {
@@ -511,6 +525,7 @@ fn plan(
             }
             targets[i] = Some(Target { field: f.clone(), node });
         }
+
         let inner = format!("{name}.");
         let within = match set.nested_message(f) {
             Some(m) if fields.iter().any(|c| c.name.starts_with(&inner)) => {
@@ -520,6 +535,7 @@ fn plan(
             }
             _ => None,
         };
+
         if column.is_some() || within.is_some() || f.oneof.is_some() {
             actions.push(Action {
                 number: f.number,
@@ -530,6 +546,7 @@ fn plan(
             });
         }
     }
+
     for i in 0..actions.len() {
         let Some(oneof) = actions[i].field.oneof else { continue };
         let mut ends = (Vec::new(), Vec::new());

@@ -217,6 +217,7 @@ fn unreadable_records_have_reasons() {
         assert_eq!(d.bad, [(0, why.to_owned())], "{bytes:x?}");
         assert!(d.columns.iter().all(|c| c.is_null(0)));
     }
+
     // Friends of friends, as deep as the bytes go.
     let mut deep = Vec::new();
     for _ in 0..2000 {
@@ -228,6 +229,7 @@ fn unreadable_records_have_reasons() {
     let mut order = vec![0xa2, 0x01];
     wire::put_varint(deep.len() as u64, &mut order);
     order.extend(deep);
+
     fields.retain(|f| f.name == "buyer.friend");
     let d = decode(&v.format, &fields, &[&order, &[0xc3, 0x3e].repeat(50_000)]);
     assert!(d.bad[0].1.ends_with("messages are nested more than 64 deep"), "{}", d.bad[0].1);
@@ -265,6 +267,7 @@ fn descriptors_and_columns_that_do_not_fit() {
     assert!(
         message(of("shop.v1.Ordre").fields("").err()).ends_with("did you mean \"shop.v1.Order\"?")
     );
+
     for cut in [1, 10, descriptors.len() / 2, descriptors.len() - 1] {
         let f = Format::Protobuf {
             descriptors: descriptors[..cut].to_vec(),
@@ -272,9 +275,11 @@ fn descriptors_and_columns_that_do_not_fit() {
         };
         assert!(f.fields("").is_err(), "{cut}");
     }
+
     let read = |name: &str, ty| message(v.format.decoder(&[Field::new(name, ty)]).err());
     assert!(read("buyer.nam", Type::String).ends_with("did you mean \"buyer.name\"?"));
     assert_eq!(read("b", Type::Int), "column \"b\" is int, but the Protobuf field is bool");
+
     for (column, text, why) in [
         ("labels", r#"{"x": "a"}"#, "\"x\": \"a\" does not fit the field"),
         ("labels", r#"{"x": null}"#, "a Protobuf map cannot hold a null (key \"x\")"),
@@ -291,6 +296,7 @@ fn descriptors_and_columns_that_do_not_fit() {
         );
         assert_eq!(message(e.err()), format!("column \"{column}\", row 0: {why}"));
     }
+
     let numbers: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![1i64 << 40]));
     let e = v.format.encoder(&[Field::new("i32", Type::Int)]).expect("an encoder").encode(
         &[numbers],
@@ -298,6 +304,7 @@ fn descriptors_and_columns_that_do_not_fit() {
         &mut Vec::new(),
     );
     assert_eq!(message(e.err()), "column \"i32\", row 0: 1099511627776 does not fit the field");
+
     let old = &vectors()[1].format;
     assert_eq!(
         message(old.encoder(&[Field::new("name", Type::String)]).err()),
@@ -365,6 +372,7 @@ fn wrappers_are_their_values() {
         part(2, f)
     };
     let message = |name: &str, fields: Vec<u8>| part(4, [text(1, name), fields].concat());
+
     let wrappers = [
         text(2, "google.protobuf"),
         message("StringValue", field("value", 1, 9, "")),
@@ -379,10 +387,12 @@ fn wrappers_are_their_values() {
     let descriptors =
         [part(1, wrappers.concat()), part(1, [message("M", fields), text(12, "proto3")].concat())]
             .concat();
+
     let f = Format::Protobuf { descriptors, message: "M".to_owned() };
     let names: Vec<String> =
         f.fields("").expect("a message").expect("fields").into_iter().map(|f| f.name).collect();
     assert_eq!(names, ["s.value", "n.value"]);
+
     let fields = [Field::new("s", Type::String), Field::new("n", Type::Int)];
     let rows: [&[u8]; 3] = [b"\x0a\x03\x0a\x01a\x12\x02\x08\x05", b"\x0a\x00\x12\x00", b""];
     let d = decode(&f, &fields, &rows);
@@ -391,6 +401,7 @@ fn wrappers_are_their_values() {
         [0, 1, 2].map(|i| row(&fields, &d, i)),
         [json!({"s": "a", "n": 5}), json!({"s": "", "n": 0}), json!({"s": null, "n": null})]
     );
+
     let (mut out, mut ends) = (Vec::new(), Vec::new());
     f.encoder(&fields)
         .expect("an encoder")
@@ -398,6 +409,7 @@ fn wrappers_are_their_values() {
         .expect("encoded");
     assert_eq!((out, ends), (rows.concat(), vec![9, 13, 13]));
     assert!(f.decoder(&[Field::new("s", Type::Int)]).is_err());
+
     // Money as text, every digit of it.
     let money = [Field::new("s", Type::Decimal { precision: 5, scale: 2 })];
     let d = decode(&f, &money, &[b"\x0a\x06\x0a\x0412.5", b"\x0a\x03\x0a\x01x"]);

@@ -79,6 +79,7 @@ impl ProtobufEncoder {
         if column.is_null(row) {
             return if f.required { Err("a required field is null".to_owned()) } else { Ok(()) };
         }
+
         // A whole message or map in one json column.
         if *ty == Type::Json && f.kind.message().is_some() {
             let text = column.as_string::<i32>().value(row);
@@ -93,6 +94,7 @@ impl ProtobufEncoder {
             Type::Map(key, value) => return self.map(f, (key, value), column, row, out),
             _ => {}
         }
+
         let Type::List(of) = ty else {
             let start = out.len();
             put_tag(f.number, f.kind.wire_type(), out);
@@ -104,6 +106,7 @@ impl ProtobufEncoder {
             }
             return Ok(());
         };
+
         let list = column.as_list::<i32>();
         let (from, to) =
             (list.value_offsets()[row] as usize, list.value_offsets()[row + 1] as usize);
@@ -114,6 +117,7 @@ impl ProtobufEncoder {
         if (from..to).any(|i| items.is_null(i)) {
             return Err("a repeated Protobuf field cannot hold a null".to_owned());
         }
+
         if let Type::Struct(members) = &**of {
             return (from..to).try_for_each(|i| self.structure(f, members, items, i, out));
         }
@@ -130,6 +134,7 @@ impl ProtobufEncoder {
             }
             return Ok(());
         }
+
         put_tag(f.number, 2, out);
         let start = out.len();
         for i in from..to {
@@ -206,6 +211,7 @@ impl ProtobufEncoder {
                     out.extend_from_slice(&(x as f32).to_le_bytes());
                 }
             }
+
             Kind::String if matches!(ty, Type::Decimal { .. }) => {
                 let mut digits = Vec::new();
                 crate::format::text::write(ty, column, row, &mut digits);
@@ -224,6 +230,7 @@ impl ProtobufEncoder {
                 put_varint(bytes.len() as u64, out);
                 out.extend_from_slice(bytes);
             }
+
             Kind::Enum(e) if *ty == Type::String => {
                 let name = column.as_string::<i32>().value(row);
                 let values = &self.set.enums[e];
@@ -241,6 +248,7 @@ impl ProtobufEncoder {
                     out,
                 );
             }
+
             Kind::Message(_) if !self.set.is_timestamp(kind) => {
                 let inner = self.set.wrapped(kind).ok_or("found a scalar, expected a message")?;
                 let start = out.len();
@@ -252,6 +260,7 @@ impl ProtobufEncoder {
                 timestamp(integers(column)[row], out);
                 insert_length(start, out);
             }
+
             _ => {
                 let x = if *ty == Type::Float {
                     let x = column.as_primitive::<Float64Type>().value(row);

@@ -102,6 +102,7 @@ impl RegistryDecoder {
         {
             self.format.set_schemas(&all);
         }
+
         let before = self.format.clone();
         let refused = if self.format.schemas.iter().any(|s| s.id == id) {
             None
@@ -126,6 +127,7 @@ impl RegistryDecoder {
                 }
             }
         };
+
         let refused = refused.or_else(|| match self.build() {
             Ok(inner) => {
                 self.inner = Some(inner);
@@ -136,6 +138,7 @@ impl RegistryDecoder {
                 Some(format!("written with schema {id}: {}", e.message()))
             }
         });
+
         match refused {
             None => self.index_schemas(),
             Some(why) => {

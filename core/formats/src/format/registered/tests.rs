@@ -209,6 +209,7 @@ fn columns_are_inferred_from_json_schema() {
     });
     let id = mock
         .register("orders-value", &json!({ "schema": schema.to_string(), "schemaType": "JSON" }));
+
     let format = Format::Registered(
         Registered::value(&mock.url(), "orders").fetch_schemas().expect("a subject"),
     );
@@ -226,6 +227,7 @@ fn columns_are_inferred_from_json_schema() {
             "tags list<string>"
         ]
     );
+
     let wanted = fields(&["id int", "buyer.name string"]);
     let record = [&[0][..], &id.to_be_bytes(), br#"{"id": 1, "buyer": {"name": "ann"}}"#].concat();
     assert_eq!(
@@ -247,6 +249,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
     let row = json!({
         "id": 1, "at": 5, "buyer.name": "ann", "sum": 1.25, "tags": ["a"], "more": {"x": 1},
     });
+
     for kind in [SchemaKind::Avro, SchemaKind::Json] {
         let mock = MockRegistry::start();
         let sink = Format::Registered(Registered {
@@ -255,6 +258,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
         });
         drop(sink.encoder(&columns).expect("an encoder"));
         assert_eq!(mock.requests(), 0, "a plan that is looked at registers nothing");
+
         let records = written(&sink, &columns, std::slice::from_ref(&row));
         assert_eq!(mock.get("/subjects"), json!(["hot-items-value"]));
         written(&sink, &columns, std::slice::from_ref(&row));
@@ -263,6 +267,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
             json!([1]),
             "it is the same one again"
         );
+
         let source = Format::Registered(
             Registered::value(&mock.url(), "hot-items").fetch_schemas().expect("a subject"),
         );
@@ -280,6 +285,7 @@ fn a_sink_registers_the_schema_of_its_columns() {
             assert_eq!(rows(&columns, &d), [json!([1, 5, "ann", "1.25", ["a"], {"x": 1}])]);
         }
     }
+
     let key = Format::Registered(Registered::key("http://localhost:1", "t"));
     assert!(key.encoder(&fields(&["id int"])).expect("an encoder").null_is_none());
     let value = Format::Registered(Registered::value("http://localhost:1", "t"));

@@ -61,6 +61,7 @@ impl JsonRenderer {
             };
             self.ids.insert(id, rendering);
         }
+
         let text = |d: Decoded| match d.bad.into_iter().next() {
             Some((_, why)) => Err(why),
             None => Ok(d
@@ -70,6 +71,7 @@ impl JsonRenderer {
                 .map(|c| c.as_string::<i32>().value(0).to_owned())),
         };
         let one = |d: Decoded| text(d).map(|json| json.unwrap_or_else(|| "null".to_owned()));
+
         Ok(Some(match self.ids.get_mut(&id).expect("it was just looked up") {
             Rendering::Unreadable(why) => Err(why.clone()),
             Rendering::Verbatim => {

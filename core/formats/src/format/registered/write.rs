@@ -29,6 +29,7 @@ impl RegistryEncoder {
                 Some(generate::schema(kind, name, fields, of.is_single_value(fields))?)
             }
         };
+
         let message = if kind == SchemaKind::Protobuf {
             of.descriptor_set()?.name().to_owned()
         } else {
@@ -47,6 +48,7 @@ impl RegistryEncoder {
                 }
             })
         };
+
         let (unframed, framed) = match (&schema, known) {
             (None, Some(s)) => (
                 format(&s.schema, Some(s.id))?.encoder(fields)?,
@@ -56,6 +58,7 @@ impl RegistryEncoder {
                 (format(text.as_deref().unwrap_or_default(), None)?.encoder(fields)?, None)
             }
         };
+
         Ok(RegistryEncoder {
             format: of.clone(),
             fields: fields.to_vec(),

@@ -33,6 +33,7 @@ fn assign(subscribers: &[Subscriber<'_>], copies: fn(usize, usize) -> usize) -> 
     for (topic, members) in subscribers_by_topic(subscribers) {
         pooled.entry(members).or_default().push(topic);
     }
+
     let (mut pools, mut loads) = (Vec::new(), vec![0; subscribers.len()]);
     for (members, topics) in pooled {
         let copies = copies(members.len(), topics.iter().map(|(_, count)| *count as usize).sum());
@@ -53,10 +54,12 @@ fn assign(subscribers: &[Subscriber<'_>], copies: fn(usize, usize) -> usize) -> 
                 unassigned.extend(std::iter::repeat_n((topic, index), missing));
             }
         }
+
         // A new member then takes some partitions of each topic, not one whole topic.
         held.values_mut().for_each(|held| held.sort_by_key(|(_, index)| *index));
         pools.push(Pool { held, unassigned });
     }
+
     pools.sort_by_key(|pool| pool.held.len());
     pools.iter_mut().for_each(|pool| pool.fill(&mut loads));
     for _ in 0..BALANCE_PASSES_MAX {
@@ -64,6 +67,7 @@ fn assign(subscribers: &[Subscriber<'_>], copies: fn(usize, usize) -> usize) -> 
             break;
         }
     }
+
     let mut assignments = vec![Assignment::new(); subscribers.len()];
     for (member, partitions) in pools.into_iter().flat_map(|pool| pool.held) {
         assignments[member].extend(partitions);

@@ -50,6 +50,7 @@ impl ClassicGroup {
         self.state_since_ms = value.current_state_timestamp;
         self.leader = value.leader.filter(|_| !value.members.is_empty());
         self.protocol = value.protocol.filter(|_| !value.members.is_empty());
+
         self.members.clear();
         self.static_members.clear();
         for m in value.members {
@@ -79,6 +80,7 @@ impl ClassicGroup {
             };
             self.members.insert(m.member_id, member);
         }
+
         self.subscribed = if self.members.is_empty() {
             self.is_consumer_group().then(BTreeSet::new)
         } else {

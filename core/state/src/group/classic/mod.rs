@@ -285,6 +285,7 @@ impl ClassicGroup {
             .chain(self.pending.values().copied())
             .chain([self.join_deadline, self.sync_deadline]);
         let has_protocol = self.protocol.as_ref().is_some_and(|p| members().all(|m| m.supports(p)));
+
         let invariants = [
             (
                 "an empty or dead group has no members",

@@ -39,6 +39,7 @@ impl ClassicGroup {
         let refuse = |code: Code, member: &str, fx: &mut Effects| {
             fx.reply(token, Reply::Join(join_error(member, code)));
         };
+
         if !self.has_capacity_for(id, config.size_max) {
             self.remove(id);
             return refuse(Code::GROUP_MAX_SIZE_REACHED, "", fx);
@@ -46,6 +47,7 @@ impl ClassicGroup {
         if !self.supports(&request.protocol_type, &request.protocols) {
             return refuse(Code::INCONSISTENT_GROUP_PROTOCOL, id, fx);
         }
+
         if id.is_empty() {
             let new_id = member_id(instance.unwrap_or(&client.id), rng);
             let old = instance.and_then(|i| self.static_members.get(i).cloned());
@@ -60,12 +62,14 @@ impl ClassicGroup {
                 _ => self.add(now, j, new_id, config, fx),
             };
         }
+
         if instance.is_none() && self.pending.contains_key(id) {
             return self.add(now, j, id.to_owned(), config, fx);
         }
         if let Err(code) = self.check_member(id, instance) {
             return refuse(code, id, fx);
         }
+
         let same = self.members.get(id).is_some_and(|m| m.matches(&request.protocols));
         match self.state {
             GroupState::PreparingRebalance => self.rejoin(now, j, config, fx),
@@ -142,6 +146,7 @@ impl ClassicGroup {
         if self.leader.is_none() {
             self.leader = Some(id.clone());
         }
+
         let deadline = now.mono_ms + i64::from(config.new_member_join_ms);
         self.seq_next += 1;
         let member = Member {
@@ -162,6 +167,7 @@ impl ClassicGroup {
             seq: self.seq_next,
         };
         self.members.insert(id, member);
+
         self.wake_by(deadline);
         let delay = config.join_delay(j.others_starting, self.rebalance_ms());
         self.rebalance_or_complete(now, delay, fx);
@@ -370,12 +376,14 @@ impl ClassicGroup {
         for id in late {
             self.remove(&id);
         }
+
         if !self.members.is_empty() && !self.elect_joined_leader() {
             // Only static members remain and none has rejoined. Wait for their sessions to expire.
             // The deadline must lie in the future, or the timer would fire again without end.
             self.set_join_deadline(now.mono_ms + self.rebalance_ms().max(1));
             return;
         }
+
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.unsynced.clear();
         if self.members.is_empty() {
@@ -391,9 +399,11 @@ impl ClassicGroup {
             });
             return;
         }
+
         self.protocol = self.select_protocol();
         self.subscribed = self.read_subscriptions();
         self.transition_to(GroupState::CompletingRebalance, now.wall_ms);
+
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             let r = self.join_response(&id);
@@ -407,6 +417,7 @@ impl ClassicGroup {
             self.wake_by(deadline);
             self.unsynced.insert(id);
         }
+
         self.sync_deadline = now.mono_ms + self.rebalance_ms();
         self.wake_by(self.sync_deadline);
     }

@@ -36,6 +36,7 @@ impl ClassicGroup {
                 Ok(())
             }
         });
+
         let code = match (checked, self.state) {
             (Err(code), _) => code,
             (Ok(()), GroupState::Empty) => Code::UNKNOWN_MEMBER_ID,
@@ -46,12 +47,14 @@ impl ClassicGroup {
         if !code.is_ok() {
             return fx.reply(token, Reply::Sync(sync_error(code)));
         }
+
         self.unsynced.remove(id);
         if self.state == GroupState::Stable {
             let assignment = self.members.get(id).map(|m| m.assignment.clone()).unwrap_or_default();
             self.renew_session(now, id);
             return fx.reply(token, Reply::Sync(self.sync_response(assignment)));
         }
+
         let is_leader = self.leader() == Some(id);
         if let Some(m) = self.members.get_mut(id)
             && let Some(earlier) = m.sync.replace(token)
@@ -62,6 +65,7 @@ impl ClassicGroup {
         if !is_leader || self.storing {
             return;
         }
+
         // Omitted members get an empty assignment, and unknown members are ignored.
         let mut assignments: BTreeMap<String, Bytes> =
             self.members.keys().map(|id| (id.clone(), Bytes::new())).collect_btree();
@@ -70,6 +74,7 @@ impl ClassicGroup {
                 *slot = detach(&a.assignment);
             }
         }
+
         let records = vec![self.metadata_record(&assignments)];
         self.storing = true;
         fx.appends.push(Append {
@@ -229,6 +234,7 @@ impl ClassicGroup {
         if self.wake_at > at {
             return;
         }
+
         let pending = self.pending.len();
         self.pending.retain(|_, deadline| *deadline > at);
         let mut gone = self.pending.len() < pending;
@@ -238,6 +244,7 @@ impl ClassicGroup {
             .filter(|(_, m)| m.deadline <= at)
             .map(|(id, _)| id.clone())
             .collect();
+
         let mut expired = false;
         for id in due {
             let m = self.members.get_mut(&id).expect("the ids are those of the members");
@@ -250,12 +257,14 @@ impl ClassicGroup {
                 expired = true;
             }
         }
+
         gone |= expired;
         if expired {
             self.after_departure(now, fx);
         } else if gone {
             self.complete_if_all_joined(now, fx);
         }
+
         if self.state == GroupState::PreparingRebalance && self.join_deadline <= at {
             match &mut self.initial {
                 Some(initial) if initial.member_added && initial.left_ms > 0 => {
@@ -267,6 +276,7 @@ impl ClassicGroup {
                 _ => self.complete_join(now, fx),
             }
         }
+
         if matches!(self.state, GroupState::CompletingRebalance | GroupState::Stable)
             && self.sync_deadline <= at
         {
@@ -279,6 +289,7 @@ impl ClassicGroup {
                 self.prepare_rebalance(now, JoinDelay::default(), fx);
             }
         }
+
         if self.state == GroupState::Stable && self.unsynced.is_empty() {
             self.sync_deadline = NEVER;
         }

@@ -32,6 +32,7 @@ impl ConsumerGroup {
         let protocol = request.protocols.iter().find(|p| is_common(&p.name));
         let protocol = protocol.filter(|_| request.protocol_type == CONSUMER);
         let protocol = protocol.ok_or(Code::INCONSISTENT_GROUP_PROTOCOL)?;
+
         if id.is_empty() {
             id = classic::member_id(instance_id.unwrap_or(&client.id), rng);
             if instance_id.is_none() && version >= classic::MEMBER_ID_REQUIRED_FROM {
@@ -40,6 +41,7 @@ impl ConsumerGroup {
         } else if instance_id.is_some() {
             self.member(&id, instance_id).map_err(|e| e.code)?;
         }
+
         let protocols = request.protocols.iter();
         let member = ConvertedMember {
             id: id.clone(),
@@ -52,6 +54,7 @@ impl ConsumerGroup {
         };
         let (metadata, owned) =
             convert_member(cx.image, &member).ok_or(Code::INCONSISTENT_GROUP_PROTOCOL)?;
+
         self.join(cx, &id, instance_id).map_err(|e| e.code)?;
         self.subscribe(&id, metadata, None);
         self.refresh_target(cx, true);
@@ -59,6 +62,7 @@ impl ConsumerGroup {
         self.reconcile(cx, &Heartbeat { member_id: &id, member_epoch, instance_id, owned });
         self.end_classic_phase(&id);
         self.start_rebalance_timeout(cx.now, &id);
+
         Ok(JoinGroupResponse {
             generation_id: self.members()[&*id].current.epoch,
             protocol_type: Some(CONSUMER.to_owned()),

@@ -37,12 +37,14 @@ impl ConsumerGroup {
             );
             Error::new(Code::GROUP_ID_NOT_FOUND, message)
         };
+
         if !cx.settings.consumer.upgrade {
             return Err(refuse("group.consumer.migration.policy forbids it"));
         }
         if classic.protocol_type() != CONSUMER {
             return Err(refuse("its members are not consumers"));
         }
+
         let (mut members, mut claims) = (Vec::new(), BTreeMap::<Partition, usize>::new());
         for member in classic.export_members() {
             let (metadata, mut owned) = convert_member(cx.image, &member)
@@ -60,6 +62,7 @@ impl ConsumerGroup {
             owned.iter().for_each(|partition| *claims.entry(*partition).or_default() += 1);
             members.push((member.id, metadata, owned));
         }
+
         let epoch = classic.generation();
         let mut group = Self::new(classic.id().clone(), epoch, cx.now);
         for (id, metadata, owned) in members {
@@ -73,6 +76,7 @@ impl ConsumerGroup {
                 CurrentAssignment { epoch, previous_epoch: epoch, state, assigned, revoking };
             group.insert(id.into(), Member::new(metadata, current, target));
         }
+
         group.bump_epoch();
         group.start_timeouts(cx);
         Ok(group)

@@ -117,6 +117,7 @@ impl ConsumerGroup {
         if request.member_epoch < 0 {
             return self.leave(cx.now, heartbeat).map(|()| response);
         }
+
         let names = request.subscribed_topic_names.as_deref().map(normalize).transpose()?;
         self.admit(cx, heartbeat)?;
         let mut old = self.members()[id].metadata.clone();
@@ -125,6 +126,7 @@ impl ConsumerGroup {
             (old.instance_id, old.rack_id, old.server_assignor) = (None, None, None);
             (old.subscribed_topic_names, old.subscribed_topic_regex) = (Vec::new(), None);
         }
+
         let pattern = request.subscribed_topic_regex.clone().or(old.subscribed_topic_regex);
         let timeout_ms = Some(request.rebalance_timeout_ms).filter(|ms| *ms >= 0);
         let metadata = Metadata {
@@ -138,10 +140,12 @@ impl ConsumerGroup {
             server_assignor: request.server_assignor.clone().or(old.server_assignor),
             classic_member_metadata: None,
         };
+
         // The old target may have topics that this member no longer wants, or may not describe.
         let urgent = self.subscribe(id, metadata, input.pattern.as_ref())
             && !self.members()[id].target.is_empty();
         self.refresh_target(cx, urgent);
+
         // A client sends every field after an error or a timeout (KAFKA-16367).
         let is_full =
             timeout_ms.is_some() && has_subscription(request) && heartbeat.owned.is_some();
@@ -150,6 +154,7 @@ impl ConsumerGroup {
                 .map(|(topic_id, partitions)| response::TopicPartitions { topic_id, partitions });
             response.assignment = Some(response::Assignment { topic_partitions: topics.collect() });
         }
+
         response.member_epoch = self.members()[id].current.epoch;
         response.heartbeat_interval_ms = self.heartbeat_interval_ms(cx, id);
         Ok(response)

@@ -41,6 +41,7 @@ impl GroupMetadataManager {
         let (is_join, is_full) = (member_epoch == 0, names.is_some());
         let has_topics = names.as_ref().is_some_and(|names| !names.is_empty());
         require(!is_join || has_topics, "A join must have SubscribedTopicNames.")?;
+
         let mut response = ShareGroupHeartbeatResponse {
             member_id: Some(id.to_owned()),
             member_epoch,
@@ -50,6 +51,7 @@ impl GroupMetadataManager {
             if member_epoch < 0 {
                 return group.leave(now, &heartbeat).map(|()| response);
             }
+
             group.admit(cx, &heartbeat)?;
             let old = group.members()[id].metadata.clone();
             if names.as_ref().is_some_and(|names| *names != old.subscribed_topic_names) {
@@ -62,6 +64,7 @@ impl GroupMetadataManager {
                 subscribed_topic_names: names.unwrap_or(old.subscribed_topic_names),
             };
             group.set_metadata(id, metadata);
+
             if let Some(assigned) = group.refresh_target(cx, false) {
                 group.update_topics(cx.image, |topics| topics.extend(assigned.into_keys()));
             }
@@ -72,6 +75,7 @@ impl GroupMetadataManager {
                 response.assignment =
                     Some(response::Assignment { topic_partitions: topics.collect() });
             }
+
             response.member_epoch = group.members()[id].current.epoch;
             response.heartbeat_interval_ms = group.heartbeat_interval_ms(cx, id);
             Ok(response)

@@ -74,6 +74,7 @@ impl Layout {
             let detail = format!("Source topics {} are missing.", absent.join(", "));
             return Err(StatusCode::MissingSourceTopics.with(&detail));
         }
+
         let mut counts = topology.input_partitions(|topic| actual(topic).unwrap_or(0));
         let mut internal = BTreeMap::new();
         for s in topology.subtopologies() {
@@ -89,6 +90,7 @@ impl Layout {
                 internal.insert(&changelog.name, changelog);
             }
         }
+
         let mut missing = Vec::new();
         for (name, topic) in internal {
             let required = counts[name.as_str()];
@@ -117,6 +119,7 @@ impl Layout {
                 }),
             }
         }
+
         let names: Vec<_> = missing.iter().map(|topic| topic.name.as_str()).collect();
         let detail = format!("Internal topics are missing: {}", names.join(", "));
         let problem =

@@ -59,6 +59,7 @@ fn the_longest_names_fit_the_log_and_the_responses() {
             }],
             ..JoinGroupRequest::default()
         };
+
         let (token, mut fx, mut rng) = (w.token(), Effects::default(), Rng::seeded(1));
         w.groups = GroupMetadataManager::new(GroupConfig::default());
         w.groups.join(
@@ -77,6 +78,7 @@ fn the_longest_names_fit_the_log_and_the_responses() {
         let r = w.joined(token);
         assert_eq!(r.error_code, 0);
         r.encode(&mut Writer::with_capacity(64), version).unwrap();
+
         let sync = SyncGroupRequest {
             group_id: long.clone(),
             generation_id: 1,
@@ -90,6 +92,7 @@ fn the_longest_names_fit_the_log_and_the_responses() {
         assert!(w.synced(token).is_ok());
         w.groups.describe(&long, 6);
     }
+
     let mut answer = wellhead_wire::messages::DescribeGroupsResponse::default();
     answer.groups.push(GroupMetadataManager::new(GroupConfig::default()).describe(&long, 6));
     answer.encode(&mut Writer::with_capacity(64), 6).unwrap();

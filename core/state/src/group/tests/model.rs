@@ -53,6 +53,7 @@ proptest! {
         let mut joins: BTreeMap<Token, usize> = BTreeMap::new();
         let mut asked = std::collections::BTreeSet::new();
         let mut failed = false;
+
         for act in acts {
             match act {
                 Act::Join(m, changed) => {
@@ -91,6 +92,7 @@ proptest! {
                     w.groups.leave(w.now, token, &request, &mut fx);
                     w.absorb(fx);
                 }
+
                 Act::Commit(m, o) => {
                     let (id, g) = ids[m].clone();
                     asked.insert(w.commit(&id, g, "t", o));
@@ -114,6 +116,7 @@ proptest! {
                     w.absorb(fx);
                 }
             }
+
             for (t, r) in std::mem::take(&mut w.replies) {
                 prop_assert!(asked.remove(&t), "token {} was not asked, or twice", t);
                 if let (Some(m), Reply::Join(r)) = (joins.remove(&t), &r) {
@@ -124,6 +127,7 @@ proptest! {
                     }
                 }
             }
+
             let rests = |g: &Group| matches!(g.classic().state(), GroupState::Stable | GroupState::Empty);
             let at_rest = w.waiting.is_empty() && w.groups.get(G).is_none_or(rests);
             if at_rest && !failed {
@@ -135,6 +139,7 @@ proptest! {
                 prop_assert_eq!(World::view(&w.restarted()), known);
             }
         }
+
         w.durable(Ok(()));
         w.pass(10_000_000);
         w.durable(Ok(()));

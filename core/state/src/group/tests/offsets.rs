@@ -125,6 +125,7 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
             new(4, "😀".repeat(2049)),
         ],
     };
+
     let mut fx = Effects::default();
     w.groups.commit(w.now, token, &request, &mut fx);
     w.absorb(fx);
@@ -135,14 +136,17 @@ fn metadata_has_a_limit_and_a_recreated_topic_has_no_offset() {
     );
     assert_eq!(w.groups.fetch(G, "t", one, 0).unwrap().leader_epoch, 4);
     assert!(w.groups.fetch(G, "t", two, 0).is_none());
+
     let restarted = w.restarted();
     assert_eq!(restarted.fetch(G, "t", one, 0).unwrap().leader_epoch, 4);
     assert!(restarted.fetch(G, "t", two, 0).is_none());
     w.run(|groups, _, fx| groups.topics_deleted(&[("t".into(), two)].into(), fx));
     assert!(w.groups.fetch(G, "t", one, 0).is_some(), "another topic was deleted");
+
     let (token, expiring) = (w.token(), OffsetCommit { retention_ms: 1_000, ..request });
     w.run(|groups, now, fx| groups.commit(now, token, &expiring, fx));
     assert_eq!([one, two].map(|id| w.restarted().fetch(G, "t", id, 0).is_some()), [true, false]);
+
     let mut fx = Effects::default();
     w.groups.topics_deleted(&[("t".into(), one)].into(), &mut fx);
     w.absorb(fx);

@@ -72,6 +72,7 @@ impl SharePartition {
         if room > 0 && !fetch.strict {
             room = BATCH_RECORDS_MAX;
         }
+
         let mut span: Option<Range<i64>> = None;
         while let Some((mut offsets, record)) = self.records.next_in(&mut batch, is_ready) {
             let run = match suspects {
@@ -86,10 +87,12 @@ impl SharePartition {
             if room <= 0 {
                 break;
             }
+
             offsets.end = offsets.end.min(offsets.start + room);
             room -= offsets.end - offsets.start;
             span.get_or_insert(offsets.clone()).end = offsets.end;
             fetch.add(offsets.clone(), attempts);
+
             self.lock(now, offsets.clone(), &fetch.holder, attempts);
             if fetch.holder.scope != LockScope::Session {
                 self.store_lock(offsets, &fetch.holder, attempts);

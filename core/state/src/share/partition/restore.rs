@@ -38,6 +38,7 @@ impl SharePartition {
             started: WriteTicket::default(),
             durable: WriteTicket::default(),
         };
+
         let (mut position, end) =
             (state.start_offset, state.end_offset().max(state.scanned_offset));
         let batches = state.batches;
@@ -56,6 +57,7 @@ impl SharePartition {
                 this.backlog.unread.insert(gaps);
             }
         }
+
         if position < end {
             this.backlog.unread.insert(vec![(position..end, StateBatch::default())]);
         }

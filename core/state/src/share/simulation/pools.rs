@@ -143,6 +143,7 @@ impl World {
         }
         let Acknowledged { write, lost } =
             machine.acknowledge(self.now, &holder, all).map_err(|e| e.to_string())?;
+
         let is_draining = pool.jobs.values().any(|job| job.isolated || job.phase == Phase::Suspect);
         // An acknowledgement that is sent again must not meet a new lock of the same job.
         let fetches = !is_draining && pool.jobs.values().all(|job| job.phase == Phase::Running);
@@ -154,6 +155,7 @@ impl World {
             ..Default::default()
         };
         self.read_log(machine, &mut fetch);
+
         let is_current = pool.epoch == self.epoch;
         for offset in fetch.acquired.iter().flat_map(|a| a.first_offset..=a.last_offset) {
             let record = &mut self.log[offset as usize];
@@ -164,6 +166,7 @@ impl World {
             ensure!(record.confirmed_in.is_none_or(|e| e > pool.epoch), "S-ONCE {offset}");
             ensure!(record.due_wall_ms <= self.wall_ms_max, "S-EARLY {offset}");
         }
+
         let stats = machine.stats(self.end());
         let locks = (stats.in_flight + stats.dead_letter_pending) as usize;
         if fetch.records_left > 0 && locks < self.settings.share.record_locks_max {
@@ -171,6 +174,7 @@ impl World {
             let mut ready = self.log[self.log_start as usize..].iter().filter(is_ready);
             ensure!(ready.all(|record| record.history.was_acquired), "Q-READY");
         }
+
         let lease_ms = if is_current { self.now.mono_ms + LEASE_MS } else { 0 };
         let write = fetch.write.unwrap_or(write);
         Ok(Request { write, lease_ms, lost, acquired: fetch.acquired })

@@ -104,6 +104,7 @@ impl RowPart {
                     None => self.scalar(number.to_string().as_str()),
                 }
             }
+
             Kind::Bool => self.scalar(message.varint(field)? != 0),
             Kind::Uint32 => self.unless_zero((message.varint(field)? as u32).into()),
             Kind::Fixed32 => self.unless_zero(message.fixed32(field)?.into()),
@@ -128,6 +129,7 @@ impl RowPart {
             Kind::Elapsed { since } => {
                 self.elapsed(message.fixed64(since)?, message.fixed64(field)?);
             }
+
             Kind::Body => self.any_as_string(&message.message(field)?)?,
             Kind::Attributes => self.attributes(message, field, 0)?,
             Kind::Attribute(key) => {

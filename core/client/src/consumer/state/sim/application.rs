@@ -55,6 +55,7 @@ impl Member {
                 _ => {}
             }
         }
+
         match self.commits {
             Commits::Auto => {
                 for (tp, _, end) in &hand {
@@ -110,11 +111,13 @@ impl Member {
             }
             return Ok(());
         }
+
         let tp = partitions()[dice.below(3)].clone();
         let what = dice.below(40);
         if what < 9 {
             broker.note(|| format!("{} does {what} with {tp}", self.id));
         }
+
         match what {
             0 | 1 => {
                 self.s.pause(std::slice::from_ref(&tp));
@@ -134,6 +137,7 @@ impl Member {
                 self.topics = dice.pick(&[&["t", "u"][..], &["t"], &["u"], &[]]).to_vec();
                 self.s.subscribe(&self.topics).expect("names");
             }
+
             7 if !self.owns.is_empty() && !self.s.rebalance_pending && !self.s.auto_commit => {
                 // It returns to its last commit.
                 if self.sends() || !self.owns.iter().all(|tp| self.topics.contains(&&*tp.topic)) {
@@ -149,6 +153,7 @@ impl Member {
                 }
                 self.due.clear();
             }
+
             8 if self.s.auto_commit && !self.s.rebalance_pending => {
                 // It begins again.
                 let all = self.s.assignment();
@@ -178,6 +183,7 @@ impl Member {
             }
             self.lease = None;
         }
+
         self.s.mark_processed();
         self.s.poll_timed_out = false;
         self.s.last_poll_ms = broker.now_ms;
@@ -192,6 +198,7 @@ impl Member {
                 }
             }
         }
+
         if let Some(e) = self.s.next_event() {
             if dice.one_in(8) && matches!(e, Event::Assign(_) | Event::Revoke { .. }) {
                 // Its callback takes long.
@@ -200,6 +207,7 @@ impl Member {
             }
             return self.answers(broker, e);
         }
+
         match self.reads {
             Reads::BorrowedBatch => {
                 if let Some(QueueItem::CompletedFetch(mut l)) = self.s.pop() {

@@ -146,6 +146,7 @@ impl Member {
             Commits::Each,
         ]);
         let on_revoke = dice.pick(&[OnRevoke::Silent, OnRevoke::Default, OnRevoke::GivesBack]);
+
         let cfg = config(commits);
         let mut s = ConsumerState::new(&cfg, broker.now_ms);
         s.fault = fault;
@@ -153,6 +154,7 @@ impl Member {
         s.rebalance_events = on_revoke != OnRevoke::Silent;
         let topics = dice.pick(&[&["t", "u"][..], &["t"], &["t", "u"]]).to_vec();
         s.subscribe(&topics).expect("names");
+
         Self {
             id,
             s,
@@ -258,6 +260,7 @@ impl Member {
                 _ => self.s.lookup_succeeded(&tp, version, FetchPosition::At(0), None),
             }
         }
+
         for (tp, want) in self.s.fetch_targets(1, &broker.cache, &self.cfg, broker.now_ms) {
             let end = broker.end(&tp);
             // A batch may begin before what was asked for.
@@ -266,6 +269,7 @@ impl Member {
             if first + n <= want.offset {
                 continue;
             }
+
             let mut b = BatchBuilder::new(BuilderOptions {
                 base_offset: first,
                 ..BuilderOptions::default()
@@ -274,6 +278,7 @@ impl Member {
                 b.append(broker.record_time(&tp), None, None, wellhead_record::NO_HEADERS)
                     .expect("a small record");
             }
+
             let fetched = FetchedBatches {
                 topic: tp.topic.clone(),
                 partition: tp.partition,
@@ -306,6 +311,7 @@ impl Member {
             // What is subscribed to from here on takes another round.
             self.version = self.s.subscription.version;
         }
+
         match std::mem::replace(&mut self.phase, Phase::Out) {
             Phase::Out if self.topics.is_empty() || overdue => {
                 if is_member {
@@ -334,6 +340,7 @@ impl Member {
                     RevocationStep::Done => self.went(broker)?,
                 }
             }
+
             Phase::Join if overdue => {
                 broker.leave(self.id);
                 self.takes_all(true, After::Stop, broker);
@@ -343,6 +350,7 @@ impl Member {
                 broker.join(self.id, self.topics.clone(), owns);
                 self.phase = Phase::Joined;
             }
+
             Phase::Joined if !is_member => self.takes_all(true, After::Join, broker),
             Phase::Joined if membership == Some(false) => {}
             Phase::Joined if !broker.settled => self.phase = Phase::Joined,
@@ -364,6 +372,7 @@ impl Member {
                     );
                 }
             }
+
             Phase::Given { until_ms, again } => {
                 self.phase = match self.s.awaits_application(until_ms, now, &self.cfg) {
                     true => Phase::Given { until_ms, again },
@@ -371,6 +380,7 @@ impl Member {
                     false => Phase::Stable,
                 }
             }
+
             Phase::Stable if !is_member => self.takes_all(true, After::Stop, broker),
             Phase::Stable if overdue => {
                 broker.leave(self.id);

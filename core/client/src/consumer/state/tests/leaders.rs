@@ -161,6 +161,7 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
         cfg(&[("metadata.max.age.ms", "1000"), ("fetch.error.backoff.ms", "10")]),
     );
     s.assign(&[tp().at(5)]);
+
     let requested = |s: &mut ConsumerState, now| {
         [1, 2].map(|node| s.fetch_targets(node, &led_by(1, 0), &cfg, now).len())
     };
@@ -174,6 +175,7 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
         );
         assert!(todo.moved && !todo.wake);
     };
+
     assert_eq!(requested(&mut s, 0), [1, 0]);
     named(&mut s, 0);
     assert_eq!(
@@ -181,6 +183,7 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
         ([0, 1], [2].into(), Some(1000))
     );
     assert_eq!(requested(&mut s, 1000), [1, 0], "its time is over");
+
     for code in [
         Code::OFFSET_OUT_OF_RANGE,
         Code::OFFSET_NOT_AVAILABLE,
@@ -201,6 +204,7 @@ fn a_nearer_replica_is_read_until_it_fails_or_the_leader_is_asked_again() {
             "it would be named again"
         );
     }
+
     named(&mut s, 1100);
     assert!(s.on_unreachable(2, &cfg, 1100) && !s.on_unreachable(2, &cfg, 1100));
     assert_eq!(requested(&mut s, 1100), [1, 0]);

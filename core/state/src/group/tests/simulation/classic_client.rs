@@ -27,6 +27,7 @@ impl Client {
     pub fn send_classic(&mut self, w: &mut World) -> Token {
         let (token, group_id, generation_id) = (w.token(), G.to_owned(), self.epoch);
         let (member_id, group_instance_id) = (self.id.clone(), self.instance.clone());
+
         // A client rejoins unless its SyncGroup succeeds.
         match std::mem::take(&mut self.phase) {
             Phase::Sync(assignments) => {
@@ -49,6 +50,7 @@ impl Client {
                 w.replies.insert(token, Reply::Done(code));
                 self.phase = Phase::Heartbeat;
             }
+
             Phase::Join | Phase::Heartbeat => {
                 if self.kind == Kind::Eager {
                     self.owned.clear();
@@ -86,6 +88,7 @@ impl Client {
                 (self.id, self.epoch) = (r.member_id, r.generation_id);
                 return Ok(());
             }
+
             Reply::Sync(r) if r.error_code == 0 => {
                 let decoded: ConsumerProtocolAssignment =
                     decode_embedded(&r.assignment).unwrap_or_default();
@@ -103,6 +106,7 @@ impl Client {
             Reply::Done(code) => code,
             other => panic!("{other:?}"),
         };
+
         match code {
             Code::NONE => self.send_at = w.now.mono_ms + HEARTBEAT_MS,
             Code::REBALANCE_IN_PROGRESS => self.phase = Phase::Join,
