@@ -5,9 +5,8 @@ use crate::topics::Topics;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
+use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::SourceKind;
-use wellhead_streams::sql::Statement;
-use wellhead_streams::sql::stored::ScriptStatement;
 
 /// A declaration succeeds without a broker, so it does not wait long for one.
 const LOOKUP_TIMEOUT_MAX: Duration = Duration::from_secs(2);
@@ -16,7 +15,7 @@ impl Namespace {
     /// Gives the topics of a script's tables their purpose. Returns a warning for each topic whose
     /// retention still applies.
     #[doc(hidden)]
-    pub fn protect_tables(&self, script: &[ScriptStatement]) -> Vec<String> {
+    pub fn protect_tables(&self, script: &[Parsed]) -> Vec<String> {
         let Topics { admin, timeout, .. } = &self.topics;
         let declare = |topic| admin.declare_purpose(topic, Purpose::Table, *timeout);
         self.table_topics(script).into_iter().filter_map(declare).collect()
@@ -24,15 +23,15 @@ impl Namespace {
 
     /// Only the warnings, for a front end that promises not to change the cluster.
     #[doc(hidden)]
-    pub fn table_warnings(&self, script: &[ScriptStatement]) -> Vec<String> {
+    pub fn table_warnings(&self, script: &[Parsed]) -> Vec<String> {
         let Topics { admin, timeout, .. } = &self.topics;
         let check = |topic| admin.check_retention(topic, Purpose::Table, *timeout);
         self.table_topics(script).into_iter().filter_map(check).collect()
     }
 
     /// The existing topics of the tables that the script has added to this namespace.
-    fn table_topics(&self, script: &[ScriptStatement]) -> BTreeSet<&str> {
-        let names = script.iter().filter_map(|statement| declared_name(statement.standard()?));
+    fn table_topics(&self, script: &[Parsed]) -> BTreeSet<&str> {
+        let names = script.iter().filter_map(|parsed| declared_name(&parsed.statement));
         let sources = names.filter_map(|name| self.declared.find(name).ok()?.0.source.as_ref());
         let tables = sources.filter(|source| source.kind != SourceKind::Stream);
 

@@ -55,7 +55,7 @@ fn unread_source(
     let mut reader = connection.open(unread)?;
     while let Some(sets) = reader.poll()? {
         if let Some(set) = sets.first() {
-            return reader.consumer.close().map(|()| Some(set.topic.to_string()));
+            return reader.ranges.consumer().close().map(|()| Some(set.topic.to_string()));
         }
     }
     Ok(None)
