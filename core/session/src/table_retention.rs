@@ -43,9 +43,8 @@ impl Namespace {
 }
 
 fn declared_name(statement: &Statement) -> Option<&str> {
-    match statement {
+    match statement.body() {
         Statement::Create { name, .. } => Some(name),
-        Statement::Replace(inner) => declared_name(inner),
         _ => None,
     }
 }

@@ -1,9 +1,10 @@
 //! Finds the applications that feed a topic, do not run, and have input left.
 
 use super::discovery::WriterGraph;
-use crate::run::commit_log::{CommitLog, TOPIC_SUFFIX};
+use crate::run::commit_log::CommitLog;
 use crate::run::port::TopicInfo;
 use crate::run::ranges::{Connection, partitions_of};
+use crate::run::topics::COMMITS_SUFFIX;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 
@@ -14,7 +15,7 @@ pub fn stopped_writers(
     targets: &BTreeSet<String>,
 ) -> Result<Vec<(String, String)>> {
     let mut topics = connection.cluster.topics(None)?;
-    topics.retain(|topic| topic.name.starts_with(prefix) || !topic.name.ends_with(TOPIC_SUFFIX));
+    topics.retain(|topic| topic.name.starts_with(prefix) || !topic.name.ends_with(COMMITS_SUFFIX));
     let topics: BTreeMap<_, _> = topics.into_iter().map(|t| (t.name.clone(), t)).collect();
     let mut graph = WriterGraph::default();
     graph.outline_programs(connection, &topics)?;
