@@ -97,7 +97,9 @@ pub enum NodeOp {
     #[serde(skip)]
     Unsupported {
         reason: String,
-        node: Box<crate::released::Node>,
+        /// Its operator and name as they were written.
+        op: Box<NodeOp>,
+        name: Option<String>,
     },
 }
 

@@ -77,7 +77,11 @@ impl From<&released::Plan> for Plan {
     fn from(plan: &released::Plan) -> Plan {
         let decode = |node: &released::Node| {
             decode_node(plan, node).unwrap_or_else(|reason| {
-                let op = NodeOp::Unsupported { reason, node: Box::new(node.clone()) };
+                let op = NodeOp::Unsupported {
+                    reason,
+                    op: Box::new(same_op(&node.op)),
+                    name: node.name.clone(),
+                };
                 let name = split_name(node).0.map(str::to_owned);
                 Node { name, ..Node::new(op, node.inputs.clone()) }
             })
@@ -107,7 +111,10 @@ fn decode_node(plan: &released::Plan, from: &released::Node) -> Result<Node, Str
 fn encode_node(plan: &Plan, id: NodeId) -> released::Node {
     let node = &plan.nodes[id];
     let op = match &node.op {
-        NodeOp::Unsupported { node, .. } => return (**node).clone(),
+        NodeOp::Unsupported { op, name, .. } => {
+            let op = encode_op((**op).clone());
+            return released::Node { op, inputs: node.inputs.clone(), name: name.clone() };
+        }
         NodeOp::Marker => options_of_reader(plan, id).to_filter(),
         op => encode_op(op.clone()),
     };
