@@ -139,6 +139,7 @@ impl Catalog {
                 .or_else(|| self.objects.iter().find(|o| o.entry.node == Some(node))?.time.clone()),
             NodeOp::Join(_) if backend::output(plan, *n.inputs.get(1)?).ok()?.1 => input(),
             NodeOp::Filter { .. }
+            | NodeOp::Marker
             | NodeOp::Foreach { .. }
             | NodeOp::Repartition { .. }
             | NodeOp::ToStream
@@ -173,5 +174,21 @@ fn locate(query: &Query, e: Error) -> Error {
     match wellhead_expr::sql::split_position(&e) {
         Some((why, _)) if query.annotations.is_generated => Error::new(e.code, why),
         _ => e,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_table_without_a_key_keeps_its_time_column() {
+        let fields = [crate::Field::new("ts", crate::Type::Timestamp)];
+        let source =
+            serde_json::json!({"topic": "t", "kind": "table", "fields": fields, "time": "ts"});
+        let mut plan = crate::plan::Plan::default();
+        let source = plan.push_source(serde_json::from_value(source).unwrap(), &[]);
+        let scan = plan.push_scan(source);
+
+        assert_ne!(scan, source);
+        assert_eq!(crate::Catalog::default().time_of(&plan, scan).as_deref(), Some("ts"));
     }
 }
