@@ -1,7 +1,15 @@
 //! The operators of a logical plan, and their definitions.
 //!
 //! [`NodeOp`] is private and may grow. The structs that it holds are released, so a new option of
-//! an existing operator is a field of [`crate::Node`].
+//! an existing operator is a field of [`crate::Node`]. `compat` must encode that field, or it is
+//! lost when a builder returns its plan.
+//!
+//! The compiler does not find every match that a new operator needs. Unless it is added to them:
+//! - `forwards_rows` in `properties.rs` and SQL's `Catalog::time_of` lose its event time column.
+//! - `NodeOp::durations` and `expressions` in `warnings.rs` leave its arguments unchecked.
+//! - `check_node` allows it exactly one input.
+//!
+//! The engine's `ops/mod.rs` lists the defaults that apply at run time.
 
 use crate::agg::Agg;
 use crate::expr::Expr;

@@ -1,4 +1,8 @@
 //! A serializable description of a store: what it holds and how that is encoded.
+//!
+//! Every stateful operator needs an arm in `StoreLayout::of`, which panics otherwise. A new
+//! `StoreKind` records no value columns unless `has_rows` or `fixed_parts` includes it. Without
+//! them, an edit of a column's type goes unnoticed, and the stored bytes are misread.
 
 use super::lineage::{Column, Lineage, logical_inputs, trace};
 use crate::agg::Argument;

@@ -2,6 +2,17 @@
 //!
 //! An operator belongs to one task. It receives chunks on numbered input ports and emits through
 //! its context, which also holds the task's tables. It has no access to topics, clocks or threads.
+//!
+//! A new operator compiles without an arm in the following functions. They then assume that:
+//! - `depends_on_arrival` (`event_time/timing.rs`): the order of its input does not matter.
+//! - `waits`, `restamps`, `discards_rows` (the same file): it emits each row at once, with its
+//!   timestamp. One that waits also needs `output_watermark` in `event_time/hold_plan.rs`.
+//! - `groups_nulls` (`engine/keying.rs`): rows with a null key need not meet in one task.
+//! - `fans_out` (`engine/slicing.rs`): the data does not decide how many rows one row becomes.
+//! - `has_timers` (`engine/planning.rs`): it has no wall-clock timers.
+//! - `add_operator` (`engine/task.rs`): it calls the user's code only through expressions.
+//! - `time_limits` (`evolve/edit.rs`): it has no TTL or grace period that an edit could change.
+//! - `feeds_totals` (`run/worker/progress.rs`): an input that lost its history needs no warning.
 
 #[doc(hidden)]
 pub mod aggregate;

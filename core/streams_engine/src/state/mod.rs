@@ -3,6 +3,10 @@
 //! Whatever its in-memory form, a store is a map of byte keys to byte values. Invariant: applying
 //! all drained changes in order to an empty store reproduces the original, except for expired
 //! entries.
+//!
+//! `SortedStore` spills by itself. The owner of a [`TableStore`] must call `enforce_budget` as it
+//! writes, and read with `lookup`, because `get` misses spilled entries. `ops/paging` pages any
+//! other store. `rows` encodes columns as keys and values.
 
 pub mod lsm;
 pub mod packed;

@@ -3,6 +3,14 @@
 //! Programs depend on the node ids of the statements that release 0.3 accepted, so the options of
 //! those are a *tag* at the end of a node's name. Any other [`Extension`] is a filter that calls
 //! [`MARKER`] with JSON text. A release that does not know an extension rejects the plan.
+//!
+//! A new operator is such a filter, so code that reads a released plan must not move or remove
+//! filters. The Python and Go builders must write the filter themselves:
+//!
+//! ```text
+//! {"filter": {"when": {"call": {"name": MARKER, "args": [{"lit": {"string": TEXT}}]}}}}
+//! TEXT, as a JSON string: {"operator": {"version": 1, "op": {"my_operator": {"column": "v"}}}}
+//! ```
 
 use super::released::{Node, NodeOp, Plan};
 use crate::expr::{Expr, Scalar};
