@@ -174,3 +174,20 @@ fn only_a_new_application_gets_the_newest_optimizer_version() {
     s.succeeds(&["topic", "delete", "wellhead-sql-queries"]);
     assert_eq!(run(3), 0);
 }
+
+#[test]
+fn an_application_is_listed_without_its_group_and_commits() {
+    let dir = tempfile::tempdir().unwrap();
+    let s = serve(dir.path());
+    s.ok(&format!(
+        "{DECLARE} INSERT INTO t VALUES ('a', 'Ann');
+         CREATE TABLE counts AS SELECT name, count(*) AS n FROM t GROUP BY name;
+         SELECT n FROM counts"
+    ));
+    let listed = s.succeeds(&["streams", "list"]);
+    let name = listed.split_whitespace().find(|word| word.starts_with("wellhead-sql-")).unwrap();
+
+    s.succeeds(&["topic", "delete", &format!("{name}-streams-commits")]);
+    s.succeeds(&["group", "delete", name]);
+    assert!(s.succeeds(&["streams", "list"]).contains(name));
+}

@@ -181,7 +181,7 @@ impl Applications {
         let (topics, groups) = (topics::existing(&self.cluster)?, self.cluster.groups()?);
         let mut names: BTreeSet<&str> = groups.iter().map(String::as_str).collect_btree();
         names.retain(|group| topics.keys().any(|topic| internal_name(group, topic).is_some()));
-        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX)));
+        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(manifest::TOPIC_SUFFIX)));
         let mut out = Vec::new();
         for name in names {
             let found = find(self.connection(), name)?;
