@@ -93,10 +93,6 @@ impl<C: RangeConsumer> RangeReader<C> {
         RangeReader { clock, ..self }
     }
 
-    pub fn set_stall_timeout(&mut self, timeout: Duration) {
-        self.stall_timeout = timeout;
-    }
-
     /// Replaces the ranges to read.
     pub fn assign(&mut self, mut ranges: OffsetRanges) -> Result<()> {
         ranges.retain(|_, range| !range.is_empty());
@@ -222,6 +218,8 @@ pub fn partition_of(set: &RecordSet) -> TopicPartition {
 fn is_unreadable(e: &Error) -> bool {
     match e.code {
         Code::BAD_MSG | Code::TOPIC_AUTHORIZATION_FAILED => true,
+        // The consumer reports a failed fetch once, and repeats it.
+        Code::UNKNOWN => e.fatal,
         _ => e.fatal || (e.location().is_some() && !e.retriable()),
     }
 }
@@ -322,6 +320,13 @@ mod tests {
             assert!(!reader.is_finished());
             assert_eq!(reader.poll(9).unwrap_err().code, code);
         }
+    }
+
+    #[test]
+    fn a_read_outlasts_an_unknown_server_error() {
+        let failed = Event::Error(Error::code(Code::UNKNOWN).at("t", 0, 0));
+        let mut reader = reader(EarlyEof::Stop, vec![vec![failed], vec![records(0, 0..1)]]);
+        assert_eq!(offsets(&mut reader, &[1]), Ok(vec![0]));
     }
 
     #[test]

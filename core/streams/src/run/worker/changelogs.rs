@@ -7,7 +7,7 @@ use crate::run::fragments::entry_key;
 use crate::run::shutdown::COMMIT_GRACE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartition;
 use wellhead_streams_engine::engine::TaskId;
 
@@ -64,9 +64,11 @@ impl ChangelogRepair {
             let mut reader = cx.connection().reader(cx.cluster.uncommitted_consumer()?);
             reader.assign([(TopicPartition::new(topic.clone(), *partition), *from..*to)].into())?;
             let known = self.keys.len();
+            let deadline_ms = cx.clock.mono_ms() + COMMIT_GRACE.as_millis() as i64;
             while !reader.is_finished() {
-                if cx.status.shutdown.is_requested() {
-                    reader.set_stall_timeout(COMMIT_GRACE);
+                if cx.status.shutdown.is_requested() && cx.clock.mono_ms() > deadline_ms {
+                    let text = format!("{topic} [{partition}] was not read before the shutdown");
+                    return Err(Error::new(Code::TIMED_OUT, text));
                 }
                 for set in reader.poll(10_000)? {
                     let keys = set.keys().flatten().map(|key| entry_key(key).to_vec());
