@@ -165,3 +165,14 @@ fn only_an_edit_is_notable_and_only_an_unchanged_create_is_repeatable() {
     let edit = crate::parse_script(&wider.replace("CREATE", "CREATE OR REPLACE")).unwrap();
     assert!(user.client.execute_statement(&edit[0], TIMEOUT).unwrap().is_notable);
 }
+
+#[test]
+fn an_error_names_no_node_of_the_plan() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("CREATE STREAM a (n int) WITH (partitions = 1)");
+
+    let create = "EXPLAIN CREATE STREAM b WITH (dead_letter_topic = 'a b') AS SELECT n FROM a";
+    let error = user.client.execute(create, TIMEOUT).unwrap_err();
+    assert!(error.message().starts_with("\"a b\" is not a valid topic name"), "{error}");
+}

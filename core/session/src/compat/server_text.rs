@@ -18,6 +18,8 @@ pub(crate) fn effect(executed: &Executed) -> Effect {
 /// A server's error has its position only in the text.
 pub(crate) fn recognize_position(e: Error) -> Error {
     let has_position = e.message().contains("(line ") || e.message().ends_with("(at the end)");
+    let names_node = e.message().starts_with("- (node ");
+    let e = e.naming_plan_node(names_node);
     if has_position { e.into_positioned() } else { e }
 }
 
