@@ -112,7 +112,7 @@ impl Checked {
                     format!("{} by ({by}) order ({order}){limit}", op.word())
                 }
                 NodeOp::UnboundedJoin(_) => {
-                    match self.plan.nodes[self.nodes[n].origin].join_rules.clone().matches {
+                    match self.plan.nodes[self.nodes[n].origin].join_rules.matches.clone() {
                         Matches::All => op.word().to_owned(),
                         Matches::Exists => "mark_join".to_owned(),
                         Matches::AsOf { left, right, .. } => format!("asof_join {left}, {right}"),

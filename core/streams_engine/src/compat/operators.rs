@@ -46,10 +46,10 @@ impl Cx<'_> {
         self.with(|cx| cx.partly_late(rows, stream_time));
     }
     pub fn emit(&mut self, chunk: Chunk) {
-        self.with(|cx| cx.emit(chunk));
+        self.out.extend((!chunk.is_empty()).then_some((0, chunk)));
     }
     pub fn emit_late(&mut self, chunk: Chunk) {
-        self.with(|cx| cx.emit_late(chunk));
+        self.out.extend((!chunk.is_empty()).then_some((1, chunk)));
     }
     #[deprecated(since = "0.3.0", note = "renamed to `emit_late`")]
     pub fn aside(&mut self, chunk: Chunk) {

@@ -144,6 +144,6 @@ fn groups_nulls(plan: &Checked, at: usize) -> bool {
     match plan.nodes[at].kind {
         NodeKind::Plan(NodeOp::Aggregate(_) | NodeOp::ToTable) => plan.rules(at) == Rules::Standard,
         NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_)) => true,
-        _ => !plan.plan.nodes[plan.nodes[at].origin].join_rules.clone().null_safe.is_empty(),
+        _ => !plan.plan.nodes[plan.nodes[at].origin].join_rules.null_safe.is_empty(),
     }
 }

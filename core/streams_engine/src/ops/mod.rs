@@ -379,7 +379,7 @@ pub(crate) fn build_operator(
             Ok(Box::new(relational::OverWindow::new(plan, at, over)?))
         }
         NodeKind::Plan(NodeOp::UnboundedJoin(join)) => {
-            match plan.plan.nodes[node.origin].join_rules.clone().matches {
+            match plan.plan.nodes[node.origin].join_rules.matches.clone() {
                 Matches::AsOf { left, right, earlier, strict } => {
                     let columns = [left.as_str(), &right];
                     Ok(Box::new(relational::AsOfJoin::new(

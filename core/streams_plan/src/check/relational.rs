@@ -140,7 +140,7 @@ impl Checker<'_> {
                 )));
             }
         }
-        let matches = self.plan.nodes[id].join_rules.clone().matches;
+        let matches = self.plan.nodes[id].join_rules.matches.clone();
         check_matches(&matches, join, [&left.schema, &right.schema])?;
 
         // One side stays in its partitions if it can, and the other adopts its key format.
