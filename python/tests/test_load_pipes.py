@@ -63,6 +63,17 @@ def test_a_column_that_proves_to_be_text_keeps_its_spelling(broker, topic, early
     assert stored == ['"11.0.1"', "10.20", *['"11.0.2"'] * 30, '"10.10"', None, '"+7"']
 
 
+@pytest.mark.parametrize("early", ["10.5", "offline"])
+def test_numbers_stay_numbers_after_a_burst_of_words(broker, topic, early):
+    head = [f"{value},{PADDING}" for value in [*["10.5"] * 100, early, *["10.5"] * 1800]]
+    data = "\n".join(["v,pad", *head, *["offline,late"] * 50, "4.5,last", ""]).encode()
+    code, output = command(broker, data, "load", "-", "-t", topic)
+    assert code == 0, output
+
+    table = wellhead.table(topic, {"v": "json"}, bootstrap=broker.bootstrap_servers)
+    assert [row["v"] for row in table.to_pylist()[-2:]] == ['"offline"', "4.5"]
+
+
 def test_a_generator_stores_what_no_sample_sees(broker, topic):
     late = {"n": 0.5, "coupon": "SAVE"}
     source = (late if i == COUNT else {"n": i, "pad": PADDING} for i in range(2 * COUNT))

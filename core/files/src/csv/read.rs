@@ -288,7 +288,7 @@ impl CsvSource {
     fn keep(&mut self, line: u64, misfit: Misfit) {
         let column = self.wanted[misfit.column];
         let Field { name, ty } = &self.fields[column];
-        if misfit.json.starts_with('"') && self.late_texts[column].add_word(self.rows_read) {
+        if self.late_texts[column].add_misfit(&misfit.json, self.cells[column], self.rows_read) {
             let text = format!(
                 "text after line {line}, but its earlier values were loaded as {ty}, and may have \
                  lost their spelling"

@@ -1,4 +1,4 @@
-//! Detects a column that proves to be text beyond a pipe's sample, as versions do at `11.0.1`.
+//! Detects a column of numbers that proves to hold versions beyond a pipe's sample, as at `11.0.1`.
 //! Its later values keep their spelling, since `10.10` is not `10.1` there.
 
 use crate::csv::cell::CellParser;
@@ -7,7 +7,8 @@ use crate::number::Decimal;
 /// With more words, the stored schema no longer takes them for outliers.
 const ROWS_PER_WORD: u64 = 100;
 
-/// Counts one column's late words: the values that are neither numbers nor booleans.
+/// Counts one column's late words that are versions. Other words prove nothing: the readings of a
+/// sensor that was `offline` for a while are still numbers.
 #[derive(Clone, Copy, Default)]
 pub struct LateText {
     words: u64,
@@ -15,8 +16,18 @@ pub struct LateText {
 }
 
 impl LateText {
-    /// Counts a word among so many rows. Returns true for the one that proves the column text.
-    pub fn add_word(&mut self, rows: u64) -> bool {
+    /// Counts a misfit among so many rows. Returns true for the one that proves the column text.
+    pub fn add_misfit(&mut self, json: &str, parser: CellParser, rows: u64) -> bool {
+        let is_numeric = matches!(
+            parser,
+            CellParser::Int(..) | CellParser::Float(..) | CellParser::NumberOrText(_)
+        );
+        let parts: Vec<&str> = json.trim_matches('"').split('.').collect();
+        let is_version = parts.len() > 2 && parts.iter().all(|part| part.parse::<u64>().is_ok());
+        if !is_numeric || !is_version {
+            return false;
+        }
+
         self.words += 1;
         let is_proof = !self.is_text && self.words > (rows / ROWS_PER_WORD).max(1);
         self.is_text |= is_proof;
