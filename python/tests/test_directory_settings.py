@@ -266,10 +266,14 @@ def test_nothing_expires_early_until_an_older_directory_learns_its_retention(dat
     assert start_offset(data) == 1
 
 
-@pytest.mark.parametrize(("days", "expires"), [(7.5, True), (30, False)])
-def test_a_guessed_retention_needs_a_writer_and_no_sign_of_a_longer_one(data, days, expires):
+@pytest.mark.parametrize(
+    ("days", "ran_s", "expires"), [(7.5, 600, True), (30, 600, False), (30, 1, True)]
+)
+def test_a_guessed_retention_needs_a_writer_and_no_sign_of_a_longer_one(data, days, ran_s, expires):
     write_old_record(data, days=days)
     disguise_as_release_0_4(data)
+    ended = (data / "broker.process").stat().st_mtime + ran_s
+    os.utime(data / "recovery-point-offset-checkpoint", (ended, ended))
     for writes in (False, True):
         with Broker(data, log_retention_check_interval_ms=20):
             if writes:

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 use wellhead_base::{Code, Result};
 use wellhead_net::task::block_on;
 use wellhead_state::image::Decision;
@@ -121,10 +121,15 @@ fn delete_superseded_limits(node: &Arc<Node>) -> Result<()> {
     block_on(&node.runtime, deletion).unwrap_or(Err(Code::DESTROY.into()))
 }
 
-/// Zero if the files do not tell.
+/// When the last broker still ran. Zero if the files do not tell, or if it may have ended before
+/// its first retention check: an overdue segment then says nothing about its retention.
 fn last_run_ms(dir: &Path) -> i64 {
-    let files = [OwnerRecord::metadata(dir), dir.join(CHECKPOINT_FILE).metadata().ok()];
-    let last = files.iter().flatten().filter_map(|f| f.modified().ok()).max();
+    const FIRST_CHECK: Duration = Duration::from_secs(6 * 60);
+    let started = OwnerRecord::metadata(dir).and_then(|file| file.modified().ok());
+    let last = dir.join(CHECKPOINT_FILE).metadata().and_then(|file| file.modified()).ok();
+    let last = last.filter(|last| {
+        started.and_then(|at| last.duration_since(at).ok()).is_some_and(|ran| ran >= FIRST_CHECK)
+    });
     last.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).map_or(0, |t| t.as_millis() as i64)
 }
 
