@@ -23,7 +23,8 @@ pub(super) fn warnings(
     let warning = |(query, source)| {
         out_of_date(&format!(
             "the query {query} ended with its `wellhead sql`, and {source} has newer records; run \
-             its statement again, or use `wellhead sql --server` for a query that keeps running"
+             its statement again, or remove it with `wellhead streams reset` if another query has \
+             replaced it"
         ))
     };
     let ended = ended_queries(admin, properties, topics, timeout.min(TIMEOUT_MAX));
