@@ -97,7 +97,7 @@ pub fn await_permit() {
 }
 
 #[inline]
-fn check_share(bytes: usize) {
+pub(crate) fn check_share(bytes: usize) {
     if bytes > SHARE_BYTES.get() {
         await_permit();
     }

@@ -120,6 +120,7 @@ pub(super) const TABLE: &[Function] = &[
                 if n.checked_mul(s.len() as i64).is_none_or(|bytes| bytes > BYTES_MAX) {
                     return false;
                 }
+                crate::limits::check_share(s.len() * n as usize);
                 // An empty string passes the size check for any n, so skip the loop.
                 (0..if s.is_empty() { 0 } else { n }).for_each(|_| out.push_str(s));
                 true
