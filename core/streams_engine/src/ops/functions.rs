@@ -33,6 +33,10 @@ impl Functions {
     /// Registers a function for `map`. An error from it fails the application.
     ///
     /// ```
+    /// # mod wellhead_streams {
+    /// #     pub mod arrow { pub use {arrow_arith, arrow_array}; }
+    /// #     pub use wellhead_streams_engine::ops;
+    /// # }
     /// use wellhead_streams::arrow::{arrow_arith, arrow_array};
     /// use wellhead_streams::ops::Functions;
     ///
