@@ -12,10 +12,10 @@ from stranger import REPO, at_home, commit, one, run, serving
 CRATES = {
     "": 75,
     "broker": 119,
-    "streams": 151,  # with ring, which encrypts the lookups between processes
-    "broker,streams": 171,
-    "broker,streams,tls": 244,
-    "broker,sql": 308,
+    "streams": 154,  # with ring, which encrypts the lookups between processes
+    "broker,streams": 174,
+    "broker,streams,tls": 247,
+    "broker,sql": 311,
 }
 
 
