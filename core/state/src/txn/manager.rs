@@ -10,7 +10,7 @@
 //! Each record has the id's whole state, so a failed write is repaired by writing it again.
 //!
 //! In a cluster, each rejection and each v1 retry waits for a write, so a deposed coordinator
-//! fences nobody and acknowledges no later commit. As in Kafka, it can still verify a late v1
+//! fences no producer and acknowledges no later commit. As in Kafka, it can still verify a late v1
 //! batch, which then hangs or joins the next transaction.
 
 use super::metadata::{ProducerEpoch, TopicPartition, TransactionMetadata, TransactionState};

@@ -1,6 +1,6 @@
 //! The open tasks of a process, and the run queues by which the scheduler finds those with work.
 //!
-//! Invariant: a task with a queued item is in `queued`. Whoever changes a task's input queues calls
+//! Invariant: a task with a queued item is in `queued`. Code that changes a task's queues calls
 //! `update_run_queues`, so that a step does not have to visit idle tasks.
 
 use super::ExecutionPlan;

@@ -40,7 +40,7 @@ pub struct EventTime {
     published: Published,
 }
 
-/// What the readers of the sinks have been told.
+/// What has been published to the readers of the sinks.
 #[derive(Default)]
 struct Published {
     /// See `Progress::inherited`.
