@@ -5,7 +5,7 @@ mod insert;
 
 use super::instance::load_plan;
 use super::session::Session;
-use super::{dead_letters, scale_out, shadowing};
+use super::{dead_letters, purposes, scale_out, shadowing};
 use crate::catalog::{
     DesiredState, Instances, Job, Object, ObjectId, Recovery, Relation, Work, to_stored,
     uses_registry,
@@ -330,6 +330,17 @@ impl Compiler<'_> {
                 _ => {}
             }
         }
+
+        let mut table_columns = choose_table_columns(&checked, old.map(|job| &job.table_columns));
+        if old.is_none() {
+            // A node of release 0.4 would refill a pruned table, and miss its expired rows.
+            for topic in table_columns.keys().cloned().collect::<Vec<_>>() {
+                if purposes::may_lose_rows(self.session, &topic)? {
+                    table_columns.remove(&topic);
+                }
+            }
+        }
+
         let memory_bytes = self.memory_bytes(memory)?;
         let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
         Ok(Job {
@@ -341,7 +352,7 @@ impl Compiler<'_> {
             max_ahead_ms: None,
             rule_version,
             optimizer_version: self.optimizer_version(object),
-            table_columns: choose_table_columns(&checked, old.map(|job| &job.table_columns)),
+            table_columns,
             instances: Instances::default(),
         })
     }

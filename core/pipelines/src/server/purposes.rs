@@ -14,12 +14,21 @@ const CHECK_INTERVAL_MS: i64 = 1_000;
 
 /// Protects the existing topic of a table. Returns a line of warning if retention still applies.
 pub fn declare_table(session: &Session<'_>, object: &Object) -> Result<String> {
-    let topic = table_topic(object).filter(|topic| session.node.host.has_topic(topic));
-    let Some(topic) = topic.filter(|_| !session.is_dry_run) else { return Ok(String::new()) };
-
-    let client = session.node.admin(session.caller)?;
-    let warning = client.admin.declare_purpose(topic, Purpose::Table, REQUEST_TIMEOUT);
+    let warning = table_topic(object).map(|topic| protect(session, topic)).transpose()?.flatten();
     Ok(warning.map(|warning| format!("\nWarning: {warning}")).unwrap_or_default())
+}
+
+/// Whether retention applies to the existing topic of a table, even with its purpose.
+pub fn may_lose_rows(session: &Session<'_>, topic: &str) -> Result<bool> {
+    Ok(protect(session, topic)?.is_some())
+}
+
+fn protect(session: &Session<'_>, topic: &str) -> Result<Option<String>> {
+    if session.is_dry_run || !session.node.host.has_topic(topic) {
+        return Ok(None);
+    }
+    let client = session.node.admin(session.caller)?;
+    Ok(client.admin.declare_purpose(topic, Purpose::Table, REQUEST_TIMEOUT))
 }
 
 /// Covers the topics that are created after their statement, and the catalogs of earlier releases.

@@ -11,6 +11,7 @@ mod loans;
 mod lookups;
 mod names;
 mod programs;
+mod pruning;
 mod pull;
 mod recovery;
 mod refills;
