@@ -47,6 +47,8 @@ const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
 pub const MARKER_PROTOCOL_TAG: &str = "-wh.2";
 /// Of one that also reads the holds in markers, and the positions of table rows.
 pub const HOLD_PROTOCOL_TAG: &str = "-wh.3-wh.2";
+/// Of one that also reads the records that are encoded by column.
+pub const COLUMN_PROTOCOL_TAG: &str = "-wh.4-wh.3-wh.2";
 
 /// Streams properties, with Kafka Streams' names where they exist.
 pub const STREAMS_PROPERTIES: &[&str] = &[
@@ -250,7 +252,7 @@ impl ClientConfig {
         out.push(("group.id".to_owned(), application.to_owned()));
         let base = self.get("client.id").unwrap_or(application);
         let suffix = self.transactional_suffix.as_deref().unwrap_or_default();
-        let id = format!("{base}{HOLD_PROTOCOL_TAG}{suffix}");
+        let id = format!("{base}{COLUMN_PROTOCOL_TAG}{suffix}");
         out.push(("client.id".to_owned(), dead_members::client_id(&id).unwrap_or(id)));
         out
     }

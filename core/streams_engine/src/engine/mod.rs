@@ -22,6 +22,7 @@
 //! of its `task`, and leaves through `outputs`.
 
 mod blame;
+pub(crate) mod chunk_codec;
 mod closing;
 mod distribution;
 pub mod drive;

@@ -1,6 +1,7 @@
 //! Rows that wait for a task or a repartition. Beyond the memory budget they wait on disk.
 
-use super::repartition::{RECORD_BYTES, encode_rows, put_origin, put_row, read_rows};
+use super::chunk_codec;
+use super::repartition::RECORD_BYTES;
 use crate::chunk::Chunk;
 use crate::state::rows::corrupt_row;
 use crate::state::spill::{MemoryBudget, QueueCharge, SpillQueue, chunk_bytes, next_rows};
@@ -42,10 +43,7 @@ impl QueuedRows {
         while from < rows.len() {
             let part = next_rows(&rows, from, 2048, RECORD_BYTES);
             encoded.clear();
-            put_origin(&mut encoded, &part);
-            for (row, body) in encode_rows(&part).iter().enumerate() {
-                put_row(&mut encoded, &part, row, body);
-            }
+            chunk_codec::encode(&part, &mut encoded);
             queue.push(&encoded);
             blocks.push_back(Block {
                 len: part.len(),
@@ -112,7 +110,7 @@ impl QueuedRows {
         let Location::Disk { schema, queue, blocks } = &mut self.location else {
             return Ok((self, None));
         };
-        let rows = read_rows(schema, &queue.pop()?.ok_or_else(corrupt_row)?)?;
+        let rows = chunk_codec::decode(schema, &queue.pop()?.ok_or_else(corrupt_row)?)?;
         blocks.pop_front();
         let first = QueuedRows::in_memory(rows, self.charge.as_ref().map(|charge| &charge.budget));
         Ok((first, (!blocks.is_empty()).then_some(self)))

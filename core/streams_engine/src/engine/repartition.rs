@@ -1,43 +1,45 @@
 //! The records of a repartition topic, and the partition of each row. The layout is in
 //! docs/internals/state-format.md.
+//!
+//! Rows are not aggregated before they are sent. An edit keeps the topic with its unread records,
+//! which must then serve other aggregates too. And only the receiver knows which rows are late.
 
-use super::EngineOptions;
 use super::event_time::hold::{Hold, NEVER};
 use super::keying::KeyEncoding;
 use super::outputs::{OutputBatch, Outputs};
+use super::{EngineOptions, chunk_codec};
 use crate::advice::FrontEnd;
-use crate::chunk::{Chunk, Op, Origin};
+use crate::chunk::Chunk;
+use crate::compat::repartition::{ROWS, read_rows};
 use crate::format::Encoder;
-use crate::headers::SparseHeaders;
 use crate::plan::{CheckedNode, NodeKind};
-use crate::state::rows::{self, Layout, Rows, put_bytes, take_bytes};
-use crate::types::{Schema, Type};
+use crate::state::rows::{self, Rows};
+use crate::state::spill::{chunk_bytes, next_rows};
+use crate::types::Schema;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::partitioner::Partitioner;
 
-/// The first byte of a record's value. `compat::repartition` uses 1.
-const ROWS: u8 = 2;
+/// The first byte of a record's value. `compat::repartition` uses 1 and 2.
 pub const MARKER: u8 = 3;
+const COLUMNS: u8 = 4;
 
 /// The position of a row is its record's offset times this, plus its index in the record.
-pub(super) const ROWS_PER_RECORD: usize = 4096;
-pub(super) const RECORD_BYTES: usize = 64 << 10;
-
-/// What `put_row` adds to a short row without headers, and its share of the record headers.
-const ROW_OVERHEAD_BYTES: usize = 20;
+pub(crate) const ROWS_PER_RECORD: usize = chunk_codec::ROWS_MAX;
+pub(crate) const RECORD_BYTES: usize = 64 << 10;
+pub(crate) const UPDATE_BYTES_MAX: usize = 8 * RECORD_BYTES;
 
 /// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CommitId {
+pub(crate) struct CommitId {
     pub epoch: i64,
     pub sequence: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RepartitionHeader {
+pub(crate) struct RepartitionHeader {
     pub sender: i32,
     pub commit: CommitId,
     pub watermark: i64,
@@ -62,7 +64,7 @@ impl RepartitionHeader {
         }
     }
 
-    fn write(&self, kind: u8, out: &mut Vec<u8>) {
+    pub fn write(&self, kind: u8, out: &mut Vec<u8>) {
         let RepartitionHeader { sender, commit, watermark, read_at, complete, requested, hold } =
             *self;
         out.push(kind);
@@ -92,72 +94,8 @@ impl RepartitionHeader {
     }
 }
 
-pub fn take_op(from: &mut &[u8]) -> Result<Op> {
-    let ops = [Op::Insert, Op::Delete, Op::Before, Op::After];
-    ops.get(usize::from(rows::take(from, 1)?[0])).copied().ok_or_else(rows::corrupt_row)
-}
-
-pub fn types_of(schema: &Schema) -> Vec<Type> {
-    schema.fields().iter().map(|f| f.ty.clone()).collect()
-}
-
-pub fn encode_rows(chunk: &Chunk) -> Rows {
-    let mut plain = Rows::default();
-    rows::encode(&types_of(&chunk.schema), &chunk.columns, chunk.len(), Layout::Plain, &mut plain);
-    plain
-}
-
-pub(super) fn put_origin(out: &mut Vec<u8>, chunk: &Chunk) {
-    let origin = chunk.origin.as_deref();
-    put_bytes(out, origin.map_or("", |o| &o.topic).as_bytes());
-    rows::put_len(out, origin.map_or(0, |o| o.partition + 1) as usize);
-}
-
-/// `body` is from `encode_rows`.
-pub(super) fn put_row(out: &mut Vec<u8>, chunk: &Chunk, row: usize, body: &[u8]) {
-    let offset = chunk.origin.as_ref().and_then(|o| o.offsets.get(row)).unwrap_or(&-1);
-    let mut head = [chunk.op(row) as u8; 17];
-    head[1..].copy_from_slice([chunk.times[row], *offset].map(i64::to_be_bytes).as_flattened());
-    out.extend_from_slice(&head);
-    put_bytes(out, chunk.headers_of(row).unwrap_or_default());
-    put_bytes(out, body);
-}
-
-/// Reads what `put_origin` and `put_row` wrote.
-pub(super) fn read_rows(schema: &Arc<Schema>, mut bytes: &[u8]) -> Result<Chunk> {
-    let from = &mut bytes;
-    let topic = String::from_utf8_lossy(take_bytes(from)?);
-    let partition = (rows::take_len(from)? as i32).wrapping_sub(1);
-    let count = (from.len() / ROW_OVERHEAD_BYTES).min(ROWS_PER_RECORD);
-    let (mut times, mut offsets) = (Vec::with_capacity(count), Vec::with_capacity(count));
-    let (mut ops, mut bodies) = (Vec::with_capacity(count), Vec::with_capacity(count));
-    let mut headers = SparseHeaders::default();
-    while !from.is_empty() {
-        ops.push(take_op(from)?);
-        times.push(rows::take_u64(from)? as i64);
-        offsets.push(rows::take_u64(from)? as i64);
-        headers.encode_header(bodies.len(), Some(take_bytes(from)?));
-        bodies.push(Some(take_bytes(from)?));
-    }
-    if !(1..=ROWS_PER_RECORD).contains(&ops.len()) {
-        return Err(rows::corrupt_row());
-    }
-    if offsets[0] < 0 {
-        offsets = Vec::new();
-    }
-    // They outlive this call, and wide rows fill little of them.
-    [&mut times, &mut offsets].into_iter().for_each(|column| column.shrink_to(2 * ops.len()));
-    let columns = rows::decode(&types_of(schema), bodies, Layout::Plain)?;
-    let mut chunk = Chunk::new(schema.clone(), columns, times)
-        .with_headers(headers.finish(ops.len()))
-        .with_ops(Some(ops.into()));
-    chunk.origin = (!topic.is_empty())
-        .then(|| Arc::new(Origin { topic: topic.into(), partition, offsets: offsets.into() }));
-    Ok(chunk)
-}
-
 /// Ends the record whose value was appended to the batch.
-fn end_record(batch: &mut OutputBatch, time: i64) {
+pub(crate) fn end_record(batch: &mut OutputBatch, time: i64) {
     batch.values.push(&[]);
     batch.keys.push(&[]);
     batch.null_keys.push(true);
@@ -243,30 +181,17 @@ impl Repartition {
         part: &Chunk,
         outputs: &mut Outputs,
     ) {
-        let mut batch = OutputBatch::new(&self.topic, partition);
-        let plain = encode_rows(part);
-        batch.values.bytes.reserve(plain.bytes.len() + ROW_OVERHEAD_BYTES * part.len() + 256);
-        let size = |i: usize| plain.get(i).len() + part.headers_of(i).map_or(0, <[u8]>::len);
-        let mut row = 0;
-        while row < part.len() {
-            let out = &mut batch.values.bytes;
-            let (first, start) = (row, out.len());
-            header.write(ROWS, out);
-            put_origin(out, part);
-            while row < part.len() {
-                // The two rows of an update stay in one record, unless they are large.
-                let (rows_max, bytes_max) = match part.op(row) {
-                    Op::After => (ROWS_PER_RECORD, 8 * RECORD_BYTES),
-                    _ => (ROWS_PER_RECORD - 1, RECORD_BYTES),
-                };
-                let full = row - first >= rows_max || out.len() - start + size(row) > bytes_max;
-                if full && row > first {
-                    break;
-                }
-                put_row(out, part, row, plain.get(row));
-                row += 1;
+        let (mut batch, mut from) = (OutputBatch::new(&self.topic, partition), 0);
+        while from < part.len() {
+            // The two rows of an update stay in one record, unless they are large.
+            let mut rows = next_rows(part, from, ROWS_PER_RECORD - 1, RECORD_BYTES);
+            if rows.len() == 2 && chunk_bytes(&rows) > UPDATE_BYTES_MAX {
+                rows = rows.slice(0, 1);
             }
+            header.write(COLUMNS, &mut batch.values.bytes);
+            chunk_codec::encode(&rows, &mut batch.values.bytes);
             end_record(&mut batch, header.read_at / 1000);
+            from += rows.len();
         }
         outputs.push(batch);
     }
@@ -305,6 +230,7 @@ impl Repartition {
                 header.hold = Hold { upstream: next()?, live: next()?, released: next()? };
                 None
             }
+            COLUMNS => Some(chunk_codec::decode(&self.schema, from)?),
             ROWS => Some(read_rows(&self.schema, from)?),
             _ => return Err(rows::corrupt_row()),
         };

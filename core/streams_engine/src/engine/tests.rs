@@ -101,12 +101,28 @@ fn feed_partition(
 }
 
 /// A sender's output for one row and one commit.
-fn sent(moves: RepartitionMode) -> Vec<OutputBatch> {
+fn sent(moves: RepartitionMode, has_row_readers: bool) -> Vec<OutputBatch> {
     let mut sender = half(0, moves);
+    sender.set_has_row_readers(has_row_readers);
     feed(&mut sender, "a", 0, row(500)).unwrap();
     sender.prepare_commit();
     sender.finish_commit();
     sender.take_outputs()
+}
+
+#[test]
+fn rows_are_encoded_by_column_unless_a_member_cannot_read_that() {
+    for (has_row_readers, kind) in [(false, 4), (true, 2)] {
+        let batches = sent(RepartitionMode::Topics, has_row_readers);
+        assert_eq!(batches[0].value(0).unwrap()[0], kind);
+
+        let mut receiver = half(1, RepartitionMode::Topics);
+        for (offset, batch) in (0..).zip(&batches) {
+            feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), 1)).unwrap();
+        }
+        let result = br#"{"v":1,"window_start":0,"window_end":1000,"n":1}"#;
+        assert_eq!(receiver.take_outputs()[0].value(0), Some(&result[..]));
+    }
 }
 
 #[test]
@@ -115,7 +131,7 @@ fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
         [(RepartitionMode::Topics, &[0, 1][..]), (RepartitionMode::Legacy, &[1])]
     {
         let (mut receiver, mut results) = (half(1, RepartitionMode::Topics), Vec::new());
-        for (offset, batch) in (0..).zip(sent(moves)) {
+        for (offset, batch) in (0..).zip(sent(moves, false)) {
             feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), batch.times[0]))
                 .unwrap();
             results.push(receiver.take_outputs().len());
@@ -195,8 +211,8 @@ fn rows_written_during_a_probe_wait_for_the_other_senders() {
 #[test]
 fn a_damaged_repartition_record_is_an_error_and_no_panic() {
     let (mut rng, mut errors) = (Rng::seeded(1), 0);
-    let batches = sent(RepartitionMode::Topics);
-    for _ in 0..20 {
+    for has_row_readers in [false, true].repeat(10) {
+        let batches = sent(RepartitionMode::Topics, has_row_readers);
         let mut receiver = half(1, RepartitionMode::Topics);
         for (offset, batch) in (0..100).zip(batches.iter().cycle()) {
             let mut value = batch.value(0).unwrap().to_vec();

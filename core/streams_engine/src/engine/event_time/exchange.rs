@@ -113,6 +113,11 @@ impl EventTime {
         self.has_earlier_peers = has_earlier_peers;
     }
 
+    /// Whether such a receiver may run release 0.4 or earlier, which cannot read columns.
+    pub fn set_has_row_readers(&mut self, has_row_readers: bool) {
+        self.has_row_readers = has_row_readers;
+    }
+
     /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
     pub fn deliver(&self, tasks: &mut TaskSet, outputs: &mut Outputs, from: TaskId) -> Result<()> {
         let shared = &self.shared;
@@ -145,7 +150,11 @@ impl EventTime {
                 let header = RepartitionHeader::new(from.partition, sender.next_commit());
                 let requested = if resumes { RESUMES } else { NEVER };
                 let header = RepartitionHeader { watermark, read_at, requested, ..header };
-                repartition.write(&header, partition, rows.loaded(), outputs);
+                if self.has_row_readers {
+                    repartition.write_rows(&header, partition, rows.loaded(), outputs);
+                } else {
+                    repartition.write(&header, partition, rows.loaded(), outputs);
+                }
             }
         }
         Ok(())

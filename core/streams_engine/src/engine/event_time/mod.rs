@@ -102,6 +102,7 @@ pub(super) struct EventTime {
     repartition_mode: RepartitionMode,
     may_have_peers: bool,
     has_earlier_peers: bool,
+    has_row_readers: bool,
     /// See `Checkpoint::had_late_rows`.
     had_late_rows: bool,
     /// Sources whose event time was reported to lie in the future.
@@ -121,6 +122,7 @@ impl EventTime {
             repartition_mode,
             may_have_peers: false,
             has_earlier_peers: false,
+            has_row_readers: false,
             had_late_rows: false,
             in_future: BTreeSet::new(),
             shared,
