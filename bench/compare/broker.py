@@ -15,7 +15,7 @@ import disk_probe
 import saturation
 from common import KAFKA, OURS, Kafka, Nats, Wellhead, go_program, java, jars, led, librdkafka_performance, number, plot, run, section, spread, steady, table, timed, topic, warn
 from harness import await_idle, await_removal, fixed_rate, prefault_page_cache, wellhead
-from settings import KAFKA_PROMPT_DELETION, OPTIONS, scaled
+from settings import KAFKA_PROMPT_DELETION, OPTIONS, duration_s, scaled, shortened
 
 FIGURES = {}
 
@@ -58,12 +58,12 @@ class Pair:
 def warm(server):
     """The first topic of a Kafka that just started waits for its controller, and the Java machine interprets and then compiles: over the
     first forty million records what one costs its broker falls to less than half. That would be taken for the clients' slowness."""
-    for n in range(scaled(10) if server.name == KAFKA else 1):
+    for n in range(shortened(10) if server.name == KAFKA else 1):
         name = f"warm-{n}"
         topic(server, name, 4, server.topic_config("page-cache"))
         for client in (librdkafka_produce, bench):
-            client(server, name, scaled(2_000_000), 100)
-        wellhead(server.address, "bench", "consume", "--topic", name, "-n", scaled(4_000_000))
+            client(server, name, shortened(2_000_000), 100)
+        wellhead(server.address, "bench", "consume", "--topic", name, "-n", shortened(4_000_000))
         fixed_rate(server.address, name, 20_000, 1)
         drop(server, name)
 
@@ -280,7 +280,7 @@ def group(f):
             for i in range(100):
                 p.produce("t", b"x", partition=i % 4)
             p.flush(30)
-        for n in range(-scaled(20), f.rounds):  # Negative rounds warm up.
+        for n in range(-shortened(20), f.rounds):  # Negative rounds warm up.
             for client, make in clients.items():
                 for s in servers:
                     c = make({"bootstrap.servers": s.address, "group.id": f"{client[:4]}-{n}", "auto.offset.reset": "earliest"})
@@ -305,7 +305,7 @@ def group(f):
 @figure
 def latency(f):
     """Acknowledgements at a fixed rate, from the moment a record was due."""
-    seconds = scaled(5)
+    seconds = duration_s(5)
     cases = [(OURS, "page-cache"), (KAFKA, "page-cache"), (OURS, "fsync")]
     with Pair() as servers:
         for s in servers:
@@ -510,7 +510,7 @@ def show_restart(f):
     rows = []
     for s in sides():
         col = lambda k, scale=1.0: spread(f.values("restart", k, side=s), scale)
-        rows.append(["6,200, 2.7 GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
+        rows.append([f"{topics * partitions:,}, {gigabytes:.3g} GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
     section("Restart", ["From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done. Records of 10 KB over all partitions; another 100 MB are written to them before each kill. After a kill, Kafka also waits for its old session to expire, 9 s by default. Memory is RssAnon, which excludes mapped files.", "",
                                    *table(["partitions and data", "broker", "memory MB", "after kill -9, s", "clean stop, s", "start after it, s", "memory then MB"], rows)])
     many = {"side": OURS, "partitions": 6200}

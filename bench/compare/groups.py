@@ -15,7 +15,7 @@ import saturation
 from broker import drop, sides
 from cluster import own
 from common import KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
-from settings import KAFKA_PROMPT_DELETION, scaled
+from settings import KAFKA_PROMPT_DELETION, scaled, shortened
 
 Server = Wellhead | Kafka
 
@@ -139,7 +139,8 @@ def queues(f: Figures) -> None:
     rows = []
     with servers() as started:
         for server in started:
-            warm_up = {"members": 16, "batch": 10, "backlog": scaled(1_500_000), "duration": "30s"}
+            records = shortened(1_500_000)
+            warm_up = {"members": 16, "batch": 10, "backlog": records, "duration": "30s"}
             load(server, "queue", QUEUE_CONFIGS, QUEUE_PARTITIONS, **warm_up)
         for title, metric, members, flags in queue_cases(started):
             case = {"members": members}

@@ -6,7 +6,7 @@ from typing import Any
 
 from common import Figures, section
 from nexmark_queries import GENERATORS, OMITTED, QUERIES, SOURCES, START_MS, TAIL_MS, Query
-from settings import scaled
+from settings import scaled, shortened
 from sql_engines import CHECKPOINT_INTERVAL_S, Job, Source
 from sql_suite import RUN_S, Case, Suite, open_suite
 
@@ -67,7 +67,7 @@ def check_outputs(db: Any, name: str, sides: list[str], end_ms: int) -> int:
 def measure_query(suite: Suite, name: str) -> list[object]:
     query = QUERIES[name]
     events = scaled(query.events)
-    sizes = (events, round(min(events, query.events) * WARM_UP_SHARE), 0)
+    sizes = (events, round(shortened(query.events) * WARM_UP_SHARE), 0)
     case = Case(name, f"{name}: {query.title}", events, *(job(suite, query, n) for n in sizes))
     check = partial(check_outputs, suite.db, name, list(suite.engines), START_MS + events)
     return suite.measure(case, check)
@@ -81,15 +81,15 @@ def nexmark(f: Figures, names: list[str]) -> None:
         "the same SQL, from JSON topics with one partition to a JSON topic of one Wellhead broker "
         "(fsync). **stored** is a stored query with the default settings: exactly-once, with a "
         "memory budget. **flink** is exactly-once too, with its state on the heap, a checkpoint "
-        f"every {scaled(CHECKPOINT_INTERVAL_S)} s, and a parallelism of 1. **command** is "
+        f"every {shortened(CHECKPOINT_INTERVAL_S)} s, and a parallelism of 1. **command** is "
         "`wellhead sql` without `--server`, on one core: at least once, without a budget."
     )
     method = (
-        f"A run repeats its job until it has been busy for {RUN_S} s. The CPU time of a job with "
-        "50 events is subtracted. Flink runs in a warm JVM, but compiles each job's generated code "
-        "again. The committed results of the first round must be equal. The events include the "
-        "bids, 92 % of them, even if a query skips those. Published Nexmark figures use neither "
-        "topics nor JSON, and are not comparable."
+        f"A run repeats its job until it has been busy for {shortened(RUN_S)} s. The CPU time of "
+        "a job with 50 events is subtracted. Flink runs in a warm JVM, but compiles each job's "
+        "generated code again. The committed results of the first round must be equal. The events "
+        "include the bids, 92 % of them, even if a query skips those. Published Nexmark figures "
+        "use neither topics nor JSON, and are not comparable."
     )
     omitted = " ".join(f"{name} is omitted: {reason}." for name, reason in OMITTED.items())
     section("Nexmark", [sides, "", method, "", omitted, "", *suite.table(names, rows)])

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import math
 import signal
 import statistics
 import threading
@@ -17,7 +18,7 @@ from broker import drop, librdkafka_consume, librdkafka_produce, sides
 from cluster import Three, elections, own, wait
 from common import KAFKA, OURS, Figures, section, spread, table
 from harness import Result, await_idle, fixed_rate, prefault_page_cache, wellhead
-from settings import KAFKA_FAST_FAILOVER, scaled
+from settings import KAFKA_FAST_FAILOVER, duration_s, scaled, shortened
 
 PARTITIONS = 6
 RECORDS = 2_000_000
@@ -70,7 +71,7 @@ def throughput(cluster: Three, durability: str, client: str) -> Result:
 
 def latency(cluster: Three, durability: str, rate: int, linger_ms: int, seconds: int) -> Result:
     with fresh_topic(cluster, durability) as topic:
-        run = partial(fixed_rate, cluster.address, topic, rate, scaled(seconds), linger_ms)
+        run = partial(fixed_rate, cluster.address, topic, rate, duration_s(seconds), linger_ms)
         return disk_probe.beside(run, durability)
 
 
@@ -80,7 +81,8 @@ def warm_up(cluster: Three) -> int:
     if cluster.name == KAFKA:
         # The JIT compiler needs many requests, as well as many records.
         latency(cluster, durability, RATE, 0, seconds=60)
-    for client in CLIENTS * scaled(4 if cluster.name == KAFKA else 1):
+    records = shortened(4 if cluster.name == KAFKA else 1) * shortened(RECORDS)
+    for client in CLIENTS * math.ceil(records / scaled(RECORDS)):
         throughput(cluster, durability, client)
     return saturation.sustained_rate(
         RATE, lambda rate: latency(cluster, durability, rate, max(LINGERS_MS), SECONDS)["p99_ms"]
@@ -111,12 +113,12 @@ def replicated(f: Figures) -> None:
     times = [row for n in LINGERS_MS for row in rows(list(columns), linger_ms=n)]
     head = ["cluster", "durability"]
     lines = [
-        f"{RECORDS:,} records of 100 B, {PARTITIONS} partitions, `acks=all`, `linger.ms=5` and "
-        "`min.insync.replicas=2`.",
+        f"{scaled(RECORDS):,} records of 100 B, {PARTITIONS} partitions, `acks=all`, `linger.ms=5` "
+        "and `min.insync.replicas=2`.",
         "",
         *table(["client", *head, "produced/s", "consumed/s", "CPU s of all nodes"], rates),
-        f"Acknowledgement latency in {SECONDS} s at {rate:,} records/s, with Wellhead's client. "
-        + disk_probe.NOTE,
+        f"Acknowledgement latency in {duration_s(SECONDS)} s at {rate:,} records/s, with "
+        f"Wellhead's client. {disk_probe.NOTE}",
         "",
         *table(["`linger.ms`", *head, *columns.values()], times),
     ]
@@ -202,7 +204,7 @@ def failover(f: Figures) -> None:
             clusters[TUNED_KAFKA] = stack.enter_context(Three(KAFKA, **KAFKA_FAST_FAILOVER))
         for cluster in clusters.values():
             cluster.create(["t"], PARTITIONS)
-            fixed_rate(cluster.address, "t", 1000, scaled(10))
+            fixed_rate(cluster.address, "t", 1000, shortened(10))
         cases = [(e, side) for e in EVENTS for side in clusters if side != KAFKA or e == LEADER]
         for event, side in cases * f.rounds:
             f.note("failover", side, event=event, **outage(clusters[side], event))

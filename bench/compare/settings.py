@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROUNDS = 5
+#: A lower `--scale` is a smoke test.
+FULL_METHOD_SCALE_MIN = 0.25
 
 KAFKA_JVM = """-Xmx1g -Xms1g -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20
     -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MetaspaceSize=96m
@@ -41,3 +43,13 @@ OPTIONS = Options()
 def scaled(size: int) -> int:
     """A count of records or seconds, times `--scale`."""
     return max(1, round(size * OPTIONS.scale))
+
+
+def shortened(size: int) -> int:
+    """A duration or the size of a warm-up, which only a smoke test scales."""
+    return scaled(size) if OPTIONS.scale < FULL_METHOD_SCALE_MIN else size
+
+
+def duration_s(seconds: int) -> int:
+    """The length of a run at a fixed rate, which a scale above 1 extends."""
+    return max(scaled(seconds), shortened(seconds))

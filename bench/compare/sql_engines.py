@@ -11,7 +11,7 @@ from typing import NamedTuple
 import common
 from common import BUILD, HERE, Wellhead
 from harness import resident, wellhead
-from settings import OPTIONS, scaled
+from settings import OPTIONS, shortened
 
 STORED, COMMAND, FLINK = "stored", "command", "flink"
 TIMEOUT_S = 7200
@@ -139,7 +139,7 @@ class Flink:
         common.run(["javac", "-proc:none", "-cp", f"{jars}/*", "-d", classes, source])
         heap = ["-Xms2g", f"-XX:MaxRAMPercentage={75 if OPTIONS.scale > 1 else 40}"]
         jvm = [*heap, "-XX:+UseParallelGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
-        checkpoints = [(broker.folder / "checkpoints").as_uri(), scaled(CHECKPOINT_INTERVAL_S)]
+        checkpoints = [(broker.folder / "checkpoints").as_uri(), shortened(CHECKPOINT_INTERVAL_S)]
         self.command = ["java", *jvm, "-cp", f"{classes}:{jars}/*", "SqlRunner", *checkpoints]
         self.address, self.stack = broker.address, ExitStack()
         self.request: Callable[[str], float] | None = None

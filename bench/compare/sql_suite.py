@@ -14,7 +14,7 @@ import saturation
 from broker import drop
 from common import Figures, Wellhead, spread, table
 from harness import cpu_seconds, wellhead
-from settings import OPTIONS
+from settings import OPTIONS, shortened
 from sql_engines import (
     COMMAND,
     FLINK,
@@ -137,7 +137,7 @@ class Suite:
 
     def warm_up(self, case: Case) -> None:
         if self.flink:
-            for _ in range(1 if self.flink.request or OPTIONS.scale < 1 else JVM_WARM_UPS):
+            for _ in range(1 if self.flink.request else shortened(JVM_WARM_UPS)):
                 self.run(FLINK, case.warm_up)
 
     def measure(self, case: Case, check: Callable[[], int]) -> list[object]:
@@ -154,7 +154,7 @@ class Suite:
                     start_s[side] = min(self.run(side, case.startup).cpu_s for _ in tries)
                 first = self.run(side, case.full, keeps_result=turn == 0)
                 again = partial(self.run, side, case.full)
-                costs = repeat(first, again, RUN_S * min(OPTIONS.scale, 1))
+                costs = repeat(first, again, shortened(RUN_S))
                 if restarts and self.flink:
                     self.flink.close()
                 cpu_s = statistics.mean(cost.cpu_s for cost in costs) - start_s[side]

@@ -13,7 +13,7 @@ from typing import Any
 
 import common
 from common import REPO, Figures, Wellhead, section
-from settings import OPTIONS
+from settings import OPTIONS, shortened
 from sql_engines import TIMEOUT_S, Job, Source
 from sql_suite import Case, Suite, open_suite
 
@@ -103,8 +103,8 @@ def generate(suite: Suite, name: str) -> int:
     record_key = f"to_json(struct_pack({listed})) || '\t'"
     record = f"{record_key} || to_json(struct_pack({', '.join(columns(name))}))"
     # Flink's bounded source needs a record to end.
-    for prefix, rows in (("first", 1), ("warm-up", round(WARM_UP_ROWS * min(OPTIONS.scale, 1)))):
-        lines = f"SELECT {record} FROM (FROM {name} LIMIT {max(rows, 1)})"
+    for prefix, rows in (("first", 1), ("warm-up", shortened(WARM_UP_ROWS))):
+        lines = f"SELECT {record} FROM (FROM {name} LIMIT {rows})"
         suite.produce(f"{prefix}-{name}", lines, has_keys=True)
     changes = f"""SELECT {record} FROM {name} UNION ALL SELECT {record} FROM updated
         UNION ALL SELECT {record_key} FROM deleted"""

@@ -20,7 +20,7 @@ import saturation
 from broker import drop, sides
 from cluster import Three, elections, own, wait
 from common import BUILD, HERE, KAFKA, OURS, Figures, Kafka, Wellhead, run, section, spread, table
-from settings import KAFKA_PROMPT_DELETION, scaled
+from settings import KAFKA_PROMPT_DELETION, shortened
 
 Cluster = Wellhead | Kafka | Three
 Result = dict[str, float]
@@ -151,7 +151,7 @@ def warm_up(cluster: Cluster) -> None:
     """Creates the coordinator's topic, and gives Kafka's JIT compiler thousands of transactions."""
     run_load(cluster, Load(SHORT_BACKOFF, 10, seconds=2))
     if cluster.name == KAFKA:
-        load = Load(SHORT_BACKOFF, 0, seconds=scaled(25))
+        load = Load(SHORT_BACKOFF, 0, seconds=shortened(25))
         with fresh_topic(cluster) as topic, ExitStack() as stack:
             commands = [writer(cluster, topic, load, f"warm-up-{i}") for i in range(16)]
             for process in [stack.enter_context(spawned(*command)) for command in commands]:
