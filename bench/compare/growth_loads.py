@@ -18,8 +18,6 @@ from cluster import wait
 from common import REPO, Wellhead, free_port, topic
 from harness import wellhead as command
 
-import wellhead
-
 EVENTS = "CREATE STREAM events (k int, v int) WITH (partitions = 2);"
 TOTALS = "CREATE TABLE totals AS SELECT k, sum(v) AS total FROM events GROUP BY k"
 SINK = "CREATE SINK archive FROM events WITH (connection = 'lake', commit_interval = '100 ms')"
@@ -64,6 +62,8 @@ def transact(producer: Any, partitions: int, commit: bool) -> None:
 
 
 def run_transactions(node: Node, ids: int = 1, pairs: int = 1, partitions: int = 1) -> None:
+    import wellhead
+
     topic(node, "t", partitions)
     for n in range(ids):
         with closing(wellhead.Producer({**node.config, "transactional.id": f"id-{n}"})) as producer:
@@ -90,6 +90,8 @@ def transaction_partitions(node: Node, size: int) -> None:
 
 
 def form_groups(node: Node, groups: int, members: int, partitions: int) -> None:
+    import wellhead
+
     share = partitions // members
     topic(node, "t", members * share)
     config = {**node.config, "group.protocol": "consumer", "fetch.wait.max.ms": 10_000}
@@ -112,6 +114,8 @@ def group_members(node: Node, size: int) -> None:
 
 
 def drain_queue(node: Node, jobs: int, workers: int = 1, is_delayed: bool = False) -> None:
+    import wellhead
+
     command(node.address, "group", "create-queue", "jobs")
     now_ms = int(time.time() * 1000)
     with closing(wellhead.Producer({**node.config, "batch.num.messages": 100})) as producer:
@@ -156,6 +160,8 @@ def stored_queries(node: Node, size: int) -> None:
 
 
 def process(node: Node, statement: str, rows: int) -> None:
+    import wellhead
+
     with wellhead.QueryClient(node.address) as client:
         client.execute(EVENTS)
         command(node.address, "produce", "events", input=lines(rows))
@@ -176,6 +182,8 @@ def spilled_keys(node: Node, size: int) -> None:
 
 def pull_queries(node: Node, size: int) -> None:
     """pull queries, on a table with 20 keys for each"""
+    import wellhead
+
     process(node, TOTALS, 20 * size)
     with wellhead.QueryClient(node.address) as client:
         assert all(client.get("totals", n * 7919 % (20 * size), timeout=120) for n in range(size))
