@@ -510,7 +510,8 @@ def show_restart(f):
     rows = []
     for s in sides():
         col = lambda k, scale=1.0: spread(f.values("restart", k, side=s), scale)
-        rows.append([f"{topics * partitions:,}, {gigabytes:.3g} GB", s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
+        size = f"{scaled(62) * 100:,}, {2.7 * OPTIONS.scale:.3g} GB"
+        rows.append([size, s, col("memory_anon_mb"), col("killed_ms", 1e-3), col("stop_ms", 1e-3), col("clean_ms", 1e-3), col("memory_after_anon_mb")])
     section("Restart", ["From exec until librdkafka has a record acknowledged, after kill -9 and after a clean stop once the recovery is done. Records of 10 KB over all partitions; another 100 MB are written to them before each kill. After a kill, Kafka also waits for its old session to expire, 9 s by default. Memory is RssAnon, which excludes mapped files.", "",
                                    *table(["partitions and data", "broker", "memory MB", "after kill -9, s", "clean stop, s", "start after it, s", "memory then MB"], rows)])
     many = {"side": OURS, "partitions": 6200}

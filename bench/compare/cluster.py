@@ -120,7 +120,11 @@ def many(f):
             cluster.nodes[node].stop(signal.SIGKILL)
             wait(lambda: cluster.led_without(node + 1))
             f.note("many", side, partitions=count, durability=own(side), made_s=made, memory_anon_mb=memory, idle_cpu_percent=idle, moved_s=saturation.mark(time.monotonic() - began, busy))
-    rows = [[number(c), s, *(spread(f.values("many", k, side=s, partitions=c)) for k in ("made_s", "memory_anon_mb", "idle_cpu_percent", "moved_s"))] for c, s in cases]
+    keys = ("made_s", "memory_anon_mb", "idle_cpu_percent", "moved_s")
+    rows = [
+        [number(scaled(c)), s, *(spread(f.values("many", k, side=s, partitions=c)) for k in keys)]
+        for c, s in cases
+    ]
     section("Many partitions on three nodes", ["Empty partitions with three replicas each. Memory (RssAnon) is that of the largest node, idle CPU that of all three. Then a node is killed that is not the controller; the last column is the time until a client "
                                                        "sees a new leader for each of its partitions. Kafka's time includes its default session timeout of 9 s.", "",
                                                        *table(["partitions", "cluster", "created in s", "memory MB", "idle CPU %", "moved in s"], rows)])

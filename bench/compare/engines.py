@@ -11,7 +11,7 @@ import saturation
 import streams
 from common import OURS, Figures, Wellhead, run, section, spread, table
 from harness import Result, resident
-from settings import scaled
+from settings import scaled, shortened
 from transactions import spawned
 
 KAFKA_STREAMS = "kafka-streams"
@@ -23,9 +23,7 @@ STORES = ("rocksdb", "in-memory")
 
 
 def generate(address: str, topic: str, records: int) -> None:
-    run(
-        [streams.measure_program(), "generate", address, topic, scaled(records), streams.PARTITIONS]
-    )
+    run([streams.measure_program(), "generate", address, topic, records, streams.PARTITIONS])
 
 
 def run_once(*command: object) -> Result:
@@ -36,7 +34,7 @@ def run_once(*command: object) -> Result:
 
 def warm_up(request: Callable[[str], Result]) -> Callable[[], Result]:
     """Runs Kafka Streams twice with each kind of store, and returns a run with the faster one."""
-    rates = {s: request(f"warm-up {scaled(WARM_UP_RECORDS)} {s}")["rate"] for s in STORES * 2}
+    rates = {s: request(f"warm-up {shortened(WARM_UP_RECORDS)} {s}")["rate"] for s in STORES * 2}
     store = max(STORES, key=rates.__getitem__)
     measure = partial(request, f"{KAFKA_STREAMS} {scaled(RECORDS[KAFKA_STREAMS])} {store}")
     measure()
@@ -62,9 +60,9 @@ def measure_workload(f: Figures, address: str, commands: dict[str, list[str]], n
 def stream_rates(f: Figures, workloads: list[str]) -> None:
     commands, rows = streams.sides(), []
     with Wellhead() as broker:
-        generate(broker.address, "warm-up", WARM_UP_RECORDS)
+        generate(broker.address, "warm-up", shortened(WARM_UP_RECORDS))
         for side in commands:
-            generate(broker.address, side, RECORDS[side])
+            generate(broker.address, side, scaled(RECORDS[side]))
         for name in workloads:
             measure_workload(f, broker.address, commands, name)
     for name, side in dict.fromkeys((row["workload"], row["side"]) for row in f.rows("streams")):
@@ -78,7 +76,7 @@ def stream_rates(f: Figures, workloads: list[str]) -> None:
         rows.append([streams.WORKLOADS[name], ", ".join([side, *stores]), *cells, speedup])
         if side == OURS and name in ("stateless", "tumbling"):
             f.at_most(f"{name}: memory", max(f.values("streams", "memory_mb", **case)), 100, "MB")
-    counts = ", ".join(f"{RECORDS[side]:,} for {side}" for side in commands)
+    counts = ", ".join(f"{scaled(RECORDS[side]):,} for {side}" for side in commands)
     text = (
         f"JSON records of 66 bytes ({counts}), {streams.PARTITIONS} partitions, 1,000 keys. The "
         "engines use one Wellhead broker (fsync). Wellhead is timed from its "
@@ -91,12 +89,12 @@ def stream_rates(f: Figures, workloads: list[str]) -> None:
 
 
 def threads(f: Figures) -> None:
-    counts, records = (1, 2), 4_000_000
+    counts, records = (1, 2), scaled(4_000_000)
     with Wellhead() as broker:
         generate(broker.address, "clicks", records)
         command = [streams.measure_program(), "run", "regex", broker.address, "clicks"]
         for count in counts * f.rounds:
-            result = run_once(*command, scaled(records), f"num.stream.threads={count}")
+            result = run_once(*command, records, f"num.stream.threads={count}")
             f.note("threads", OURS, threads=count, **result)
     speedups = {n: f.ratio("threads", "rate", {"threads": n}, {"threads": 1}) for n in counts}
     rows = [

@@ -11,7 +11,7 @@ from cluster import Three
 from common import BUILD, HERE, OURS, Figures, run, section, spread, table
 from harness import wellhead
 from replication import PARTITIONS, fresh_topic
-from settings import scaled
+from settings import duration_s, scaled
 
 SECONDS = 10
 RECORD_BYTES = (100, 10_000)
@@ -31,7 +31,8 @@ print(file.tell() / seconds / 1e6)
 def plain_mb_per_s() -> float:
     """The rate of the slowest of three writers."""
     with tempfile.TemporaryDirectory(dir=BUILD) as folder, ThreadPoolExecutor() as pool:
-        writers = [[sys.executable, "-c", WRITER, f"{folder}/{n}", scaled(SECONDS)] for n in "abc"]
+        seconds = duration_s(SECONDS)
+        writers = [[sys.executable, "-c", WRITER, f"{folder}/{n}", seconds] for n in "abc"]
         return min(map(float, pool.map(run, writers)))
 
 
@@ -56,7 +57,7 @@ def synced_writers(f: Figures) -> None:
                 f.note(figure, PLAIN, mb_per_s=plain_mb_per_s())
                 for size, rate in rates.items():
                     os.sync()
-                    rates[size] = replicated_mb_per_s(cluster, size, rate * scaled(SECONDS))
+                    rates[size] = replicated_mb_per_s(cluster, size, rate * duration_s(SECONDS))
                     f.note(figure, OURS, record_bytes=size, mb_per_s=rates[size])
         for size in RECORD_BYTES:
             sides: list[dict[str, object]] = [{"record_bytes": size}, {"side": PLAIN}]
@@ -65,8 +66,9 @@ def synced_writers(f: Figures) -> None:
             rows.append([added_ms, f"{size:,}", *runs, spread([ratio])])
     text = (
         f"MB/s of record values that three replicas acknowledge (fsync, {PARTITIONS} partitions, "
-        f"`wellhead bench produce`), in runs of about {SECONDS} s. Each plain writer appends 1 MiB "
-        "to its own file and calls `fdatasync`. The added time stands for a network disk."
+        f"`wellhead bench produce`), in runs of about {duration_s(SECONDS)} s. Each plain writer "
+        "appends 1 MiB to its own file and calls `fdatasync`. The added time stands for a network "
+        "disk."
     )
     head = ["ms added to a sync", "record, B", OURS, PLAIN, "ratio"]
     section("Three replicas beside the disk", [text, "", *table(head, rows)])
