@@ -1,9 +1,10 @@
 """Measures Wellhead beside its rivals on this machine.
 
 Each run prints a JSON line, each figure a table, and the end lists the regression checks. A
-complete figure of at least five rounds is stored under the command's commit and this machine.
-Once all figures are there, they replace docs/benchmarks.md and bench/RESULTS.md. Without a
-selection, the missing ones are measured.
+complete figure with its rivals is kept under the command's commit, this machine, the rounds and
+the scale. With at least five rounds at scale 1, it is also published: it replaces the figure in
+bench/results, docs/benchmarks.md and bench/RESULTS.md. Without a selection, the figures that are
+not kept yet are measured.
 """
 
 import argparse
@@ -23,6 +24,7 @@ import event_store
 import groups
 import growth
 import idle
+import large_inputs
 import nexmark
 import package
 import page
@@ -33,6 +35,7 @@ import secure
 import spilling
 import sql
 import streams
+import summary
 import synced_writers
 import tpch
 import transactions
@@ -42,10 +45,10 @@ Figure = Callable[..., None]
 
 # These run only if they or their part are named.
 OPTIONAL = {"partitions", "transaction_intervals", "transaction_failover", "rebalances"}
-OPTIONAL |= {"growth", "large_cluster"}
+OPTIONAL |= {"growth", "large_cluster", "large_inputs"}
 # These figures take a list of their cases.
 CASES = {"stream_rates": streams.WORKLOADS, "nexmark": nexmark.QUERIES, "tpch": tpch.QUERIES}
-CASES |= {"growth": growth.FEATURES}
+CASES |= {"growth": growth.FEATURES, "large_inputs": large_inputs.QUERIES}
 
 
 def by_name(*figures: Figure) -> dict[str, Figure]:
@@ -71,7 +74,7 @@ PARTS: dict[str, dict[str, Figure]] = {
     "clients": of_module(clients.measure, *clients.FIGURES),
     "package": of_module(package.measure, "import"),
     "streams": by_name(engines.stream_rates, engines.threads, nexmark.nexmark, tpch.tpch)
-    | by_name(engines.restore, engines.stream_latency)
+    | by_name(large_inputs.large_inputs, engines.restore, engines.stream_latency)
     | by_name(processes.processes, spilling.spilled_state)
     | {"exactly-once": streams.measure},
     "sql": {"sql": partial(sql.measure, names=[])} | by_name(sql.time_range),
@@ -87,14 +90,22 @@ def parse_args() -> argparse.Namespace:
 
     parser = argparse.ArgumentParser(prog="compare", description=__doc__)
     add = parser.add_argument
-    add("binary", type=Path, help="the command; Cargo's `examples` folder is beside it")
+    add("binary", type=Path, nargs="?", help="the command; Cargo's `examples` folder is beside it")
     add("--only", type=names, default=[], help="parts: " + ", ".join(PARTS))
     add("--figures", type=names, default=[], help=", ".join(FIGURES))
     add("--cases", type=names, default=[], help="some cases of one of: " + ", ".join(CASES))
     add("--rounds", type=int, default=ROUNDS)
-    add("--scale", type=float, default=1, help="multiplies most loads; below 1 for a smoke test")
+    add("--scale", type=float, default=1, help="multiplies most loads; below 0.25, a smoke test")
     add("--no-rivals", action="store_true", help="skips Kafka and the other stream engines")
+    add(
+        "--publish",
+        action="store_true",
+        help="measures nothing, and publishes the figures that are kept for this command, --rounds "
+        "and --scale; without a command, it only rewrites the pages from bench/results",
+    )
     args = parser.parse_args()
+    if not args.binary and (args.figures or args.only or not args.publish):
+        parser.error("the path of the command is required")
     cases = CASES.get(",".join(args.figures), {})
     for given, known in ((args.only, PARTS), (args.figures, FIGURES), (args.cases, cases)):
         if unknown := set(given) - set(known):
@@ -104,42 +115,64 @@ def parse_args() -> argparse.Namespace:
     return args
 
 
+def publish(kept: page.Kept, names: list[str]) -> None:
+    if not names or not all(map(kept.has, names)):
+        missing = ", ".join(name for name in names if not kept.has(name)) or "any figure"
+        sys.exit(f"{kept.root} has no result of {missing}; give the run's --rounds and --scale")
+    for name in names:
+        kept.publish(name, common.REPO)
+    page.write(list(FIGURES), common.REPO)
+    common.warn(f"published {', '.join(names)}")
+
+
+def measure(name: str, f: common.Figures, cases: list[str], kept: page.Kept) -> None:
+    # Any selection of large inputs is a complete figure.
+    is_large = name == "large_inputs"
+    is_kept = OPTIONS.has_rivals and (is_large or not cases)
+    OPTIONS.results = kept.folder(name) if is_kept else None
+    if is_kept:
+        kept.folder(name).mkdir(parents=True, exist_ok=True)
+    f.all.clear()
+    common.SECTIONS.clear()
+    default = large_inputs.DEFAULT_QUERIES if is_large else CASES.get(name)
+    FIGURES[name](f, *([cases or list(default)] if default else []))
+    if is_kept and common.SECTIONS:
+        kept.store(name, summary.rows_of(name, f), common.SECTIONS)
+        if f.rounds >= ROUNDS and OPTIONS.scale == 1:
+            publish(kept, [name])
+
+
 def main() -> None:
     args = parse_args()
+    if not args.binary:
+        page.write(list(FIGURES), common.REPO)
+        common.warn(f"rewrote the pages from {page.PUBLISHED}")
+        return
     common.BUILD.mkdir(parents=True, exist_ok=True)
     common.Wellhead.binary = args.binary.absolute()
     version = common.run([args.binary.absolute(), "--version"]).strip()
     common.warn(version)
     OPTIONS.scale, OPTIONS.has_rivals = args.scale, not args.no_rivals
-    results = page.Results(common.BUILD / "results", version, common.machine())
-    required = [name for name in FIGURES if name not in OPTIONAL]
+    origin = summary.Origin(version, common.machine(), args.rounds, args.scale)
+    kept = page.Kept(common.BUILD / "results", origin)
     selected = args.figures or [name for part in args.only for name in PARTS[part]]
-    if args.rounds >= ROUNDS and args.scale == 1 and not (args.cases or args.no_rivals):
-        OPTIONS.results = results.folder
-        selected = selected or results.missing(required)
-    else:
-        selected = selected or required
+    if args.publish:
+        publish(kept, args.figures or list(filter(kept.has, selected or FIGURES)))
+        return
+    required = [name for name in FIGURES if name not in OPTIONAL]
+    selected = selected or [name for name in required if args.no_rivals or not kept.has(name)]
     f, failed = common.Figures(args.rounds), []
     for name in selected:
         began = time.monotonic()
-        f.all.clear()
-        common.SECTIONS.clear()
         try:
-            FIGURES[name](f, *([args.cases or list(CASES[name])] if name in CASES else []))
+            measure(name, f, args.cases, kept)
         except (Exception, SystemExit):  # One failure must not cost the other figures.
             traceback.print_exc()
             failed.append(name)
-        else:
-            if OPTIONS.results and common.SECTIONS:
-                results.store(name, f.all, common.SECTIONS)
         common.warn(f"{name} took {time.monotonic() - began:.0f} s")
     for verdict, checks in (("ok", f.held), ("FAILED", f.short)):
         for check in checks:
             print(f"{verdict}: {check}")
-    if OPTIONS.results and (missing := results.missing(required)):
-        common.warn(f"docs/benchmarks.md is unchanged: it still needs {','.join(missing)}")
-    elif OPTIONS.results:
-        page.write(results, list(FIGURES), common.REPO)
     if failed:
         sys.exit(f"these figures failed: {', '.join(failed)}")
 

@@ -8,7 +8,7 @@ from common import Figures, section
 from nexmark_queries import GENERATORS, OMITTED, QUERIES, SOURCES, START_MS, TAIL_MS, Query
 from settings import scaled, shortened
 from sql_engines import CHECKPOINT_INTERVAL_S, Job, Source
-from sql_suite import RUN_S, Case, Suite, open_suite
+from sql_suite import RUN_S, Case, Outcome, Suite, measure_queries
 
 WARM_UP_SHARE = 0.1
 
@@ -43,7 +43,7 @@ def check_outputs(db: Any, name: str, sides: list[str], end_ms: int) -> int:
 
     def normalized(column: str) -> str:
         # Wellhead writes key columns only to the key, and a single one without its name.
-        text = f"coalesce(v->>'{column}', k->>'{column}', k)"
+        text = f"coalesce(fields[{columns.index(column) + 1}], k->>'{column}', k)"
         if column.startswith("window_") or column == "ms":
             return f"coalesce(try_cast({text} AS BIGINT), epoch_ms({text}::TIMESTAMP)) AS {column}"
         return f"round({text}::DOUBLE, 3)" if column in ("euros", "mean") else text
@@ -52,19 +52,22 @@ def check_outputs(db: Any, name: str, sides: list[str], end_ms: int) -> int:
     time = "ms" if "SYSTEM_TIME" in QUERIES[name].sql else "window_start"
     closed = f"WHERE {time} < {end_ms}" if time in columns else ""
     select = "SELECT " + ", ".join(map(normalized, columns))
+    counts: dict[str, int] = {}
     for side in sides:
-        db.execute(f"CREATE OR REPLACE TABLE {side} AS FROM ({select} FROM {side}) {closed}")
+        rows = f"{select} FROM (SELECT k, json_extract_string(v, {columns}) AS fields FROM {side})"
+        db.execute(f"CREATE OR REPLACE TEMP TABLE {side} AS FROM ({rows}) {closed}")
+        (counts[side],) = db.fetchone()
     for side in others:
-        for a, b in ((side, reference), (reference, side)):
-            if extra := db.execute(f"FROM {a} EXCEPT ALL FROM {b} LIMIT 3").fetchall():
-                raise SystemExit(f"{name}: {a} has these rows of {columns}, but not {b}: {extra}")
-    count: int = db.execute(f"SELECT count(*) FROM {reference}").fetchone()[0]
-    if not count:
+        # Two multisets are equal if the smaller one contains the other.
+        a, b = sorted((side, reference), key=counts.__getitem__, reverse=True)
+        if extra := db.execute(f"FROM {a} EXCEPT ALL FROM {b} LIMIT 3").fetchall():
+            raise SystemExit(f"{name}: {a} has these rows of {columns}, but not {b}: {extra}")
+    if not counts[reference]:
         raise SystemExit(f"{name}: no side has a result")
-    return count
+    return counts[reference]
 
 
-def measure_query(suite: Suite, name: str) -> list[object]:
+def measure_query(suite: Suite, name: str) -> Outcome:
     query = QUERIES[name]
     events = scaled(query.events)
     sizes = (events, round(shortened(query.events) * WARM_UP_SHARE), 0)
@@ -74,8 +77,7 @@ def measure_query(suite: Suite, name: str) -> list[object]:
 
 
 def nexmark(f: Figures, names: list[str]) -> None:
-    with open_suite(f, "nexmark") as suite:
-        rows = [measure_query(suite, name) for name in names]
+    table = measure_queries(f, "nexmark", names, measure_query)
     sides = (
         "Thousands of events per CPU second of the engine and the broker together. All sides run "
         "the same SQL, from JSON topics with one partition to a JSON topic of one Wellhead broker "
@@ -92,4 +94,4 @@ def nexmark(f: Figures, names: list[str]) -> None:
         "use neither topics nor JSON, and are not comparable."
     )
     omitted = " ".join(f"{name} is omitted: {reason}." for name, reason in OMITTED.items())
-    section("Nexmark", [sides, "", method, "", omitted, "", *suite.table(names, rows)])
+    section("Nexmark", [sides, "", method, "", omitted, "", *table])

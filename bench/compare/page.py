@@ -1,21 +1,24 @@
-"""Keeps the figures of one build on one machine, and writes the summary and the full tables."""
+"""Keeps each figure in a file of its own, and generates the two pages from the published files."""
 
 import json
 import re
 import shutil
 import textwrap
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
 import saturation
 import summary
-from common import Figures
-from settings import ROUNDS
+from summary import Origin, Row
+
+PUBLISHED = "bench/results"
+SUMMARY, TABLES = "docs/benchmarks.md", "bench/RESULTS.md"
 
 INTRODUCTION = """\
-All figures are from **{version}**, on **{machine}**. Brokers, clients and engines share these cores
-and one disk. A figure is the median of at least five alternating runs, unless its full table says
-otherwise. `make compare` generates this page. {links}
+Each figure was measured beside its rivals, and names its build and machine. Absolute values from
+different machines are not comparable. Brokers, clients and engines share the cores and one disk.
+The systems take turns, and a figure is the median of its rounds, unless its section gives another
+number of runs. `bench/compare` generates this page. {links}
 
 There are two durability classes. **page-cache** acknowledges before the disk sync, as Apache Kafka
 does by default. **fsync** acknowledges after it, as Wellhead does by default. Unless a table names
@@ -35,48 +38,85 @@ Ranges are in parentheses. The [summary](../docs/benchmarks.md) says what the fi
 explains the results."""
 
 
-class Results:
-    """A folder with a file for each complete figure, and its plots."""
+class Result(NamedTuple):
+    """All that the pages show of one figure."""
 
-    def __init__(self, root: Path, version: str, machine: str) -> None:
-        self.version, self.machine = version, machine
-        self.folder = root / re.sub(r"[^\w.]+", "-", f"{version} {machine}")
-        self.folder.mkdir(parents=True, exist_ok=True)
+    origin: Origin
+    rows: list[Row]  # of the summary
+    text: str  # its sections of the full tables
+
+    def store(self, path: Path) -> None:
+        rows = [saturation.with_reasons(row._asdict()) for row in self.rows]
+        content = self.origin._asdict() | {"summary": rows, "text": self.text.splitlines()}
+        path.write_text(json.dumps(content, indent=1) + "\n")
+
+    @staticmethod
+    def load(path: Path) -> "Result":
+        content = json.loads(path.read_text())
+        rows = [Row(**saturation.from_reasons(row)) for row in content.pop("summary")]
+        text = "\n".join(content.pop("text")) + "\n"
+        return Result(Origin(**content), rows, text)
+
+
+class Kept:
+    """The figures of one origin. Each has a folder for its result, plots and finished queries."""
+
+    def __init__(self, root: Path, origin: Origin) -> None:
+        self.root, self.origin = root / re.sub(r"[^\w.]+", "-", str(origin)), origin
+
+    def folder(self, figure: str) -> Path:
+        return self.root / figure
 
     def path(self, figure: str) -> Path:
-        return self.folder / f"{figure}.json"
+        return self.folder(figure) / "result.json"
 
-    def missing(self, figures: list[str]) -> list[str]:
-        return [name for name in figures if not self.path(name).exists()]
+    def has(self, figure: str) -> bool:
+        return self.path(figure).exists()
 
-    def store(self, figure: str, runs: list[dict[str, Any]], sections: list[str]) -> None:
-        content = {"runs": list(map(saturation.with_reasons, runs)), "sections": sections}
-        self.path(figure).write_text(json.dumps(content))
+    def store(self, figure: str, rows: list[Row], sections: list[str]) -> None:
+        """Drops the figure's finished queries, so that its next run measures all of them."""
+        Result(self.origin, rows, "\n".join(sections)).store(self.path(figure))
+        for path in self.folder(figure).glob("query-*.json"):
+            path.unlink()
 
-    def load(self, figures: list[str]) -> tuple[Figures, list[str]]:
-        """The runs and the sections of those figures that are stored."""
-        f, sections = Figures(ROUNDS), []
-        for path in filter(Path.exists, map(self.path, figures)):
-            content = json.loads(path.read_text())
-            f.all += map(saturation.from_reasons, content["runs"])
-            sections += content["sections"]
-        return f, sections
+    def publish(self, figure: str, repo: Path) -> None:
+        shutil.copy(self.path(figure), repo / PUBLISHED / f"{figure}.json")
+        for plot in self.folder(figure).glob("*.svg"):
+            shutil.copy(plot, repo / "bench/plots")
 
 
-def introduction(results: Results, title: str, links: str) -> str:
-    text = INTRODUCTION.format(version=results.version, machine=results.machine, links=links)
+def published(figures: list[str], repo: Path) -> dict[str, Result]:
+    """The published results, in the order of `figures`."""
+    paths = sorted((repo / PUBLISHED).glob("*.json"), key=lambda path: figures.index(path.stem))
+    return {path.stem: Result.load(path) for path in paths}
+
+
+def introduction(title: str, links: str) -> str:
+    text = INTRODUCTION.format(links=links)
     paragraphs = [textwrap.fill(p, 100, break_on_hyphens=False) for p in text.split("\n\n")]
     return f"# {title}\n" + "\n\n".join(paragraphs) + "\n"
 
 
-def write(results: Results, figures: list[str], repo: Path) -> None:
-    f, sections = results.load(figures)
-    selected = summary.section(f, results.folder)
-    parts = [introduction(results, "Benchmarks", SUMMARY_LINKS), selected, summary.CAVEATS]
-    (repo / "docs/benchmarks.md").write_text("\n".join(parts))
-    parts = [introduction(results, "Benchmark results", TABLES_LINKS), *sections]
-    (repo / "bench/RESULTS.md").write_text("\n".join(parts))
+def groups(results: dict[str, Result]) -> summary.Groups:
+    return summary.grouped({name: (r.origin, r.rows) for name, r in results.items()})
 
-    for plot in results.folder.glob("*.svg"):
-        folder = "docs/plots" if plot.name.startswith("summary-") else "bench/plots"
-        shutil.copy(plot, repo / folder)
+
+def pages(results: dict[str, Result]) -> dict[str, str]:
+    """The text of each page, by its path."""
+    selected = summary.section(groups(results))
+    sections = [
+        re.sub(r"(?m)^## .*\n", lambda title: f"{title[0]}*{result.origin}*\n\n", result.text)
+        for result in results.values()
+    ]
+    return {
+        SUMMARY: "\n".join([introduction("Benchmarks", SUMMARY_LINKS), selected, summary.CAVEATS]),
+        TABLES: "\n".join([introduction("Benchmark results", TABLES_LINKS), *sections]),
+    }
+
+
+def write(figures: list[str], repo: Path) -> None:
+    results = published(figures, repo)
+    for path, text in pages(results).items():
+        (repo / path).write_text(text)
+    for group, rows in groups(results).items():
+        summary.plot(group, rows, repo / "docs/plots")

@@ -32,7 +32,7 @@ KAFKA_FAST_FAILOVER = {
 @dataclass
 class Options:
     scale: float = 1
-    #: The folder that keeps this run's figures for the page, unless it is a trial run.
+    #: The folder of the figure that is being measured, if its result will be kept.
     results: Path | None = None
     has_rivals: bool = True
 

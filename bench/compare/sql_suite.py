@@ -1,12 +1,15 @@
 """Measures a suite of continuous SQL queries, Nexmark or TPC-H, on the sides of sql_engines.py."""
 
 import itertools
+import json
 import statistics
 import subprocess
 import time
+import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import common
@@ -42,6 +45,24 @@ class Case(NamedTuple):
     full: Job
     warm_up: Job
     startup: Job  # with hardly any input
+
+
+class Outcome(NamedTuple):
+    """A finished query."""
+
+    title: str
+    events: int
+    result_rows: int
+    runs: list[dict[str, Any]]
+
+    def store(self, path: Path) -> None:
+        runs = list(map(saturation.with_reasons, self.runs))
+        path.write_text(json.dumps(self._replace(runs=runs)._asdict()))
+
+    @staticmethod
+    def load(path: Path) -> "Outcome":
+        content = json.loads(path.read_text())
+        return Outcome(**content | {"runs": list(map(saturation.from_reasons, content["runs"]))})
 
 
 class Cost(NamedTuple):
@@ -81,7 +102,7 @@ class Suite:
         self, f: Figures, name: str, broker: Wellhead, db: Any, flink: Flink | None
     ) -> None:
         self.f, self.name, self.broker, self.db, self.flink = f, name, broker, db, flink
-        self.inputs: set[str] = set()
+        self.inputs: dict[str, int] = {}  # the number of records in each topic
         self.engines: dict[str, Engine] = {
             STORED: partial(run_stored, broker.address),
             COMMAND: partial(run_command, broker.address),
@@ -89,7 +110,7 @@ class Suite:
         if flink:
             self.engines[FLINK] = flink
 
-    def produce(self, topic: str, lines: str, has_keys: bool = False) -> int:
+    def produce(self, topic: str, lines: str, has_keys: bool = False) -> None:
         """Fills a new topic from a query of lines. A tab ends the key, if there is one."""
         path = self.broker.folder / "input.txt"
         self.db.execute(f"COPY ({lines}) TO '{path}' (FORMAT csv, HEADER 0, QUOTE '')")
@@ -98,8 +119,7 @@ class Suite:
         keys = ["-Z", "-K", "\t"] if has_keys else []
         wellhead(self.broker.address, "produce", topic, *keys, path, seconds=TIMEOUT_S)
         path.unlink()
-        self.inputs.add(topic)
-        return int(count)
+        self.inputs[topic] = count
 
     def load_result(self, side: str, job: Job, topic: str) -> None:
         """Loads the committed result as the table `side`."""
@@ -116,7 +136,8 @@ class Suite:
             subprocess.run(consume, stdout=file, check=True)
         records = f"""read_csv('{path}', delim = '\t', quote = '', auto_detect = false,
             columns = {{n: 'BIGINT', k: 'TEXT', v: 'TEXT'}})"""
-        self.db.execute(f"CREATE OR REPLACE TABLE {side} AS {result_rows(records, job, side)}")
+        rows = result_rows(records, job, side)
+        self.db.execute(f"CREATE OR REPLACE TEMP TABLE {side} AS {rows}")
         path.unlink()
 
     def run(self, side: str, job: Job, keeps_result: bool = False) -> Cost:
@@ -140,8 +161,8 @@ class Suite:
             for _ in range(1 if self.flink.request else shortened(JVM_WARM_UPS)):
                 self.run(FLINK, case.warm_up)
 
-    def measure(self, case: Case, check: Callable[[], int]) -> list[object]:
-        """Returns the table's row. `check` compares the first round's results, and counts rows."""
+    def measure(self, case: Case, check: Callable[[], int]) -> Outcome:
+        """`check` compares the first round's results, and counts rows."""
         figure, start_s = f"{self.name} {case.name}", {}
         for turn in range(self.f.rounds):
             for side in self.engines:
@@ -164,24 +185,52 @@ class Suite:
                 self.f.note(figure, side, rate=rate, cpu_s=cpu_s, **details)
             if turn == 0:
                 rows = check()
-        speedup, overhead = self.ratios(case.name)
-        self.f.at_least(f"{figure}, stored, beside Flink", speedup, 1)
-        rates = {s: spread(self.f.values(figure, "rate", side=s), 1e-3) for s in self.engines}
-        cells = [rates[STORED], rates.get(FLINK, ""), cell(speedup), rates[COMMAND], cell(overhead)]
-        return [case.title, f"{case.events:,}", f"{rows:,}", *cells]
+        return Outcome(case.title, case.events, rows, self.f.rows(figure))
 
-    def ratios(self, name: str) -> list[float | None]:
-        """The stored query's speed beside Flink's, and its CPU time beside the command's."""
-        pairs = ((STORED, FLINK), (COMMAND, STORED))
-        return [
-            self.f.ratio(f"{self.name} {name}", "rate", {"side": a}, {"side": b}) for a, b in pairs
-        ]
 
-    def table(self, names: list[str], rows: list[list[object]]) -> list[str]:
-        speedup, overhead = (cell(mean(ratios)) for ratios in zip(*map(self.ratios, names)))
-        head = ["query", "events", "result rows", STORED, FLINK, "stored beside Flink"]
-        head += [COMMAND, "stored CPU beside command"]
-        return list(table(head, [*rows, ["geometric mean", "", "", "", "", speedup, "", overhead]]))
+def measure_queries(
+    f: Figures, suite_name: str, names: list[str], measure: Callable[[Suite, str], Outcome]
+) -> list[str]:
+    """Returns the table. Each finished query is kept, and is not measured again after a failure."""
+    outcomes, paths = {}, {}
+    if OPTIONS.results:
+        paths = {name: OPTIONS.results / f"query-{suite_name}-{name}.json" for name in names}
+        outcomes = {name: Outcome.load(path) for name, path in paths.items() if path.exists()}
+    pending = [name for name in names if name not in outcomes]
+    while pending:
+        try:
+            with open_suite(Figures(f.rounds), suite_name) as suite:
+                while pending:
+                    name = pending[0]
+                    outcomes[name] = measure(suite, name)
+                    if paths:
+                        outcomes[name].store(paths[name])
+                    del pending[0]
+        except (Exception, SystemExit):
+            # The other queries get a new broker and JVM, because the failed job may still run.
+            traceback.print_exc()
+            del pending[:1]
+    if failed := [name for name in names if name not in outcomes]:
+        raise SystemExit(f"these queries of {suite_name} failed: {', '.join(failed)}")
+    return report(f, {f"{suite_name} {name}": outcomes[name] for name in names})
+
+
+def report(f: Figures, outcomes: dict[str, Outcome]) -> list[str]:
+    """Adds the queries' runs and regression checks to `f`, and returns their table."""
+    rows, speedups, overheads = [], [], []
+    for figure, outcome in outcomes.items():
+        f.all += outcome.runs
+        speedups.append(f.ratio(figure, "rate", {"side": STORED}, {"side": FLINK}))
+        overheads.append(f.ratio(figure, "rate", {"side": COMMAND}, {"side": STORED}))
+        f.at_least(f"{figure}, stored, beside Flink", speedups[-1], 1)
+        stored, flink, command = (
+            spread(f.values(figure, "rate", side=side), 1e-3) for side in (STORED, FLINK, COMMAND)
+        )
+        sizes = [outcome.title, f"{outcome.events:,}", f"{outcome.result_rows:,}"]
+        rows.append([*sizes, stored, flink, cell(speedups[-1]), command, cell(overheads[-1])])
+    rows.append(["geometric mean", "", "", "", "", cell(mean(speedups)), "", cell(mean(overheads))])
+    head = ["query", "events", "result rows", STORED, FLINK, "stored beside Flink"]
+    return list(table([*head, COMMAND, "stored CPU beside command"], rows))
 
 
 def mean(ratios: Sequence[float | None]) -> float | None:

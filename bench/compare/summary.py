@@ -1,16 +1,21 @@
 """The summary of docs/benchmarks.md: selected figures beside their rivals, as plots and tables."""
 
-import statistics
-from collections.abc import Iterable, Iterator
+import string
+import textwrap
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 import nexmark_queries
 import saturation
+import sql
 import streams
 import tpch
 from common import KAFKA, OURS, Figures, number, table
+from large_inputs import FACTOR, SUITES
+from settings import ROUNDS, scaled
 from sql_engines import COMMAND, FLINK, STORED
+from sql_suite import TOO_SHORT, mean
 
 Selection = dict[str, object]
 
@@ -36,6 +41,28 @@ CAVEATS = """\
 """
 
 
+class Origin(NamedTuple):
+    """How a figure was measured."""
+
+    build: str
+    machine: str
+    rounds: int
+    scale: float
+
+    @property
+    def rounds_text(self) -> str:
+        return "1 round" if self.rounds == 1 else f"{self.rounds} rounds"
+
+    @property
+    def warning(self) -> str:
+        """A suffix for the rows of a figure with fewer rounds than the method requires."""
+        return f", {self.rounds_text}" if self.rounds < ROUNDS else ""
+
+    def __str__(self) -> str:
+        scale = "" if self.scale == 1 else f", scale {self.scale:g}"
+        return f"{self.build}; {self.machine}; {self.rounds_text}{scale}"
+
+
 class Row(NamedTuple):
     title: str
     rival: str
@@ -46,6 +73,8 @@ class Row(NamedTuple):
     @property
     def advantage(self) -> float:
         """Above 1 if Wellhead is better."""
+        if min(self.ours, self.theirs) <= 0:
+            return saturation.mark(1, TOO_SHORT)
         ratio = saturation.ratio(self.ours, self.theirs)
         inverse = saturation.mark(1 / ratio, saturation.reason_of(ratio))
         return inverse if self.unit in LOWER_IS_BETTER else ratio
@@ -75,50 +104,75 @@ def beside(f: Figures, figure: str, rival: str, side: str) -> Source:
     return Source(f, figure, rival, {"side": OURS}, {"side": side})
 
 
-def one_node(f: Figures) -> Iterator[Row]:
-    start = beside_kafka(f, "start")
-    yield start.row("Startup to the first acknowledged record", "first_ack_ms", "ms")
-    yield start.row("Idle memory", "memory_mb", "MB")
-    restart = beside_kafka(f, "restart")
-    yield restart.row("Restart after kill -9, 6,200 partitions", "killed_ms", "ms")
+def start(f: Figures) -> Iterator[Row]:
+    brokers = beside_kafka(f, "start")
+    yield brokers.row("Startup to the first acknowledged record", "first_ack_ms", "ms")
+    yield brokers.row("Idle memory", "memory_mb", "MB")
+
+
+def restart(f: Figures) -> Iterator[Row]:
+    title = f"Restart after kill -9, {scaled(62) * 100:,} partitions"
+    yield beside_kafka(f, "restart").row(title, "killed_ms", "ms")
+
+
+def throughput(f: Figures) -> Iterator[Row]:
     rates = beside_kafka(f, "throughput", **SYNCED)
-    yield rates.row("Broker CPU, 2 M records of 100 B", "broker_cpu_s", "CPU s", case="100 B")
+    title = f"Broker CPU, {scaled(2_000_000) / 1e6:g} M records of 100 B"
+    yield rates.row(title, "broker_cpu_s", "CPU s", case="100 B")
     yield rates.row("Producing 10 KB records", "produce_mb_s", "MB/s", case="10 KB")
-    synced = beside_kafka(f, "fsync-1")
+
+
+def fsync(f: Figures) -> Iterator[Row]:
     title = "Producing 10 KB records, both fsync"
-    yield synced.row(title, "mb_s", "MB/s", client=OURS, size=10_000)
+    yield beside_kafka(f, "fsync-1").row(title, "mb_s", "MB/s", client=OURS, size=10_000)
+
+
+def tls(f: Figures) -> Iterator[Row]:
     reads = beside_kafka(f, "tls")
     for how in ("plain", "TLS"):
         title = f"Reading with librdkafka, {how}"
         yield reads.row(title, "consume_mb_s", "MB/s", client="librdkafka", how=how)
+
+
+def latency(f: Figures) -> Iterator[Row]:
     for rate in sorted(set(f.values("latency", "rate"))):
         for name, ours in CLASSES.items():
-            latency = beside_kafka(f, "latency", **ours)
-            yield latency.row(f"p99 at {rate:,} records/s{name}", "p99_ms", "ms", rate=rate)
+            brokers = beside_kafka(f, "latency", **ours)
+            yield brokers.row(f"p99 at {rate:,} records/s{name}", "p99_ms", "ms", rate=rate)
+
+
+def queues(f: Figures) -> Iterator[Row]:
     queue = beside_kafka(f, "records/s, 500 per poll")
     title = "A job queue, one consumer, 500 per poll"
     yield queue.row(title, "records_per_s", "records/s", members=1)
+
+
+def conditional_appends(f: Figures) -> Iterator[Row]:
     for writers, name in ((1, "one writer"), (64, "64 writers")):
         figure = f"appends of {writers} writers with 1 events per key"
         appends = beside(f, figure, "PostgreSQL", "postgresql")
         yield appends.row(f"Conditional appends, {name}, both fsync", "appends_per_s", "appends/s")
 
 
-def three_nodes(f: Figures) -> Iterator[Row]:
+def replicated(f: Figures) -> Iterator[Row]:
     for name, ours in CLASSES.items():
         replicas = beside_kafka(f, "replicated", **ours)
         yield replicas.row(f"Three replicas: producing{name}", "produce", "records/s", client=OURS)
         for linger, how in ((0, "without"), (5, "with")):
             title = f"Three replicas: p99 {how} linger{name}"
             yield replicas.row(title, "p99_ms", "ms", linger_ms=linger)
+
+
+def transaction_rate(f: Figures) -> Iterator[Row]:
     commits = beside_kafka(f, "transactions/s, back to back")
     for nodes, name in ((1, "One node"), (3, "Three replicas")):
         yield commits.row(f"{name}: transactions", "transactions_per_s", "commits/s", nodes=nodes)
-    side = "kafka, 3 s sessions"
-    failover = beside(f, "failover", "Kafka", side)
+
+
+def failover(f: Figures) -> Iterator[Row]:
+    side, event = "kafka, 3 s sessions", "a leader, kill -9"
     title = "Pause after kill -9 of a leader, Kafka tuned"
-    event = "a leader, kill -9"
-    pause = failover.row(title, "gap_ms", "ms", event=event)
+    pause = beside(f, "failover", "Kafka", side).row(title, "gap_ms", "ms", event=event)
     yield pause
     longest = [max(f.values("failover", "gap_ms", side=s, event=event)) for s in (OURS, side)]
     yield pause._replace(title="The same pause, longest run", ours=longest[0], theirs=longest[1])
@@ -127,7 +181,7 @@ def three_nodes(f: Figures) -> Iterator[Row]:
 def extremes(suite: str, rows: list[Row]) -> Iterator[Row]:
     """The geometric mean of a suite's cases, its best case, and its worst."""
     sides = [[row.ours for row in rows], [row.theirs for row in rows]]
-    ours, theirs = map(statistics.geometric_mean, sides)
+    ours, theirs = (mean(side) or 0 for side in sides)
     yield rows[0]._replace(title=f"{suite}: geometric mean", ours=ours, theirs=theirs)
     for name, pick in (("best", max), ("worst", min)):
         row = pick(rows, key=lambda row: row.advantage)
@@ -147,29 +201,102 @@ def sql_suite(f: Figures, title: str, suite: str, queries: Iterable[str]) -> Ite
     yield next(stored_beside("in the command", COMMAND))
 
 
-def processing(f: Figures) -> Iterator[Row]:
+def stream_rates(f: Figures) -> Iterator[Row]:
     engines = beside(f, "streams", "Kafka Streams", "kafka-streams")
     rows = [engines.row(name, "rate", "records/s", workload=name) for name in streams.WORKLOADS]
-    yield from extremes("Streams", rows)
-    latency = beside(f, "stream_latency", "Kafka Streams", "kafka-streams")
-    yield latency.row("Streams: p99 of a filter", "p99_ms", "ms")
-    yield from sql_suite(f, "Nexmark", "nexmark", nexmark_queries.QUERIES)
-    yield from sql_suite(f, "TPC-H under changes", "tpch", tpch.QUERIES)
+    return extremes("Streams", rows)
+
+
+def stream_latency(f: Figures) -> Iterator[Row]:
+    engines = beside(f, "stream_latency", "Kafka Streams", "kafka-streams")
+    yield engines.row("Streams: p99 of a filter", "p99_ms", "ms")
+
+
+def large_inputs(f: Figures) -> Iterator[Row]:
+    for figure in dict.fromkeys(run["figure"] for run in f.all):
+        suite, name = figure.split()
+        query = Source(f, figure, "Flink with checkpoints", {"side": STORED}, {"side": FLINK})
+        title = f"{SUITES[suite]}, stored: {name} at {FACTOR} times the size"
+        yield query.row(title, "rate", "events/CPU s")
+
+
+def one_off_queries(f: Figures) -> Iterator[Row]:
     for title, ours, form in (
         ("20 one-off queries", OURS, "JSON"),
         ("20 one-off queries", OURS, "Parquet"),
         ("20 one-off queries, cached", "wellhead, cached", "Parquet"),
     ):
-        sides: list[Selection] = [{"side": ours}, {"side": f"duckdb, {form}"}]
-        queries = Source(f, "sql", f"DuckDB on {form}", *sides)
+        queries = Source(f, "sql", f"DuckDB on {form}", {"side": ours}, {"side": f"duckdb, {form}"})
         yield queries.row(title, "cpu_ms", "CPU ms")
-    sides = [{"spills": True}, {"spills": False}]
-    spill = Source(f, "spill", "itself in memory", *sides)
+
+
+def time_range(f: Figures) -> Iterator[Row]:
+    for side in (sql.FIRST, sql.SAME_PROCESS):
+        query = Source(f, "time_range", "its full scan", {"side": side}, {"side": sql.FULL})
+        yield query.row(f"A topic's {side}", "cpu_ms", "CPU ms")
+
+
+def spilled_state(f: Figures) -> Iterator[Row]:
+    spill = Source(f, "spill", "itself in memory", {"spills": True}, {"spills": False})
     for keys in ("uniform", "Zipf"):
         yield spill.row(f"State on disk, {keys} keys", "records_per_s", "records/s", keys=keys)
-    sides = [{"processes": 2}, {"processes": 1}]
-    two = Source(f, "processes", "one process", *sides)
+
+
+def processes(f: Figures) -> Iterator[Row]:
+    two = Source(f, "processes", "one process", {"processes": 2}, {"processes": 1})
     yield two.row("Two processes, per record", "cpu", "CPU us", partitions=2)
+
+
+class Group(NamedTuple):
+    """A table of the summary, and its plot."""
+
+    title: str
+    plot: str
+
+    @property
+    def caption(self) -> str:
+        return f"{self.title}: Wellhead beside each rival"
+
+
+#: Selects the rows of each figure, in the summary's order.
+ROWS: dict[Group, dict[str, Callable[[Figures], Iterator[Row]]]] = {
+    Group("The broker", "summary-broker.svg"): {
+        "start": start,
+        "restart": restart,
+        "throughput": throughput,
+        "fsync": fsync,
+        "tls": tls,
+        "latency": latency,
+        "queues": queues,
+        "conditional_appends": conditional_appends,
+        "replicated": replicated,
+        "transaction_rate": transaction_rate,
+        "failover": failover,
+    },
+    Group("Stream processing and SQL", "summary-processing.svg"): {
+        "stream_rates": stream_rates,
+        "stream_latency": stream_latency,
+        "nexmark": lambda f: sql_suite(f, "Nexmark", "nexmark", nexmark_queries.QUERIES),
+        "tpch": lambda f: sql_suite(f, "TPC-H under changes", "tpch", tpch.QUERIES),
+        "large_inputs": large_inputs,
+        "sql": one_off_queries,
+        "time_range": time_range,
+        "spilled_state": spilled_state,
+        "processes": processes,
+    },
+}
+Groups = dict[Group, list[tuple[Origin, Row]]]
+
+
+def rows_of(figure: str, f: Figures) -> list[Row]:
+    return [row for group in ROWS.values() if figure in group for row in group[figure](f)]
+
+
+def grouped(figures: dict[str, tuple[Origin, list[Row]]]) -> Groups:
+    return {
+        group: [(figures[n][0], row) for n in names if n in figures for row in figures[n][1]]
+        for group, names in ROWS.items()
+    }
 
 
 def factor(row: Row) -> str:
@@ -186,14 +313,16 @@ def cells(row: Row) -> list[str]:
     return [row.title, row.unit, *values, verdict]
 
 
-def plot(title: str, rows: list[Row], path: Path) -> None:
+def plot(group: Group, entries: list[tuple[Origin, Row]], folder: Path) -> None:
     import matplotlib.pyplot as plt
 
-    rows = [r for r in rows if saturation.reason_of(r.advantage) in (None, saturation.GENERATOR)]
+    conclusive = (None, saturation.GENERATOR)
+    entries = [(o, row) for o, row in entries if saturation.reason_of(row.advantage) in conclusive]
+    rows, title, path = [row for _, row in entries], group.caption, folder / group.plot
     with plt.rc_context({"svg.hashsalt": path.stem, "svg.fonttype": "none", "font.size": 9}):
         figure, axes = plt.subplots(figsize=(5.5, 0.27 * len(rows) + 0.6))
         colors = ["#1f6f8b" if row.advantage >= 1 else "#c7893b" for row in rows]
-        labels = [f"{row.title} ({row.rival})" for row in rows]
+        labels = [f"{row.title} ({row.rival}{origin.warning})" for origin, row in entries]
         bars = axes.barh(labels, [row.advantage - 1 for row in rows], left=1, color=colors)
         axes.bar_label(bars, list(map(factor, rows)), padding=3, fontsize=8)
         ticks = [0.1, 1, 10, 100]
@@ -207,20 +336,23 @@ def plot(title: str, rows: list[Row], path: Path) -> None:
         plt.close(figure)
 
 
-def section(f: Figures, plots: Path) -> str:
-    groups = {
-        "summary-broker": ("The broker", [*one_node(f), *three_nodes(f)]),
-        "summary-processing": ("Stream processing and SQL", list(processing(f))),
-    }
-    lines = [
-        "## Summary",
-        "Unless a row names the class, Wellhead syncs each write, and Kafka does not. The rows are",
-        "medians. A small difference often lies within the ranges of the full tables.",
-        "",
-    ]
-    for name, (title, rows) in groups.items():
-        plot(f"{title}: Wellhead beside each rival", rows, plots / f"{name}.svg")
-        lines += [f"![{title}: Wellhead beside each rival](plots/{name}.svg)", ""]
-    for title, rows in groups.values():
-        lines += table([title, "unit", "Wellhead", "rival", "Wellhead is"], map(cells, rows))
-    return "\n".join(lines)
+def section(groups: Groups) -> str:
+    origins = dict.fromkeys(origin for entries in groups.values() for origin, _ in entries)
+    letters = dict(zip(origins, string.ascii_uppercase))
+    text = (
+        "Unless a row names the class, Wellhead syncs each write, and Kafka does not. A small "
+        "difference often lies within the ranges of the full tables."
+    )
+    if any(origin.warning for origin in origins):
+        text += (
+            f" A row with fewer than {ROUNDS} rounds says so, and is less certain. One round is a "
+            "single measurement without a range."
+        )
+    lines = ["## Summary", textwrap.fill(text, 100), ""]
+    for group in groups:
+        lines += [f"![{group.caption}](plots/{group.plot})", ""]
+    for group, entries in groups.items():
+        rows = [[*cells(row), f"{letters[origin]}{origin.warning}"] for origin, row in entries]
+        lines += table([group.title, "unit", "Wellhead", "rival", "Wellhead is", "run"], rows)
+    runs = [[x, o.build, o.machine, o.rounds, f"{o.scale:g}"] for o, x in letters.items()]
+    return "\n".join(lines + table(["run", "build", "machine", "rounds", "scale"], runs))

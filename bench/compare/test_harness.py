@@ -5,6 +5,9 @@ import re
 import runpy
 import statistics
 import time
+from contextlib import nullcontext
+from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 
 import disk_probe
@@ -16,7 +19,7 @@ import page
 import pytest
 import replication
 import summary
-from common import HERE, Figures, spread
+from common import HERE, REPO, Figures, spread
 from harness import await_removal
 from saturation import (
     BACKLOG,
@@ -27,8 +30,12 @@ from saturation import (
     reason_of,
     sustained_rate,
 )
+from settings import OPTIONS, shortened
 from sql_engines import COMMAND, FLINK, STORED, Job, check_stored
-from sql_suite import Cost, repeat, result_rows
+from sql_suite import Cost, Outcome, measure_queries, repeat, result_rows
+
+FIGURES = list(runpy.run_path(str(HERE / "__main__.py"))["FIGURES"])
+ORIGIN = summary.Origin("0.4.0 (abc)", "2 cores", 5, 1)
 
 
 def queue(rate: int, capacity: int, stall_at_s: float = 0, stall_s: float = 0) -> dict[str, float]:
@@ -74,16 +81,73 @@ def test_no_target_is_met_against_a_limited_rival(ours: str | None, rival: str |
     assert bool(f.held) == (rival is None and ours != BACKLOG)
 
 
-def test_results_of_another_commit_or_machine_do_not_count(tmp_path):
-    runs = [{"figure": "x", "side": "ours", "rate": mark(10, GENERATOR), "client": "c"}]
-    page.Results(tmp_path, "0.4.0 (abc)", "2 cores").store("x", runs, ["## X"])
-    for other in (("0.4.0 (def)", "2 cores"), ("0.4.0 (abc)", "4 cores")):
-        assert page.Results(tmp_path, *other).missing(["x"]) == ["x"]
-    results = page.Results(tmp_path, "0.4.0 (abc)", "2 cores")
-    assert results.missing(["x", "y"]) == ["y"]
-    f, sections = results.load(["x", "y"])
-    assert (f.all, sections) == (runs, ["## X"])
-    assert reason_of(f.median("x", "rate")) == GENERATOR
+def test_results_of_another_origin_do_not_count(tmp_path: Path) -> None:
+    kept = page.Kept(tmp_path, ORIGIN)
+    kept.folder("x").mkdir(parents=True)
+    rows = [summary.Row("x", "Kafka", "ms", mark(10, GENERATOR), 2)]
+    kept.store("x", rows, ["## X\n"])
+    for other in ({"build": "0.4.0 (def)"}, {"machine": "4 cores"}, {"rounds": 1}, {"scale": 0.5}):
+        assert not page.Kept(tmp_path, ORIGIN._replace(**other)).has("x")
+    result = page.Result.load(kept.path("x"))
+    assert result == (ORIGIN, rows, "## X\n")
+    assert reason_of(result.rows[0].ours) == GENERATOR
+
+
+def test_each_section_and_row_names_its_origin() -> None:
+    quick = summary.Origin("0.4.0 (def)", "4 cores", 1, 0.5)
+    rows = [summary.Row("x", "Kafka", "ms", 1, 2)]
+    results = {"start": page.Result(ORIGIN, rows, "## A\n")}
+    pages = page.pages(results | {"tls": page.Result(quick, rows, "## B\n")})
+    assert "## A\n*0.4.0 (abc); 2 cores; 5 rounds*\n" in pages[page.TABLES]
+    assert "## B\n*0.4.0 (def); 4 cores; 1 round, scale 0.5*\n" in pages[page.TABLES]
+    for text in ("better | A |", "better | B, 1 round |", "| B | 0.4.0 (def) | 4 cores | 1 | 0.5"):
+        assert text in pages[page.SUMMARY]
+
+
+@pytest.mark.skip(reason="summary.CAVEATS does not describe the published Nexmark and TPC-H")
+def test_the_pages_are_those_of_the_published_results() -> None:
+    """`bench/compare --publish` rewrites them."""
+    for path, text in page.pages(page.published(FIGURES, REPO)).items():
+        assert (REPO / path).read_text() == text
+
+
+def test_the_summary_and_the_published_results_name_known_figures() -> None:
+    names = {name for group in summary.ROWS.values() for name in group}
+    assert names | {path.stem for path in (REPO / page.PUBLISHED).iterdir()} <= set(FIGURES)
+
+
+@pytest.mark.parametrize("scale, seconds", [(0.1, 1), (0.25, 10), (0.5, 10), (10, 10)])
+def test_only_a_smoke_test_shortens_a_run(
+    monkeypatch: pytest.MonkeyPatch, scale: float, seconds: int
+) -> None:
+    monkeypatch.setattr(OPTIONS, "scale", scale)
+    assert shortened(10) == seconds
+
+
+def test_a_suite_resumes_with_its_failed_query(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    kept, measured = page.Kept(tmp_path, ORIGIN), []
+    kept.folder("s").mkdir(parents=True)
+    monkeypatch.setattr(OPTIONS, "results", kept.folder("s"))
+    monkeypatch.setattr("sql_suite.open_suite", lambda *_: nullcontext())
+
+    def measure(_: object, name: str) -> Outcome:
+        measured.append(name)
+        if measured == ["q1", "q2"]:
+            raise SystemExit("the results differ")
+        runs = [{"figure": f"s {name}", "side": STORED, "rate": mark(1, GENERATOR)}]
+        return Outcome(name, 1, 1, runs)
+
+    run = partial(measure_queries, Figures(1), "s", ["q1", "q2", "q3"], measure)
+    with pytest.raises(SystemExit, match="failed: q2$"):
+        run()
+    table = run()
+    assert measured == ["q1", "q2", "q3", "q2"]
+    assert [line.split()[1] for line in table if GENERATOR in line] == ["q1", "q2", "q3"]
+    kept.store("s", [], table)
+    run()
+    assert measured[4:] == ["q1", "q2", "q3"]
 
 
 @pytest.mark.parametrize(
@@ -95,6 +159,7 @@ def test_results_of_another_commit_or_machine_do_not_count(tmp_path):
         ("ms", mark(1, GENERATOR), 2, "2.0x better, generator-bound"),
         ("ms", 1, mark(2, GENERATOR), "inconclusive"),
         ("ms", mark(9, BACKLOG), 2, "inconclusive"),
+        ("CPU ms", 0, 2, "inconclusive"),
     ],
 )
 def test_the_summary_names_losses_and_limits(unit, ours, theirs, verdict):

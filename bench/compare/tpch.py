@@ -7,7 +7,7 @@ import re
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import date, timedelta
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,7 +15,7 @@ import common
 from common import REPO, Figures, Wellhead, section
 from settings import OPTIONS, shortened
 from sql_engines import TIMEOUT_S, Job, Source
-from sql_suite import Case, Suite, open_suite
+from sql_suite import Case, Outcome, Suite, measure_queries
 
 sys.path.append(str(REPO / "python" / "tests"))
 from tpch_schema import LIMITS, TABLES, columns, declaration
@@ -83,7 +83,7 @@ def column_list(name: str) -> str:
     return str(declaration(name)).split("(", 1)[1][:-1]
 
 
-def generate(suite: Suite, name: str) -> int:
+def generate(suite: Suite, name: str) -> None:
     """Writes a table's rows, then replaces a tenth of them and deletes a twentieth."""
     key, rest = list(columns(name, "*")), [c for c in columns(name) if c not in columns(name, "*")]
     path, listed = suite.broker.folder / f"{name}.tbl", ", ".join(key)
@@ -108,11 +108,10 @@ def generate(suite: Suite, name: str) -> int:
         suite.produce(f"{prefix}-{name}", lines, has_keys=True)
     changes = f"""SELECT {record} FROM {name} UNION ALL SELECT {record} FROM updated
         UNION ALL SELECT {record_key} FROM deleted"""
-    count = suite.produce(f"all-{name}", changes, has_keys=True)
+    suite.produce(f"all-{name}", changes, has_keys=True)
     changed = f"SELECT {listed} FROM updated UNION ALL SELECT {listed} FROM deleted"
     suite.db.execute(f"""DELETE FROM {name} WHERE ({listed}) IN ({changed});
         INSERT INTO {name} BY NAME FROM updated""")
-    return count
 
 
 def tables_of(script: list[str]) -> list[str]:
@@ -158,18 +157,21 @@ def check(db: Any, name: str, script: list[str], sides: list[str]) -> int:
     return len(expected)
 
 
+def measure_query(suite: Suite, name: str) -> Outcome:
+    if not suite.inputs:
+        generator = Wellhead.binary.with_name("wellhead-tpch")
+        common.run([generator, scale_factor()], TIMEOUT_S, cwd=suite.broker.folder)
+    script = statements(suite.broker.folder, name)
+    for table in tables_of(script):
+        if f"all-{table}" not in suite.inputs:
+            generate(suite, table)
+    events = sum(suite.inputs[f"all-{table}"] for table in tables_of(script))
+    case = Case(name, name, events, *(job(script, p) for p in ("all", "warm-up", "first")))
+    return suite.measure(case, partial(check, suite.db, name, script, [*suite.engines]))
+
+
 def tpch(f: Figures, names: list[str]) -> None:
-    with open_suite(f, "tpch") as suite:
-        generator, folder = Wellhead.binary.with_name("wellhead-tpch"), suite.broker.folder
-        common.run([generator, scale_factor()], TIMEOUT_S, cwd=folder)
-        changes, rows = cache(partial(generate, suite)), []
-        for name in names:
-            script = statements(folder, name)
-            events = sum(map(changes, tables_of(script)))
-            case = Case(name, name, events, *(job(script, p) for p in ("all", "warm-up", "first")))
-            rows.append(
-                suite.measure(case, partial(check, suite.db, name, script, [*suite.engines]))
-            )
+    table = measure_queries(f, "tpch", names, measure_query)
     text = (
         "Thousands of events per CPU second, while each query is maintained over a backlog of "
         f"changes at scale factor {scale_factor():g}: all rows of its tables, then updates of a "
@@ -179,4 +181,4 @@ def tpch(f: Figures, names: list[str]) -> None:
         "order without a cross product, and Q22 averages a CASE. Each side's committed result "
         "must equal DuckDB's."
     )
-    section("TPC-H under changes", [text, "", *suite.table(names, rows)])
+    section("TPC-H under changes", [text, "", *table])
