@@ -305,7 +305,7 @@ def group(f):
 @figure
 def latency(f):
     """Acknowledgements at a fixed rate, from the moment a record was due."""
-    seconds = duration_s(5)
+    seconds = duration_s(10)
     cases = [(OURS, "page-cache"), (KAFKA, "page-cache"), (OURS, "fsync")]
     with Pair() as servers:
         for s in servers:

@@ -4,11 +4,14 @@ import json
 import re
 import subprocess
 
+import saturation
 from broker import Clock, bench, fresh, librdkafka_consume, sides
 from common import BUILD, KAFKA, OURS, Wellhead, free_port, run, section, spread, table, topic
+from settings import shortened
 
 FIGURES = {}
 RECORDS, SIZE, PARTITIONS = 1_000_000, 1_000, 4
+RUN_S = 10
 
 
 def figure(f):
@@ -50,6 +53,19 @@ def own_consume(address, name, conf):
     return out["records_per_s"]
 
 
+def read_repeatedly(server, client, address, conf, seconds):
+    """The mean rate and the broker's CPU time per read, over reads of this long in all."""
+    clock, durations = Clock(server), []
+    while not durations or sum(durations) < seconds:
+        if client == OURS:
+            rate = own_consume(address, "t", conf)
+        else:
+            rate, _ = librdkafka_consume(server, "t", RECORDS, PARTITIONS, address, **conf)
+        durations.append(RECORDS / rate)
+    mean = saturation.mark(RECORDS * len(durations) / sum(durations), saturation.reason_of(rate))
+    return mean, clock.cpu() / len(durations)
+
+
 @figure
 def tls(f):
     """A gigabyte read by librdkafka and by our client."""
@@ -64,16 +80,13 @@ def tls(f):
             for s, encrypted in servers:
                 for how, address, conf in (("plain", s.address, {}), ("TLS", encrypted, secure)):
                     for client in ("librdkafka", OURS):
-                        clock = Clock(s)
-                        if client == OURS:
-                            rate = own_consume(address, "t", conf)
-                        else:
-                            rate, _ = librdkafka_consume(s, "t", RECORDS, PARTITIONS, address, **conf)
+                        seconds = shortened(RUN_S) if n > 0 else 0
+                        rate, cpu_s = read_repeatedly(s, client, address, conf, seconds)
                         if n > 0:
-                            f.note("tls", s.name, how=how, client=client, durability="page-cache", consume_mb_s=rate * SIZE / 1e6, broker_cpu_s=clock.cpu())
+                            f.note("tls", s.name, how=how, client=client, durability="page-cache", consume_mb_s=rate * SIZE / 1e6, broker_cpu_s=cpu_s)
     finally:
         for s, _ in servers:
             s.close()
     rows = [[c, h, s, *(spread(f.values("tls", k, side=s, how=h, client=c)) for k in ("consume_mb_s", "broker_cpu_s"))] for c in ("librdkafka", OURS) for h in ("plain", "TLS") for s in sides()]
-    section("Reading over TLS", [f"{RECORDS:,} records of 1 KB (page-cache) from {PARTITIONS} partitions, over TLS 1.3 and without it. The client's decryption "
+    section("Reading over TLS", [f"{RECORDS:,} records of 1 KB (page-cache) from {PARTITIONS} partitions, over TLS 1.3 and without it, again and again for {RUN_S} s. The client's decryption "
                                         "takes a share of the same cores, so it limits every rate.", "", *table(["client", "connection", "broker", "MB/s", "broker CPU s for the GB"], rows)])
