@@ -13,6 +13,7 @@
 
 use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
+use super::overcommit::Registration;
 use super::resources::QueryResources;
 use super::volume::Volume;
 use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
@@ -43,6 +44,8 @@ pub struct Instance {
     /// When the query last answered a probe, or wrote within a long step.
     probed_ms: Option<i64>,
     resources: Arc<QueryResources>,
+    /// None for a sink.
+    registration: Option<Registration>,
     /// Siblings and edits may start once it runs, so it must first finish what it does alone.
     must_settle: bool,
     _access: ClientAccess,
@@ -74,6 +77,10 @@ impl Instance {
         resources.begin_run()?;
         let access = node.host.client_access(owner, &object.id.application())?;
 
+        let registration = (!object.is_sink()).then(|| {
+            let supervision = resources.supervision.clone();
+            node.resources.running.register(object.id, job.memory_bytes, supervision)
+        });
         let process = match &job.work {
             Work::Query { plan } => {
                 let mut config =
@@ -106,6 +113,7 @@ impl Instance {
             warning: None,
             probed_ms: None,
             resources,
+            registration,
             must_settle: !object.instances().was_always_one(),
             _access: access,
         })
@@ -194,6 +202,7 @@ impl Instance {
     }
 
     pub fn stop(self) {
+        self.registration.iter().for_each(Registration::begin_stop);
         match self.process {
             // If the final commit fails, the next instance resumes from the previous one.
             Process::Query(app) => {

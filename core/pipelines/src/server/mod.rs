@@ -12,7 +12,7 @@
 //! | `crash_marker` | parking a query that crashes its process |
 //! | `scale_out` | queries with several instances |
 //! | `sink` | compiling and starting sinks |
-//! | `resources`, `memory`, `disk_account`, `volume` | the memory and disk space of queries |
+//! | `resources`, `memory`, `overcommit`, `disk_account`, `volume` | the queries' memory and disks |
 //! | `purposes` | the purposes of the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 //! | `freshness` | warnings for the readers of stopped or lagging queries |
@@ -31,6 +31,7 @@ mod job;
 mod leader;
 mod memory;
 mod node;
+mod overcommit;
 mod pull;
 mod purposes;
 mod readers;

@@ -69,7 +69,7 @@ impl Node {
         Ok(Node {
             query_memory_bytes,
             memory_limit,
-            resources: NodeResources::new(),
+            resources: NodeResources::new(memory_limit),
             connections: Connections::parse(
                 host.connections(),
                 &host.property("wellhead.tier.connection"),

@@ -2,7 +2,8 @@
 //! met.
 
 use super::disk_account::DiskAccount;
-use super::memory;
+use super::memory::{self, MemoryLimit};
+use super::overcommit::RunningQueries;
 use crate::catalog::{Catalog, Object, ObjectId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +21,17 @@ pub struct NodeResources {
     /// With these, one busy query can use every core. They inherit its low priority.
     extra_threads: Arc<ThreadAllowance>,
     pub memory_pool: Arc<MemoryPool>,
+    pub running: Arc<RunningQueries>,
 }
 
 impl NodeResources {
-    pub fn new() -> NodeResources {
+    pub fn new(limit: MemoryLimit) -> NodeResources {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         NodeResources {
             queries: Mutex::default(),
             extra_threads: ThreadAllowance::new(cores - 1),
             memory_pool: MemoryPool::new(memory::available_bytes),
+            running: RunningQueries::new(limit),
         }
     }
 
@@ -74,6 +77,8 @@ impl QueryResources {
         if !host.is_configured(QUERY_MEMORY) && has_default_budget(object) {
             supervision.memory_pool = Some(node.memory_pool.clone());
         }
+        let (running, id) = (node.running.clone(), object.id);
+        supervision.growth_guard = Some(Arc::new(move |bytes| running.await_room(id, bytes)));
         QueryResources {
             revision: object.revision,
             name: object.name.clone(),

@@ -11,7 +11,7 @@ use wellhead_client::{DeliveryReport, ProducerRecord};
 use wellhead_streams_engine::dead_letters::OversizedRecords;
 use wellhead_streams_engine::engine::ThreadAllowance;
 use wellhead_streams_engine::evolve::table_columns::TableColumns;
-use wellhead_streams_engine::state::spill::{DiskGuard, DiskWrite, MemoryPool};
+use wellhead_streams_engine::state::spill::{DiskGuard, DiskWrite, GrowthGuard, MemoryPool};
 
 /// What a record takes in a batch beside its key, value and headers.
 const RECORD_OVERHEAD_BYTES: usize = 12;
@@ -29,6 +29,7 @@ pub struct Supervision {
     pub extra_threads: Option<Arc<ThreadAllowance>>,
     /// Lends memory to the stores, unless the query's budget is fixed.
     pub memory_pool: Option<Arc<MemoryPool>>,
+    pub growth_guard: Option<GrowthGuard>,
     pub table_columns: TableColumns,
     /// Set after a step was too large: the next run starts with the smallest steps. It clears the
     /// flag when it returns to larger ones.
@@ -61,6 +62,7 @@ impl Supervision {
             disk,
             extra_threads: None,
             memory_pool: None,
+            growth_guard: None,
             table_columns: TableColumns::new(),
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),

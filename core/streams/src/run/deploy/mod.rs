@@ -155,6 +155,9 @@ impl Deployer<'_> {
         let pool = node.and_then(|node| node.memory_pool.clone());
         let budget =
             settings.state_max_bytes.map(|max| MemoryBudget::with_pool(max, dir, disk, pool));
+        if let (Some(budget), Some(guard)) = (&budget, node.and_then(|n| n.growth_guard.clone())) {
+            budget.set_guard(guard);
+        }
         EngineOptions {
             timestamp_ahead_ms,
             budget,

@@ -35,8 +35,8 @@ use super::pool::{Loan, MemoryPool};
 use crate::advice::FrontEnd;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use wellhead_base::error::Budget;
 use wellhead_base::{Error, Result};
 
@@ -46,6 +46,10 @@ fn result_bytes_min() -> usize {
 }
 
 const STEP_BYTES_MIN: usize = 64 << 10;
+
+/// Learns `MemoryBudget::demand_bytes` as the stores grow. It may block while its node is full.
+#[doc(hidden)]
+pub type GrowthGuard = Arc<dyn Fn(usize) -> Result<()> + Send + Sync>;
 
 pub struct MemoryBudget {
     max_bytes: usize,
@@ -63,6 +67,9 @@ pub struct MemoryBudget {
     loan: Option<Loan>,
     /// The pool has lent less than was asked, so only a store that must evict asks again.
     is_pool_short: AtomicBool,
+    guard: OnceLock<GrowthGuard>,
+    /// The least demand since the last call of the guard.
+    guarded_bytes: AtomicUsize,
 }
 
 impl MemoryBudget {
@@ -100,7 +107,26 @@ impl MemoryBudget {
             thread_shift: AtomicU32::new(0),
             loan: pool.map(Loan::new),
             is_pool_short: AtomicBool::new(false),
+            guard: OnceLock::new(),
+            guarded_bytes: AtomicUsize::new(0),
         })
+    }
+
+    #[doc(hidden)]
+    pub fn set_guard(&self, guard: GrowthGuard) {
+        assert!(self.guard.set(guard).is_ok(), "a budget has one guard");
+    }
+
+    /// Calls the guard each time the demand has grown by a 64th of the budget.
+    fn guard_growth(&self) -> Result<()> {
+        let Some(guard) = self.guard.get() else { return Ok(()) };
+        let (demand, guarded) = (self.demand_bytes(), self.guarded_bytes.load(Relaxed));
+        if demand > guarded + self.max_bytes / 64 {
+            self.guarded_bytes.store(demand, Relaxed);
+            return guard(demand);
+        }
+        self.guarded_bytes.store(demand.min(guarded), Relaxed);
+        Ok(())
     }
 
     pub(crate) fn front_end(&self) -> &FrontEnd {
@@ -362,6 +388,7 @@ impl Reservation {
         let budget = &self.budget;
         let used = budget.used_bytes.fetch_add(bytes, Relaxed) + bytes;
         budget.file.enlarge_buffer(budget.has_spilled() && used <= budget.limit_bytes());
+        budget.guard_growth()?;
 
         let needed = used + budget.queue_excess_bytes() + headroom_bytes;
         budget.borrow(needed);

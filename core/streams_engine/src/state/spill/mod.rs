@@ -26,6 +26,8 @@ mod tier;
 
 use super::lsm::Change;
 pub(crate) use super::lsm::OnEntry;
+#[doc(hidden)]
+pub use budget::GrowthGuard;
 pub use budget::MemoryBudget;
 pub(crate) use budget::QueueCharge;
 pub(crate) use cached::CachedTable;

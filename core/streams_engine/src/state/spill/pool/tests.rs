@@ -4,6 +4,7 @@ use super::MemoryPool;
 use crate::state::Store;
 use crate::state::sorted::SortedStore;
 use crate::state::spill::{DiskBudget, MemoryBudget};
+use parking_lot::Mutex;
 use std::cell::Cell;
 use std::path::Path;
 use std::sync::Arc;
@@ -118,4 +119,22 @@ fn a_hundred_growing_queries_stay_within_the_limit() {
     }
     assert_eq!(peak_lent_bytes, 50 * BUDGET_BYTES);
     queries.iter().for_each(Query::assert_complete);
+}
+
+#[test]
+fn the_guard_sees_the_stores_grow_in_small_steps() {
+    let (dir, pool) = (tempfile::tempdir().unwrap(), pool(0));
+    let (query, demands) = (Query::new(&pool, dir.path()), Arc::new(Mutex::new(vec![0])));
+    let seen = demands.clone();
+    query.budget.set_guard(Arc::new(move |bytes| {
+        seen.lock().push(bytes);
+        Ok(())
+    }));
+    let query = query.grow(12);
+    assert!(!query.budget.has_spilled());
+
+    let demands = demands.lock();
+    assert!(demands.windows(2).all(|pair| pair[1] - pair[0] > BUDGET_BYTES / 64), "{demands:?}");
+    assert!(demands.len() > 2, "{demands:?}");
+    assert!(query.budget.demand_bytes() <= demands[demands.len() - 1] + BUDGET_BYTES / 64);
 }
