@@ -6,6 +6,7 @@
 use super::column::{AggregateFunction, reject_retraction};
 use super::sketch::{ApproxCountDistinct, HyperLogLog, hash};
 use super::{encoded, take_count};
+use crate::state::KeyIndex;
 use crate::state::rows::{Layout, put_bytes, put_len, take_bytes};
 use arrow_array::{Array, ArrayRef, Int64Array};
 use std::sync::Arc;
@@ -16,7 +17,8 @@ pub(super) const WITH_VALUES: u8 = 2;
 
 #[derive(Default)]
 pub struct DistinctValues {
-    values: hashbrown::HashSet<Box<[u8]>, foldhash::fast::RandomState>,
+    /// None is ever removed, so their slots have no gaps.
+    values: KeyIndex,
     /// Counts the values that are not in `values`.
     inherited: HyperLogLog,
 }
@@ -25,16 +27,33 @@ impl DistinctValues {
     fn add(&mut self, value: &[u8]) {
         match &mut self.inherited {
             HyperLogLog::Estimate(_) => self.inherited.add(hash(value)),
-            HyperLogLog::Exact(_) if self.values.contains(value) => {}
             HyperLogLog::Exact(hashes) => {
-                if !hashes.is_empty()
+                let (_, is_new) = self.values.insert(value);
+                if is_new
+                    && !hashes.is_empty()
                     && let Ok(at) = hashes.binary_search(&hash(value))
                 {
                     hashes.remove(at);
                 }
-                self.values.insert(value.into());
             }
         }
+    }
+
+    fn iter(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        (0..self.values.len() as u32).map(|slot| self.values.key(slot))
+    }
+
+    /// Every commit sorts each small set that has changed. So values are compared as integers,
+    /// and as bytes only if their first 16 are equal.
+    fn sorted(&self) -> impl Iterator<Item = &[u8]> {
+        let prefix = |value: &[u8]| {
+            let (mut bytes, len) = ([0; 16], value.len().min(16));
+            bytes[..len].copy_from_slice(&value[..len]);
+            u128::from_be_bytes(bytes)
+        };
+        let mut values: Vec<_> = self.iter().map(|value| (prefix(value), value)).collect();
+        values.sort_unstable();
+        values.into_iter().map(|(_, value)| value)
     }
 }
 
@@ -65,9 +84,12 @@ impl AggregateFunction for ExactDistinct {
         }
         if from.inherited.count() > 0 {
             into.inherited.merge(&from.inherited);
-            from.values.extend(into.values.drain());
+            for value in into.iter() {
+                from.values.insert(value);
+            }
+            into.values = KeyIndex::default();
         }
-        from.values.iter().for_each(|value| into.add(value));
+        from.iter().for_each(|value| into.add(value));
     }
     fn output<'a>(
         &self,
@@ -78,12 +100,10 @@ impl AggregateFunction for ExactDistinct {
     }
     fn write(&self, state: &DistinctValues, out: &mut Vec<u8>) {
         if !state.values.is_empty() {
-            // Sorted, so that equal states are equal bytes.
-            let mut values: Vec<_> = state.values.iter().collect();
-            values.sort_unstable();
             out.push(WITH_VALUES);
-            put_len(out, values.len());
-            values.into_iter().for_each(|value| put_bytes(out, value));
+            put_len(out, state.values.len());
+            // Sorted, so that equal states are equal bytes.
+            state.sorted().for_each(|value| put_bytes(out, value));
         }
         self.0.write(&state.inherited, out);
     }
@@ -92,7 +112,7 @@ impl AggregateFunction for ExactDistinct {
         if let Some(rest) = from.strip_prefix(&[WITH_VALUES]) {
             *from = rest;
             for _ in 0..take_count(from)? {
-                state.values.insert(take_bytes(from)?.into());
+                state.values.insert(take_bytes(from)?);
             }
         }
         state.inherited = self.0.read(from)?;
@@ -103,9 +123,23 @@ impl AggregateFunction for ExactDistinct {
     }
     fn heap_bytes(&self, states: &[DistinctValues]) -> usize {
         let one = |s: &DistinctValues| {
-            super::column::collection_bytes(s.values.iter().map(|v| v.len()))
+            super::column::collection_bytes(s.iter().map(<[u8]>::len)).max(s.values.bytes())
                 + self.0.heap_bytes(std::slice::from_ref(&s.inherited))
         };
         states.iter().map(one).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_sorted_bytewise_also_beyond_their_prefix() {
+        let long = |last: u8| [&[7; 16][..], &[last]].concat();
+        let expected = [vec![], vec![0], vec![0, 0], vec![0, 1], vec![7; 16], long(0), long(9)];
+        let mut set = DistinctValues::default();
+        expected.iter().rev().chain(&expected).for_each(|value| set.add(value));
+        assert_eq!(set.sorted().collect::<Vec<_>>(), expected);
     }
 }
