@@ -104,7 +104,6 @@ def test_each_section_and_row_names_its_origin() -> None:
         assert text in pages[page.SUMMARY]
 
 
-@pytest.mark.skip(reason="summary.CAVEATS does not describe the published Nexmark and TPC-H")
 def test_the_pages_are_those_of_the_published_results() -> None:
     """`bench/compare --publish` rewrites them."""
     for path, text in page.pages(page.published(FIGURES, REPO)).items():
