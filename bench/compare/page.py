@@ -101,13 +101,16 @@ def groups(results: dict[str, Result]) -> summary.Groups:
     return summary.grouped({name: (r.origin, r.rows) for name, r in results.items()})
 
 
+def with_origin(result: Result) -> str:
+    """The result's sections, each with its origin below the title."""
+    origin = textwrap.fill(f"*{result.origin}*", 100, break_on_hyphens=False)
+    return re.sub(r"(?m)^## .*\n", lambda title: f"{title[0]}{origin}\n\n", result.text)
+
+
 def pages(results: dict[str, Result]) -> dict[str, str]:
     """The text of each page, by its path."""
     selected = summary.section(groups(results))
-    sections = [
-        re.sub(r"(?m)^## .*\n", lambda title: f"{title[0]}*{result.origin}*\n\n", result.text)
-        for result in results.values()
-    ]
+    sections = list(map(with_origin, results.values()))
     return {
         SUMMARY: "\n".join([introduction("Benchmarks", SUMMARY_LINKS), selected, summary.CAVEATS]),
         TABLES: "\n".join([introduction("Benchmark results", TABLES_LINKS), *sections]),
