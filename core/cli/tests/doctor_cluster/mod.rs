@@ -52,3 +52,12 @@ fn a_trailing_comma_is_not_a_remote_address() {
     let found = findings(dir.path(), &format!("{},", server.address), "advertised address");
     assert!(matches!(&found[..], [(level, _)] if level == "ok"), "{found:?}");
 }
+
+#[test]
+fn durability_is_checked_under_another_name_of_the_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(&mut serving(&dir.path().join("data"), &[]));
+    let found =
+        findings(dir.path(), &server.address.replace("127.0.0.1", "localhost"), "durability");
+    assert!(matches!(&found[..], [(level, _)] if level == "ok"), "{found:?}");
+}

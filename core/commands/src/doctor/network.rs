@@ -105,7 +105,16 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     partitions(found, &metadata);
     single_replicas(found, &cluster, &admin, &metadata);
     super::tier::check(found, &admin, &metadata, cluster.timeout);
-    durability(found, &cluster, &admin, metadata.originating_broker.id);
+    durability(found, &cluster, &admin, responsive_broker(&metadata));
+}
+
+/// The broker that returned the metadata. The client cannot identify it if the bootstrap address
+/// is not the advertised one, such as `localhost` for `127.0.0.1`; the controller stands in then.
+fn responsive_broker(metadata: &Metadata) -> i32 {
+    let brokers = &metadata.brokers;
+    let origin = brokers.iter().find(|b| **b == metadata.originating_broker);
+    let controller = brokers.iter().find(|b| b.id == metadata.controller_id);
+    origin.or(controller).or(brokers.first()).map_or(metadata.controller_id, |b| b.id)
 }
 
 /// Checks that all bootstrap addresses belong to one cluster.
