@@ -307,3 +307,15 @@ fn an_append_is_reported_and_a_failed_replacement_changes_nothing() {
     desk.ok(&["load", "t.csv", "--replace"]);
     assert_eq!(count().trim(), r#"{"n":1}"#);
 }
+
+#[test]
+fn a_missing_file_fails_the_load_before_it_writes() {
+    let desk = Desk::new();
+    desk.file("sales.csv", b"n\n1\n");
+    for (name, reason) in [("foo", "no such file"), ("data", "it is a folder")] {
+        let failed = desk.run(&["load", "sales.csv", name]);
+        let output = String::from_utf8_lossy(&failed.stderr);
+        assert!(failed.status.code() == Some(1) && output.contains(reason), "{output}");
+        assert!(!desk.ok(&["topic", "list"]).0.contains("sales"), "{name}");
+    }
+}

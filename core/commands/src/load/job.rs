@@ -72,6 +72,17 @@ pub enum Input {
     Reader(Box<Reader>),
 }
 
+impl Input {
+    /// The paths of the files among `inputs`.
+    pub fn paths(inputs: &[Input]) -> Vec<PathBuf> {
+        let paths = inputs.iter().filter_map(|input| match input {
+            Input::File(path) => Some(path.clone()),
+            Input::Reader(_) => None,
+        });
+        paths.collect()
+    }
+}
+
 /// Receives the progress of a load, and can cancel it.
 pub trait LoadObserver {
     /// Called once a file is opened and its format detected.
@@ -278,6 +289,19 @@ impl<'a> Target<'a> {
     }
 }
 
+/// Fails for a missing or unreadable file, or a folder. It does not open a named pipe, which would
+/// consume it.
+fn check_readable(job: &Job, path: &Path, working_dir: &WorkingDir) -> Result<()> {
+    let resolved = working_dir.resolve(path);
+    let is_readable = match std::fs::metadata(&resolved) {
+        Ok(about) if about.is_file() => std::fs::File::open(&resolved).is_ok(),
+        Ok(about) => !about.is_dir(),
+        Err(_) => false,
+    };
+    // The reader words the error.
+    if is_readable { Ok(()) } else { Reader::open_in(working_dir, path, &job.options).map(drop) }
+}
+
 /// Reads a whole file, so that a strict load fails before it writes.
 fn validate(
     job: &Job,
@@ -306,7 +330,8 @@ fn validate(
 }
 
 pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
-    let working_dir = WorkingDir::current();
+    let (working_dir, paths) = (WorkingDir::current(), Input::paths(&inputs));
+    paths.iter().try_for_each(|path| check_readable(job, path, &working_dir))?;
     if job.options.base.strict {
         for input in &mut inputs {
             validate(job, input, &working_dir, observer)?;
