@@ -82,6 +82,10 @@ pub struct ColumnStats {
     digits: Option<(usize, usize)>,
     /// A date whose value depends on the order of day and month.
     date_differs: Option<String>,
+    /// A date such as 17/06/09, which has another value if it begins with the year.
+    year_differs: Option<String>,
+    /// A date cannot begin with the year.
+    not_year_first: bool,
     /// A date had a time of day.
     has_time: bool,
     /// The first unparsable value, with its line.
@@ -239,6 +243,13 @@ impl ColumnStats {
         if day.is_some() && month.is_some() && day != month {
             self.date_differs.get_or_insert_with(|| text.to_owned());
         }
+        if (r.day_first || r.month_first) && !self.not_year_first {
+            let year = time::parse(text, Order::YearFirst);
+            self.not_year_first = year.is_none();
+            if year != day {
+                self.year_differs.get_or_insert_with(|| text.to_owned());
+            }
+        }
         r
     }
 
@@ -270,6 +281,10 @@ impl ColumnStats {
     pub fn days(&self) -> bool {
         self.all(self.point.fit) && !self.point.not_days
     }
+    /// A date that is read with the year last, if all dates could also begin with it.
+    pub fn ambiguous_year(&self) -> Option<&str> {
+        self.year_differs.as_deref().filter(|_| !self.not_year_first)
+    }
     /// Whether a value could be one of this column's.
     pub fn fits(&self, text: &str) -> bool {
         let mut with = self.clone();
@@ -292,7 +307,9 @@ impl ColumnStats {
     pub fn infer(&self, locale: FileLocale) -> InferredType {
         let own = self.votes();
         let decimal = own.decimal.or(locale.decimal);
-        let order = own.order.or(locale.order);
+        // The column's vote compares only the day with the month.
+        let year_first = locale.order.filter(|o| *o == Order::YearFirst && !self.not_year_first);
+        let order = year_first.or(own.order).or(locale.order);
         let mut m = InferredType {
             ty: Type::String,
             decimal: decimal.unwrap_or_default(),

@@ -396,6 +396,13 @@ fn table_findings(
             None => {}
         }
 
+        let has_dates = m.ty == Type::Timestamp || m.has_outliers();
+        if let Some(date) = g.ambiguous_year().filter(|_| has_dates && options.dates.is_none()) {
+            let what =
+                format!("\"{date}\" is read with the year last, but may begin with it (ymd)");
+            out.push(Finding::open(name.clone(), what, "dates"));
+        }
+
         if m.ty == Type::String {
             continue;
         }

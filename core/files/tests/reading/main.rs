@@ -4,4 +4,5 @@ mod common;
 mod forms;
 mod limits;
 mod portals;
+mod times;
 mod written_by_others;
