@@ -319,3 +319,11 @@ fn a_missing_file_fails_the_load_before_it_writes() {
         assert!(!desk.ok(&["topic", "list"]).0.contains("sales"), "{name}");
     }
 }
+
+#[test]
+fn a_strict_load_reports_the_times_that_it_changes() {
+    let desk = Desk::new();
+    desk.file("t.csv", b"at,day,n\n2024-01-01 10:00:00.000123,17/06/09,1\n");
+    let output = desk.ok(&["load", "t.csv", "--strict", "--json"]).1;
+    assert!(output.contains("below a millisecond") && output.contains("--dates"), "{output}");
+}

@@ -5,6 +5,7 @@ use crate::batch::{BATCH_BYTES, decoded_bytes};
 use crate::findings::{Finding, UnreadableRows, short};
 use crate::options::{DeclaredType, Options};
 use crate::rows::{Column, OpenedSource, RowSource, column};
+use crate::truncation::TruncatedColumns;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
@@ -306,6 +307,7 @@ struct BatchSource {
     wanted: Vec<usize>,
     /// The remainder of a batch that exceeded the requested size.
     rest: Option<RecordBatch>,
+    truncated: TruncatedColumns,
 }
 
 pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSource> {
@@ -316,6 +318,7 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
         wanted: (0..columns.len()).collect(),
         columns: columns.clone(),
         rest: None,
+        truncated: TruncatedColumns::default(),
     };
     Ok(OpenedSource { found: precision_warnings(schema, &columns), columns, rows: Box::new(rows) })
 }
@@ -323,6 +326,9 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
 impl RowSource for BatchSource {
     fn refine(&self, schema: &mut TopicSchema) {
         crate::logical::restore(schema, &self.schema, &self.columns);
+    }
+    fn findings(&self) -> Vec<Finding> {
+        self.truncated.findings()
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -335,10 +341,16 @@ impl RowSource for BatchSource {
     ) -> Result<Option<(usize, Vec<ArrayRef>)>> {
         let batch = match self.rest.take() {
             Some(b) => b,
-            None => match self.from.next() {
-                None => return Ok(None),
-                Some(b) => b.map_err(|e| Error::invalid_arg(e.to_string()))?,
-            },
+            None => {
+                let Some(next) = self.from.next() else { return Ok(None) };
+                let batch = next.map_err(|e| Error::invalid_arg(e.to_string()))?;
+                // Before it is sliced, since each slice of a list has all of its elements.
+                for i in &self.wanted {
+                    let Field { name, ty } = &self.columns[*i].field;
+                    self.truncated.observe(name, ty, batch.column(*i));
+                }
+                batch
+            }
         };
         let mut n = rows.min(batch.num_rows());
         while n > 1 && decoded_bytes(batch.slice(0, n).columns()) > BATCH_BYTES {

@@ -4,6 +4,7 @@ use crate::findings::{Finding, UnreadableRows};
 use crate::options::{DeclaredType, Options};
 use crate::rows::{Column, OpenedSource, RowSource, column};
 use crate::source::{Source, describe_io_error};
+use crate::truncation::TruncatedColumns;
 use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
@@ -26,6 +27,9 @@ struct AvroSource {
     decoder: AvroBlocks,
     /// Records of the blocks before.
     records: u64,
+    truncated: TruncatedColumns,
+    /// Decodes the columns that may yet lose digits as text, which has all of them.
+    exact_times: Option<(AvroBlocks, Vec<Field>)>,
 }
 
 fn corrupt(why: impl std::fmt::Display) -> Error {
@@ -130,11 +134,18 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         vec![Finding::sure("packed", codec.clone(), "file_format")]
     };
     found.extend(decoder.truncated_timestamps().into_iter().map(Finding::to_the_millisecond));
-    Ok(OpenedSource {
-        columns,
-        found,
-        rows: Box::new(AvroSource { from, codec, sync, schema, fields, decoder, records: 0 }),
-    })
+    let rows = AvroSource {
+        from,
+        codec,
+        sync,
+        schema,
+        fields,
+        decoder,
+        records: 0,
+        truncated: TruncatedColumns::default(),
+        exact_times: None,
+    };
+    Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
 
 /// Records and maps are json unless the option `type` declares them, as in all other files.
@@ -177,7 +188,32 @@ fn decompress(codec: &str, compressed: Vec<u8>) -> io::Result<Vec<u8>> {
     if out.len() as u64 > BLOCK_BYTES_MAX { Err(block_too_large()) } else { Ok(out) }
 }
 
+impl AvroSource {
+    /// Records the columns in which the first `rows` records of a block lose digits.
+    fn observe_truncation(&mut self, block: &[u8], rows: usize) -> Result<()> {
+        let mut names = self.decoder.truncated_timestamps();
+        names.retain(|name| !self.truncated.contains(name));
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let fields: Vec<_> = names.iter().map(|name| Field::new(*name, Type::String)).collect();
+        let mut decoder = match self.exact_times.take() {
+            Some((decoder, decoded)) if decoded == fields => decoder,
+            _ => AvroBlocks::new(&self.schema, &fields)?,
+        };
+        for (field, texts) in fields.iter().zip(decoder.decode(block, rows).columns) {
+            self.truncated.observe(&field.name, &Type::Timestamp, &texts);
+        }
+        self.exact_times = Some((decoder, fields));
+        Ok(())
+    }
+}
+
 impl RowSource for AvroSource {
+    fn findings(&self) -> Vec<Finding> {
+        self.truncated.findings()
+    }
     fn refine(&self, schema: &mut TopicSchema) {
         let format = Format::Avro { schema: self.schema.clone(), framed: false, schema_id: None };
         schema.value.iter_mut().zip(format.sql_types(&self.fields)).for_each(|(c, ty)| c.ty = ty);
@@ -211,6 +247,7 @@ impl RowSource for AvroSource {
             .map_err(|_| corrupt("a block has an invalid record count"))?
             as usize;
         let decoded = self.decoder.decode(&block, count);
+        self.observe_truncation(&block, decoded.rows)?;
         if let Some((row, why)) = decoded.bad {
             // Bytes after the last record count as one more.
             let left = (count - row).max(1);

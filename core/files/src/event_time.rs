@@ -46,6 +46,15 @@ impl TimeUnit {
         }
     }
 
+    /// Whether [`TimeUnit::millis`] drops digits of `n`.
+    pub(crate) fn truncates(self, n: i64) -> bool {
+        match self {
+            Self::Seconds | Self::Milliseconds => false,
+            Self::Microseconds => n % 1000 != 0,
+            Self::Nanoseconds => n % 1_000_000 != 0,
+        }
+    }
+
     /// The spelling in options and in SQL.
     pub fn symbol(self) -> &'static str {
         ["s", "ms", "us", "ns"][self as usize]

@@ -34,6 +34,7 @@ mod rows;
 mod sample;
 mod source;
 mod time;
+mod truncation;
 mod unsupported;
 #[cfg(feature = "xlsx")]
 mod workbook;

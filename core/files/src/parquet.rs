@@ -13,6 +13,7 @@ use crate::options::Options;
 use crate::progress::Progress;
 use crate::rows::{Column, OpenedSource, RowSource};
 use crate::source::{Source, describe_io_error};
+use crate::truncation::TruncatedColumns;
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
@@ -39,6 +40,7 @@ struct ParquetSource {
     next_group: usize,
     progress: Progress,
     read: u64,
+    truncated: TruncatedColumns,
 }
 
 fn corrupt(e: impl std::fmt::Display) -> Error {
@@ -140,6 +142,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         next_group: 0,
         progress,
         read: 0,
+        truncated: TruncatedColumns::default(),
     };
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
@@ -189,6 +192,9 @@ impl RowSource for ParquetSource {
     fn refine(&self, schema: &mut TopicSchema) {
         crate::logical::restore(schema, &self.schema, &self.columns);
     }
+    fn findings(&self) -> Vec<Finding> {
+        self.truncated.findings()
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
@@ -209,6 +215,10 @@ impl RowSource for ParquetSource {
         let mut order = self.wanted.clone();
         order.sort_unstable();
         order.dedup();
+        for (i, values) in order.iter().zip(batch.columns()) {
+            let field = &self.columns[*i].field;
+            self.truncated.observe(&field.name, &field.ty, values);
+        }
         let made = self.wanted.iter().map(|i| {
             let at = order.binary_search(i).expect("every wanted column was asked for");
             convert(batch.column(at), self.schema.field(*i), &self.columns[*i].field.ty)

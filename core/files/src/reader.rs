@@ -212,7 +212,8 @@ impl Reader {
     /// Updates the findings that depend on the rows that were read so far.
     fn observe(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.found.truncate(self.found_at_open);
-        let new = self.rows.finding().filter(|finding| !self.found.contains(finding));
+        let mut new = self.rows.findings();
+        new.retain(|finding| !self.found.contains(finding));
         self.found.extend(new);
         if let Some(encoding) = self.late_encoding.get() {
             let text = format!("{}, guessed from its letters", encoding.name());

@@ -55,9 +55,9 @@ pub trait RowSource: Send {
         rows: usize,
         unreadable: &mut UnreadableRows,
     ) -> Result<Option<(usize, Vec<ArrayRef>)>>;
-    /// A finding about the part of the file that has been read.
-    fn finding(&self) -> Option<Finding> {
-        None
+    /// The findings about the part of the file that has been read.
+    fn findings(&self) -> Vec<Finding> {
+        Vec::new()
     }
     /// Adds what the source knows beyond the physical types of all its columns.
     fn refine(&self, _schema: &mut TopicSchema) {}

@@ -7,6 +7,7 @@ use crate::findings::short;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
+use crate::truncation::has_sub_millisecond_digits;
 use wellhead_base::{Error, Result};
 use wellhead_expr::{Type, calendar};
 use wellhead_formats::format::Column;
@@ -82,6 +83,21 @@ impl CellParser {
     pub fn takes_as_word(self, value: &str) -> bool {
         matches!(self, CellParser::NumberOrText(decimal)
             if !is_null(value) && json_value(value, decimal).is_string())
+    }
+
+    /// Whether the parser drops digits below a millisecond from this field.
+    pub fn truncates(self, field: &[u8]) -> bool {
+        let value = || trimmed(str::from_utf8(field).unwrap_or_default());
+        match self {
+            CellParser::Time(_, unit) => {
+                let truncates = |n: i64| unit.unwrap_or(TimeUnit::guess(n)).truncates(n);
+                has_sub_millisecond_digits(field) || value().parse::<i64>().is_ok_and(truncates)
+            }
+            CellParser::TimeOrText(order) => {
+                has_sub_millisecond_digits(field) && time::parse(value(), order).is_some()
+            }
+            _ => false,
+        }
     }
 
     /// Appends a value, or returns why it does not fit the column.

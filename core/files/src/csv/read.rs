@@ -15,6 +15,7 @@ use crate::options::Options;
 use crate::rows::{Misfit, MisfitPolicy, RowSource, Text};
 use crate::sample;
 use crate::source::describe_io_error;
+use crate::truncation::TruncatedColumns;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
 use late_text::LateText;
@@ -101,6 +102,7 @@ pub struct CsvSource {
     rows_read: u64,
     /// The report of the first misfit that was kept, until a column proves to be text.
     first_misfit: Option<Finding>,
+    truncated: TruncatedColumns,
     ended: bool,
     failed: Option<Error>,
 }
@@ -137,6 +139,7 @@ impl CsvSource {
             policy: MisfitPolicy::Fail,
             misfits: Vec::new(),
             first_misfit: None,
+            truncated: TruncatedColumns::default(),
             ended: false,
             failed: None,
         };
@@ -304,6 +307,15 @@ impl CsvSource {
         self.misfits.push(misfit);
     }
 
+    /// Records the columns in which the current row loses digits.
+    fn observe_truncation(&mut self) {
+        for i in &self.wanted {
+            if self.cells[*i].truncates(self.record.get(*i).unwrap_or_default()) {
+                self.truncated.add(&self.fields[*i].name);
+            }
+        }
+    }
+
     /// None for an outlier that is read as null.
     fn cell_error(&self, line: u64, column: usize, why: String) -> Option<RowError> {
         let is_data = self.is_data();
@@ -347,8 +359,8 @@ impl RowSource for CsvSource {
     fn misfits(&self) -> &[Misfit] {
         &self.misfits
     }
-    fn finding(&self) -> Option<Finding> {
-        self.first_misfit.clone()
+    fn findings(&self) -> Vec<Finding> {
+        self.first_misfit.iter().cloned().chain(self.truncated.findings()).collect()
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -379,6 +391,7 @@ impl RowSource for CsvSource {
             match self.values(line, n, &mut columns) {
                 Ok(misfits) => {
                     self.rows_read += 1;
+                    self.observe_truncation();
                     for misfit in misfits {
                         self.keep(line, misfit);
                     }

@@ -14,6 +14,7 @@ use crate::rows::{Column, MisfitPolicy, OpenedSource, RowSource, Text, Texts, co
 use crate::sample::{self, Reopen};
 use crate::source::describe_io_error;
 use crate::time::{self, Order};
+use crate::truncation::{TruncatedColumns, has_sub_millisecond_digits};
 use arrow_array::{ArrayRef, StringArray};
 use envelope::Envelope;
 use std::collections::HashMap;
@@ -143,6 +144,9 @@ pub fn open(
     let rows = JsonSource {
         values: values(text),
         decoder: is_table.then(|| outlier_decoder(&fields, narrowed.clone())),
+        time_columns: fields.iter().filter(|f| has_times(&f.ty)).map(|f| f.name.clone()).collect(),
+        truncated: TruncatedColumns::default(),
+        is_query: all.sampling.narrows,
         fields,
         inferred: inferred.map(|f| (f.name.clone(), f.clone())).collect(),
         narrowed,
@@ -152,6 +156,13 @@ pub fn open(
         failed: None,
     };
     Ok(OpenedSource { columns: out, found, rows: Box::new(rows) })
+}
+
+fn has_times(ty: &Type) -> bool {
+    match ty {
+        Type::List(of) => has_times(of),
+        other => *other == Type::Timestamp,
+    }
 }
 
 fn scan_rest(values: &mut ValueSplitter, envelope: &mut Envelope) -> Result<()> {
@@ -251,6 +262,11 @@ struct JsonSource {
     policy: MisfitPolicy,
     /// None where values are no objects: the text is the only column.
     decoder: Option<Box<dyn Decoder>>,
+    /// The columns with timestamps that have lost no digits so far.
+    time_columns: Vec<String>,
+    truncated: TruncatedColumns,
+    /// A query needs only its projection. A load projects too, but stores the types of all columns.
+    is_query: bool,
     /// Set if the array of rows was guessed.
     envelope: Option<Envelope>,
     texts: Texts,
@@ -275,6 +291,9 @@ impl RowSource for JsonSource {
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
+        if self.is_query {
+            self.time_columns.retain(|name| self.fields.iter().any(|f| f.name == *name));
+        }
         if self.decoder.is_some() {
             self.decoder = Some(outlier_decoder(&self.fields, self.narrowed.clone()));
         }
@@ -283,8 +302,9 @@ impl RowSource for JsonSource {
     fn set_misfit_policy(&mut self, policy: MisfitPolicy) {
         self.policy = policy;
     }
-    fn finding(&self) -> Option<Finding> {
-        self.envelope.as_ref()?.finding()
+    fn findings(&self) -> Vec<Finding> {
+        let envelope = self.envelope.as_ref().and_then(Envelope::finding);
+        envelope.into_iter().chain(self.truncated.findings()).collect()
     }
     fn texts(&self) -> Option<&Texts> {
         Some(&self.texts)
@@ -362,6 +382,7 @@ impl RowSource for JsonSource {
                 (0..self.texts.len()).map(|r| Some(self.texts.get(r))).collect();
             decoded = decoder.decode(&payloads);
         }
+        self.observe_truncation();
         Ok(Some((self.texts.len(), decoded.columns)))
     }
 }
@@ -397,6 +418,27 @@ fn bad_rows(decoded: &mut Decoded) {
 }
 
 impl JsonSource {
+    /// Records the columns in which the rows of the batch lose digits.
+    fn observe_truncation(&mut self) {
+        for row in 0..self.texts.len() {
+            if self.time_columns.is_empty() {
+                return;
+            }
+            let text = self.texts.get(row);
+            if !text.starts_with(b"{") || !has_sub_millisecond_digits(text) {
+                continue;
+            }
+            // The decoder reports a malformed row.
+            let _ = json::children(text, |name, value| {
+                let index = self.time_columns.iter().position(|column| column == name);
+                if let Some(index) = index.filter(|_| has_sub_millisecond_digits(value)) {
+                    self.truncated.add(&self.time_columns.swap_remove(index));
+                }
+                Ok(())
+            });
+        }
+    }
+
     /// The values themselves as the one column.
     fn whole(
         &mut self,
