@@ -13,9 +13,10 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use wellhead::streams::Format;
+use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error};
 use wellhead_commands::load::{FileDone, Input, Job, LoadObserver, Shape, run_job};
-use wellhead_files::{Finding, ReadOptions, Reader, UnreadableRows};
+use wellhead_files::{Finding, ReadOptions, Reader, SetInference, UnreadableRows};
 
 /// How long one request to the cluster may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -286,11 +287,14 @@ fn dry_run<'py>(
     settings: &ReadOptions,
     listener: &mut ProgressListener,
 ) -> PyResult<Bound<'py, PyList>> {
-    let files = PyList::empty(py);
+    let (files, paths) = (PyList::empty(py), Input::paths(&all));
+    let inference = py
+        .detach(|| SetInference::of(&WorkingDir::current(), &paths, settings))
+        .map_err(|e| raise(&e))?;
     for input in all {
         let reader = match input {
             Input::File(path) => {
-                Box::new(py.detach(|| Reader::open(path, settings)).map_err(|e| raise(&e))?)
+                Box::new(py.detach(|| inference.open(&path)).map_err(|e| raise(&e))?)
             }
             Input::Reader(r) => r,
         };

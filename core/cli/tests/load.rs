@@ -327,3 +327,43 @@ fn a_strict_load_reports_the_times_that_it_changes() {
     let output = desk.ok(&["load", "t.csv", "--strict", "--json"]).1;
     assert!(output.contains("below a millisecond") && output.contains("--dates"), "{output}");
 }
+
+#[test]
+fn the_files_of_a_load_share_their_types_and_keep_them() {
+    let desk = Desk::new();
+    desk.file("sales-1.csv", b"zip,amount\n01234,1\n12345,2\n");
+    desk.file("sales-2.csv", b"zip,amount\n12345,4\n");
+    desk.ok(&["load", "sales-*.csv", "-t", "sales", "--strict"]);
+
+    // Alone, this file's zip is an int.
+    assert!(desk.ok(&["load", "sales-2.csv", "-t", "sales"]).1.contains("already"));
+    desk.file("sales-2.csv", b"zip,amount\n12345,4\n12345,8\n");
+    assert!(desk.ok(&["load", "sales-2.csv", "-t", "sales"]).1.contains("1 were there"));
+    desk.file("sales-3.csv", b"zip,amount\n12345,16\n");
+    let output = desk.ok(&["load", "sales-*.csv", "-t", "sales"]).1;
+    assert!(!output.contains("widened") && !output.contains("mixed types"), "{output}");
+
+    let query = "SELECT zip, sum(amount) AS total FROM sales GROUP BY zip ORDER BY total";
+    let totals = desk.ok(&["sql", "--json", "-e", query]).0.replace('\n', "");
+    assert_eq!(totals, r#"{"zip":"01234","total":1}{"zip":"12345","total":30}"#);
+}
+
+/// Its checkpoint is also the one that releases up to 0.4 store for a file of a set.
+#[test]
+fn a_file_that_was_loaded_alone_is_not_loaded_again_with_others() {
+    let desk = Desk::new();
+    desk.file("sales-2.csv", b"zip,amount\n12345,4\n");
+    desk.ok(&["load", "sales-*.csv", "-t", "sales"]);
+    desk.file("sales-1.csv", b"zip,amount\n01234,1\n");
+    for (rows, records) in [("12345,4\n", 2), ("12345,4\n12345,8\n", 3)] {
+        desk.file("sales-2.csv", format!("zip,amount\n{rows}").as_bytes());
+        let output = desk.ok(&["load", "sales-*.csv", "-t", "sales"]).1;
+        assert!(output.contains("with the option replace"), "{output}");
+        assert_eq!(desk.values("sales").len(), records, "{output}");
+    }
+
+    desk.ok(&["load", "sales-*.csv", "-t", "sales", "--replace"]);
+    let query = "SELECT count(*) AS n FROM sales WHERE zip = '12345'";
+    assert_eq!(desk.ok(&["sql", "--json", "-e", query]).0, "{\"n\":2}\n");
+    assert!(!desk.ok(&["load", "sales-*.csv", "-t", "sales"]).1.contains("mixed types"));
+}

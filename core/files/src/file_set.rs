@@ -35,7 +35,7 @@ pub struct FileSet {
 }
 
 /// The type that holds the values of both.
-fn common(a: &Type, b: &Type) -> Type {
+pub(crate) fn common(a: &Type, b: &Type) -> Type {
     match (a, b) {
         _ if a == b => a.clone(),
         (Type::Int | Type::Float, Type::Int | Type::Float) => Type::Float,

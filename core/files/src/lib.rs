@@ -24,6 +24,7 @@ mod number;
 mod options;
 #[doc(hidden)]
 pub mod options_text;
+mod overrides;
 mod parquet;
 mod partitioning;
 mod paths;
@@ -32,6 +33,7 @@ mod read_options;
 mod reader;
 mod rows;
 mod sample;
+mod set_inference;
 mod source;
 mod time;
 mod truncation;
@@ -52,6 +54,8 @@ pub use file_set::{FileSet, Part};
 pub use findings::{BadRow, Finding, UnreadableRows};
 pub use number::Decimal;
 pub use options::{DeclaredType, Format, NAMES, Options};
+#[doc(hidden)]
+pub use overrides::Overrides;
 pub use parquet::{ParquetInfo, footer_needs_repair, parquet_info, parquet_row_bytes};
 pub use partitioning::HivePartitioning;
 pub use paths::paths;
@@ -61,6 +65,8 @@ pub use reader::{Reader, open, read, table};
 #[doc(hidden)]
 pub use rows::Misfit;
 pub use rows::{Column, Texts, column};
+#[doc(hidden)]
+pub use set_inference::SetInference;
 pub use source::Compression;
 pub use time::{Order, epoch};
 pub use writer::{ENDINGS as PACKED, Writer};

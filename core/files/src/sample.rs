@@ -26,6 +26,9 @@ pub struct Sampling {
     pub narrows: bool,
     /// Set in options that belong to one file, so that opening it again gives the same columns.
     pub memo: Option<Arc<SampleMemo>>,
+    /// The CSV columns that have a type in other files, and so are not text if they hold only
+    /// markers such as `NA`.
+    pub null_columns: Vec<String>,
     pub stop: Stop,
 }
 
@@ -59,6 +62,7 @@ impl Read for StoppableText {
 #[derive(Debug, Default)]
 pub struct SampleMemo {
     pub csv: OnceLock<Vec<ColumnStats>>,
+    pub separator: OnceLock<u8>,
     pub json: OnceLock<JsonFields>,
 }
 

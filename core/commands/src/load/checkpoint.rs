@@ -8,6 +8,9 @@
 //! Each checkpoint goes to two groups. One is named by the file's content, and recognizes a copy.
 //! The other is named by its path, and recognizes a grown or changed file by the checksum of the
 //! loaded records.
+//!
+//! A file's records also depend on the other files of its load. A checkpoint stores their
+//! `Overrides`, so that a later load with other files encodes the same records.
 
 use crc_fast::{CrcAlgorithm, Digest};
 use std::collections::HashMap;
@@ -18,7 +21,9 @@ use std::time::Duration;
 use wellhead::admin::OffsetSpec;
 use wellhead::{Admin, Consumer, Result, TopicPartition, TopicPartitionOffset};
 use wellhead_base::fnv::{self, Fnv};
+use wellhead_base::limits::OFFSET_METADATA_BYTES_MAX;
 use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
+use wellhead_files::Overrides;
 use wellhead_session::LOAD_PREFIX;
 
 /// Release 2 identified a file by its size and this many bytes at each end.
@@ -68,6 +73,8 @@ pub struct Checkpoint {
     pub complete: bool,
     /// Of the records of these rows. Release 2 stored none.
     pub checksum: Option<u64>,
+    /// With which these rows were read. None if they were too long to store.
+    pub overrides: Option<Overrides>,
     end_offsets: Vec<i64>,
 }
 
@@ -152,19 +159,20 @@ impl<'a> CheckpointStore<'a> {
             .map(|(_, o)| o.map(|o| o.offset))
             .collect()
     }
-    /// The metadata is `TOPIC_ID rows|all ROWS [CHECKSUM]`, the same in every partition.
+    /// The metadata is `TOPIC_ID rows|all ROWS [CHECKSUM [OVERRIDES]]`, the same in each partition.
     fn parse(&self, committed: &[TopicPartitionOffset]) -> Option<Checkpoint> {
         let text = committed.first()?.metadata.as_deref()?;
         let consistent = committed
             .iter()
             .zip(&self.ends)
             .all(|(c, end)| c.metadata.as_deref() == Some(text) && c.offset <= *end);
-        let mut words = text.split(' ');
+        let mut words = text.splitn(5, ' ');
         let (id, state, rows) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
         (consistent && id == self.id).then(|| Checkpoint {
             rows,
             complete: state == "all",
             checksum: words.next().and_then(|word| word.parse().ok()),
+            overrides: words.next().map_or(Some(Overrides::default()), Overrides::from_json),
             end_offsets: committed.iter().map(|c| c.offset).collect(),
         })
     }
@@ -176,9 +184,20 @@ impl<'a> CheckpointStore<'a> {
         }
     }
     /// Everything sent so far is acknowledged: the next load may begin behind it.
-    pub fn commit(&self, rows: u64, complete: bool, checksum: u64) -> Result<()> {
-        let text =
+    pub fn commit(
+        &self,
+        rows: u64,
+        complete: bool,
+        checksum: u64,
+        overrides: &Overrides,
+    ) -> Result<()> {
+        let mut text =
             format!("{} {} {rows} {checksum}", self.id, if complete { "all" } else { "rows" });
+        if !overrides.is_empty() {
+            let json = overrides.to_json();
+            let fits = text.len() + json.len() < OFFSET_METADATA_BYTES_MAX;
+            text = format!("{text} {}", if fits { json.as_str() } else { "?" });
+        }
         let offsets = self.ends.iter().enumerate().map(|(p, end)| TopicPartitionOffset {
             metadata: Some(text.clone()),
             ..TopicPartitionOffset::new(self.topic.as_str(), p as i32, *end)

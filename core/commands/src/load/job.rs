@@ -18,7 +18,9 @@ use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::props::purpose::Purpose;
-use wellhead_files::{BadRow, Column, Finding, Reader, TimeUnit, UnreadableRows};
+use wellhead_files::{
+    BadRow, Column, Finding, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
+};
 use wellhead_sql::syntax::{self, Kind, Statement};
 use wellhead_streams_sql::recorded;
 
@@ -40,29 +42,6 @@ impl Job {
             configs,
             ..NewTopic::default()
         }
-    }
-
-    /// Whether the file still begins with the rows that were loaded up to the checkpoint.
-    fn extends(
-        &self,
-        path: &Path,
-        checkpoint: &Checkpoint,
-        observer: &mut dyn LoadObserver,
-    ) -> Result<bool> {
-        let mut reader = Reader::open(path, &self.options)?;
-        let mut encoder = RecordEncoder::new(&mut reader, &self.shape, self.options.time_unit)?;
-        let (mut sum, mut left) = (checksum(), checkpoint.rows as usize);
-        while left > 0
-            && let Some(batch) = reader.next_batch()?
-        {
-            let records = encoder.records(&batch, &reader)?;
-            (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
-            left = left.saturating_sub(records.len());
-            if !observer.should_continue(None) {
-                return Err(stopped());
-            }
-        }
-        Ok(left == 0 && checkpoint.checksum == Some(sum.finalize()))
     }
 }
 
@@ -307,6 +286,7 @@ fn validate(
     job: &Job,
     input: &mut Input,
     working_dir: &WorkingDir,
+    files: &SetInference,
     observer: &mut dyn LoadObserver,
 ) -> Result<()> {
     let Input::File(path) = &*input else { return Ok(()) };
@@ -320,7 +300,7 @@ fn validate(
         return Ok(());
     }
 
-    let mut reader = Reader::open_in(working_dir, path, &job.options)?;
+    let mut reader = files.open(path)?;
     while observer.should_continue(None) {
         if reader.next_batch()?.is_none() {
             return Ok(());
@@ -332,9 +312,10 @@ fn validate(
 pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
     let (working_dir, paths) = (WorkingDir::current(), Input::paths(&inputs));
     paths.iter().try_for_each(|path| check_readable(job, path, &working_dir))?;
+    let files = SetInference::of(&working_dir, &paths, &job.options)?;
     if job.options.base.strict {
         for input in &mut inputs {
-            validate(job, input, &working_dir, observer)?;
+            validate(job, input, &working_dir, &files, observer)?;
         }
     }
 
@@ -344,6 +325,7 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
         admin: &admin,
         producer: producer(job, &[])?,
         working_dir,
+        files: &files,
         target: None,
         schemas: Vec::new(),
         deferred: Vec::new(),
@@ -352,7 +334,7 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
     for input in inputs {
         let (mut reader, path) = match input {
             Input::Reader(r) => (r, None),
-            Input::File(path) => match Reader::open_in(&load.working_dir, &path, &job.options) {
+            Input::File(path) => match files.open(&path) {
                 Ok(reader) => (Box::new(reader), Some(path)),
                 Err(e) if load.outcome.files.is_empty() => return Err(e),
                 // The results of earlier files are still reported.
@@ -384,11 +366,13 @@ struct RunningLoad<'job> {
     admin: &'job Admin,
     producer: Producer,
     working_dir: WorkingDir,
+    files: &'job SetInference,
     target: Option<Target<'job>>,
     /// The distinct schemas of the files so far.
     schemas: Vec<TopicSchema>,
-    /// The checkpoints that wait for a replacement's commit, with their row counts and checksums.
-    deferred: Vec<(CheckpointStore<'job>, u64, u64)>,
+    /// The checkpoints that wait for a replacement's commit, with their row counts, checksums and
+    /// overrides.
+    deferred: Vec<(CheckpointStore<'job>, u64, u64, Overrides)>,
     outcome: Outcome,
 }
 
@@ -399,12 +383,10 @@ impl RunningLoad<'_> {
         path: Option<PathBuf>,
         observer: &mut dyn LoadObserver,
     ) -> Result<FileOutcome> {
-        let (job, admin) = (self.job, self.admin);
+        let (job, admin, files) = (self.job, self.admin, self.files);
         let Self { working_dir, schemas, outcome, .. } = self;
         observer.opened(reader);
-        outcome.columns(reader.columns());
-        let schema = schema::of_file(reader, job);
-        let mut encoder = RecordEncoder::new(reader, &job.shape, job.options.time_unit)?;
+        let (mut columns, mut schema, mut encoder) = prepare(reader, job)?;
         outcome.format.get_or_insert_with(|| encoder.format.clone());
 
         // The topic is created only now, so that an unreadable file leaves none behind.
@@ -421,7 +403,6 @@ impl RunningLoad<'_> {
                 schemas.push(schema.clone());
             }
         };
-        announce(&schema, &mut outcome.notices);
 
         let shape = job.fingerprint();
         // Without checkpoints the load still works but cannot be resumed.
@@ -436,7 +417,8 @@ impl RunningLoad<'_> {
         let (done, sent) = (FileOutcome::default(), DeliveredRecords::default());
         let mut sending = FileSender {
             job,
-            working_dir,
+            files,
+            overrides: path.as_deref().map(|path| files.overrides(path)).unwrap_or_default(),
             producer: replacement.as_ref().map_or(&self.producer, |r| &r.producer).clone(),
             replacement: replacement.as_mut(),
             observer: &mut *observer,
@@ -449,9 +431,20 @@ impl RunningLoad<'_> {
             last_report_at: Instant::now(),
         };
         let skip = match path.zip(history) {
-            Some((path, history)) => sending.resume(&path, history),
+            Some((path, history)) => sending.resume(&path, history).and_then(|skip| {
+                if sending.overrides != files.overrides(&path) {
+                    *reader = files.open_with(&path, &sending.overrides)?;
+                    (columns, schema, encoder) = prepare(reader, job)?;
+                }
+                Ok(skip)
+            }),
             None => Ok(0),
         };
+        outcome.columns(&columns);
+        if skip.is_ok() {
+            announce(&schema, &mut outcome.notices);
+        }
+
         let is_tracked = sending.checkpoints.is_some();
         let failed = skip.and_then(|skip| sending.file(reader, &mut encoder, skip)).err();
         if failed.is_some() {
@@ -466,7 +459,12 @@ impl RunningLoad<'_> {
         }
         outcome.has_untracked_rows |= !is_tracked && sending.rows > 0;
         if let (Some(_), Some(store)) = (sending.replacement, sending.checkpoints) {
-            self.deferred.push((store, sending.rows, sending.checksum.finalize()));
+            self.deferred.push((
+                store,
+                sending.rows,
+                sending.checksum.finalize(),
+                sending.overrides,
+            ));
         }
 
         let mut done = sending.done;
@@ -492,9 +490,9 @@ impl RunningLoad<'_> {
                 last.stopped |= !observer.should_commit();
             }
             outcome.notices.extend(replacement.finish(check_complete(&outcome.files), &schemas)?);
-            for (store, rows, checksum) in deferred {
+            for (store, rows, checksum, overrides) in deferred {
                 // As in any load, the checkpoint is optional.
-                let _ = store.commit(rows, true, checksum);
+                let _ = store.commit(rows, true, checksum, &overrides);
             }
         }
 
@@ -502,6 +500,12 @@ impl RunningLoad<'_> {
         outcome.notices.dedup();
         Ok(outcome)
     }
+}
+
+/// A file's columns, and the schema and encoder of its records. The encoder may project the reader.
+fn prepare(reader: &mut Reader, job: &Job) -> Result<(Vec<Column>, TopicSchema, RecordEncoder)> {
+    let (columns, schema) = (reader.columns().to_vec(), schema::of_file(reader, job));
+    Ok((columns, schema, RecordEncoder::new(reader, &job.shape, job.options.time_unit)?))
 }
 
 pub(super) fn stopped() -> Error {
@@ -522,7 +526,9 @@ fn rejected_time(topic: &str, rows: &[u64], error: &Error) -> Error {
 
 struct FileSender<'a, 'job> {
     job: &'a Job,
-    working_dir: &'a WorkingDir,
+    files: &'a SetInference,
+    /// Those of the load that this one continues, or else those that the other files demand.
+    overrides: Overrides,
     producer: Producer,
     /// Its checkpoints wait for its commit.
     replacement: Option<&'a mut Replacement<'job>>,
@@ -541,23 +547,47 @@ struct FileSender<'a, 'job> {
 }
 
 impl FileSender<'_, '_> {
+    /// Whether the file still begins with the rows that were loaded up to the checkpoint.
+    fn extends(&mut self, path: &Path, checkpoint: &Checkpoint) -> Result<bool> {
+        let overrides = checkpoint.overrides.as_ref().unwrap_or(&self.overrides);
+        let mut reader = match self.files.open_with(path, overrides) {
+            // The file has lost a column that the earlier overrides name.
+            Err(e) if e.code == Code::INVALID_ARG => return Ok(false),
+            opened => opened?,
+        };
+        let job = self.job;
+        let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
+        let (mut sum, mut left) = (checksum(), checkpoint.rows as usize);
+        while left > 0
+            && let Some(batch) = reader.next_batch()?
+        {
+            let records = encoder.records(&batch, &reader)?;
+            (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
+            left = left.saturating_sub(records.len());
+            if !self.observer.should_continue(None) {
+                return Err(stopped());
+            }
+        }
+        Ok(left == 0 && checkpoint.checksum == Some(sum.finalize()))
+    }
+
     /// The checkpoint to continue from. Sets `known` if nothing is left to load.
     fn starting_point(&mut self, path: &Path, history: History) -> Result<Option<Checkpoint>> {
-        let (file, topic) = (path.display(), &self.job.topic);
-        let path = &self.working_dir.resolve(path);
+        let job = self.job;
+        let (file, topic) = (path.display(), &job.topic);
         let History { same_content, same_path, same_ends } = history;
         // Keyed rows were overwritten by the later version, so a file that is changed back loads.
         let overwritten = |c: &Checkpoint| {
-            self.job.shape.key.is_some()
+            job.shape.key.is_some()
                 && c.complete
                 && same_path.as_ref().is_some_and(|last| last.checksum != c.checksum)
         };
         let same_file = match (same_content.filter(|c| !overwritten(c)), same_path, same_ends) {
             (Some(checkpoint), ..) => checkpoint,
-            (None, Some(last), _) if self.job.extends(path, &last, self.observer)? => {
-                return Ok(Some(last));
-            }
             (None, Some(last), _) => {
+                if self.extends(path, &last)? {
+                    return Ok(Some(last));
+                }
                 self.done.warning = Some(format!(
                     "{file} has changed since it was loaded: all its rows are loaded, and the {} \
                      earlier rows stay in {topic}",
@@ -585,6 +615,18 @@ impl FileSender<'_, '_> {
         } else {
             self.starting_point(path, history)?
         };
+        if let Some(earlier) = start.as_ref().and_then(|c| c.overrides.clone()) {
+            if !earlier.includes(&self.overrides) {
+                self.done.warning = Some(format!(
+                    "{} keeps the types of its earlier load, which differ from those of the other \
+                     files, so {} has mixed types: load all files with the option replace",
+                    path.display(),
+                    self.job.topic
+                ));
+            }
+            self.overrides = earlier;
+        }
+
         let rows = start.as_ref().map_or(0, |c| c.rows);
         match (&mut self.checkpoints, start) {
             _ if self.done.already_loaded => {}
@@ -601,7 +643,9 @@ impl FileSender<'_, '_> {
 
     fn commit(&mut self, rows: u64, complete: bool, checksum: u64) {
         if self.replacement.is_none() {
-            self.checkpoints.take_if(|book| book.commit(rows, complete, checksum).is_err());
+            let overrides = &self.overrides;
+            self.checkpoints
+                .take_if(|book| book.commit(rows, complete, checksum, overrides).is_err());
         }
     }
 

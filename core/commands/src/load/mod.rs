@@ -33,7 +33,8 @@ use wellhead::Code;
 use wellhead::streams::Format;
 use wellhead::streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 use wellhead::streams::format::Registered;
-use wellhead_files::{Finding, ReadOptions, Reader, UnreadableRows};
+use wellhead_base::paths::WorkingDir;
+use wellhead_files::{Finding, ReadOptions, Reader, SetInference, UnreadableRows};
 
 /// Rows that a dry run shows.
 const ROWS_SHOWN: usize = 5;
@@ -364,11 +365,13 @@ fn dry_run(
     inputs: Vec<Input>,
 ) -> CommandResult {
     let mut out = Out::stdout(global.json);
+    let mut options = options.clone();
+    options.base.rows = ROWS_SHOWN;
+    let paths = Input::paths(&inputs);
+    let files = SetInference::of(&WorkingDir::current(), &paths, &options).map_err(failure)?;
     for input in inputs {
-        let mut options = options.clone();
-        options.base.rows = ROWS_SHOWN;
         let mut reader = match input {
-            Input::File(path) => Reader::open(path, &options).map_err(failure)?,
+            Input::File(path) => files.open(&path).map_err(failure)?,
             Input::Reader(r) => *r,
         };
         if args.format.as_deref().is_none_or(|format| format == "json") {

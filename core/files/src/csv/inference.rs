@@ -263,6 +263,10 @@ impl ColumnStats {
     pub fn is_empty(&self) -> bool {
         self.values == 0 && self.null.is_none()
     }
+    /// Whether all cells are empty or markers such as `NA`.
+    pub fn has_only_nulls(&self) -> bool {
+        self.values == 0
+    }
     pub fn fits_decimal_point(&self) -> bool {
         self.all(self.point.fit)
     }
@@ -374,19 +378,42 @@ fn number_type(n: &NumberStats) -> (Type, Option<Ambiguity>) {
     }
 }
 
-/// The locale on which all columns agree. Options take precedence, and a comma separator implies a
-/// decimal point.
-pub fn file_locale(columns: &[ColumnStats], separator: u8, options: &Options) -> FileLocale {
-    let votes: Vec<FileLocale> = columns.iter().map(ColumnStats::votes).collect();
+/// The locale on which all columns agree.
+pub fn agreed_locale<'a>(columns: impl IntoIterator<Item = &'a ColumnStats>) -> FileLocale {
+    let votes: Vec<FileLocale> = columns.into_iter().map(ColumnStats::votes).collect();
     fn unanimous<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {
         let first = votes.next()?;
         votes.all(|v| v == first).then_some(first)
     }
-    let decimal = unanimous(votes.iter().filter_map(|v| v.decimal))
-        .or((separator == b',').then_some(Decimal::Point));
     FileLocale {
-        decimal: options.decimal.or(decimal),
-        order: options.dates.or(unanimous(votes.iter().filter_map(|v| v.order))),
+        decimal: unanimous(votes.iter().filter_map(|v| v.decimal)),
+        order: unanimous(votes.iter().filter_map(|v| v.order)),
+    }
+}
+
+/// The locale of a file's columns. Options take precedence, and a comma separator implies a decimal
+/// point.
+pub fn file_locale(columns: &[ColumnStats], separator: u8, options: &Options) -> FileLocale {
+    let agreed = agreed_locale(columns);
+    let decimal = agreed.decimal.or((separator == b',').then_some(Decimal::Point));
+    FileLocale { decimal: options.decimal.or(decimal), order: options.dates.or(agreed.order) }
+}
+
+/// The parts of `shared` that change how a file is read. It is the locale on which this file and
+/// others agree, so it contradicts none of these columns.
+pub fn missing_locale(
+    columns: &[ColumnStats],
+    separator: u8,
+    options: &Options,
+    shared: FileLocale,
+) -> FileLocale {
+    let own = file_locale(columns, separator, options);
+    let needs_decimal =
+        options.decimal.is_none() && columns.iter().any(|c| c.number_differs.is_some());
+    let needs_order = own.order.is_none() && columns.iter().any(|c| c.date_differs.is_some());
+    FileLocale {
+        decimal: shared.decimal.filter(|decimal| needs_decimal && own.decimal != Some(*decimal)),
+        order: shared.order.filter(|_| needs_order),
     }
 }
 

@@ -61,6 +61,7 @@ pub fn open(
     }
 
     let memo = all.sampling.memo.clone().unwrap_or_default();
+    let _ = memo.separator.set(dialect.separator);
     let guesses = memo.csv.get_or_init(|| {
         let of_head = || (Box::new(io::Cursor::new(head.to_string())) as Text, whole);
         let (text, whole) = reopen().map_or_else(of_head, |text| (text, true));
@@ -81,11 +82,15 @@ pub fn open(
     let widens = keeps_rows && !all.sampling.narrows;
     let usual_type = |m: &InferredType| (keeps_rows && m.has_outliers()).then(|| m.sql_type());
     let usual_types: Vec<_> = inferred.iter().map(usual_type).collect();
-    let mut cells = Vec::new();
-    for (name, m) in dialect.names.iter().zip(&mut inferred) {
+    let (mut cells, mut sampled) = (Vec::new(), guesses.clone());
+    for ((name, m), stats) in dialect.names.iter().zip(&mut inferred).zip(&mut sampled) {
         let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
         cells.push(if declared == Some(&DeclaredType::Serial) {
             CellParser::Serial
+        } else if stats.has_only_nulls() && all.sampling.null_columns.contains(name) {
+            // The column counts as empty. This parser reads markers as null, and rejects nothing.
+            stats.null = None;
+            CellParser::TimeOrText(m.order)
         } else if widens && m.has_outliers() {
             m.widen();
             CellParser::widened(m)
@@ -104,7 +109,7 @@ pub fn open(
     let mut found = layout_guesses(&head, &dialect, all);
     found.extend(table_findings(&dialect, guesses, &inferred, options, keeps_rows));
     let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
-    rows.sampled.clone_from(guesses);
+    rows.sampled = sampled;
     rows.usual_types = usual_types;
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
