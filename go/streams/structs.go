@@ -22,9 +22,13 @@ const unsetAdvice = "name the column in a json tag, use a pointer for null, or a
 
 // FieldsOf declares the columns of a struct, as Marshal writes them. A type without a column type
 // of its own, such as a map or an interface, is JSON. It panics if T is not a struct.
+//
+// A field that a record omits is null, not zero. FieldsOf logs a warning if omitempty or omitzero
+// would turn a value such as 0, false or "" into null.
 func FieldsOf[T any]() Fields { return fieldsOf(structs.Deref(reflect.TypeFor[T]()), nil) }
 
 func fieldsOf(t reflect.Type, enclosing []reflect.Type) (columns Fields) {
+	warnOmittedZeros(t)
 	for _, f := range structs.Fields(t) {
 		column := Field{f.Column, String}
 		if !f.Quoted {
@@ -33,6 +37,26 @@ func fieldsOf(t reflect.Type, enclosing []reflect.Type) (columns Fields) {
 		columns = append(columns, column)
 	}
 	return columns
+}
+
+// omittedZeroWarnings has an entry for each struct type that was warned about.
+var omittedZeroWarnings sync.Map
+
+func warnOmittedZeros(t reflect.Type) {
+	var columns []string
+	for _, f := range structs.Fields(t) {
+		if f.OmitsZero {
+			columns = append(columns, f.Column)
+		}
+	}
+	if len(columns) == 0 {
+		return
+	}
+	if _, warned := omittedZeroWarnings.LoadOrStore(t, nil); !warned {
+		slog.Warn(fmt.Sprintf("wellhead: %v omits the zero values of %s, so streams read them as "+
+			"null: remove omitempty or omitzero from the json tag, or make the field a pointer "+
+			"and replace null with coalesce()", t, strings.Join(columns, ", ")))
+	}
 }
 
 func typeOf(t reflect.Type, enclosing []reflect.Type) Type {

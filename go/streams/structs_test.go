@@ -121,6 +121,41 @@ func TestNoFieldIsLeftZeroSilently(t *testing.T) {
 	}
 }
 
+func TestFieldsOfWarnsOfOmittedZeros(t *testing.T) {
+	type line struct {
+		Note string `json:",omitzero"`
+	}
+	type order struct {
+		Price    int
+		Discount int       `json:"off,omitempty"`
+		Refunded bool      `json:",omitempty"`
+		Created  audit     `json:",omitzero"`
+		Changed  audit     `json:",omitempty"` // has no effect on a struct
+		Tip      *float64  `json:",omitempty"`
+		PaidAt   time.Time `json:",omitzero"`
+		Lines    []line    `json:",omitempty"`
+	}
+	var logged bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	omittedZeroWarnings.Clear()
+	for range 2 {
+		FieldsOf[order]()
+	}
+	warnings := []string{
+		"streams.order omits the zero values of off, refunded, created, so",
+		"streams.line omits the zero values of note, so",
+	}
+	for _, warning := range warnings {
+		if !strings.Contains(logged.String(), warning) {
+			t.Errorf("expected the warning %q: %s", warning, &logged)
+		}
+	}
+	if strings.Count(logged.String(), "\n") != len(warnings) {
+		t.Errorf("expected one warning for each type: %s", &logged)
+	}
+}
+
 func TestCatchUpReadsYourWrites(t *testing.T) {
 	broker := testBroker(t)
 	b := New("fresh")

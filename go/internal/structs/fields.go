@@ -24,6 +24,8 @@ type Field struct {
 	Type   reflect.Type
 	// Optional means that its tag has omitempty or omitzero.
 	Optional bool
+	// OmitsZero means that encoding/json omits its zero value, which is a value and not null.
+	OmitsZero bool
 	// Quoted means that its tag has the option string.
 	Quoted bool
 }
@@ -61,6 +63,8 @@ func collect(t reflect.Type, enclosing []reflect.Type) (fields []Field) {
 				Name: cmp.Or(tag[0], f.Name), Column: cmp.Or(tag[0], snakeCase(f.Name)),
 				Type: f.Type, Optional: has("omitempty") || has("omitzero"), Quoted: has("string"),
 			}
+			own.OmitsZero = own.Optional && isScalar(f.Type) ||
+				has("omitzero") && isPlainAggregate(f.Type)
 			fields = append(slices.DeleteFunc(fields, own.hasSameName), own)
 		}
 	}
@@ -68,6 +72,17 @@ func collect(t reflect.Type, enclosing []reflect.Type) (fields []Field) {
 }
 
 func (f Field) hasSameName(other Field) bool { return f.Name == other.Name }
+
+func isScalar(t reflect.Type) bool {
+	zero := reflect.Zero(t)
+	return t.Kind() == reflect.Bool || t.Kind() == reflect.String ||
+		zero.CanInt() || zero.CanUint() || zero.CanFloat()
+}
+
+// isPlainAggregate excludes types such as time.Time, whose zero value usually stands for null.
+func isPlainAggregate(t reflect.Type) bool {
+	return (t.Kind() == reflect.Struct || t.Kind() == reflect.Array) && !encodesItself(t)
+}
 
 // snakeCase keeps initialisms together: HTTPStatus is http_status, and UserIDs is user_ids.
 func snakeCase(name string) string {
