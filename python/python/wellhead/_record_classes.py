@@ -11,6 +11,7 @@ import pathlib
 import sys
 import typing
 import uuid
+from collections.abc import Mapping
 from typing import Any
 
 #: Classes whose column value is their `str()`.
@@ -60,6 +61,36 @@ def annotations_of(cls: Any) -> dict[str, Any]:
     if not hints:
         raise TypeError(f"{cls.__name__} has no annotated fields, so it cannot be a schema")
     return hints
+
+
+def fields_with_defaults(annotation: Any) -> list[str]:
+    """`Class.column` for each default other than None, also in nested record classes."""
+    found: list[str] = []
+    pending, seen = [annotation], set()
+    while pending:
+        cls = pending.pop(0)
+        pending += cls.values() if isinstance(cls, Mapping) else typing.get_args(cls)
+        if is_record_class(cls) and cls not in seen:
+            seen.add(cls)
+            pending += annotations_of(cls).values()
+            found += [f"{cls.__name__}.{column}" for column in _columns_with_defaults(cls)]
+    return found
+
+
+def _columns_with_defaults(cls: Any) -> list[str]:
+    # A field with a default factory has a sentinel as its default.
+    if (fields := _pydantic_fields(cls)) is not None:
+        defaults = {_column_name(n, f): f.default for n, f in fields.items() if not f.is_required()}
+    elif dataclasses.is_dataclass(cls):
+        defaults = {
+            field.name: field.default
+            for field in dataclasses.fields(cls)
+            if field.default is not dataclasses.MISSING
+            or field.default_factory is not dataclasses.MISSING
+        }
+    else:
+        defaults = getattr(cls, "_field_defaults", {})
+    return [column for column, default in defaults.items() if default is not None]
 
 
 def to_builtin(value: Any) -> Any:

@@ -3,6 +3,8 @@
 
 from typing import Any, Dict, Mapping, Optional, Sequence, Union
 
+from .._log_once import warn_once
+from .._record_classes import fields_with_defaults
 from ._formats import ONE_COLUMN, FormatLike, Where, format_json, format_name, look_up, of_registry
 from ._types import SchemaLike, columns_of, fields, type_name
 
@@ -55,6 +57,8 @@ def source_json(
     values = {n: t for n, t in values.items() if n not in keys}
     source: Dict[str, Any] = {"topic": topic, "kind": kind, "fields": fields(values)}
     source["format"] = written
+    if format_name(written) in ("json", "framed_json"):
+        _warn_of_defaults(topic, schema)
     if keys:
         source["key"] = fields(keys)
         if key_format is None:
@@ -62,3 +66,12 @@ def source_json(
             key_format = "json" if len(keys) > 1 else "raw" if bytes_alone else "text"
         source["key_format"] = format_json(key_format, "key_format")
     return source
+
+
+def _warn_of_defaults(topic: str, schema: SchemaLike) -> None:
+    if names := fields_with_defaults(schema):
+        warn_once(
+            f"topic {topic}: the defaults of {', '.join(names)} do not apply, so a field that a "
+            "record omits is null. Replace the null with fill_null() or coalesce(). A schema "
+            "without defaults avoids this warning"
+        )
