@@ -218,3 +218,19 @@ def test_a_table_comes_back_with_its_types(broker, format):
         wellhead.load(table, "t", broker, key="id", time="day", format=format, partitions=1)
     keyed = [{"key": str(row["id"]), **row}, {"key": None, **rows[1]}]
     assert pyarrow.table(wellhead.table("t", bootstrap=broker)).to_pylist() == keyed
+
+
+def test_periods_are_loaded_as_text(broker):
+    pandas, pyarrow = map(pytest.importorskip, ("pandas", "pyarrow"))
+    months = pandas.PeriodIndex(["2024-01", None], freq="M", name="month")
+    frame = months.to_frame(index=False)
+    for topic, source in {
+        "column": frame,
+        "index": pandas.DataFrame({"v": [1, 2]}, index=months),
+        "category": frame.astype("category"),
+        "arrow": pyarrow.table(frame),
+    }.items():
+        wellhead.load(source, topic, broker, partitions=1, strict=True)
+        table = wellhead.table(topic, bootstrap=broker).to_arrow()
+        assert table["month"].to_pylist() == ["2024-01", None], topic
+    assert wellhead.table("index", bootstrap=broker).to_pandas().index.name == "month"

@@ -223,6 +223,8 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
         source = source.collect()
     if hasattr(source, "to_dict") and hasattr(source, "iloc"):
         return [("DataFrame", _of_pandas(source))]
+    if hasattr(source, "set_column") and hasattr(source, "itercolumns"):  # pyarrow
+        source = _periods_as_text(source)
     if hasattr(source, "__arrow_c_stream__") or hasattr(source, "read"):
         name = getattr(source, "name", None)
         return [(name if isinstance(name, str) else type(source).__name__, getattr(source, "buffer", source))]
@@ -242,12 +244,24 @@ def _of_pandas(frame: Any) -> Any:
     from ._large import pyarrow
 
     try:
-        return pyarrow.Table.from_pandas(with_index_columns(frame))
+        return _periods_as_text(pyarrow.Table.from_pandas(with_index_columns(frame)))
     except (pyarrow.ArrowInvalid, pyarrow.ArrowTypeError):
         levels = [n for n in frame.index.names if n is not None and n not in frame.columns]
         named = frame.reset_index(levels) if levels else frame
         rows = named.itertuples(index=False, name=None)
         return _Rows([], (dict(zip(named.columns, row)) for row in rows))
+
+
+def _periods_as_text(table: Any) -> Any:
+    """Arrow stores a pandas Period as its ordinal, such as 648 for the month 2024-01."""
+    from ._large import pyarrow
+
+    for at, field in enumerate(table.schema):
+        type_ = field.type.value_type if pyarrow.types.is_dictionary(field.type) else field.type
+        if getattr(type_, "extension_name", None) == "pandas.period":
+            texts = table[at].to_pandas().astype("string")
+            table = table.set_column(at, field.name, pyarrow.array(texts, pyarrow.string()))
+    return table
 
 
 def _row(row: Any) -> Dict[str, Any]:
