@@ -234,3 +234,12 @@ def test_periods_are_loaded_as_text(broker):
         table = wellhead.table(topic, bootstrap=broker).to_arrow()
         assert table["month"].to_pylist() == ["2024-01", None], topic
     assert wellhead.table("index", bootstrap=broker).to_pandas().index.name == "month"
+
+
+@pytest.mark.filterwarnings("ignore:.*json, since line")
+def test_a_missing_value_of_pandas_is_null(broker):
+    pandas = pytest.importorskip("pandas")
+    frame = pandas.DataFrame({"v": [1, "x"], "note": pandas.array(["a", None], "string")})
+    for topic, source in {"mixed": frame, "rows": frame.itertuples(index=False)}.items():
+        wellhead.load(source, topic, broker)
+        assert {row["note"] for _, row, _ in values(broker, topic, 2)} == {"a", None}, topic

@@ -310,6 +310,8 @@ _NUMBER = re.compile(r'"\\u0000number ([^"]*)"')
 
 def _json(value: Any) -> Any:
     """A value that JSON has no type for, as streams write it."""
+    if value is getattr(sys.modules.get("pandas"), "NA", None):
+        return None
     if hasattr(value, "as_tuple"):  # a decimal, whose module is loaded by those who have one
         return f"\0number {value:f}" if value.is_finite() else None
     if isinstance(value, (bytes, bytearray, memoryview)):
