@@ -243,3 +243,25 @@ def test_a_missing_value_of_pandas_is_null(broker):
     for topic, source in {"mixed": frame, "rows": frame.itertuples(index=False)}.items():
         wellhead.load(source, topic, broker)
         assert {row["note"] for _, row, _ in values(broker, topic, 2)} == {"a", None}, topic
+
+
+@pytest.mark.filterwarnings("ignore:.*json, since line")
+def test_a_frame_with_a_mixed_column_keeps_its_index(broker, caplog):
+    pandas = pytest.importorskip("pandas")
+    levels = pandas.MultiIndex.from_arrays([["a", "b"], [7, 8]], names=["k", None])
+    for topic, (index, added) in {
+        "dates": (
+            pandas.date_range("2024-01-01", periods=2),
+            {"__index_level_0__": "2024-01-01T00:00:00"},
+        ),
+        "levels": (levels, {"k": "a", "__index_level_1__": 7}),
+        "same-name": (pandas.Index([7, 8], name="id"), {"__index_level_0__": 7}),
+        "same-values": (pandas.Index([1, 2], name="id"), {}),
+        "positions": (pandas.RangeIndex(2), {}),
+        "filtered": (pandas.Index([3, 9]), {}),
+    }.items():
+        frame = pandas.DataFrame({"id": [1, 2], "v": [1, "x"]}, index=index)
+        wellhead.load(frame, topic, broker)
+        assert {"id": 1, "v": 1, **added} in [row for _, row, _ in values(broker, topic, 2)], topic
+        assert list(frame.columns) == ["id", "v"]
+        assert ("unnamed integer index is not loaded" in caplog.text) == (topic == "filtered")

@@ -246,10 +246,32 @@ def _of_pandas(frame: Any) -> Any:
     try:
         return _periods_as_text(pyarrow.Table.from_pandas(with_index_columns(frame)))
     except (pyarrow.ArrowInvalid, pyarrow.ArrowTypeError):
-        levels = [n for n in frame.index.names if n is not None and n not in frame.columns]
-        named = frame.reset_index(levels) if levels else frame
+        named = _index_as_columns(frame)
         rows = named.itertuples(index=False, name=None)
         return _Rows([], (dict(zip(named.columns, row)) for row in rows))
+
+
+def _index_as_columns(frame: Any) -> Any:
+    """Adds the index to the columns, under the names that Arrow gives its levels."""
+    from ._large import pandas
+
+    index = frame.index
+    if index.names == [None] and index.dtype.kind in "iu":
+        # These are usually the row numbers that a filter has left.
+        if type(index).__name__ != "RangeIndex":
+            logging.getLogger("wellhead").warning(
+                "the DataFrame's unnamed integer index is not loaded, because a column has values "
+                "of several types. Name it with rename_axis(), or discard it with "
+                "reset_index(drop=True)"
+            )
+        return frame
+    named = [n for n in index.names if n is not None and n not in frame.columns]
+    result = frame.reset_index(named) if named else frame.copy(deep=False)
+    for at, name in enumerate(index.names):
+        level = index.get_level_values(at)
+        if name is None or name not in named and not level.equals(pandas.Index(frame[name])):
+            result.insert(len(result.columns), f"__index_level_{at}__", level)
+    return result
 
 
 def _periods_as_text(table: Any) -> Any:
