@@ -265,3 +265,9 @@ def test_a_frame_with_a_mixed_column_keeps_its_index(broker, caplog):
         assert {"id": 1, "v": 1, **added} in [row for _, row, _ in values(broker, topic, 2)], topic
         assert list(frame.columns) == ["id", "v"]
         assert ("unnamed integer index is not loaded" in caplog.text) == (topic == "filtered")
+
+
+def test_a_report_names_the_argument_types():
+    with pytest.warns(UserWarning, match="override with types="):
+        loaded = wellhead.load([{"v": 1}, {"v": "x"}], dry_run=True)
+    assert [argument for _, what, _, argument in loaded.inferred if what == "v"] == ["types"]

@@ -67,7 +67,9 @@ class Loaded:
         ]
         #: What was found out about each file: what, as what, and the argument that corrects it.
         self.inferred: List[Tuple[str, str, str, str]] = [
-            (f["name"], what, as_what, option) for f, lines in zip(files, found["understood"]) for what, as_what, option, _ in lines
+            (f["name"], what, as_what, _argument(option))
+            for f, lines in zip(files, found["understood"])
+            for what, as_what, option, _ in lines
         ]
         #: The columns and their types, of a dry run.
         self.columns: Dict[str, str] = {name: type_ for f in files for name, type_ in f.get("columns", [])}
@@ -188,6 +190,11 @@ def load(
     if topic is not None and found.get("appended"):
         _warn_of_append(topic)
     return loaded
+
+
+def _argument(option: str) -> str:
+    """The argument of `load` that sets an option of the engine."""
+    return "types" if option == "type" else option
 
 
 def _row_count(source: Any) -> Optional[int]:
@@ -360,7 +367,8 @@ def _warn(loaded: Loaded, found: Dict[str, Any]) -> None:
     for file, lines in zip(found["files"], found["understood"]):
         for what, as_what, option, sure in lines:
             if not sure:
-                warnings.warn(f"{file['name']}: {what}: {as_what} (override with {option}=)", stacklevel=3)
+                remedy = f"override with {_argument(option)}="
+                warnings.warn(f"{file['name']}: {what}: {as_what} ({remedy})", stacklevel=3)
         if file.get("warning"):
             warnings.warn(file["warning"], stacklevel=3)
         if file.get("changed"):
