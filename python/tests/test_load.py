@@ -271,3 +271,12 @@ def test_a_report_names_the_argument_types():
     with pytest.warns(UserWarning, match="override with types="):
         loaded = wellhead.load([{"v": 1}, {"v": "x"}], dry_run=True)
     assert [argument for _, what, _, argument in loaded.inferred if what == "v"] == ["types"]
+
+
+@pytest.mark.parametrize("name, ours", [("sep", "separator"), ("type", "types")])
+def test_arguments_of_other_readers_name_ours(broker, name, ours):
+    message = f"has no argument {name}: pass {ours}="
+    with pytest.raises(ValueError, match=message):
+        wellhead.load(io.StringIO(TABLE), "t", broker, **{name: ";"})
+    with pytest.warns(UserWarning, match=message):
+        wellhead.load(io.StringIO(TABLE), dry_run=True, **{name: ";"})

@@ -26,6 +26,24 @@ Path = Union[str, "os.PathLike[str]"]
 #: The topics about whose appends this process has warned.
 _appended_topics: set[str] = set()
 
+#: Arguments of other readers, such as pandas' and Polars', and what to use instead.
+_FOREIGN_ARGUMENTS = {
+    name: remedy
+    for names, remedy in {
+        "sep delim delimiter": "pass separator=",
+        "type dtype dtypes schema schema_overrides parse_dates": "pass types={column: type}",
+        "skiprows skip_rows": "pass skip=",
+        "na_values null_values": "pass null=",
+        "quotechar quote_char": "pass quote=",
+        "has_header": "pass header=",
+        "sheet_name": "pass sheet=, with a name or a position from 1",
+        "dayfirst date_format": 'pass dates="dmy", "mdy" or "ymd"',
+        "thousands": "pass the decimal mark as decimal=",
+        "usecols nrows index_col converters": "read the file with pandas, and load the frame",
+    }.items()
+    for name in names.split()
+}
+
 
 class Unreadable(NamedTuple):
     """A row that could not be read."""
@@ -148,6 +166,7 @@ def load(
     or `decimal=","`. `config` and any other keywords are client properties.
     """
     progress = synchronous(progress, "progress", "use a plain function")
+    _check_foreign_arguments(properties, dry_run)
     if isinstance(types, type):
         from .streams._types import columns_of
 
@@ -190,6 +209,16 @@ def load(
     if topic is not None and found.get("appended"):
         _warn_of_append(topic)
     return loaded
+
+
+def _check_foreign_arguments(properties: Mapping[str, Any], dry_run: bool) -> None:
+    for name, value in properties.items():
+        if name in _FOREIGN_ARGUMENTS and value is not None:
+            message = f"load() has no argument {name}: {_FOREIGN_ARGUMENTS[name]}"
+            if not dry_run:
+                raise ValueError(message)
+            # A dry run has no client, so it accepts any property.
+            warnings.warn(message, stacklevel=3)
 
 
 def _argument(option: str) -> str:
