@@ -280,3 +280,15 @@ def test_arguments_of_other_readers_name_ours(broker, name, ours):
         wellhead.load(io.StringIO(TABLE), "t", broker, **{name: ";"})
     with pytest.warns(UserWarning, match=message):
         wellhead.load(io.StringIO(TABLE), dry_run=True, **{name: ";"})
+
+
+@pytest.mark.parametrize("number, flag", [(0, False), (1, True)])
+def test_a_header_is_no_line_number(number, flag):
+    def columns(header):
+        return wellhead.load(io.StringIO("a,b\n1,2\n"), dry_run=True, header=header).columns
+
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        expected = columns(flag)
+    with pytest.warns(UserWarning, match=f"header={number} means header={flag}, not a line"):
+        assert columns(number) == expected

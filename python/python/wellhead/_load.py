@@ -167,6 +167,12 @@ def load(
     """
     progress = synchronous(progress, "progress", "use a plain function")
     _check_foreign_arguments(properties, dry_run)
+    if type(header) is not bool and header in (0, 1):
+        warnings.warn(
+            f"header={header} means header={bool(header)}, not a line number as in pandas. Pass "
+            "header=True if a line names the columns, and skip= for the lines above it",
+            stacklevel=2,
+        )
     if isinstance(types, type):
         from .streams._types import columns_of
 
