@@ -66,8 +66,8 @@ def call(name: str, *args: Any) -> "Expr":
 class Expr:
     """An expression that is evaluated for each row. Create one with `col`, `lit` or `when`.
 
-    `&`, `|` and `~` mean AND, OR and NOT. Nothing is evaluated until the application runs. An
-    invalid expression raises ValueError when it is passed to an operator.
+    `&`, `|` and `~` mean AND, OR and NOT, and `== None` means IS NULL. Nothing is evaluated until
+    the application runs. An invalid expression raises ValueError when it is passed to an operator.
     """
 
     __slots__ = ("_json", "_name")
@@ -104,10 +104,10 @@ class Expr:
     __hash__ = None  # type: ignore[assignment]
 
     def __eq__(self, other: Any) -> "Expr":  # type: ignore[override]
-        return call("=", self, other)
+        return self.is_null() if other is None else call("=", self, other)
 
     def __ne__(self, other: Any) -> "Expr":  # type: ignore[override]
-        return call("!=", self, other)
+        return self.is_not_null() if other is None else call("!=", self, other)
 
     def __lt__(self, other: Any) -> "Expr":
         return call("<", self, other)
@@ -190,8 +190,12 @@ class Expr:
         return call("coalesce", self, value)
 
     def is_in(self, values: Iterable[Any]) -> "Expr":
-        """Whether the value equals one of `values`."""
-        return call("in", self, *values)
+        """Whether the value equals one of `values`. None matches null."""
+        values = list(values)
+        present = [value for value in values if value is not None]
+        if len(present) == len(values):
+            return call("in", self, *values)
+        return self.is_null() | call("in", self, *present) if present else self.is_null()
 
     def between(self, low: Any, high: Any) -> "Expr":
         """Whether the value is between `low` and `high`, inclusive."""
