@@ -30,3 +30,10 @@ def output(build: Callable[[Stream], Stream]) -> list[Any]:
 )
 def test_none_matches_null(condition: Any, kept: list[Any]) -> None:
     assert output(lambda rows: rows.filter(condition)) == kept
+
+
+def test_a_function_is_no_expression() -> None:
+    rows = App("idioms").stream("in", {"x": int})
+    for operator in (rows.filter, rows.branch, rows.group_by, lambda f: rows.with_columns(y=f)):
+        with pytest.raises(TypeError, match="not the function <lambda>: write col.*map_batches"):
+            operator(lambda row: row["x"] > 1)

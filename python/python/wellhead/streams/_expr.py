@@ -47,6 +47,12 @@ def _literal(value: Any) -> _Json:
         return _literal(value.value if isinstance(value, Enum) else str(value))
     if hasattr(value, "item"):
         return _literal(value.item())  # numpy's numbers
+    if callable(value):
+        raise TypeError(
+            f"expected an expression, not the function {getattr(value, '__name__', value)}: write "
+            'col("price") > 100 or the SQL "price > 100". To run Python code, use map_batches(), '
+            "or App.register_function() and App.sql()"
+        )
     raise TypeError(
         f"{value!r} is not a valid literal: expected bool, int, float, Decimal, str, bytes, "
         "datetime, timedelta or None"
