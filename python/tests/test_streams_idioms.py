@@ -37,3 +37,20 @@ def test_a_function_is_no_expression() -> None:
     for operator in (rows.filter, rows.branch, rows.group_by, lambda f: rows.with_columns(y=f)):
         with pytest.raises(TypeError, match="not the function <lambda>: write col.*map_batches"):
             operator(lambda row: row["x"] > 1)
+
+
+@pytest.mark.parametrize("text", ["2024-01-05", "2024/1/5", "05/01/2024", "2024-01-05 10:00:00"])
+def test_a_date_is_no_arithmetic(text: str) -> None:
+    with pytest.raises(ValueError, match=rf"looks like a date.*lit\('{text}'\)"):
+        output(lambda rows: rows.with_columns(x=text))
+    assert output(lambda rows: rows.with_columns(x=lit(text))) == [text] * 3
+    assert App("idioms").stream("in", {text: int}).select(text).columns == [text]
+
+
+@pytest.mark.parametrize(
+    "text, number, warns",
+    [("2024-01", 2023, True), ("0150", 150, True), ("2024 - 1 - 5", 2018, False), ("0", 0, False)],
+)
+def test_a_code_that_becomes_a_number(text: str, number: int, warns: bool, caplog: Any) -> None:
+    assert output(lambda rows: rows.with_columns(x=text)) == [number] * 3
+    assert (f"write lit('{text}') for the text" in caplog.text) == warns

@@ -2,11 +2,13 @@
 
 import datetime as _dt
 import difflib
+import re
 from decimal import Decimal
 from enum import Enum
 from typing import Any, Collection, Dict, Iterable, List, Optional, Tuple, Union
 from uuid import UUID
 
+from .._log_once import warn_once
 from .._wellhead import _parse_expr
 from ._times import is_moment, is_span, moment_ms, ms, span_ms
 from ._types import type_name
@@ -17,6 +19,15 @@ IntoExpr = Union["Expr", str, bytes, bool, int, float, Decimal, _dt.datetime, _d
 _Json = Any
 # `Expr.str` hides the type of that name inside the class.
 _Str = str
+
+_YEAR, _DAY_OR_MONTH = r"(?:19|20)\d\d", r"(?:0?[1-9]|[12]\d|3[01])"
+#: Dates, which SQL would read as subtractions or divisions.
+_DATE = re.compile(
+    rf"{_YEAR}([-/]){_DAY_OR_MONTH}\1{_DAY_OR_MONTH}(?:[ T]\d\d:.*)?"
+    rf"|{_DAY_OR_MONTH}([-/]){_DAY_OR_MONTH}\2{_YEAR}"
+)
+#: Months, phone numbers and postal codes, which may also be meant as numbers.
+_CODE = re.compile(r"\d+(?:-\d+)+|0\d+")
 
 
 def _literal(value: Any) -> _Json:
@@ -479,6 +490,16 @@ def column_expr(value: Any, columns: Collection[str]) -> Expr:
         return Expr(_literal(value))
     if value in columns or value.isidentifier():
         return col(value)
+    if _DATE.fullmatch(value):
+        raise ValueError(
+            f"{value!r} looks like a date, but a string here is a column name or SQL: write "
+            f"lit({value!r}) for the text, or pass a datetime.date"
+        )
+    if _CODE.fullmatch(value):
+        warn_once(
+            f"{value!r} is evaluated as SQL, which gives a number: write lit({value!r}) for the "
+            f"text, or expr({value!r}) for the number"
+        )
     try:
         return expr(value)
     except ValueError as e:
