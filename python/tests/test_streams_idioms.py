@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from wellhead.streams import App, Stream, TestDriver, col, lit
+from wellhead.streams import App, Stream, TestDriver, col, lit, tumble
 
 
 def output(build: Callable[[Stream], Stream]) -> list[Any]:
@@ -54,3 +54,14 @@ def test_a_date_is_no_arithmetic(text: str) -> None:
 def test_a_code_that_becomes_a_number(text: str, number: int, warns: bool, caplog: Any) -> None:
     assert output(lambda rows: rows.with_columns(x=text)) == [number] * 3
     assert (f"write lit('{text}') for the text" in caplog.text) == warns
+
+
+@pytest.mark.parametrize(
+    "text, size_ms, warns",
+    [("3M", 180_000, True), ("3MS", 3, True), ("3m", 180_000, False), ("1H3M", 3_780_000, False)],
+)
+def test_a_duration_that_looks_like_months(
+    text: str, size_ms: int, warns: bool, caplog: Any
+) -> None:
+    assert repr(tumble(text)) == f"<tumbling window size_ms={size_ms}>"
+    assert ("not months" in caplog.text) == warns

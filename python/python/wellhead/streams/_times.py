@@ -14,6 +14,8 @@ import sys
 from fractions import Fraction
 from typing import Any, Optional, Union
 
+from .._log_once import warn_once
+
 _UNITS = {
     "ms": 1,
     "s": 1000,
@@ -34,6 +36,8 @@ for _word, _unit in (
 ):
     _UNITS[_word] = _UNITS[_word + "s"] = _UNITS[_unit]
 _PART = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]+)\s*", re.IGNORECASE)
+#: The units that mean months in pandas.
+_MONTH_LIKE = {"M": "minutes", "MS": "milliseconds"}
 
 #: What numpy calls its units, in milliseconds. Months and years have no length of their own.
 _NUMPY = {"W": 604_800_000, "D": 86_400_000, "h": 3_600_000, "m": 60_000, "s": 1000, "ms": 1}
@@ -139,6 +143,11 @@ def ms(value: Any, what: str) -> int:
     total = _text_ms(value, what)
     if abs(total - round(total)) > 1e-3:
         raise ValueError(f'{what}: "{value}" is not a whole number of milliseconds')
+    if (part := _PART.fullmatch(value)) and part[2] in _MONTH_LIKE:
+        warn_once(
+            f'{what}: "{value}" is in {_MONTH_LIKE[part[2]]}, not months: write "{value.lower()}". '
+            'A month has no fixed length; group by col(...).dt.truncate("month") instead'
+        )
     return round(total)
 
 
