@@ -1,11 +1,12 @@
 """Idioms of Python and pandas in a streams program: each works, or names its alternative."""
 
+import operator
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
-from wellhead.streams import App, Stream, TestDriver, col, lit, tumble
+from wellhead.streams import App, Frame, Stream, TestDriver, col, lit, tumble
 
 
 def output(build: Callable[[Stream], Stream]) -> list[Any]:
@@ -34,9 +35,9 @@ def test_none_matches_null(condition: Any, kept: list[Any]) -> None:
 
 def test_a_function_is_no_expression() -> None:
     rows = App("idioms").stream("in", {"x": int})
-    for operator in (rows.filter, rows.branch, rows.group_by, lambda f: rows.with_columns(y=f)):
+    for method in (rows.filter, rows.branch, rows.group_by, lambda f: rows.with_columns(y=f)):
         with pytest.raises(TypeError, match="not the function <lambda>: write col.*map_batches"):
-            operator(lambda row: row["x"] > 1)
+            method(lambda row: row["x"] > 1)
 
 
 @pytest.mark.parametrize("text", ["2024-01-05", "2024/1/5", "05/01/2024", "2024-01-05 10:00:00"])
@@ -65,3 +66,20 @@ def test_a_duration_that_looks_like_months(
 ) -> None:
     assert repr(tumble(text)) == f"<tumbling window size_ms={size_ms}>"
     assert ("not months" in caplog.text) == warns
+
+
+def test_a_batch_yields_its_rows() -> None:
+    def keep_twos(batch: Frame) -> list[dict[str, Any]]:
+        return [row for row in batch if row["x"] == 2]
+
+    assert output(lambda rows: rows.map_batches(keep_twos, {"x": int})) == [2]
+
+
+def test_a_column_is_not_compared_as_a_whole() -> None:
+    batch = Frame.from_dict({"item": ["tea"]}, {"item": str})
+    column = batch["item"]
+    for other in ("tea", 1, ["tea"], batch["item"]):
+        for compare in (operator.eq, operator.ne):
+            with pytest.raises(TypeError, match="column 'item' cannot be compared as a whole"):
+                compare(column, other)
+    assert column in [None, column] and column in {column}

@@ -3,8 +3,11 @@
 import base64
 import datetime as _dt
 import decimal
+import enum
 import functools
 import json as _json
+import numbers
+import uuid
 from typing import Any, Dict, Iterator, List, Optional, Tuple
 
 from .. import _large
@@ -15,6 +18,9 @@ from .._wellhead import _Frame
 from ._polars import typed
 from ._times import datetime_of_ms, is_moment, is_span, moment_ms, span_ms
 from ._types import Columns, SchemaLike, fields
+
+#: A comparison of a column with one of these is meant for its values.
+_VALUE_CLASSES = (str, bytes, numbers.Number, _dt.date, enum.Enum, uuid.UUID, list, tuple)
 
 
 class Column:
@@ -45,6 +51,16 @@ class Column:
             raise IndexError("row out of range")
         return _python(self._frame.values(self._index, at, 1), self.type)[0]
 
+    def __eq__(self, other: object) -> bool:
+        if other is self or not isinstance(other, (Column, *_VALUE_CLASSES)):
+            return NotImplemented
+        raise TypeError(
+            f"the column {self.name!r} cannot be compared as a whole: compare its values, as in "
+            f"[row for row in batch if row[{self.name!r}] == ...], or use batch.to_pandas()"
+        )
+
+    __hash__ = object.__hash__
+
     def __repr__(self) -> str:
         return f"<column {self.name} {self.type}, {len(self)} values>"
 
@@ -54,7 +70,7 @@ class Frame:
 
     It implements the Arrow PyCapsule interface, so `pyarrow.table(frame)`,
     `polars.DataFrame(frame)` and DuckDB read it without copying. Those libraries are optional.
-    Timestamps are in UTC.
+    Timestamps are in UTC. Iterating yields a dict for each row.
     """
 
     __slots__ = ("_native",)
@@ -97,6 +113,9 @@ class Frame:
 
     def __contains__(self, name: object) -> bool:
         return name in self._native.names()
+
+    def __iter__(self) -> Iterator[Dict[str, Any]]:
+        return iter(self.to_pylist())
 
     def slice(self, start: int, count: Optional[int] = None) -> "Frame":
         """Returns `count` rows (default: all) from row `start`, without copying."""
