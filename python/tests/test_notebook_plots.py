@@ -47,6 +47,19 @@ def test_bars_do_not_overlap(columns):
     assert all(a.get_x() + a.get_width() <= b.get_x() + 1e-9 for a, b in zip(bars, bars[1:]))
 
 
+@pytest.mark.parametrize(
+    "xs, groups, axis",
+    [
+        (["Jan", "Feb", "Feb", "Mar"], "baba", ["Jan", "Feb", "Mar"]),
+        (["2024-03", "2024-02", "2024-01", "2024-02"], "aabb", ["2024-01", "2024-02", "2024-03"]),
+    ],
+)
+def test_lines_share_the_order_of_a_text_axis(xs, groups, axis):
+    axes = drawn({"x": xs, "g": list(groups), "y": range(4)}, by=["g"], kind="line")
+    assert [tick.get_text() for tick in axes.get_xticklabels()] == axis
+    assert [list(line.get_xdata(orig=False)) for line in axes.lines] == [[1, 2], [0, 1]]
+
+
 def test_omitted_series_and_wrong_columns_are_named():
     many = {"x": [1] * 30, "g": [f"g{n}" for n in range(30)], "y": range(30)}
     assert drawn(many).get_title() == "20 of 30 series"

@@ -118,11 +118,14 @@ def _bars(axes: Any, chart: Chart) -> list[Any]:
 def _points(axes: Any, chart: Chart) -> list[Any]:
     from matplotlib import dates
 
+    places = {category: at for at, category in enumerate(chart.categories)}
+    if places:
+        # Otherwise matplotlib orders the axis by the first series that has each value.
+        axes.xaxis.update_units(chart.categories)
     artists = []
     for series in chart.series:
         points = [point for point in series.points if point[0] is not None]
-        if points and not isinstance(points[0][0], str):
-            points.sort(key=lambda point: point[0])
+        points.sort(key=lambda point: places[point[0]] if places else point[0])
         xs, ys = [x for x, _ in points], [y for _, y in points]
         if chart.kind == "scatter":
             artists.append(axes.scatter(xs, ys, s=16, label=series.label))

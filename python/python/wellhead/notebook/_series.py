@@ -1,5 +1,6 @@
 """Splits a result into the series of a plot: one for each group and value column."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -10,6 +11,8 @@ from ..streams._frame import _cell
 
 #: The number of distinct colours.
 SERIES_MAX = 20
+#: Text that starts with a year and a month, and so sorts by time.
+_ISO_DATE = re.compile(r"\d{4}-\d\d(?!\d)")
 
 
 @dataclass
@@ -24,7 +27,7 @@ class Chart:
     y: list[str]
     by: list[str]
     kind: str
-    #: The values of `x`, in the order of the result.
+    #: The values of `x` along the axis. Empty if the axis is continuous.
     categories: list[Any]
     #: The `SERIES_MAX` longest, of `total`.
     series: list[Series]
@@ -62,12 +65,18 @@ def chart(
             parts = [*group, name] if len(y) > 1 or not by else group
             points = [(xs[row], columns[name][row]) for row in groups[group]]
             series.append(Series(", ".join(parts), points))
-    categories = list(dict.fromkeys(map(label, xs))) if kind == "bar" else []
+    categories = list(dict.fromkeys(map(label, xs))) if kind == "bar" else _text_axis(xs)
     return Chart(x, y, by, kind, categories, series[:SERIES_MAX], len(groups) * len(y))
 
 
 def label(value: Any) -> str:
     return "null" if value is None else _cell(value)
+
+
+def _text_axis(xs: list[Any]) -> list[str]:
+    """Dates are sorted, and other text keeps the order of the result."""
+    texts = list(dict.fromkeys(x for x in xs if isinstance(x, str)))
+    return sorted(texts) if all(map(_ISO_DATE.match, texts)) else texts
 
 
 def _group_columns(
