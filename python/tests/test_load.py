@@ -285,10 +285,14 @@ def test_arguments_of_other_readers_name_ours(broker, name, ours):
 @pytest.mark.parametrize("number, flag", [(0, False), (1, True)])
 def test_a_header_is_no_line_number(number, flag):
     def columns(header):
-        return wellhead.load(io.StringIO("a,b\n1,2\n"), dry_run=True, header=header).columns
+        file, types = io.StringIO("a,b\nx,y\n"), dict.fromkeys(names, "string")
+        loaded = wellhead.load(file, dry_run=True, file_format="csv", types=types, header=header)
+        return list(loaded.columns)
+
+    names = ["a", "b"] if flag else ["column1", "column2"]
 
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        expected = columns(flag)
+        assert columns(flag) == names
     with pytest.warns(UserWarning, match=f"header={number} means header={flag}, not a line"):
-        assert columns(number) == expected
+        assert columns(number) == names

@@ -323,7 +323,8 @@ def _periods_as_text(table: Any) -> Any:
     for at, field in enumerate(table.schema):
         type_ = field.type.value_type if pyarrow.types.is_dictionary(field.type) else field.type
         if getattr(type_, "extension_name", None) == "pandas.period":
-            texts = table[at].to_pandas().astype("string")
+            chunks = [c if c.type == type_ else c.dictionary_decode() for c in table[at].chunks]
+            texts = pyarrow.chunked_array(chunks, type_).to_pandas().astype("string")
             table = table.set_column(at, field.name, pyarrow.array(texts, pyarrow.string()))
     return table
 
