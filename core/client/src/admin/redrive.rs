@@ -318,7 +318,7 @@ impl Redrive<'_> {
             }
             result => result,
         };
-        producer.transaction(self.timeout, |_| {
+        let send_all = || {
             for job in batch {
                 let headers: Vec<_> = job.headers.iter().map(|h| (&*h.0, h.1.as_deref())).collect();
                 send(&ProducerRecord {
@@ -331,6 +331,11 @@ impl Redrive<'_> {
             send(
                 &ProducerRecord::text(&self.checkpoints.topic, key, &next.to_string()).partition(0),
             )
+        };
+        producer.transaction(self.timeout, |_| match send_all() {
+            // An earlier record has failed. The commit fails too, and has that record's error code.
+            Err(e) if e.txn_requires_abort() => Ok(()),
+            result => result,
         })
     }
 }
