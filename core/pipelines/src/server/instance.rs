@@ -171,7 +171,14 @@ impl Instance {
                         if awaited.is_some() { QueryState::Waiting } else { QueryState::Running }
                     } else {
                         let seconds = (now_ms - *probed_ms) / 1000;
-                        self.warning = Some(format!("it has made no progress for {seconds} s"));
+                        let cause = match &self.registration {
+                            Some(run) if run.is_waiting() => {
+                                ", because the node's queries exceed its memory"
+                            }
+                            _ => "",
+                        };
+                        self.warning =
+                            Some(format!("it has made no progress for {seconds} s{cause}"));
                         QueryState::Waiting
                     }
                 }

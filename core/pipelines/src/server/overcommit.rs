@@ -27,6 +27,7 @@ struct Run {
     budget_bytes: u64,
     supervision: Arc<Supervision>,
     is_stopping: bool,
+    is_waiting: bool,
 }
 
 /// A query counts as running until this is dropped.
@@ -46,7 +47,8 @@ impl RunningQueries {
         budget_bytes: u64,
         supervision: Arc<Supervision>,
     ) -> Registration {
-        self.runs.lock().insert(id, Run { budget_bytes, supervision, is_stopping: false });
+        let run = Run { budget_bytes, supervision, is_stopping: false, is_waiting: false };
+        self.runs.lock().insert(id, run);
         Registration { queries: self.clone(), id }
     }
 
@@ -60,7 +62,7 @@ impl RunningQueries {
 
     /// Fails for a query that would have to wait although it is stopping.
     fn has_room(&self, id: ObjectId, state_bytes: usize) -> Result<bool> {
-        let runs = self.runs.lock();
+        let mut runs = self.runs.lock();
         runs.get(&id).inspect(|run| run.supervision.memory_bytes.store(state_bytes, Relaxed));
 
         let usage =
@@ -68,6 +70,9 @@ impl RunningQueries {
         let queries: Vec<_> = runs.values().map(usage).collect();
         let budgets = queries.iter().map(|(budget, _)| *budget).fold(0, u64::saturating_add);
         let has_room = budgets <= self.limit.capacity_bytes(&queries);
+        if let Some(run) = runs.get_mut(&id) {
+            run.is_waiting = !has_room;
+        }
 
         if !has_room && runs.get(&id).is_none_or(|run| run.is_stopping) {
             let text = "the query was stopped while it waited for its node's memory";
@@ -78,6 +83,11 @@ impl RunningQueries {
 }
 
 impl Registration {
+    /// Whether the query's state waits for room.
+    pub fn is_waiting(&self) -> bool {
+        self.queries.runs.lock().get(&self.id).is_some_and(|run| run.is_waiting)
+    }
+
     /// Ends the query's wait for memory with an error.
     pub fn begin_stop(&self) {
         if let Some(run) = self.queries.runs.lock().get_mut(&self.id) {
@@ -114,17 +124,19 @@ mod tests {
             let supervision = Supervision::new("q", false, Arc::new(UnlimitedDisk));
             queries.register(ObjectId(id), 64 << 20, Arc::new(supervision))
         };
-        let [_first, second, _third] = [1, 2, 3].map(register);
+        let [first, second, _third] = [1, 2, 3].map(register);
         let has_room = |id, mib| queries.has_room(ObjectId(id), mib * MIB);
 
         // Each counts with twice its state, and 4 MiB for buffers.
         assert_eq!([has_room(1, 20), has_room(2, 20), has_room(3, 18)], [const { Ok(true) }; 3]);
         assert_eq!([has_room(3, 19), has_room(1, 20)], [Ok(false), Ok(false)]);
+        assert_eq!([first.is_waiting(), second.is_waiting()], [true, false]);
 
         second.begin_stop();
         assert_eq!(has_room(2, 20).unwrap_err().code, Code::STATE);
         assert_eq!(has_room(1, 20), Ok(false));
         drop(second);
         assert_eq!([has_room(1, 64), has_room(3, 64)], [Ok(true), Ok(true)]);
+        assert!(!first.is_waiting());
     }
 }
