@@ -45,6 +45,16 @@ pub fn days_in(year: i64, month: i64) -> i64 {
     first_of_month(year, month).num_days_in_month().into()
 }
 
+/// Whether the text has a time of day that is no whole millisecond, such as `10:00:00.000123`.
+#[doc(hidden)]
+pub fn has_sub_millisecond_digits(text: &[u8]) -> bool {
+    text.windows(5).enumerate().any(|(at, seconds)| {
+        let fraction = || text[at + 5..].iter().take_while(|b| b.is_ascii_digit());
+        matches!(seconds, [b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9', b'.' | b','])
+            && fraction().skip(3).any(|digit| *digit != b'0')
+    })
+}
+
 struct TextCursor<'a>(&'a [u8]);
 impl TextCursor<'_> {
     fn digits(&mut self, n: usize) -> Option<i64> {

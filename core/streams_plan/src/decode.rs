@@ -3,7 +3,7 @@
 //! The engine reads with it, and INSERT checks with it that its rows would be read back.
 
 use crate::expr::Bound;
-use crate::format::{InputCheck, SourceDecoder, SourceSchema};
+use crate::format::{InputCheck, KeyCheck, SourceDecoder, SourceSchema};
 use crate::types::Schema;
 use crate::{Source, SourceKind};
 use arrow_array::cast::AsArray;
@@ -22,6 +22,8 @@ pub struct RecordDecoder {
     schema: Arc<Schema>,
     key: Option<SourceDecoder>,
     value: SourceDecoder,
+    key_check: KeyCheck,
+    is_check_paused: bool,
     /// The event time, as it was written and as an expression.
     time: Option<(String, Bound)>,
 }
@@ -40,6 +42,8 @@ impl RecordDecoder {
             schema: schema.clone(),
             key,
             value,
+            key_check: KeyCheck::new(source, &check),
+            is_check_paused: false,
             time: source.time.clone().zip(time),
         })
     }
@@ -47,6 +51,13 @@ impl RecordDecoder {
     /// Suspends or resumes the check that the input fits the declared columns.
     pub fn pause_check(&mut self, is_paused: bool) {
         self.key.iter_mut().chain([&mut self.value]).for_each(|d| d.pause_check(is_paused));
+        self.is_check_paused = is_paused;
+    }
+
+    /// Warns if a record has a key, which the source does not declare and `output` does not get.
+    #[doc(hidden)]
+    pub fn watch_undeclared_keys(&mut self, source: &Source, output: &str) {
+        self.key_check.watch_undeclared_keys(source, output);
     }
 
     /// The key and value columns of a batch, with a row for each record.
@@ -55,6 +66,11 @@ impl RecordDecoder {
         keys: &[Option<&[u8]>],
         values: &[Option<&[u8]>],
     ) -> Result<(Vec<ArrayRef>, BadRecords)> {
+        if !self.is_check_paused {
+            self.key_check.observe(&mut keys.iter().copied().zip(values.iter().copied()));
+            self.key_check.observe_undeclared(keys);
+        }
+
         let mut columns = Vec::with_capacity(self.schema.len());
         let mut bad = BadRecords::new();
         if let Some(d) = &mut self.key {

@@ -1,11 +1,14 @@
 //! Warnings about records that are readable but do not match their declaration: a column that no
 //! record has, a timestamp in the wrong unit, Debezium's placeholder for an unchanged value, a
-//! table's key with more digits than its type.
+//! table's key with more digits than its type, keys that are not where they are declared.
 //!
 //! A check ends at the first value that refutes it, and then costs nothing.
 
+mod keys;
 #[cfg(test)]
 mod tests;
+
+pub use keys::KeyCheck;
 
 use super::SourceSchema;
 use super::logical::UNAVAILABLE;
@@ -58,7 +61,11 @@ enum CheckKind {
     Precision,
     /// A value of another kind than its inferred column. Nothing refutes it.
     Outlier,
+    /// The records' keys are not the declared ones. Nothing refutes it.
+    Key,
 }
+
+type SourceAndOutput = (SourceSchema, Option<String>);
 
 enum Evidence {
     None,
@@ -72,8 +79,17 @@ impl InputCheck {
     /// A check that logs each warning once for all tasks that read this source in this process.
     #[doc(hidden)]
     pub fn logged(source: impl Into<SourceSchema>) -> InputCheck {
-        static LIVE: Mutex<Vec<(SourceSchema, Weak<Mutex<Findings>>)>> = Mutex::new(Vec::new());
-        let source = source.into();
+        InputCheck::shared((source.into(), None))
+    }
+
+    /// Like `logged`, for what concerns only the tasks that pass the records on to this topic.
+    #[doc(hidden)]
+    pub fn logged_for_output(source: impl Into<SourceSchema>, output: &str) -> InputCheck {
+        InputCheck::shared((source.into(), Some(output.to_owned())))
+    }
+
+    fn shared(source: SourceAndOutput) -> InputCheck {
+        static LIVE: Mutex<Vec<(SourceAndOutput, Weak<Mutex<Findings>>)>> = Mutex::new(Vec::new());
         let mut live = LIVE.lock();
         live.retain(|(_, findings)| findings.strong_count() > 0);
         let shared = live.iter().find(|(s, _)| *s == source).and_then(|(_, f)| f.upgrade());
@@ -127,8 +143,12 @@ impl InputCheck {
 
     /// Reports the first outlier of a column.
     pub(super) fn report_outlier(&self, topic: &str, column: &str, text: &dyn Fn() -> String) {
+        self.report_first(topic, column, CheckKind::Outlier, text);
+    }
+
+    fn report_first(&self, topic: &str, column: &str, kind: CheckKind, text: &dyn Fn() -> String) {
         let name = column.escape_debug().take(100).collect();
-        let key = (topic.to_owned(), name, CheckKind::Outlier);
+        let key = (topic.to_owned(), name, kind);
         if !self.0.lock().warnings.contains_key(&key) {
             let check = PendingCheck { kind: key.2, name: key.1, indices: Vec::new() };
             self.record(topic, &check, Evidence::Strong(text()));
@@ -141,6 +161,9 @@ impl InputCheck {
         let warning = match evidence {
             Evidence::None => return true,
             Evidence::Refuted => None,
+            Evidence::Weak(text) | Evidence::Strong(text) if watch.name.is_empty() => {
+                Some(format!("topic {topic}: {text}"))
+            }
             Evidence::Weak(text) | Evidence::Strong(text) => {
                 Some(format!("topic {topic}: column \"{}\" {text}", watch.name))
             }
@@ -272,7 +295,7 @@ impl Probe {
                 }
                 CheckKind::Unit => self.unit(watch, values),
                 CheckKind::Placeholder => placeholder(values),
-                CheckKind::Unknown | CheckKind::Outlier => Evidence::None,
+                CheckKind::Unknown | CheckKind::Outlier | CheckKind::Key => Evidence::None,
                 CheckKind::Precision => match &texts {
                     Some(texts) => texts.get(watch.indices[0]).map_or(Evidence::None, precision),
                     None => return false,
@@ -287,7 +310,7 @@ impl Probe {
         let warnings = &mut self.check.0.lock().warnings;
         for (name, kind, warning) in findings {
             let open = self.open.iter().filter(|w| w.name == *name).map(|w| w.kind);
-            let mut kinds = open.chain([CheckKind::Unknown, CheckKind::Outlier]);
+            let mut kinds = open.chain([CheckKind::Unknown, CheckKind::Outlier, CheckKind::Key]);
             if let Some(kind) = kinds.find(|k| *k as u8 == *kind) {
                 let key = (self.topic.clone(), name.clone(), kind);
                 let known = warnings.entry(key).or_insert_with(|| warning.clone());
@@ -427,12 +450,7 @@ fn find_below(name: &str, value: &Value, path: &str) -> Option<String> {
 }
 
 fn precision(texts: &ArrayRef) -> Evidence {
-    let is_finer = |text: &&str| {
-        // A number may have a fraction too, which is not one of seconds.
-        let fraction = text.split_once(':').and_then(|(_, time)| time.split_once('.'));
-        let fraction = fraction.map_or("", |(_, digits)| digits);
-        fraction.bytes().take_while(u8::is_ascii_digit).skip(3).any(|digit| digit != b'0')
-    };
+    let is_finer = |text: &&str| calendar::has_sub_millisecond_digits(text.as_bytes());
     texts.as_string::<i32>().iter().flatten().find(is_finer).map_or(Evidence::None, |text| {
         Evidence::Strong(format!(
             "is a key with digits beyond milliseconds ({text}), so keys that differ only in \

@@ -42,6 +42,8 @@ pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks
 pub use inferred::outlier_decoder;
 pub use input_check::InputCheck;
 #[doc(hidden)]
+pub use input_check::KeyCheck;
+#[doc(hidden)]
 pub use null_key::{NULL_KEY, encode_null_key};
 pub use registered::{JsonRenderer, Registered, read_json};
 pub use source::SourceDecoder;

@@ -11,7 +11,7 @@ use wellhead_client::admin::{ConfigResource, ResourceType};
 use wellhead_sql::syntax::RecoveryAction;
 use wellhead_streams::Format;
 use wellhead_streams::format::InputCheck;
-use wellhead_streams::plan::{NodeOp, Plan, Sink, SourceKind};
+use wellhead_streams::plan::{Checked, NodeKind, NodeOp, Plan, Sink, SourceKind};
 use wellhead_streams::run::{App, EXCLUSION_PREFIX};
 
 /// Warnings travel in every heartbeat.
@@ -152,11 +152,24 @@ pub fn report(app: &App, dropped_before: u64, status: &mut Status) {
     let at_start = if status.instance == 0 { counts.dropped_at_start } else { 0 };
     status.dropped = status.dropped.max(dropped_before + counts.dropped + at_start);
     status.dead_letters = counts.stored.or(status.dead_letters);
-    let sources = app.plan().sources().map(|(_, source)| InputCheck::logged(source));
-    let warnings = sources.flat_map(|check| check.all_warnings()).chain(app.timing_warnings());
+    let checks = input_checks(app.plan());
+    let warnings = checks.iter().flat_map(InputCheck::all_warnings).chain(app.timing_warnings());
     // The error already has the cause of a record that this run has lost.
     let cause = counts.cause.filter(|_| !has_error).map(|cause| format!("dead letter: {cause}"));
     status.warnings = summary(&warnings.chain(cause).collect::<Vec<_>>());
+}
+
+fn input_checks(plan: &Checked) -> Vec<InputCheck> {
+    let mut checks = Vec::new();
+    for (_, source) in plan.sources() {
+        checks.push(InputCheck::logged(source));
+        for node in &plan.nodes {
+            if let NodeKind::Plan(NodeOp::Sink(sink)) = &node.kind {
+                checks.push(InputCheck::logged_for_output(source, &sink.topic));
+            }
+        }
+    }
+    checks
 }
 
 pub fn summary(warnings: &[String]) -> Option<String> {

@@ -9,13 +9,13 @@ use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
 use crate::dropped::{DropKind, DroppedRecords};
 use crate::format::Encoder;
 use crate::headers::{self, Headers};
-use crate::plan::{self, Checked};
+use crate::plan::{self, Checked, NodeKind, NodeOp};
 use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
 use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, StringArray};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Result};
 
@@ -102,6 +102,29 @@ impl SourceReader {
 
     pub(super) fn with_dates(self, dates: Vec<usize>) -> SourceReader {
         SourceReader { dates, ..self }
+    }
+
+    /// Warns if the source at `node` has keys that it does not declare, and passes its records on.
+    pub(super) fn watch_undeclared_keys(&mut self, plan: &Checked, node: usize) {
+        let mut reached = BTreeSet::from([node]);
+        for (at, n) in plan.nodes.iter().enumerate().filter(|(_, n)| n.schema.key_len() == 0) {
+            if !n.inputs.first().is_some_and(|input| reached.contains(&input.node)) {
+                continue;
+            }
+            match &n.kind {
+                NodeKind::Plan(NodeOp::Sink(sink)) if sink.key.is_none() => {
+                    return self.decoder.watch_undeclared_keys(&self.source, &sink.topic);
+                }
+                NodeKind::Plan(
+                    NodeOp::Filter { .. }
+                    | NodeOp::Select { .. }
+                    | NodeOp::Explode { .. }
+                    | NodeOp::Foreach { .. }
+                    | NodeOp::Marker,
+                ) => drop(reached.insert(at)),
+                _ => {}
+            }
+        }
     }
 
     pub(super) fn set_replay(&mut self, is_replay: bool) {

@@ -21,7 +21,7 @@ use crate::dead_letters::key_excerpt;
 use crate::dropped::{DropReason, DroppedRecords, Example};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
-use crate::plan::{Checked, NodeKind, NodeOp, Rules, StoreSpec};
+use crate::plan::{Checked, NodeKind, NodeOp, Rules, SourceKind, StoreSpec};
 use crate::state::spill::{chunk_bytes, next_rows, value_bytes};
 use crate::state::{Store, TableStore};
 use arrow_array::cast::AsArray;
@@ -111,6 +111,9 @@ impl Task {
                     reader.skips_keyless =
                         !s.is_single_row() && shared.plan.rules(at) == Rules::Standard;
                     reader.policy = shared.rejections.policy.clone();
+                    if s.key.is_empty() && s.kind == SourceKind::Stream {
+                        reader.watch_undeclared_keys(&shared.plan, at);
+                    }
                     t.readers.insert(at, reader);
                 }
                 NodeKind::Move { .. } | NodeKind::Plan(NodeOp::ProcessingTime { .. }) => {}

@@ -94,3 +94,34 @@ fn a_key_with_microseconds_gives_a_warning_in_a_table() {
         assert!(found.iter().all(|warning| warning.contains("declare it as string")));
     }
 }
+
+#[test]
+fn a_key_that_differs_from_its_field_is_reported() {
+    for (column, key, value, part) in [
+        ("who string", None, json!({"who": "ann"}), "\"ann\" in that field has no key"),
+        ("who string", Some("1"), json!({"who": "ann"}), "has the key \"1\""),
+        ("id int", Some("8"), json!({"id": 7}), "has the key \"8\""),
+        ("id int", Some("7"), json!({"id": 7}), ""),
+        ("who string", Some("ann"), json!({"who": "ann"}), ""),
+        ("who string", None, json!({"who": null}), ""),
+        ("who string", Some("ann"), json!({"n": 1}), ""),
+        ("at timestamp", Some("0"), json!({"at": "1970-01-01"}), ""),
+    ] {
+        let source = SourceSchema {
+            topic: "t".to_owned(),
+            is_stream: true,
+            key: fields(column),
+            key_format: Format::Text,
+            fields: fields("n int"),
+            format: Format::Json,
+            time: None,
+        };
+        let (check, text) = (InputCheck::default(), value.to_string());
+        let record = (key.map(str::as_bytes), Some(text.as_bytes()));
+        KeyCheck::new(source, &check).observe(&mut [record, record].into_iter());
+
+        let found = check.warnings();
+        assert_eq!(found.len(), usize::from(!part.is_empty()), "{value}: {found:?}");
+        assert!(found.iter().all(|warning| warning.contains(part)), "{value}: {found:?}");
+    }
+}
