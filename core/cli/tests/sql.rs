@@ -215,7 +215,7 @@ fn errors_have_positions_and_suggestions() {
         ),
         // Unsupported in a continuous query, in any position.
         (
-            "SELECT _timestamp AT TIME ZONE 'Europe/Berlin' AS x FROM orders EMIT CHANGES",
+            "SELECT _timestamp AT TIME ZONE 'Europe/Bern' AS x FROM orders EMIT CHANGES",
             "line 2, column 8",
         ),
         ("SELECT customer SIMILAR TO 'a%' AS x FROM orders EMIT CHANGES", "line 2, column 8"),

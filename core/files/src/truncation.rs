@@ -9,6 +9,7 @@ use arrow_array::{Array, ArrayRef, make_array};
 use arrow_schema::{DataType, TimeUnit};
 use std::collections::BTreeMap;
 use wellhead_expr::Type;
+use wellhead_expr::calendar::has_sub_millisecond_digits;
 
 const REMEDY: &str = "the type string keeps them";
 /// No option sets the type of a nested value before it is converted.
@@ -52,15 +53,6 @@ impl TruncatedColumns {
         });
         findings.collect()
     }
-}
-
-/// Whether the text has a time of day that is no whole millisecond, such as `10:00:00.000123`.
-pub fn has_sub_millisecond_digits(text: &[u8]) -> bool {
-    text.windows(5).enumerate().any(|(at, seconds)| {
-        let fraction = || text[at + 5..].iter().take_while(|b| b.is_ascii_digit());
-        matches!(seconds, [b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9', b'.' | b','])
-            && fraction().skip(3).any(|digit| *digit != b'0')
-    })
 }
 
 /// Whether a timestamp, at any depth, is no whole millisecond.

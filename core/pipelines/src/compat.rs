@@ -69,11 +69,12 @@ fn calls_new_function(plan: &Plan) -> bool {
 }
 
 impl Object {
-    /// Release 0.3.0 stored a DATE column as a timestamp.
+    /// Release 0.3.0 stored a DATE column as a timestamp, and 0.4.0 a `timestamptz`.
     pub(crate) fn with_dates(mut self) -> Object {
         if let (Some(Relation { topic: Some(_), definition, .. }), None) =
             (&mut self.relation, &self.job)
-            && self.statement.to_ascii_lowercase().contains("date")
+            && let text = self.statement.to_ascii_lowercase()
+            && ["date", "tz", "zone"].iter().any(|word| text.contains(word))
             && let Some(typed) = Catalog::restore_types(definition, &self.statement)
         {
             *definition = typed;

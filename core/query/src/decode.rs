@@ -18,7 +18,8 @@ use wellhead_streams::arrow::arrow_schema::SchemaRef;
 use wellhead_streams::arrow::arrow_select;
 use wellhead_streams::chunk::{Chunk, kernel};
 use wellhead_streams::expr::{Bound, Expr, PSEUDO};
-use wellhead_streams::format::{Decoder, Format, SourceDecoder};
+use wellhead_streams::format::{Decoder, Format, KeyCheck, SourceDecoder};
+use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::selection::matches_by_name;
 use wellhead_streams::{Field, Schema};
 
@@ -48,6 +49,7 @@ pub struct RecordDecoder {
     time: Option<Origin>,
     /// An event time that is computed, with the columns that it reads.
     computed_time: Option<(Bound, Arc<Schema>, Vec<Origin>)>,
+    key_check: KeyCheck,
     early_filter: Option<FilterEvaluator>,
     warnings: QueryWarnings,
     normalize: fn(&ArrayRef) -> ArrayRef,
@@ -203,6 +205,7 @@ impl RecordDecoder {
                 None
             },
             topic: topic.clone(),
+            key_check: KeyCheck::new(s, warnings.input_check()),
             early_filter: None,
             normalize: normal,
             unknown_fields: BTreeSet::new(),
@@ -324,6 +327,11 @@ impl RecordDecoder {
     /// Decodes records into rows. A tombstone gives no row. An unreadable record is reported, or is
     /// an error if the source is strict.
     pub fn decode(&mut self, set: &RecordSet) -> Result<Decoded> {
+        self.key_check.observe(&mut set.keys().zip(set.values()));
+        if self.topic.source.kind != SourceKind::Stream && set.keys().any(|key| key.is_none()) {
+            self.key_check.report_keyless_row();
+        }
+
         let rows = self.early_filter.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
         let mut payloads = pick(set.values().collect(), rows.as_deref());
         let (batch, bad) = self.read(set, rows.as_deref(), &payloads)?;

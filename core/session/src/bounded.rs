@@ -51,12 +51,13 @@ impl Engine for StreamsEngine {
         let has_budget = self.properties.iter().any(|(name, _)| name == "state.max.bytes");
         let warning = (self.has_memory_limit && !has_budget)
             .then(|| format!("--memory-limit has no effect without {INSTALL}"));
+        let warnings = plan.warnings.iter().cloned().chain(warning).collect();
         Ok(Box::new(BoundedRows {
             plan,
             schema,
             input,
             dropped: DroppedRecords::default(),
-            warnings: warning.into_iter().collect(),
+            warnings,
         }))
     }
 }

@@ -36,7 +36,8 @@ impl PushQuery {
         let limit = select.annotations.row_limit.take();
         let remaining = limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
         catalog.plan_once();
-        let Executed { plan, result } = execute(&mut catalog, &Statement::Select(select))?;
+        let Executed { plan, result, warnings } =
+            execute(&mut catalog, &Statement::Select(select))?;
         let QueryResult::Query(node) = result else {
             unreachable!("a SELECT has a node");
         };
@@ -44,7 +45,8 @@ impl PushQuery {
         let checked = plan.check()?;
         let live = checked.sources().filter(|(_, s)| until == Until::Dropped && !s.from_latest);
         let sources: Vec<_> = live.map(|(_, source)| source.topic.as_str()).collect();
-        let deletions = DeletionMonitor::new(topics, &sources);
+        let mut deletions = DeletionMonitor::new(topics, &sources);
+        deletions.warnings.extend(warnings);
         let listed = catalog.result_fields().filter(|_| until == Until::Now || !query.is_table());
         let projection = listed.map(|names| projection(query.schema(), names)).transpose()?;
         let schema = projection.as_ref().map_or(query.schema(), |(schema, _)| schema);
@@ -73,7 +75,7 @@ impl PushQuery {
     pub fn dropped_records(&self) -> DroppedRecords {
         self.query.dropped_records()
     }
-    /// Names the sources whose records were replaced or deleted since the query began.
+    /// About the statement, and the sources whose records were replaced or deleted since it began.
     pub fn warnings(&self) -> &[String] {
         &self.deletions.warnings
     }

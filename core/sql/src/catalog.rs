@@ -45,6 +45,8 @@ pub struct Relation {
     /// The stored columns, key first. A view has none.
     pub columns: Vec<(String, SqlType)>,
     pub key_len: usize,
+    /// The columns that are a `timestamptz`.
+    pub instants: Vec<String>,
     /// The columns that `*` lists, in that order. None: all of them.
     pub listed: Option<Vec<String>>,
     /// The query of a view, or the one that adds computed columns to the stored ones.

@@ -9,6 +9,7 @@ mod declare;
 mod functions;
 mod insert;
 mod object;
+mod pitfalls;
 mod query;
 mod saved;
 mod statements;
@@ -92,6 +93,8 @@ pub struct Catalog {
     newly_read: Vec<usize>,
     last_select: (NodeId, LogicalTypes),
     last_select_list: Option<Vec<String>>,
+    /// Those of the current statement.
+    pub(super) warnings: Vec<String>,
     pub(super) rule_version: RuleVersion,
     /// That of the current statement.
     pub(super) optimizer: backend::OptimizerVersion,

@@ -15,6 +15,11 @@ pub(crate) fn of_columns(columns: &[Column]) -> LogicalTypes {
     types
 }
 
+/// The columns that are declared as `timestamptz`.
+pub(crate) fn instants(columns: &[Column]) -> Vec<String> {
+    columns.iter().filter(|c| c.is_instant).map(|c| c.name.clone()).collect()
+}
+
 /// A logical type does not apply once a program has changed the physical one.
 pub(crate) fn type_of(types: &LogicalTypes, field: &Field) -> SqlType {
     let logical = types.get(&field.name).filter(|ty| ty.physical() == field.ty);

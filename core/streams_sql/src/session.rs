@@ -58,7 +58,7 @@ pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<
     let _declared = udf::declare(&catalog.functions);
     parse_script(text, Grammar::Application)?
         .iter()
-        .map(|s| catalog.execute_in(plan, &s.statement).map_err(|e| s.position.annotate(&e)))
+        .map(|s| catalog.execute_logged(plan, &s.statement).map_err(|e| s.position.annotate(&e)))
         .collect()
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn reject_limit(q: &Query) -> Result<()> {
         None => Ok(()),
         Some(_) => Err(Error::invalid_arg(
             "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
-             runs until it is stopped",
+             runs until it is stopped. A stored result needs ORDER BY before its LIMIT",
         )),
     }
 }

@@ -59,6 +59,9 @@ def _value(value: Any) -> Any:
         return {"date": value.isoformat()}
     if is_moment(value):
         ms = moment_ms(value)
+        if ms is not None and isinstance(value, datetime.datetime) and value.microsecond % 1000:
+            # A data frame's column may have these digits too.
+            return {"timestamp": datetime.datetime.isoformat(value)}
         return None if ms is None else {"timestamp": str(ms)}
     if is_span(value):
         span = value if isinstance(value, datetime.timedelta) else value.astype("m8[us]").item()

@@ -174,7 +174,7 @@ impl Outcome {
         for c in &self.columns {
             let is_timestamp = scaled == Some(c) || !has_dates && c.field.ty == Type::Timestamp;
             let ty = if is_timestamp { SqlType::Timestamp } else { c.sql_type() };
-            columns.push(syntax::Column { name: c.field.name.clone(), ty, key: key(c) && !among });
+            columns.push(syntax::Column::new(c.field.name.clone(), ty, key(c) && !among));
         }
         if among {
             with.retain(|(n, _)| n != "key_format");

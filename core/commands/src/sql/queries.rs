@@ -21,7 +21,7 @@ use wellhead_base::props::nearest;
 use wellhead_session::identity::local::{QueryRequest, SessionIdentities};
 use wellhead_session::identity::plan_topics::{sink, sources};
 use wellhead_sql::syntax::Statement;
-use wellhead_streams_sql::{execute, execute_optimized, recorded};
+use wellhead_streams_sql::{Executed, execute, execute_optimized, recorded};
 
 /// The queries that run, in the order in which they were begun.
 pub struct ContinuousQueries {
@@ -149,7 +149,9 @@ impl ContinuousQueries {
         let mut next = catalog.clone();
         let version =
             records.optimizer_version(admin, &identity).map_err(|e| self.cluster.failure(&e))?;
-        let plan = execute_optimized(&mut next, &identity.statement, version)?.plan;
+        let Executed { plan, warnings, .. } =
+            execute_optimized(&mut next, &identity.statement, version)?;
+        warnings.iter().for_each(|warning| print_status(format_args!("Warning: {warning}")));
         let into = sink(&plan);
         if creates.is_some() && records.resolver.has_recreated_source(&identity) {
             self.follow_replaced_input(admin, &plan, request.existing_output)?;

@@ -7,9 +7,9 @@ use crate::findings::short;
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
-use crate::truncation::has_sub_millisecond_digits;
 use wellhead_base::{Error, Result};
-use wellhead_expr::{Type, calendar};
+use wellhead_expr::Type;
+use wellhead_expr::calendar::{self, has_sub_millisecond_digits};
 use wellhead_formats::format::Column;
 
 /// How the values of a column are read.

@@ -14,7 +14,7 @@ use crate::rows::{Column, MisfitPolicy, OpenedSource, RowSource, Text, Texts, co
 use crate::sample::{self, Reopen};
 use crate::source::describe_io_error;
 use crate::time::{self, Order};
-use crate::truncation::{TruncatedColumns, has_sub_millisecond_digits};
+use crate::truncation::TruncatedColumns;
 use arrow_array::{ArrayRef, StringArray};
 use envelope::Envelope;
 use std::collections::HashMap;
@@ -22,6 +22,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use values::{Layout, ValueSplitter};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::calendar::has_sub_millisecond_digits;
 use wellhead_expr::decode::json;
 use wellhead_expr::{Field, Type};
 use wellhead_formats::Format;

@@ -56,7 +56,15 @@ pub fn compile(
     if let Statement::DryRun(inner) = statement {
         (statement, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
     }
-    let compiler = Compiler { session, request, text, dependent, catalog, warning: None };
+    let compiler = Compiler {
+        session,
+        request,
+        text,
+        dependent,
+        catalog,
+        warning: None,
+        pitfalls: Vec::new(),
+    };
     match statement {
         Statement::CreateSink(sink) => compiler.sink(sink),
         Statement::Replace(inner) => compiler.relation((**inner).clone(), true),
@@ -72,7 +80,10 @@ struct Compiler<'a> {
     text: &'a str,
     dependent: Option<Dependent<'a>>,
     catalog: sql::Catalog,
+    /// Set if the plan was changed for an earlier release.
     warning: Option<String>,
+    /// The planner's warnings about the statement.
+    pitfalls: Vec<String>,
 }
 
 impl Compiler<'_> {
@@ -132,13 +143,22 @@ impl Compiler<'_> {
                 object.relation.clone_from(&old.relation);
                 object.job = object.job.map(|new| Job { rule_version: job.rule_version, ..new });
             }
+            Some((old, _)) if self.dependent.is_none() && lacks_only_zones(old, &object) => {
+                object.relation.clone_from(&old.relation);
+            }
             _ => self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?,
         }
         Ok(Compiled::New {
             object: Box::new(object),
             partitions: entry.sink.as_ref().and_then(|s| s.partitions),
-            warning: self.warning,
+            warning: self.warnings(),
         })
+    }
+
+    /// A line for each.
+    fn warnings(&self) -> Option<String> {
+        let pitfalls = self.pitfalls.iter().map(|text| format!("Warning: {text}"));
+        self.warning.iter().cloned().chain(pitfalls).reduce(|a, b| format!("{a}\n{b}"))
     }
 
     fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
@@ -286,6 +306,7 @@ impl Compiler<'_> {
         object.uses = reads(&self.catalog, statement);
         object.uses.remove(&object.name);
         self.catalog.detach();
+        self.pitfalls = executed.warnings;
         Ok(executed.plan)
     }
 
@@ -419,6 +440,12 @@ impl Compiler<'_> {
     fn stored(&self, value: &impl JsonText) -> String {
         to_stored(value, self.catalog.registry.as_deref())
     }
+}
+
+/// Whether release 0.4 stored the same result. A repeated statement must not count as its edit.
+fn lacks_only_zones(old: &Object, new: &Object) -> bool {
+    let relations = old.relation.as_ref().zip(new.relation.as_ref());
+    relations.is_some_and(|(a, b)| sql::Catalog::lacks_only_zones(&a.definition, &b.definition))
 }
 
 /// A column whose new type cannot read the values that were written with its old one.

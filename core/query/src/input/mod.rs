@@ -106,8 +106,13 @@ impl Table {
             let is_whole = key.iter().map(|f| &f.name).eq(self.names().take(key.len()));
             key_len = if is_whole { key.len() } else { 0 };
         }
-        let columns = self.columns.clone();
-        Relation { name: name.to_owned(), kind, columns, key_len, listed: None, definition: None }
+        let zoned = self.schema.fields().iter().filter(|field| {
+            matches!(self.source, InputSource::Frame | InputSource::Parquet(_))
+                && matches!(field.data_type(), DataType::Timestamp(_, Some(_)))
+        });
+        let (name, columns) = (name.to_owned(), self.columns.clone());
+        let instants = zoned.map(|field| field.name().clone()).collect();
+        Relation { name, kind, columns, key_len, instants, listed: None, definition: None }
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &String> {

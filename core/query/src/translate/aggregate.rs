@@ -1,6 +1,7 @@
 //! Aggregate calls, with the meaning that they have in a continuous query. The approximate
 //! functions are exact. What DataFusion lacks or computes differently is a `fold`.
 
+use super::microseconds::DURATION;
 use super::rows::clause;
 use super::scalar::order_by;
 use super::value::{Definition, Value, list};
@@ -10,6 +11,7 @@ use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, json_order, lit};
+use wellhead_sql::SqlType;
 use wellhead_sql::aggregate::{family, skips_nulls};
 use wellhead_sql::plan::{AggregateCall, ColumnId, conjunction};
 
@@ -71,14 +73,35 @@ impl Translator<'_> {
         id: ColumnId,
         calls: &mut Calls,
     ) -> Result<Value> {
-        let (call, result) = (self.normalized(call.clone())?, self.columns[id].ty.physical());
+        let (call, ty) = (self.normalized(call.clone())?, self.columns[id].ty.clone());
+        let of_durations = matches!(ty, SqlType::Duration | SqlType::FractionalDuration);
+        let value = call.args.first().filter(|_| of_durations && !call.foreign);
+        let Some(micros) = value.and_then(|e| self.in_microseconds(e)) else {
+            return self.physical_aggregate(&call, &ty.physical(), calls);
+        };
+
+        let mut precise = call.clone();
+        if ty == SqlType::FractionalDuration {
+            precise.args[0] = wellhead_expr::expr::call("/", [micros, lit(1000.0)]);
+            return self.physical_aggregate(&precise, &Type::Float, calls);
+        }
+        precise.args[0] = micros.cast(Type::Int);
+        Ok(self.physical_aggregate(&precise, &Type::Int, calls)?.cast(&DURATION))
+    }
+
+    fn physical_aggregate(
+        &mut self,
+        call: &AggregateCall,
+        result: &Type,
+        calls: &mut Calls,
+    ) -> Result<Value> {
         let name = call.function.as_str();
-        if calls.over.as_ref().is_some_and(|over| !is_native_over(&call, &result, over)) {
-            return self.fold_frames(&call, &result, calls);
+        if calls.over.as_ref().is_some_and(|over| !is_native_over(call, result, over)) {
+            return self.fold_frames(call, result, calls);
         }
 
         let args = self.scalars(&call.args)?;
-        let clauses = self.clauses(&call, calls.over.is_some())?;
+        let clauses = self.clauses(call, calls.over.is_some())?;
         if call.foreign {
             let ty = foreign::arrow_type(self.catalog.request.executor, name, &args)?;
             return Ok(self.add_call(calls, &clauses.call(name, &list(&args), ty)));
@@ -107,12 +130,12 @@ impl Translator<'_> {
                 DataType::Dictionary(_, values) => of(name, &value.cast(values)),
                 _ => of(name, value),
             },
-            "sum" | "mean" if result != Type::Float => {
+            "sum" | "mean" if *result != Type::Float => {
                 let value = self.physical(value, &(&input).into())?;
-                return self.exact_sum(&value, name == "mean", &result, &clauses, calls);
+                return self.exact_sum(&value, name == "mean", result, &clauses, calls);
             }
 
-            _ if name == "collect" || !is_native(&call, &result) => {
+            _ if name == "collect" || !is_native(call, result) => {
                 let lists = DataType::new_list(value.ty.clone(), true);
                 let mut values =
                     self.add_call(calls, &clauses.call("array_agg", &value.sql, lists));
@@ -121,7 +144,7 @@ impl Translator<'_> {
                 }
                 return match name {
                     "collect" => Ok(values),
-                    _ => self.apply(fold::of_lists(&call, input, &result)?, &[values]),
+                    _ => self.apply(fold::of_lists(call, input, result)?, &[values]),
                 };
             }
 

@@ -2,10 +2,11 @@
 //! with them.
 
 use super::Translator;
+use super::microseconds::timestamp_text;
 use super::scalar::NATIVE_DEPTH_MAX;
 use super::value::{Value, balanced, has_microseconds, list};
 use crate::output::cast_exact;
-use arrow_array::{ArrayRef, Int64Array, StringArray};
+use arrow_array::{ArrayRef, Int64Array};
 use arrow_schema::{DataType, TimeUnit};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -130,6 +131,9 @@ impl Translator<'_> {
         is_equality: bool,
         depth: usize,
     ) -> Result<Option<Vec<Value>>> {
+        if let Some(micros) = self.precise_operands(args) {
+            return self.comparable(&micros, is_equality, depth);
+        }
         let types = args.iter().map(|e| self.type_of(e)).collect::<Result<Vec<_>>>()?;
         let may_be_key = is_equality && args.iter().all(|e| !e.columns().is_empty());
         if may_be_key && types.iter().all(|ty| *ty == Type::Json) {
@@ -160,7 +164,7 @@ impl Translator<'_> {
         }
         if values.iter().any(|value| has_microseconds(&value.ty)) {
             for (value, e) in values.iter_mut().zip(all) {
-                *value = precise_timestamp(e).unwrap_or_else(|| value.clone());
+                *value = precise_literal(e).unwrap_or_else(|| value.clone());
             }
         }
         let logical = all.iter().filter_map(ColumnId::of).map(|id| &self.columns[id].ty);
@@ -179,9 +183,8 @@ fn null_safe_equality(a: &Value, b: &Value) -> Option<String> {
 }
 
 /// A string literal with all its digits, for a comparison with a column that has them too.
-fn precise_timestamp(e: &Expr) -> Option<Value> {
-    let Expr::Lit(Scalar::String(text)) = e else { return None };
-    let text: ArrayRef = Arc::new(StringArray::from(vec![text.as_str()]));
+fn precise_literal(e: &Expr) -> Option<Value> {
+    let text = timestamp_text(e)?;
     Value::literal(&cast_exact(&text, &DataType::Timestamp(TimeUnit::Nanosecond, None)).ok()?)
 }
 

@@ -18,8 +18,7 @@ use wellhead_expr::expr::{Expr, Scalar, json_order};
 use wellhead_sql::plan::ForeignCall;
 use wellhead_sql::{FunctionKind, SqlType};
 
-const OPERATORS: [&str; 12] =
-    ["at time zone", "&", "|", "#", "<<", ">>", "~", "~*", "!~", "!~*", "@>", "<@"];
+const OPERATORS: [&str; 11] = ["&", "|", "#", "<<", ">>", "~", "~*", "!~", "!~*", "@>", "<@"];
 const TABLE_FUNCTIONS: [&str; 2] = ["range", "generate_series"];
 const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 

@@ -5,9 +5,9 @@
 //! aggregates. Any other expression becomes a [`Function`] that `wellhead-expr` evaluates.
 //!
 //! A column of Parquet or of a data frame keeps its Arrow type until a UDF reads it. So
-//! microseconds survive a filter, a join and COPY, while functions see milliseconds. A constant
-//! takes the Arrow type of its column if that loses nothing, so that the comparison prunes row
-//! groups.
+//! microseconds survive a filter, a join and COPY, and `microseconds` keeps them in arithmetic. A
+//! constant takes the Arrow type of its column if that loses nothing, so that the comparison prunes
+//! row groups.
 
 mod aggregate;
 mod asof;
@@ -18,6 +18,7 @@ mod fold;
 pub mod foreign;
 mod from;
 mod group;
+mod microseconds;
 mod over;
 mod pushdown;
 mod result;
@@ -52,6 +53,7 @@ pub fn translate(
     catalog: &QueryCatalog<'_>,
     export: Option<Export>,
 ) -> Result<Program> {
+    std::mem::take(&mut bound.warnings).into_iter().for_each(|text| catalog.warnings.note(text));
     let in_order = wellhead_sql::rules::choose_order(&mut bound);
     if in_order {
         result::keep_scan_order(&mut bound);

@@ -7,7 +7,9 @@ use super::scalar::ascending;
 use super::scan::ROW_NUMBER;
 use crate::export::Export;
 use crate::function::Kernel;
+use arrow_array::cast::AsArray;
 use arrow_schema::{DataType, Field};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_sql::SqlType;
@@ -47,7 +49,8 @@ impl Translator<'_> {
             }
             let is_parquet = data_frame && value.origin == Origin::Parquet;
             let value = if is_parquet { self.with_loaded_type(value, ty)? } else { value };
-            let value = if data_frame { self.for_data_frame(value, ty.clone())? } else { value };
+            let value =
+                if data_frame { self.for_data_frame(name, value, ty.clone())? } else { value };
             list.push(format!("{} AS {}", value.sql, identifier(name)));
         }
         Ok(block.rows.select(&list.join(", "), &block.tail))
@@ -69,10 +72,12 @@ impl Translator<'_> {
         Ok(Value { origin: Origin::File, ..converted })
     }
 
-    fn for_data_frame(&mut self, value: Value, ty: SqlType) -> Result<Value> {
+    fn for_data_frame(&mut self, name: &str, value: Value, ty: SqlType) -> Result<Value> {
         match (&ty, &value.ty, value.origin) {
             // A member that is a JSON string loses its quotes.
             (SqlType::Json, _, Origin::Computed) => {
+                let value = self.physical(&value, &ty)?;
+                let value = self.apply(number_check(name), &[value])?;
                 let json = self.define(value, ty);
                 self.scalar(&json.cast(Type::String))
             }
@@ -85,4 +90,23 @@ impl Translator<'_> {
             _ => self.exported(&value, &ty),
         }
     }
+}
+
+/// Passes JSON on, and logs the first number. As text, it would not sum or sort as one.
+fn number_check(column: &str) -> Definition {
+    let (column, is_reported) = (column.to_owned(), AtomicBool::new(false));
+    let check: Kernel = Box::new(move |args| {
+        let is_number = |json: &str| json.starts_with(|c: char| c.is_ascii_digit() || c == '-');
+        if !is_reported.load(Relaxed)
+            && args[0].as_string::<i32>().iter().flatten().any(is_number)
+            && !is_reported.swap(true, Relaxed)
+        {
+            tracing::warn!(
+                "column \"{column}\" is json, so a data frame has its numbers as text: cast it, as \
+                 in CAST(... AS float)"
+            );
+        }
+        Ok(args[0].clone())
+    });
+    Definition { identity: None, ..Definition::new("find numbers", DataType::Utf8, check) }
 }

@@ -2,7 +2,7 @@
 
 use super::Translator;
 use super::compile::Compiled;
-use super::value::{Definition, Value, has_microseconds};
+use super::value::{Definition, Value};
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
@@ -86,11 +86,23 @@ impl Translator<'_> {
             Expr::Col(name) => self.column(name).map(Some),
             _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() => Ok(None),
             Expr::Call { name, args } if name == "json_get" => self.member(args, depth + 1),
-            Expr::Call { name, args } => self.predicate(name, args, depth + 1),
-            Expr::Case { when, otherwise } if self.reads_microseconds(e) => {
+            Expr::Call { name, args } if name == "if" && args.len() == 3 && guards_foreign(e) => {
+                let when = [(args[0].clone(), args[1].clone())];
+                self.case(&when, Some(&args[2]), &self.type_of(e)?, depth + 1)
+            }
+            Expr::Call { name, args } => match self.precise_value(e, depth + 1)? {
+                None => self.predicate(name, args, depth + 1),
+                precise => Ok(precise),
+            },
+            Expr::Case { when, otherwise } => {
+                let is_precise = self.reads_microseconds(e) && self.type_of(e)? == Type::Timestamp;
+                if !is_precise && !guards_foreign(e) {
+                    return Ok(None);
+                }
                 self.case(when, otherwise.as_deref(), &self.type_of(e)?, depth + 1)
             }
-            _ => Ok(None),
+            Expr::Cast { .. } => self.precise_value(e, depth + 1),
+            Expr::Lit(_) => Ok(None),
         }
     }
 
@@ -107,12 +119,6 @@ impl Translator<'_> {
         }
     }
 
-    /// Our functions would round such a column to milliseconds.
-    fn reads_microseconds(&self, e: &Expr) -> bool {
-        let is_finer = |id| self.values.get(id).is_some_and(|value| has_microseconds(&value.ty));
-        ColumnId::all_in(e).iter().any(is_finer)
-    }
-
     fn case(
         &mut self,
         when: &[(Expr, Expr)],
@@ -120,9 +126,6 @@ impl Translator<'_> {
         ty: &Type,
         depth: usize,
     ) -> Result<Option<Value>> {
-        if *ty != Type::Timestamp {
-            return Ok(None);
-        }
         let mut results: Vec<_> = when.iter().map(|(_, then)| then.clone()).collect();
         results.push(otherwise.cloned().unwrap_or(Expr::Lit(Scalar::Null)));
         let (results, mut branches) = (self.coerced(&results, ty, depth)?, Vec::new());
@@ -202,8 +205,12 @@ impl Translator<'_> {
             }
             return Ok(Some((self.foreign_scalar(&call)?, call.returns)));
         }
-        let is_better_native = arguments(part, "json_get").is_some()
-            || has_microseconds && self.reads_microseconds(part);
+        // A function would discard the microseconds of a timestamp again.
+        let is_precise = has_microseconds
+            && self.reads_microseconds(part)
+            && (matches!(part, Expr::Case { .. }) || self.type_of(part) != Ok(Type::Timestamp));
+        let is_better_native =
+            arguments(part, "json_get").is_some() || guards_foreign(part) || is_precise;
         // A part that reads the parameter of a lambda has no type by itself.
         if is_better_native
             && arguments(part, lambda::LAMBDA).is_none()
@@ -213,6 +220,16 @@ impl Translator<'_> {
         }
         Ok(None)
     }
+}
+
+/// Whether it is a conditional around one of DataFusion's functions. As an argument of ours, that
+/// would see every row, and could fail for those that the condition excludes.
+fn guards_foreign(e: &Expr) -> bool {
+    let mut found = false;
+    if matches!(e, Expr::Case { .. }) || arguments(e, "if").is_some() {
+        e.walk(&mut |part| found |= ForeignCall::of(part).is_some() && !part.columns().is_empty());
+    }
+    found
 }
 
 /// The steps of `$.a["b"]`. None if the path has an index or an escape.

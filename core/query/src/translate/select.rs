@@ -46,7 +46,10 @@ impl Translator<'_> {
 
         let ids: Vec<_> = select.items.iter().map(|item| item.id).collect();
         let items = select.items.iter();
-        let items = items.map(|i| self.scalar(&i.expr).map_err(|e| i.position.annotate(&e)));
+        let items = items.map(|item| {
+            let ty = self.columns[item.id].ty.clone();
+            self.typed_scalar(&item.expr, &ty).map_err(|e| item.position.annotate(&e))
+        });
         let mut items = items.collect::<Result<Vec<_>>>()?;
         if select.distinct == Distinct::Rows {
             let (list, columns) = self.select_list(&items);

@@ -40,11 +40,19 @@ impl Translator<'_> {
         Ok(Block::new(rows, columns))
     }
 
-    /// The first input names the columns.
-    pub fn combine(&mut self, inputs: Vec<Block>, operator: &str) -> (Rows, Vec<Value>) {
-        let mut closed: Vec<_> = inputs.into_iter().map(|input| self.close(input)).collect();
-        let queries: Vec<_> = closed.iter().map(|(rows, _)| rows.from.clone()).collect();
-        let (first, columns) = closed.swap_remove(0);
+    /// All inputs get the column names of the first. DataFusion flattens nested unions, and then
+    /// looks their columns up by name.
+    pub fn combine(&mut self, mut inputs: Vec<Block>, operator: &str) -> (Rows, Vec<Value>) {
+        let (first, columns) = self.close(inputs.remove(0));
+        let mut queries = vec![first.from.clone()];
+        for input in inputs {
+            let (rows, own) = self.close(input);
+            let pairs = own.iter().chain(rows.metadata.values());
+            let pairs = pairs.zip(columns.iter().chain(first.metadata.values()));
+            let list: Vec<_> = pairs.map(|(a, b)| format!("{} AS {}", a.sql, b.sql)).collect();
+            let renamed = || format!("({})", rows.select(&list.join(", "), ""));
+            queries.push(if list.is_empty() { rows.from.clone() } else { renamed() });
+        }
         (Rows { from: balanced(&queries, operator), ..first }, columns)
     }
 

@@ -1,11 +1,12 @@
 //! The binder's entry points, its state and its limits.
 
 use super::clauses::Checked;
+use super::pitfalls::Pitfalls;
 use super::scope::Block;
 use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
 use crate::syntax::{self, Annotations, error, to_position};
 use crate::typing::{DayCounts, Typed};
-use crate::{Catalog, Position, Relation, RelationKind};
+use crate::{Catalog, Position, Relation, RelationKind, SqlType};
 use sqlparser::ast;
 use std::rc::Rc;
 use wellhead_base::{Error, Result};
@@ -29,7 +30,10 @@ pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<
     let (tree, position) = (query.rows()?, query.position);
     let mut binder = Binder::new(&query.annotations, catalog, mode);
     match binder.statement(&tree) {
-        Ok(query) => Ok(BoundQuery { query, columns: binder.columns, is_basic: false, position }),
+        Ok(query) => {
+            let (columns, warnings) = (binder.columns, binder.pitfalls.into_warnings());
+            Ok(BoundQuery { query, columns, is_basic: false, position, warnings })
+        }
         Err(e) => Err(position.annotate(&binder.columns.name_in_error(&e))),
     }
 }
@@ -71,6 +75,7 @@ pub(super) struct Binder<'a> {
     pub blocks: Vec<Block>,
     pub ctes: Vec<Cte>,
     pub usage: Usage,
+    pub pitfalls: Pitfalls,
 }
 
 /// What counts against the limits of a statement.
@@ -80,6 +85,8 @@ pub(super) struct Usage {
     pub depth: usize,
     pub expression_depth: usize,
     pub day_counts: DayCounts,
+    /// The calls of `random()` and the like.
+    pub volatile_calls: usize,
     relations: usize,
     views: usize,
     nodes: usize,
@@ -87,8 +94,8 @@ pub(super) struct Usage {
 
 impl<'a> Binder<'a> {
     pub fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
-        let (columns, blocks, ctes, usage) = Default::default();
-        Binder { text, catalog, mode, defines: None, columns, blocks, ctes, usage }
+        let (columns, blocks, ctes, usage, pitfalls) = Default::default();
+        Binder { text, catalog, mode, defines: None, columns, blocks, ctes, usage, pitfalls }
     }
 
     fn statement(&mut self, tree: &ast::Query) -> Result<Query> {
@@ -113,6 +120,9 @@ impl<'a> Binder<'a> {
         inner.defines = Some(relation);
         let query = inner.nested(&mut |inner| inner.statement(&tree));
         (self.columns, self.usage) = (inner.columns, inner.usage);
+        for warning in inner.pitfalls.into_warnings() {
+            self.pitfalls.warn(format!("in {}: {warning}", relation.name));
+        }
         query.map_err(reword)
     }
 
@@ -173,13 +183,20 @@ impl<'a> Binder<'a> {
     }
 
     pub fn typed(&self, id: ColumnId) -> Typed {
-        Typed::new(id.expr(), self.columns[id].ty.clone())
+        let column = &self.columns[id];
+        Typed::new(id.expr(), column.ty.clone()).with_instant(column.is_instant)
     }
 
     /// A new column with the name and type of another.
     pub fn copy_column(&mut self, id: ColumnId) -> ColumnId {
         let column = self.columns[id].clone();
-        self.columns.add(&column.name, column.ty)
+        self.add_column(&column.name, column.ty, column.is_instant)
+    }
+
+    pub fn add_column(&mut self, name: &str, ty: SqlType, is_instant: bool) -> ColumnId {
+        let id = self.columns.add(name, ty);
+        self.columns[id].is_instant = is_instant;
+        id
     }
 
     pub fn source(&self) -> SourceText<'a> {
@@ -208,4 +225,5 @@ pub(super) struct Cte {
     pub blocks: usize,
     /// Inside its own query: its columns, once they are known.
     pub work_table: Option<Vec<ColumnId>>,
+    pub is_used: bool,
 }

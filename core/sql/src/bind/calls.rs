@@ -1,8 +1,9 @@
 //! Binds calls of scalar functions, their lambdas, and aggregates.
 
 use super::expression::size;
-use super::naming::function_name;
+use super::naming::{NATIVE, function_name};
 use super::scope::{Binding, Clause};
+use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
 use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall};
 use crate::syntax::{arguments_of, name_position};
@@ -12,9 +13,11 @@ use sqlparser::ast;
 use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::lambda::LAMBDA;
-use wellhead_expr::expr::{Expr, call, col, functions, lit};
+use wellhead_expr::expr::{Expr, Scalar, call, col, functions, lit};
 
 const PARAMETER: &str = "_parameter";
+/// DataFusion's functions that give another value at each call.
+const VOLATILE: [&str; 3] = ["random", "rand", "uuid"];
 
 /// How to read the column of an aggregate or window function.
 pub(super) struct CallResult {
@@ -81,6 +84,7 @@ impl Binder<'_> {
                 }
             });
         }
+        self.pitfalls.check_call(name, &args);
         self.call(name, args)
     }
 
@@ -88,24 +92,22 @@ impl Binder<'_> {
     pub fn call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         let name =
             if name == "||" && self.mode == Mode::OneOff { concatenation(&args) } else { name };
-        let args = self.parse_compared_strings(name, args);
-        let is_known = typing::is_function(name);
-        let may_be_foreign = !is_known
-            || super::naming::NATIVE.contains(&name)
-            || functions::lookup(name).is_none()
-            || name == "date_bin";
-        let spare = (may_be_foreign && self.is_foreign(name)).then(|| args.clone());
+        let args = self.convert_strings(name, args);
+        let (is_known, is_instant) = (typing::is_function(name), returns_instant(name, &args));
+        let spare = (may_be_foreign(name, &args) && self.is_foreign(name)).then(|| args.clone());
         let before: usize = args.iter().map(size).sum();
         let value = match (typing::call(name, args), spare) {
             (Err(ours), Some(args)) => {
                 let call = self.foreign(FunctionKind::Scalar, name, args);
                 let call = call.map_err(|theirs| if is_known { ours } else { theirs })?;
+                self.usage.volatile_calls += usize::from(VOLATILE.contains(&name));
                 let ty = call.returns.clone();
                 Typed::new(call.into_expr(), ty)
             }
             (value, _) => value?,
         };
-        self.count_nodes(size(&value).saturating_sub(before)).map(|()| value)
+        self.count_nodes(size(&value).saturating_sub(before))?;
+        Ok(value.with_instant(is_instant))
     }
 
     pub fn foreign(&self, kind: FunctionKind, name: &str, args: Vec<Typed>) -> Result<ForeignCall> {
@@ -218,9 +220,13 @@ impl Binder<'_> {
         })?;
 
         // The only other expression is the value of arg_max, which has the type of the first.
-        let typed = |e: &Expr| {
-            let found = operands.iter().find(|operand| operand.expr == *e).or(operands.first());
-            Typed::new(e.clone(), found.map_or(SqlType::Null, |operand| operand.ty.clone()))
+        let typed = |e: &Expr| match operands
+            .iter()
+            .find(|operand| operand.expr == *e)
+            .or(operands.first())
+        {
+            Some(operand) => Typed { expr: e.clone(), ..operand.clone() },
+            None => Typed::new(e.clone(), SqlType::Null),
         };
         if let Some(filter) = &mut bound.filter {
             *filter = typing::condition(typed(filter))?.expr;
@@ -244,6 +250,24 @@ impl Binder<'_> {
         bound.distinct |= bound.function.ends_with("_distinct") && !name.ends_with("_distinct");
         let bound = AggregateCall { function: call.name, foreign: true, ..bound };
         Ok((bound, CallResult { ty: call.returns, typing: None }))
+    }
+}
+
+/// Whether DataFusion's function of this name may take arguments that ours refuses.
+fn may_be_foreign(name: &str, args: &[Typed]) -> bool {
+    // DataFusion has only strftime patterns, and prints any other pattern as it is.
+    let is_strftime = |arg: &Typed| match &arg.expr {
+        Expr::Lit(Scalar::String(pattern)) => pattern.contains('%'),
+        _ => true,
+    };
+    match name {
+        "to_char" | "date_format" => args.iter().skip(1).all(is_strftime),
+        "to_date" | "to_timestamp" | "to_timestamp_seconds" | "to_timestamp_millis" => {
+            (args.len() > 1 || name == "to_date") && args.iter().skip(1).all(is_strftime)
+        }
+        "from_unixtime" => args.len() == 2,
+        "date_bin" => true,
+        _ => NATIVE.contains(&name) || functions::lookup(name).is_none(),
     }
 }
 

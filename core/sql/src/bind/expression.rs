@@ -1,13 +1,14 @@
 //! Binds scalar expressions: literals, casts, operators and row values.
 
-use super::Binder;
+use super::{Binder, Mode, has_time_zone};
 use crate::syntax::{name_parts, unnested};
 use crate::typing::{self, Typed};
 use crate::{FunctionKind, SqlType};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result};
 use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
-use wellhead_expr::expr::{Expr, Scalar};
+use wellhead_expr::expr::{Expr, Scalar, lit};
+use wellhead_expr::{Type, calendar};
 
 impl Binder<'_> {
     pub fn expr(&mut self, e: &E) -> Result<Typed> {
@@ -29,7 +30,7 @@ impl Binder<'_> {
     pub fn condition(&mut self, e: &E) -> Result<Expr> {
         let value = self.expr(e)?;
         typing::condition(value.clone()).map(|condition| condition.expr).map_err(|_| {
-            let Typed { expr, ty } = value;
+            let Typed { expr, ty, .. } = value;
             Error::invalid_arg(format!(
                 "a filter needs a condition, but \"{expr}\" is of type {ty}"
             ))
@@ -54,7 +55,8 @@ impl Binder<'_> {
             return self.copy(&column.value);
         }
         if let Some(literal) = literal(e) {
-            return literal.map_err(|x| self.syntax_error(e, x.message()));
+            let literal = literal.map_err(|x| self.syntax_error(e, x.message()))?;
+            return Ok(self.with_microseconds(e, literal));
         }
         match e {
             E::Nested(inner) => self.expr(inner),
@@ -69,12 +71,31 @@ impl Binder<'_> {
         }
     }
 
+    /// A one-off query may compare a timestamp literal with a column that has microseconds, so the
+    /// literal keeps its text.
+    fn with_microseconds(&self, e: &E, literal: Typed) -> Typed {
+        if let (E::TypedString(typed), Mode::OneOff) = (e, self.mode)
+            && literal.ty == SqlType::Timestamp
+            && let Some(text) = typed.value.value.clone().into_string()
+            && calendar::has_sub_millisecond_digits(text.as_bytes())
+            && calendar::parse(&text).is_some()
+        {
+            return Typed { expr: lit(text).cast(Type::Timestamp), ..literal };
+        }
+        literal
+    }
+
     fn special_form(&mut self, e: &E) -> Result<Typed> {
         match e {
             E::Interval(interval) => {
                 let [unit, last] = [&interval.leading_field, &interval.last_field]
                     .map(|field| field.as_ref().map(ToString::to_string));
-                typing::interval(self.expr(&interval.value)?, unit.as_deref(), last.as_deref())
+                let value = self.expr(&interval.value)?;
+                if let Expr::Lit(Scalar::String(text)) = &value.expr {
+                    let unit = unit.as_deref().unwrap_or_default();
+                    self.pitfalls.check_interval(format!("{text} {unit}").trim_end());
+                }
+                typing::interval(value, unit.as_deref(), last.as_deref())
                     .map_err(|x| self.syntax_error(e, x.message()))
             }
 
@@ -87,6 +108,7 @@ impl Binder<'_> {
                 let before = size(&value);
                 let cast =
                     if is_try { typing::try_cast(value, &to) } else { typing::cast(value, &to) }?;
+                let cast = cast.with_instant(has_time_zone(data_type));
                 self.count_nodes(size(&cast).saturating_sub(before)).map(|()| cast)
             }
 
@@ -104,9 +126,7 @@ impl Binder<'_> {
                 self.negate_if(*negated, any)
             }
 
-            E::AtTimeZone { timestamp, time_zone } if self.is_foreign("at time zone") => {
-                self.call_with("at time zone", &[timestamp, time_zone])
-            }
+            E::AtTimeZone { timestamp, time_zone } => self.at_time_zone(timestamp, time_zone),
             E::CompoundFieldAccess { root, access_chain } => {
                 self.field_access(e, root, access_chain)
             }
@@ -284,7 +304,9 @@ fn literal(e: &E) -> Option<Result<Typed>> {
         },
         E::TypedString(typed) => {
             let text = typed.value.value.clone().into_string()?;
-            SqlType::from_ast(&typed.data_type).and_then(|ty| typing::typed_literal(&ty, &text))
+            SqlType::from_ast(&typed.data_type)
+                .and_then(|ty| typing::typed_literal(&ty, &text))
+                .map(|value| value.with_instant(has_time_zone(&typed.data_type)))
         }
         _ => return None,
     })

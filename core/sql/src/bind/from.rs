@@ -3,7 +3,7 @@
 use super::scope::{self, Binding, Block, Visibility, WINDOW_BOUNDS};
 use super::{Binder, Mode, clauses};
 use crate::plan::{
-    ColumnId, FromItem, Item, METADATA, Naming, Query, Scan, Select, Source, WindowTable,
+    Body, ColumnId, FromItem, Item, METADATA, Naming, Query, Scan, Select, Source, WindowTable,
 };
 use crate::syntax::{self, RelationName, WindowTableCall, table_position};
 use crate::{FunctionKind, Position, RelationKind, SqlType, typing};
@@ -84,7 +84,12 @@ impl Binder<'_> {
         self.block().visible = (!lateral).then_some(0..0);
         let query = self.subquery(query);
         self.block().visible = None;
-        let (qualifier, rows) = (self.unnamed(), self.derived(query?));
+        let (qualifier, query) = (self.unnamed(), query?);
+        if let (Mode::OneOff, Body::Select(select)) = (self.mode, &query.body) {
+            let inner = select.inputs().map(|item| (item.qualifier.clone(), qualifier.clone()));
+            self.block().inner_tables.extend(inner);
+        }
+        let rows = self.derived(query);
         Ok(self.input(&qualifier, rows, true, position))
     }
 
@@ -116,7 +121,7 @@ impl Binder<'_> {
         let mut metadata = Vec::new();
         for (name, ty) in METADATA.into_iter().zip(METADATA_TYPES) {
             if has_metadata && bindings.iter().all(|b| b.name != name) {
-                let id = self.columns.add(name, ty);
+                let id = self.add_column(name, ty, name == "_timestamp");
                 metadata.push((name, id));
                 bindings.push(Binding {
                     visibility: Visibility::Unlisted,
@@ -153,7 +158,9 @@ impl Binder<'_> {
             }
             None => {
                 let (is_table, key_len) = (relation.kind == RelationKind::Table, relation.key_len);
-                let columns = relation.columns.into_iter().map(|(n, ty)| self.columns.add(&n, ty));
+                let columns = relation.columns.into_iter().map(|(name, ty)| {
+                    self.add_column(&name, ty, relation.instants.contains(&name))
+                });
                 let scan = Scan { name, options: options.clone(), is_table, key_len, as_of: None };
                 (Source::Scan(scan), columns.collect())
             }
@@ -182,6 +189,7 @@ impl Binder<'_> {
         }
         let args = self.exprs(&syntax::plain_arguments(name, args)?)?;
         let is_constant = args.iter().all(|arg| arg.expr.columns().is_empty());
+        let is_instant = args.iter().any(|arg| arg.is_instant);
         let (source, ty) = if is_constant && self.catalog.foreign_kind(&function).is_some() {
             let call = self.foreign(FunctionKind::Table, &function, args)?;
             (Source::Function(call.clone()), call.returns)
@@ -189,7 +197,7 @@ impl Binder<'_> {
             let (list, element) = super::unnest::list_of(self.call(&function, args)?)?;
             (Source::Unnest { lists: vec![list], ordinality: false, members: Vec::new() }, element)
         };
-        let columns = vec![self.columns.add("value", ty)];
+        let columns = vec![self.add_column("value", ty, is_instant)];
         Ok(self.input(&function, (source, columns), false, position))
     }
 
@@ -209,7 +217,9 @@ impl Binder<'_> {
         };
         let time = column(&call.time)?;
         let partition_by = call.partition_by.iter().map(column).collect::<Result<_>>()?;
-        let bounds = WINDOW_BOUNDS.map(|name| self.columns.add(name, SqlType::Timestamp));
+        let is_instant = self.columns[time].is_instant;
+        let bounds =
+            WINDOW_BOUNDS.map(|name| self.add_column(name, SqlType::Timestamp, is_instant));
         bindings.retain(|b| !WINDOW_BOUNDS.contains(&b.name.as_str()));
         for (name, id) in WINDOW_BOUNDS.into_iter().zip(bounds) {
             bindings.push(Binding::new(&item.qualifier, name, self.typed(id)));
@@ -234,7 +244,8 @@ impl Binder<'_> {
         let is_read = |b: &Binding| self.text.mentions(&b.name) > 0;
         bindings.retain(|b| b.visibility != Visibility::Unlisted || is_read(b));
         for (nth, b) in bindings.iter().enumerate() {
-            let id = self.columns.add(&format!("{}_{nth}", b.name), b.value.ty.clone());
+            let name = format!("{}_{nth}", b.name);
+            let id = self.add_column(&name, b.value.ty.clone(), b.value.is_instant);
             let expr = b.value.expr.clone();
             select.items.push(Item { id, expr, naming: Naming::Alias, position });
         }

@@ -50,8 +50,11 @@ impl Binder<'_> {
             self.check(clauses::scalar_function(call), position)?;
             let time = first_argument(call).filter(|e| integer(e).is_none());
             let time = time.map(|e| self.window_time(e)).transpose()?;
+            let is_instant = time.as_ref().is_some_and(|time| time.is_instant);
             let [start, end] =
-                [0, 1].map(|i| self.columns.add(WINDOW_BOUNDS[i], SqlType::Timestamp));
+                [0, 1].map(|i| self.add_column(WINDOW_BOUNDS[i], SqlType::Timestamp, is_instant));
+            let time = time.map(|time| time.expr);
+            self.block().has_window_of_instants = is_instant;
             self.block().group_by.window =
                 Some(GroupWindow { window, time, grace_ms, start, end, position });
         }
@@ -59,13 +62,13 @@ impl Binder<'_> {
     }
 
     /// A name that several inputs have is that of the first.
-    fn window_time(&mut self, e: &ast::Expr) -> Result<Expr> {
+    fn window_time(&mut self, e: &ast::Expr) -> Result<Typed> {
         let first = self.block().select.from.as_ref().map(|item| item.qualifier.clone());
         match (self.expr(e), e, first) {
             (Err(why), ast::Expr::Identifier(name), Some(first)) => {
-                self.column(&[&first, &name.value]).map(|(_, b)| b.value.expr).map_err(|_| why)
+                self.column(&[&first, &name.value]).map(|(_, b)| b.value).map_err(|_| why)
             }
-            (time, ..) => Ok(time?.expr),
+            (time, ..) => time,
         }
     }
 
@@ -153,7 +156,11 @@ impl Binder<'_> {
     }
 
     /// Returns the key's index, or None for a bound of the window.
-    fn add_key(&mut self, Typed { expr, ty }: Typed, element: Element) -> Option<usize> {
+    fn add_key(
+        &mut self,
+        Typed { expr, ty, is_instant }: Typed,
+        element: Element,
+    ) -> Option<usize> {
         let Element { index, position, .. } = element;
         let group_by = &self.block().group_by;
         if let Some(window) = &group_by.window
@@ -169,7 +176,7 @@ impl Binder<'_> {
             } else {
                 format!("group{index}")
             };
-            let id = self.columns.add(&name, ty);
+            let id = self.add_column(&name, ty, is_instant);
             self.block().group_by.keys.push(GroupKey { id, expr, index, position });
             Some(count)
         })

@@ -19,6 +19,7 @@ mod join;
 mod naming;
 mod order_by;
 mod over;
+mod pitfalls;
 mod query;
 mod scope;
 mod select;
@@ -30,10 +31,12 @@ mod system_time;
 #[cfg(test)]
 mod tests;
 mod unnest;
+mod zones;
 
 pub(crate) use binder::constant;
 pub use binder::{Mode, bind, in_definition};
 pub use standalone::bind_expression;
+pub(crate) use zones::has_time_zone;
 
 use binder::Binder;
 pub use scope::SYNONYMS;

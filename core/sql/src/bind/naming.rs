@@ -138,7 +138,8 @@ impl Binder<'_> {
                 *suffix += 1;
                 binding.name = format!("{base}_{suffix}");
             }
-            let id = self.columns.add(&binding.name, binding.value.ty.clone());
+            let value = &binding.value;
+            let id = self.add_column(&binding.name, value.ty.clone(), value.is_instant);
             let expr = binding.value.expr.clone();
             taken.insert(binding.name.clone(), (expr.clone(), 0));
             self.block().select.items.push(Item { id, expr, naming, position });
@@ -167,6 +168,7 @@ impl Binder<'_> {
                 column.name.push_str("_1");
             }
             let id = self.columns.add(&column.name, column.ty);
+            self.columns[id].is_instant = column.is_instant;
             block.select.items.push(Item {
                 id,
                 expr,

@@ -43,7 +43,7 @@ impl Binder<'_> {
     /// The item that has the value of a key of ORDER BY or DISTINCT ON. It is added if necessary.
     pub fn sort_item(&mut self, e: &ast::Expr) -> Result<ColumnId> {
         let value = self.sort_value(e).map_err(|x| self.position(e).annotate(&x))?;
-        let Typed { expr, ty } = typing::sort_key(value);
+        let Typed { expr, ty, .. } = typing::sort_key(value);
         let select = &self.block().select;
         if let Some(item) = select.items.iter().find(|item| item.expr == expr) {
             return Ok(item.id);

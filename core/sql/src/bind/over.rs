@@ -78,12 +78,14 @@ impl Binder<'_> {
         position: Position,
     ) -> Result<(WindowCall, CallResult)> {
         self.check(clauses::sort_keys(&spec.order_by), position)?;
-        let (function, result) = if is_window(name) {
-            let (function, ty) = self.window_function(name, f)?;
-            (function, CallResult { ty, typing: None })
+        let (function, result, is_instant) = if is_window(name) {
+            let ignore_nulls = ignores_nulls(f)?;
+            let args = self.exprs(&arguments_of(f)?)?;
+            let (function, ty) = window_function(name, &args, ignore_nulls)?;
+            (function, CallResult { ty, typing: None }, args.iter().any(|arg| arg.is_instant))
         } else {
             let (call, result) = self.aggregate_call(name, f)?;
-            (WindowFunction::Aggregate(call), result)
+            (WindowFunction::Aggregate(call), result, false)
         };
         let partition_by = spec.partition_by.iter().map(|e| Ok(self.expr(e)?.expr));
         let partition_by = partition_by.collect::<Result<_>>()?;
@@ -94,38 +96,8 @@ impl Binder<'_> {
             key_types.push(value.ty);
         }
         let frame = self.frame(&spec.window_frame.clone().unwrap_or_default(), &key_types)?;
-        let id = self.columns.add(name, result.ty.clone());
+        let id = self.add_column(name, result.ty.clone(), is_instant);
         Ok((WindowCall { id, function, partition_by, order_by, frame, position }, result))
-    }
-
-    fn window_function(
-        &mut self,
-        name: &str,
-        f: &ast::Function,
-    ) -> Result<(WindowFunction, SqlType)> {
-        let ignore_nulls = ignores_nulls(f)?;
-        let args = self.exprs(&arguments_of(f)?)?;
-        let takes = |what: &str| Error::invalid_arg(format!("{name} takes {what}"));
-        Ok(match (name, &args[..]) {
-            ("lag" | "lead", _) => lag(&args, name == "lead", ignore_nulls)?
-                .ok_or_else(|| takes("a value, then optionally a constant offset and a default"))?,
-            ("nth_value", _) => {
-                let n = args.get(1).and_then(constant_int).filter(|n| *n != 0 && args.len() == 2);
-                let n = n.ok_or_else(|| takes("a value and a constant position from 1"))?;
-                let Typed { expr: value, ty } = args[0].clone();
-                (WindowFunction::NthValue { value, n, ignore_nulls }, ty)
-            }
-            ("ntile", _) => {
-                let n = args.first().and_then(constant_int).filter(|n| *n > 0 && args.len() == 1);
-                (WindowFunction::Ntile(n.ok_or_else(|| takes("a constant from 1"))?), SqlType::Int)
-            }
-            ("row_number", []) => (WindowFunction::RowNumber, SqlType::Int),
-            ("rank", []) => (WindowFunction::Rank, SqlType::Int),
-            ("dense_rank", []) => (WindowFunction::DenseRank, SqlType::Int),
-            ("percent_rank", []) => (WindowFunction::PercentRank, SqlType::Float),
-            ("cume_dist", []) => (WindowFunction::CumeDist, SqlType::Float),
-            _ => return Err(takes("no arguments")),
-        })
     }
 
     fn frame(&mut self, frame: &ast::WindowFrame, keys: &[SqlType]) -> Result<Frame> {
@@ -163,6 +135,34 @@ impl Binder<'_> {
         };
         Ok(Frame { units, start: bound(start)?, end: bound(end)? })
     }
+}
+
+fn window_function(
+    name: &str,
+    args: &[Typed],
+    ignore_nulls: bool,
+) -> Result<(WindowFunction, SqlType)> {
+    let takes = |what: &str| Error::invalid_arg(format!("{name} takes {what}"));
+    Ok(match (name, args) {
+        ("lag" | "lead", _) => lag(args, name == "lead", ignore_nulls)?
+            .ok_or_else(|| takes("a value, then optionally a constant offset and a default"))?,
+        ("nth_value", _) => {
+            let n = args.get(1).and_then(constant_int).filter(|n| *n != 0 && args.len() == 2);
+            let n = n.ok_or_else(|| takes("a value and a constant position from 1"))?;
+            let Typed { expr: value, ty, .. } = args[0].clone();
+            (WindowFunction::NthValue { value, n, ignore_nulls }, ty)
+        }
+        ("ntile", _) => {
+            let n = args.first().and_then(constant_int).filter(|n| *n > 0 && args.len() == 1);
+            (WindowFunction::Ntile(n.ok_or_else(|| takes("a constant from 1"))?), SqlType::Int)
+        }
+        ("row_number", []) => (WindowFunction::RowNumber, SqlType::Int),
+        ("rank", []) => (WindowFunction::Rank, SqlType::Int),
+        ("dense_rank", []) => (WindowFunction::DenseRank, SqlType::Int),
+        ("percent_rank", []) => (WindowFunction::PercentRank, SqlType::Float),
+        ("cume_dist", []) => (WindowFunction::CumeDist, SqlType::Float),
+        _ => return Err(takes("no arguments")),
+    })
 }
 
 fn frame_offset(value: Typed, units: FrameUnits, keys: &[SqlType]) -> Result<Scalar, &'static str> {

@@ -71,7 +71,7 @@ impl Binder<'_> {
             let recursive =
                 with.recursive && syntax::relations(&cte.query, &[], &mut []).iter().any(is_own);
             let (tree, blocks) = (Rc::new(cte.clone()), self.blocks.len());
-            self.ctes.push(Cte { tree, recursive, blocks, work_table: None });
+            self.ctes.push(Cte { tree, recursive, blocks, work_table: None, is_used: false });
         }
         Ok(())
     }
@@ -90,6 +90,8 @@ impl Binder<'_> {
             let copies = columns.iter().map(|id| self.copy_column(*id)).collect();
             return Ok(Some((Source::WorkTable(columns[0].0), copies)));
         }
+        self.ctes[at].is_used = true;
+        let volatile_calls = self.usage.volatile_calls;
         let (ctes, blocks) = (self.ctes.split_off(at), self.blocks.split_off(cte.blocks));
         let query = if cte.recursive {
             self.nested(&mut |binder| binder.recursive_union(&cte))
@@ -98,6 +100,9 @@ impl Binder<'_> {
         };
         self.ctes.splice(at.., ctes);
         self.blocks.extend(blocks);
+        if cte.is_used && self.usage.volatile_calls > volatile_calls {
+            self.pitfalls.repeated_volatile_query(name);
+        }
         let (source, columns) = self.derived(query?);
         self.rename(&columns, &cte.tree.alias)?;
         Ok(Some((source, columns)))
@@ -164,10 +169,11 @@ impl Binder<'_> {
         let (mut rows, mut output) = (vec![Vec::new(); values.rows.len()], Vec::new());
         for column in columns {
             let ty = common_type(&column).map_err(|e| position.annotate(&e))?;
+            let is_instant = column.iter().any(|value| value.is_instant);
             for (row, value) in rows.iter_mut().zip(column) {
                 row.push(convert(value, &ty)?);
             }
-            output.push(self.columns.add(&format!("column{}", output.len() + 1), ty));
+            output.push(self.add_column(&format!("column{}", output.len() + 1), ty, is_instant));
         }
         Ok(Query::new(Body::Values(rows), output, position))
     }

@@ -101,7 +101,12 @@ pub(super) struct Block {
     pub inputs: Vec<Binding>,
     /// Restricts the lookup to some of the inputs.
     pub visible: Option<Range<usize>>,
+    /// The tables inside subqueries without an alias, each with its subquery's qualifier. As in
+    /// DataFusion, they qualify its columns if the name means nothing else.
+    pub inner_tables: Vec<(String, String)>,
     pub aliases: Vec<Binding>,
+    /// The time of the window in GROUP BY is a `timestamptz`.
+    pub has_window_of_instants: bool,
     /// The parameters of the enclosing lambdas, innermost last.
     pub parameters: Vec<Binding>,
 }
@@ -130,6 +135,12 @@ impl Binder<'_> {
             }
         }
         let block = self.blocks.last().expect("expressions are bound inside a block");
+        if let [table, name, ..] = parts
+            && let Some((_, of)) = block.inner_tables.iter().find(|(inner, _)| inner == table)
+            && let Some(found) = block.lookup(Some(of), name, true)?
+        {
+            return Ok((2, found));
+        }
         if block.clause == Clause::Constant {
             return Err(Error::invalid_arg(format!(
                 "a value must be a constant, but {} is a column: put strings in single quotes",
@@ -215,7 +226,7 @@ impl Block {
             Some((name, ty))
                 if of.is_none() && is_own && input.visibility == Visibility::Unlisted =>
             {
-                Binding::new("", name, Typed::new(col(name), ty))
+                Binding::new("", name, Typed::new(col(name), ty).with_instant(true))
             }
             _ => input.clone(),
         }))
@@ -226,7 +237,8 @@ impl Block {
         let window = self.group_by.window.as_ref().filter(|_| self.clause >= Clause::Select)?;
         let mut bounds = WINDOW_BOUNDS.into_iter().zip([window.start, window.end]);
         let (name, id) = bounds.find(|(bound, _)| bound.eq_ignore_ascii_case(name))?;
-        Some(Binding::new("", name, Typed::new(id.expr(), SqlType::Timestamp)))
+        let value = Typed::new(id.expr(), SqlType::Timestamp);
+        Some(Binding::new("", name, value.with_instant(self.has_window_of_instants)))
     }
 }
 

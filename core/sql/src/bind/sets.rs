@@ -73,12 +73,13 @@ impl Binder<'_> {
                 );
                 error(first_item(at), &why)
             })?;
+            let is_instant = values.iter().any(|value| value.is_instant);
             for ((row, value), query) in rows.iter_mut().zip(values).zip(&queries) {
                 let constant = literal_of((query, &value));
                 let column = convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
                 row.push(column.or_else(|_| convert(constant, &ty))?);
             }
-            output.push(self.columns.add(&name, ty));
+            output.push(self.add_column(&name, ty, is_instant));
         }
         let inputs = queries.into_iter().zip(rows).collect();
         let set = SetOperation { operator: step.operator, all: step.all, inputs };

@@ -18,8 +18,9 @@ impl Binder<'_> {
         let (value, negated) = match e {
             E::Subquery(query) => {
                 let query = self.rows(query, Some(1))?;
-                let ty = self.columns[query.output[0]].ty.clone();
-                (self.add_subquery(e, SubqueryKind::Scalar, query, ty), false)
+                let Typed { ty, is_instant, .. } = self.typed(query.output[0]);
+                let value = self.add_subquery(e, SubqueryKind::Scalar, query, ty);
+                (value.with_instant(is_instant), false)
             }
             E::Exists { subquery, negated } => {
                 let query = self.rows(subquery, None)?;

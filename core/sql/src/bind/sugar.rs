@@ -32,6 +32,7 @@ impl Binder<'_> {
             Expr::Call { name, args } => {
                 let args: Vec<_> = args.into_iter().map(part).collect::<Result<_>>()?;
                 self.usage.day_counts.check(&name, &args)?;
+                self.pitfalls.check_subscript(&name, &args);
                 self.call(&name, args)
             }
             Expr::Cast { expr, to } => typing::cast(part(*expr)?, &to.into()),
@@ -51,7 +52,7 @@ impl Binder<'_> {
                 *value = typing::cast(value.clone(), &SqlType::String)?;
             }
         }
-        typing::case(when, otherwise)
+        Ok(typing::case(when, otherwise)?.with_instant(values.iter().any(|v| v.is_instant)))
     }
 }
 

@@ -18,6 +18,7 @@ impl Catalog for Shop {
             "w" => {
                 (RelationKind::Stream, 0, "d date; j json; l list<struct<x: int, y: date>>", None)
             }
+            "z" => (RelationKind::Stream, 0, "placed timestamp; wall timestamp", None),
             "c" => (RelationKind::Stream, 0, "n int", Some("SELECT n, n * 2 AS twice FROM c")),
             "v" => (RelationKind::View, 0, "", Some("SELECT k, sum(n) FROM s GROUP BY 1")),
             "broken" => (RelationKind::View, 0, "", Some("SELECT x FROM s")),
@@ -29,7 +30,9 @@ impl Catalog for Shop {
         let columns =
             columns.map(|(name, ty)| (name.into(), SqlType::parse(ty).unwrap())).collect();
         let definition = definition.map(str::to_owned);
-        Ok(Relation { name: name.to_owned(), kind, columns, key_len, listed: None, definition })
+        let instants = vec!["placed".to_owned()];
+        let name = name.to_owned();
+        Ok(Relation { name, kind, columns, key_len, instants, listed: None, definition })
     }
 
     fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
@@ -95,6 +98,76 @@ fn a_query_has_its_plan() {
         wrong.extend((got != want.trim()).then(|| format!("{text}\n----\n{got}\n")));
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+#[test]
+fn at_time_zone_converts_an_instant_to_local_time_and_back() {
+    let (local, instant) = ("from_utc_timestamp", "to_utc_timestamp");
+    for (time, from, function, warns) in [
+        ("placed", "z", local, false),
+        ("_timestamp", "z", local, false),
+        ("now()", "z", local, false),
+        ("wall::timestamptz", "z", local, false),
+        ("TIMESTAMP WITH TIME ZONE '2024-01-01 10:00Z'", "z", local, false),
+        ("wall AT TIME ZONE 'UTC'", "z", local, false),
+        ("(placed + INTERVAL '1 month')", "z", local, false),
+        ("coalesce(placed, wall)", "z", local, false),
+        ("(CASE WHEN true THEN placed END)", "z", local, false),
+        ("max(placed)", "z", local, false),
+        ("p", "(SELECT date_trunc('hour', placed) AS p FROM z GROUP BY 1)", local, false),
+        ("placed", "(FROM z UNION ALL FROM z)", local, false),
+        ("(SELECT max(placed) FROM z)", "z", local, false),
+        ("lag(placed) OVER (ORDER BY wall)", "z", local, false),
+        ("p", "(VALUES (TIMESTAMPTZ '2024-01-01 10:00Z')) AS v (p)", local, false),
+        ("unnest([placed])", "z", local, false),
+        ("p", "z, UNNEST([placed]) AS u (p)", local, false),
+        ("(array_agg(placed))[0]", "z", local, false),
+        ("window_start", "z GROUP BY TUMBLE(placed, INTERVAL '1 hour')", local, false),
+        ("window_end", "TUMBLE(z, placed, INTERVAL '1 hour')", local, false),
+        ("placed AT TIME ZONE 'UTC'", "z", instant, false),
+        ("date_trunc('day', placed AT TIME ZONE 'Asia/Tokyo')", "z", instant, false),
+        ("TIMESTAMP '2024-01-01T10:00:00Z'", "z", instant, true),
+        ("wall::date", "z", instant, true),
+        ("placed::timestamp", "z", instant, false),
+        ("TIMESTAMP '2024-01-01 10:00'", "z", instant, false),
+        ("wall", "z", instant, true),
+    ] {
+        for mode in [Mode::Continuous, Mode::OneOff] {
+            let text = format!("SELECT {time} AT TIME ZONE 'Asia/Tokyo' FROM {from}");
+            let plan = bound(&text, mode).unwrap();
+            let crate::plan::Body::Select(select) = &plan.query.body else { panic!("{text}") };
+            let value = select.items.last().unwrap().expr.to_string();
+            assert!(value.starts_with(function), "{text}: {plan}");
+            assert_eq!(plan.warnings.len(), usize::from(warns), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_released_convention_gets_one_warning() {
+    for (text, part) in [
+        ("SELECT l[1], l[2].x FROM w", "start at 0"),
+        ("SELECT (array_agg(k))[1] FROM s", "start at 0"),
+        ("SELECT l[array_length(l)] FROM w", "start at 0"),
+        ("SELECT element_at(l, 1) FROM w", "start at 0"),
+        ("SELECT l[0], l[1] FROM w", ""),
+        ("SELECT l[-1], l[array_length(l) - 1], list_get(l, 1), j[1], j.a[1] FROM w", ""),
+        ("SELECT to_timestamp(n), to_timestamp(1707746715) FROM s", "as milliseconds"),
+        ("SELECT to_timestamp(extract(epoch FROM at)) FROM s", "as milliseconds"),
+        ("SELECT to_timestamp(k), to_timestamp(n * 1000), to_timestamp(1707746715000) FROM s", ""),
+        ("SELECT INTERVAL '0.000800 seconds'", "whole milliseconds"),
+        ("SELECT INTERVAL '00:00:00.0005'", "whole milliseconds"),
+        ("SELECT INTERVAL '1.5005' SECOND", "whole milliseconds"),
+        ("SELECT INTERVAL '0.001000 seconds', INTERVAL '0.0001' DAY", ""),
+        ("SELECT to_hex(n) FROM s", "255 gives 323535"),
+        ("WITH r AS (SELECT random() AS x) FROM r UNION ALL FROM r", "WITH query r runs again"),
+        ("WITH r AS (SELECT random()), u AS (FROM r) FROM u", ""),
+        ("WITH r AS (FROM s) SELECT random() FROM r, r AS q", ""),
+    ] {
+        let warnings = bound(text, Mode::OneOff).unwrap().warnings;
+        assert_eq!(warnings.len(), usize::from(!part.is_empty()), "{text}: {warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.contains(part)), "{text}: {warnings:?}");
+    }
 }
 
 #[test]

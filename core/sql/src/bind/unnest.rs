@@ -9,6 +9,7 @@ use crate::syntax::arguments_of;
 use crate::typing::{self, Typed};
 use crate::{Position, SqlType};
 use sqlparser::ast;
+use std::iter::repeat;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Expr;
 
@@ -20,7 +21,9 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
         position: Position,
     ) -> Result<Input> {
-        let lists = self.exprs(lists)?.into_iter().map(list_of).collect::<Result<Vec<_>>>()?;
+        let lists = self.exprs(lists)?;
+        let instants: Vec<bool> = lists.iter().map(|list| list.is_instant).collect();
+        let lists = lists.into_iter().map(list_of).collect::<Result<Vec<_>>>()?;
         let (lists, elements): (Vec<Expr>, Vec<SqlType>) = lists.into_iter().unzip();
         let name = alias.map_or("unnest", |alias| &alias.name.value);
         let named = alias.map_or(0, |alias| alias.columns.len());
@@ -40,7 +43,10 @@ impl Binder<'_> {
                 columns.len()
             )));
         }
-        let columns = columns.into_iter().map(|(name, ty)| self.columns.add(&name, ty)).collect();
+        let columns = columns.into_iter().zip(instants.into_iter().chain(repeat(false)));
+        let columns =
+            columns.map(|((name, ty), is_instant)| self.add_column(&name, ty, is_instant));
+        let columns = columns.collect();
         let members = fields.iter().filter(|_| expands).map(|(name, _)| name.clone()).collect();
         let source = Source::Unnest { lists, ordinality, members };
         let mut input = self.input(name, (source, columns), false, position);
@@ -52,18 +58,27 @@ impl Binder<'_> {
         Ok(input)
     }
 
-    /// The select item `unnest(column)` of a struct stands for its members.
-    pub fn unnested_struct(&self, e: &ast::Expr) -> Option<Vec<Binding>> {
+    /// The select item `unnest(value)` of a struct stands for its members.
+    pub fn unnested_struct(&mut self, e: &ast::Expr) -> Option<Vec<Binding>> {
         let ast::Expr::Function(f) = e else { return None };
         let [column] = arguments_of(f).ok().filter(|_| function_name(f) == "unnest")?[..] else {
             return None;
         };
         clauses::function(f).and(clauses::scalar_function(f)).ok()?;
-        let Binding { qualifier, name, value, .. } = self.whole_column(column)?;
+        let (prefix, value) = match (self.whole_column(column), column) {
+            (Some(b), _) => (format!("{}.{}.", b.qualifier, b.name), b.value),
+            (None, ast::Expr::Function(f)) if function_name(f) == "named_struct" => {
+                (String::new(), self.expr(column).ok()?)
+            }
+            (None, ast::Expr::Struct { .. } | ast::Expr::Dictionary(_)) => {
+                (String::new(), self.expr(column).ok()?)
+            }
+            _ => return None,
+        };
         let SqlType::Struct(members) = &value.ty else { return None };
         let binding = |(member, _): &(String, SqlType)| {
             let value = member_of(value.clone(), member).ok()?;
-            Some(Binding::new("", &format!("{qualifier}.{name}.{member}"), value))
+            Some(Binding::new("", &format!("{prefix}{member}"), value))
         };
         members.iter().map(binding).collect()
     }
@@ -74,10 +89,11 @@ impl Binder<'_> {
             return Err(Error::invalid_arg(why));
         }
         let [list] = args else { return Err(Error::invalid_arg("unnest takes one list")) };
-        let (list, element) = list_of(self.expr(list)?)?;
+        let list = self.expr(list)?;
+        let (is_instant, (list, element)) = (list.is_instant, list_of(list)?);
         let known = self.block().select.unnests.iter().find(|u| u.list == list).map(|u| u.id);
         let id = known.unwrap_or_else(|| {
-            let id = self.columns.add("unnest", element);
+            let id = self.add_column("unnest", element, is_instant);
             self.block().select.unnests.push(UnnestCall { id, list, position });
             id
         });

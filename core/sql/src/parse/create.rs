@@ -256,7 +256,7 @@ impl TokenCursor<'_> {
             let e = ExprConverter::new(self.source, &DefaultResolver).expr(&self.parse_expr()?);
             return Ok(Some((e, self.text_since(start).to_owned())));
         }
-        let (ty, at) = (self.data_type()?, self.location());
+        let ((ty, is_instant), at) = (self.data_type()?, self.location());
         if self.accept("METADATA") {
             let key = if self.accept("FROM") { self.option_name()? } else { name.to_lowercase() };
             self.accept("VIRTUAL");
@@ -276,7 +276,7 @@ impl TokenCursor<'_> {
         if primary {
             self.accept_all(&["NOT", "ENFORCED"]);
         }
-        stored.push(Column { name: name.to_owned(), ty, key });
+        stored.push(Column { name: name.to_owned(), ty, key, is_instant });
         Ok(None)
     }
 
@@ -335,7 +335,8 @@ impl TokenCursor<'_> {
             }
         }
     }
-    fn data_type(&mut self) -> Result<SqlType> {
+    /// Also returns whether the type has a time zone.
+    fn data_type(&mut self) -> Result<(SqlType, bool)> {
         let at = self.location();
         if nested_type::starts(self.peek(), self.peek_second()) {
             let parsed =
@@ -345,10 +346,12 @@ impl TokenCursor<'_> {
                 self.expect_token(&Token::RBracket)?;
                 ty = SqlType::parse(&format!("{ty}[]"))?;
             }
-            return Ok(ty);
+            return Ok((ty, false));
         }
         let t = self.p.parse_data_type();
-        SqlType::from_ast(&self.parsed(t)?).map_err(|e| self.source.error(at, e.message()))
+        let written = self.parsed(t)?;
+        let ty = SqlType::from_ast(&written).map_err(|e| self.source.error(at, e.message()))?;
+        Ok((ty, crate::bind::has_time_zone(&written)))
     }
 
     /// A word, or a string as in Flink.

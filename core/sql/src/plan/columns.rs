@@ -42,6 +42,8 @@ pub struct Column {
     /// The name where it is defined, for results and messages. It need not be unique.
     pub name: String,
     pub ty: SqlType,
+    /// See [`crate::typing::Typed::is_instant`].
+    pub is_instant: bool,
 }
 
 /// All columns of a statement, indexed by their ids.
@@ -50,7 +52,7 @@ pub struct Columns(Vec<Column>);
 
 impl Columns {
     pub fn add(&mut self, name: &str, ty: SqlType) -> ColumnId {
-        self.0.push(Column { name: name.to_owned(), ty });
+        self.0.push(Column { name: name.to_owned(), ty, is_instant: false });
         ColumnId(self.0.len() - 1)
     }
 

@@ -39,4 +39,6 @@ pub struct BoundQuery {
     /// It has only the clauses of releases 0.1.0 and 0.2.0, whose column names then apply.
     pub is_basic: bool,
     pub position: Position,
+    /// Where the result may not be what its author expects.
+    pub warnings: Vec<String>,
 }

@@ -23,6 +23,7 @@ mod blocks;
 mod bounded;
 mod decorrelate;
 mod grouping_sets;
+mod inherited_order;
 mod join_order;
 mod limits;
 mod outer_unnest;
@@ -35,6 +36,7 @@ mod set_operations;
 mod subqueries;
 
 pub use bounded::{bounded, scanned_columns};
+pub use inherited_order::inherit_order;
 pub use predicates::{is_movable, null_safe_operands};
 pub use result_key::with_result_key;
 pub use row_order::choose_order;

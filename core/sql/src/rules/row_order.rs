@@ -7,6 +7,7 @@ use crate::plan::{
 /// Orders groups by their columns and a table by its key, so that results are deterministic.
 /// Returns whether the rows keep the order of their input instead.
 pub fn choose_order(bound: &mut BoundQuery) -> bool {
+    super::inherit_order(bound, true);
     let Query { body: Body::Select(select), order_by, .. } = &mut bound.query else { return false };
     if !order_by.is_empty() || select.distinct != Distinct::No {
         return false;

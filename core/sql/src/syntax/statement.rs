@@ -179,6 +179,14 @@ pub struct Column {
     pub name: String,
     pub ty: SqlType,
     pub key: bool,
+    /// It is declared as `timestamptz`.
+    pub is_instant: bool,
+}
+
+impl Column {
+    pub fn new(name: String, ty: SqlType, key: bool) -> Column {
+        Column { name, ty, key, is_instant: false }
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -71,7 +71,7 @@ impl AggregateTyping {
     /// The value of the aggregate, given the engine's result and its type.
     pub fn finish(&self, result: Expr, physical: &Type) -> Result<Typed> {
         let (result, of) = (Typed::new(result, physical.into()), self.argument.ty.clone());
-        Ok(match &self.result {
+        let value = match &self.result {
             Outcome::Values if *physical == of.physical() => result.with_type(of),
             Outcome::Values if matches!(physical, Type::List(_)) => {
                 result.with_type(SqlType::List(Box::new(of)))
@@ -80,6 +80,7 @@ impl AggregateTyping {
             Outcome::Duration => duration(result),
             Outcome::PackedInterval => Typed::of_packed(result.expr),
             Outcome::EpochMillis(ty) => cast(result, ty)?,
-        })
+        };
+        Ok(value.with_instant(self.argument.is_instant))
     }
 }

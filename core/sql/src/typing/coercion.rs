@@ -10,7 +10,8 @@ use wellhead_expr::logical::SqlType;
 
 /// Types a comparison.
 pub(super) fn compare(function: &str, values: Vec<Typed>) -> Result<Typed> {
-    physical::call(function, comparable(decimals::beside_long_integers(values))?)
+    let values = decimals::beside_long_integers(decimals::quoted_fractions(values));
+    physical::call(function, comparable(values)?)
 }
 
 fn comparable(values: Vec<Typed>) -> Result<Vec<Typed>> {

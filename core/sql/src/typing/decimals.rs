@@ -94,6 +94,20 @@ pub(super) fn comparable(values: Vec<Typed>) -> Result<Vec<Typed>> {
     values.into_iter().map(|v| physical::call("_saturate", vec![v, int(scale.into())])).collect()
 }
 
+/// Makes a string literal such as `'99.5'` a number where it is compared with an int. The engine
+/// would round it.
+pub(super) fn quoted_fractions(values: Vec<Typed>) -> Vec<Typed> {
+    if values.iter().all(|v| v.ty != SqlType::Int) {
+        return values;
+    }
+    let is_fraction = |d: &Decimal| d.units() % 10i128.pow(d.scale().into()) != 0;
+    let convert = |value: Typed| {
+        let fraction = value.text().and_then(|text| Decimal::parse(text.trim()));
+        fraction.filter(is_fraction).map_or(value, |d| literal(Scalar::Decimal(d)))
+    };
+    values.into_iter().map(convert).collect()
+}
+
 /// Makes fractions decimals where an int is also compared with a literal that a float would round.
 pub(super) fn beside_long_integers(values: Vec<Typed>) -> Vec<Typed> {
     let is_long =

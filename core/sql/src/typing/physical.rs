@@ -34,7 +34,7 @@ fn result_type(
 ) -> Result<Type> {
     let placeholder = |i: usize| format!("_operand_{i}_");
     let (mut fields, mut operands) = (Vec::new(), Vec::new());
-    for (i, Typed { expr, ty }) in args.iter().enumerate() {
+    for (i, Typed { expr, ty, .. }) in args.iter().enumerate() {
         let lowered = ty.lower(replace);
         let (parameters, value) = match expr {
             Expr::Call { name, args } if name == LAMBDA && !args.is_empty() => {

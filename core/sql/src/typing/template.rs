@@ -8,13 +8,13 @@ use wellhead_expr::logical::SqlType;
 /// The fields and their specifiers. A field precedes those that it starts with.
 #[rustfmt::skip]
 const FIELDS: &[(&str, char)] = &[
-    ("YYYY", 'Y'), ("YY", 'y'), ("IYYY", 'G'), ("Q", QUARTER), ("MONTH", 'B'), ("MON", 'b'),
+    ("YYYY", 'Y'), ("YY", 'y'), ("IYYY", 'G'), ("Q", COMPUTED), ("MONTH", 'B'), ("MON", 'b'),
     ("MM", 'm'), ("IW", 'V'), ("DDD", 'j'), ("DD", 'd'), ("DAY", 'A'), ("DY", 'a'), ("ID", 'u'),
     ("HH24", 'H'), ("HH12", 'I'), ("HH", 'I'), ("MI", 'M'), ("SS", 'S'), ("MS", 'g'), ("US", 'f'),
-    ("AM", 'p'), ("PM", 'p'), ("TZ", 'Z'),
+    ("AM", 'p'), ("PM", 'p'), ("TZ", 'Z'), ("WW", COMPUTED), ("W", COMPUTED), ("D", COMPUTED),
 ];
-/// strftime has no such specifier.
-const QUARTER: char = 'q';
+/// For the numbers that strftime has no specifier for.
+const COMPUTED: char = 'q';
 /// Full names are padded to the longest one.
 const NAME_CHARS: i64 = 9;
 
@@ -25,23 +25,41 @@ struct Piece {
     /// `upper` or `lower`.
     case: Option<&'static str>,
     is_padded: bool,
-    is_quarter: bool,
+    /// The name of a computed field.
+    number: Option<&'static str>,
 }
 
 impl Piece {
     fn is_plain(&self) -> bool {
-        self.case.is_none() && !self.is_padded && !self.is_quarter
+        self.case.is_none() && !self.is_padded && self.number.is_none()
     }
 
     fn format(&self, time: Typed) -> Result<Typed> {
-        if self.is_quarter {
-            return cast(call("quarter", vec![time])?, &SqlType::String);
+        if let Some(field) = self.number {
+            let text = cast(computed(field, time)?, &SqlType::String)?;
+            let width = int(2);
+            return if self.is_padded {
+                call("lpad", vec![text, width, string("0")])
+            } else {
+                Ok(text)
+            };
         }
         let mut text = call("strftime", vec![time, string(&self.pattern)])?;
         if let Some(case) = self.case {
             text = call(case, vec![text])?;
         }
         if self.is_padded { call("rpad", vec![text, int(NAME_CHARS)]) } else { Ok(text) }
+    }
+}
+
+/// Weeks begin on the first day of their year or month, and Sunday is day 1.
+fn computed(field: &str, time: Typed) -> Result<Typed> {
+    let plus = |function, n| call("+", vec![call(function, vec![time.clone()])?, int(n)]);
+    match field {
+        "WW" => call("div", vec![plus("dayofyear", 6)?, int(7)]),
+        "W" => call("div", vec![plus("day", 6)?, int(7)]),
+        "D" => plus("dayofweek", 1),
+        _ => call("quarter", vec![time]),
     }
 }
 
@@ -130,8 +148,8 @@ fn field(text: &str) -> Option<(Piece, &str)> {
     let piece = Piece {
         pattern: format!("%{}{specifier}", if fill_mode { "-" } else { "" }),
         case,
-        is_padded: !fill_mode && "BA".contains(specifier),
-        is_quarter: specifier == QUARTER,
+        is_padded: !fill_mode && ("BA".contains(specifier) || name == "WW"),
+        number: (specifier == COMPUTED).then_some(name),
     };
     // SSSS is the second of the day.
     (name != "SS" || !starts(rest, "S")).then_some((piece, rest))

@@ -18,11 +18,20 @@ const COPIED_NODES_MAX: usize = 2000;
 pub struct Typed {
     pub expr: Expr,
     pub ty: SqlType,
+    /// It is known to be a `timestamptz`, or a list of them. Any other timestamp may be an instant
+    /// or a local time.
+    pub is_instant: bool,
 }
 
 impl Typed {
     pub fn new(expr: Expr, ty: SqlType) -> Typed {
-        Typed { expr, ty }
+        Typed { expr, ty, is_instant: false }
+    }
+
+    /// Only a timestamp can be an instant.
+    pub(crate) fn with_instant(self, is_instant: bool) -> Typed {
+        let element = if let SqlType::List(element) = &self.ty { element } else { &self.ty };
+        Typed { is_instant: is_instant && *element == SqlType::Timestamp, ..self }
     }
 
     pub(super) fn with_type(self, ty: SqlType) -> Typed {

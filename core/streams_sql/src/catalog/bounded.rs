@@ -32,6 +32,7 @@ pub struct BoundedPlan {
     pub order_by: Vec<SortKey>,
     pub offset: u64,
     pub limit: Option<u64>,
+    pub warnings: Vec<String>,
 }
 
 impl Catalog {
@@ -88,11 +89,7 @@ impl Catalog {
             kind: Kind::Stream,
             name: NO_INPUT.to_owned(),
             if_not_exists: false,
-            columns: vec![Column {
-                name: "unused".to_owned(),
-                ty: (&Type::Int).into(),
-                key: false,
-            }],
+            columns: vec![Column::new("unused".to_owned(), SqlType::Int, false)],
             with: Vec::new(),
         };
         catalog.execute_in(&mut Plan::default(), &placeholder).map(|_| catalog)
@@ -178,7 +175,17 @@ impl Catalog {
                 node = plan.push_standard(op, vec![node]);
             }
         }
-        let plan = plan.to_released();
-        Ok(BoundedPlan { plan, node, reads_topics, past_tables, columns, order_by, offset, limit })
+        let (plan, warnings) = (plan.to_released(), bound.warnings.clone());
+        Ok(BoundedPlan {
+            plan,
+            node,
+            reads_topics,
+            past_tables,
+            columns,
+            order_by,
+            offset,
+            limit,
+            warnings,
+        })
     }
 }

@@ -97,6 +97,7 @@ impl wellhead_sql::Catalog for Catalog {
                 .map(|f| (f.name.clone(), type_of(&o.types, f)))
                 .collect(),
             key_len: o.schema.key_len(),
+            instants: o.instants.clone(),
             listed: o.listed.clone().or_else(|| o.without_ranking_key()),
             definition: o.definition.clone(),
         })
@@ -142,6 +143,12 @@ pub(super) fn result_types(bound: &BoundQuery, rows: &backend::Relation) -> Logi
     }
     types.retain(|name, ty| !ty.is_physical() && rows.schema.index(name).is_some());
     types
+}
+
+/// The fields of a query's result that are a `timestamptz`.
+pub(super) fn result_instants(bound: &BoundQuery, rows: &backend::Relation) -> Vec<String> {
+    let fields = rows.outputs.iter().zip(&bound.query.output);
+    fields.filter(|(_, id)| bound.columns[**id].is_instant).filter_map(|(f, _)| f.clone()).collect()
 }
 
 /// The indexes of a source's DATE values. A key stays as it was written, like its partition.

@@ -115,5 +115,7 @@ pub(super) fn source(
         grace_ms,
     };
     types.retain(|_, ty| !ty.is_physical());
-    defined(&alone, None, entry, EntryDetails { definition, types, ..EntryDetails::default() })
+    let instants = logical_types::instants(columns);
+    let details = EntryDetails { definition, types, instants, ..EntryDetails::default() };
+    defined(&alone, None, entry, details)
 }

@@ -3,6 +3,7 @@
 //! A declared stream is read from its topic. A stream of CREATE ... AS is read from the node that
 //! computes it, so its readers merge that node with the queries that insert into its topic.
 
+use super::query::PlannedQuery;
 use super::{Catalog, CatalogObject, QueryResult, article};
 use crate::expr::col;
 use crate::logical_types::{LogicalTypes, type_of};
@@ -38,7 +39,7 @@ impl Catalog {
         }
         self.refuse_earlier_readers(&sink.topic, query)?;
         let cx = backend::Context { target: Some(Kind::Stream), ..backend::Context::default() };
-        let (mut r, types) = self.plan_query(plan, query, cx)?;
+        let PlannedQuery { rows: mut r, types, .. } = self.plan_query(plan, query, cx)?;
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
         }

@@ -24,6 +24,8 @@ pub(super) struct CatalogObject {
     /// The query of a view, or the one that adds computed columns.
     pub definition: Option<String>,
     pub types: LogicalTypes,
+    /// The columns that are a `timestamptz`.
+    pub instants: Vec<String>,
     /// The columns that `*` lists, unless it lists all in their order.
     pub listed: Option<Vec<String>>,
     /// Release 0.3.0 refused its statement, and so every query that reads it.
@@ -42,6 +44,7 @@ impl CatalogObject {
             materialized: false,
             definition: None,
             types: LogicalTypes::new(),
+            instants: Vec::new(),
             listed: None,
             is_new: false,
         }
@@ -60,7 +63,7 @@ pub(super) fn defined(
     plan: &Plan,
     checked: Option<&Checked>,
     entry: Entry,
-    EntryDetails { definition, types, listed, is_new, materialized }: EntryDetails,
+    EntryDetails { definition, types, instants, listed, is_new, materialized }: EntryDetails,
 ) -> Result<CatalogObject> {
     match definition {
         Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
@@ -68,6 +71,7 @@ pub(super) fn defined(
             materialized,
             definition,
             types,
+            instants,
             listed,
             is_new,
             ..object(plan, checked, entry)?

@@ -1,7 +1,7 @@
 //! Adds queries to the plan: CREATE ... AS, and the nodes of the relations that they read.
 
 use super::columns::{self, WithRankingKeys};
-use super::{Catalog, CatalogObject, Entry};
+use super::{Catalog, CatalogObject, Entry, pitfalls};
 use crate::backend::{self, Context, Relation};
 use crate::compat::is_basic;
 use crate::expr::Expr;
@@ -16,6 +16,13 @@ use wellhead_base::{Error, Result};
 use wellhead_sql::plan::BoundQuery;
 use wellhead_sql::syntax::{Query, option};
 use wellhead_sql::{Mode, with_large_stack};
+
+/// The rows of a query, and what SQL knows of their fields beyond the physical types.
+pub(super) struct PlannedQuery {
+    pub rows: Relation,
+    pub types: LogicalTypes,
+    pub instants: Vec<String>,
+}
 
 impl Catalog {
     pub(super) fn create_as(
@@ -40,7 +47,11 @@ impl Catalog {
         o.finish()?;
 
         let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
-        let (mut r, types) = self.plan_query(plan, q, cx)?;
+        let first_node = plan.nodes.len();
+        let PlannedQuery { rows: mut r, types, instants } = self.plan_query(plan, q, cx)?;
+        if is_view {
+            self.warnings.extend(pitfalls::implicit_lookup(plan, first_node, q));
+        }
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
@@ -55,6 +66,7 @@ impl Catalog {
         let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
         plan.push_sink(sink.clone(), r.node, history_ms);
         plan.check()?;
+        self.warnings.extend(pitfalls::unwritten_columns(name, &sink, &r));
 
         let entry = Entry {
             name: name.to_owned(),
@@ -68,6 +80,7 @@ impl Catalog {
             time,
             inherits_grace,
             types,
+            instants,
             materialized: is_view,
             listed: r.listed,
             is_new: r.is_new,
@@ -75,21 +88,23 @@ impl Catalog {
         })
     }
 
-    /// Adds a query to the plan. Returns its rows, and the logical types of their fields.
+    /// Adds a query to the plan, and its warnings to those of the statement.
     pub(super) fn plan_query(
         &mut self,
         plan: &mut Plan,
         q: &Query,
         cx: Context,
-    ) -> Result<(Relation, LogicalTypes)> {
+    ) -> Result<PlannedQuery> {
         let bound = self.bind(q)?;
         let inputs = self.with_view_inputs(q.relations.iter().map(|r| &r.name));
         let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
         let cx = Context { is_new, ..cx };
         let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
             .map_err(|e| locate(q, bound.columns.name_in_error(&e)))?;
-        let types = columns::result_types(&bound, &rows);
-        Ok((rows, types))
+        self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, &rows, cx)))?);
+        let (types, instants) =
+            (columns::result_types(&bound, &rows), columns::result_instants(&bound, &rows));
+        Ok(PlannedQuery { rows, types, instants })
     }
 
     /// Binds a continuous query, without the LIMIT that its reader applies.

@@ -16,6 +16,8 @@ pub(crate) struct EntryDetails {
     pub(super) definition: Option<String>,
     #[serde(default, skip_serializing_if = "LogicalTypes::is_empty")]
     pub(super) types: LogicalTypes,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) instants: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) listed: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -39,6 +41,7 @@ impl Catalog {
         EntryDetails {
             definition: o.definition.clone(),
             types: o.types.clone(),
+            instants: o.instants.clone(),
             listed: o.listed.clone(),
             is_new: o.is_new,
             materialized: o.materialized,
@@ -57,8 +60,8 @@ impl Catalog {
         .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
     }
 
-    /// Release 0.3.0 exported a declaration without its logical types. Returns that JSON text with
-    /// those of its `statement`, or None if it lacks none.
+    /// Release 0.3.0 exported a declaration without its logical types, and 0.4.0 without its time
+    /// zones. Returns that JSON text with those of its `statement`, or None if it lacks none.
     #[doc(hidden)]
     pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
         let parse = || parse_script(statement, Grammar::Application);
@@ -67,12 +70,26 @@ impl Catalog {
         let Statement::Create { columns, .. } = parsed.statement.body() else { return None };
 
         let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
-        let types = logical_types::of_columns(columns);
-        if types.is_empty() || !saved.details.types.is_empty() {
+        let (types, instants) =
+            (logical_types::of_columns(columns), logical_types::instants(columns));
+        let lacks_types = !types.is_empty() && saved.details.types.is_empty();
+        if !lacks_types && saved.details.instants == instants {
             return None;
         }
-        saved.details.types = types;
+        saved.details.instants = instants;
+        if lacks_types {
+            saved.details.types = types;
+        }
         Some(serde_json::to_value(saved).ok()?.to_string())
+    }
+
+    /// Whether two exported objects differ only in that `old` knows no time zones, as in 0.4.0.
+    #[doc(hidden)]
+    pub fn lacks_only_zones(old: &str, new: &str) -> bool {
+        let (Ok(old), Ok(Value::Object(mut new))) = (old.parse::<Value>(), new.parse()) else {
+            return false;
+        };
+        new.remove("instants").is_some() && old == Value::Object(new)
     }
 
     /// Adds an exported object. It does no I/O.

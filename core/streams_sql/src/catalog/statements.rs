@@ -1,6 +1,7 @@
 //! Executes a statement, and rolls it back if it fails.
 
 use super::declare::source;
+use super::query::PlannedQuery;
 use super::views::reads;
 use super::{Catalog, CatalogObject, QueryResult};
 use crate::backend::{Context, OptimizerVersion, Relation};
@@ -15,13 +16,14 @@ use wellhead_sql::syntax::Statement;
 pub struct Executed {
     pub plan: released::Plan,
     pub result: QueryResult,
+    pub warnings: Vec<String>,
 }
 
 /// Executes a statement in a detached catalog. On error, the catalog is unchanged.
 pub fn execute(catalog: &mut Catalog, statement: &Statement) -> Result<Executed> {
     let mut plan = Plan::default();
     let result = catalog.execute_in(&mut plan, statement)?;
-    Ok(Executed { plan: plan.to_released(), result })
+    Ok(Executed { plan: plan.to_released(), result, warnings: catalog.warnings.clone() })
 }
 
 /// Like [`execute`], for an application that has recorded its optimizer version.
@@ -37,10 +39,18 @@ pub fn execute_optimized(
 }
 
 impl Catalog {
+    /// Like [`Self::execute_in`], for an application, which logs the warnings.
+    pub(crate) fn execute_logged(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
+        let result = self.execute_in(plan, s)?;
+        self.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok(result)
+    }
+
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
     pub(crate) fn execute_in(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let (nodes, objects) = (plan.nodes.len(), self.objects.len());
         self.newly_read.clear();
+        self.warnings.clear();
         let result = self.register_sources(plan).and_then(|()| self.statement(plan, s));
         if result.is_err() {
             plan.nodes.truncate(nodes);
@@ -96,7 +106,8 @@ impl Catalog {
 
             Statement::Select(q) => {
                 reject_limit(q)?;
-                let (rows, types) = self.plan_query(plan, q, Context::default())?;
+                let PlannedQuery { rows, types, .. } =
+                    self.plan_query(plan, q, Context::default())?;
                 plan.check()?;
                 self.last_select = (rows.node, types);
                 self.last_select_list = rows.listed;

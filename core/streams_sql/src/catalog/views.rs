@@ -81,7 +81,8 @@ impl Catalog {
     /// What a query would see of a view, or of a declaration with computed columns.
     pub(super) fn unread_columns(&self, plan: &Plan, name: &str) -> Result<Relation> {
         let cx = Context { nested: true, describes: true, ..Context::default() };
-        Ok(self.with_placeholder_source()?.plan_query(&mut plan.clone(), &select_all(name)?, cx)?.0)
+        let mut catalog = self.with_placeholder_source()?;
+        Ok(catalog.plan_query(&mut plan.clone(), &select_all(name)?, cx)?.rows)
     }
 
     pub(super) fn check_no_view_reads(&self, name: &str) -> Result<()> {

@@ -14,7 +14,7 @@ impl Catalog {
     /// Applies a statement to the plan. On error, the plan and the catalog are unchanged.
     pub fn execute(&mut self, plan: &mut released::Plan, s: &Statement) -> Result<QueryResult> {
         let statement = s.to_syntax()?;
-        Plan::edit(plan, |plan| self.execute_in(plan, &statement))
+        Plan::edit(plan, |plan| self.execute_logged(plan, &statement))
     }
 
     /// The declared names that a statement reads, including views and what those read.
@@ -50,7 +50,7 @@ impl Statement {
                 let types = declared_types(with);
                 let logical = |c: &Column| {
                     let ty = type_of(&types, &Field::new(&c.name, c.ty.clone()));
-                    syntax::Column { name: c.name.clone(), ty, key: c.key }
+                    syntax::Column::new(c.name.clone(), ty, c.key)
                 };
                 let columns = columns.iter().map(logical).collect();
                 let with = with.iter().filter(|(option, _)| option != TYPES).cloned().collect();

@@ -44,7 +44,7 @@ impl Statement {
         with: Options,
     ) -> Statement {
         let columns =
-            columns.into_iter().map(|(name, ty, key)| syntax::Column { name, ty, key }).collect();
+            columns.into_iter().map(|(name, ty, key)| syntax::Column::new(name, ty, key)).collect();
         let kind = syntax::Kind::Stream;
         standard(syntax::Statement::Create { kind, name, if_not_exists: false, columns, with })
     }

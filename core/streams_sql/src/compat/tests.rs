@@ -243,7 +243,7 @@ fn syntax_errors_have_causes_and_positions() {
 fn every_expression_has_a_position() {
     let mut wrong = Vec::new();
     for e in [
-        "at AT TIME ZONE 'Europe/Berlin'",
+        "at AT TIME ZONE 'Europe/Bern'",
         "who SIMILAR TO 'a%'",
         "(SELECT 1) & 1",
         "(WITH t AS (SELECT 1) SELECT 1) & 1",

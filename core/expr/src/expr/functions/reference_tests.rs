@@ -27,8 +27,8 @@ those of DataFusion, such as `random()`.
   takes the key and the value: `(k, v) -> v > 0`. Lambdas nest at most 6 deep.
 - A function that produces more than 256 MiB for one batch of rows fails the query. A
   [memory budget](../guides/state.md#limits-under-a-budget) limits the memory and work per row.
-- Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `s`
-  (`.` matches a newline) and `x` (ignore whitespace).
+- Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `m`
+  (`^` and `$` match at each line), `s` (`.` matches a newline) and `x` (ignore whitespace).
 ";
 
 fn code_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
@@ -95,9 +95,9 @@ The streams APIs lack these. A user-defined function of the same name takes prec
 | `try(value)` | the value, without counting its failures |
 
 A template is a string literal: a strftime pattern, or PostgreSQL's `YYYY`, `YY`, `IYYY`, `Q`,
-`Month`, `Mon`, `MM`, `IW`, `DDD`, `DD`, `Day`, `Dy`, `ID`, `HH24`, `HH12`, `MI`, `SS`, `MS`, `US`,
-`AM` and `TZ`. `FM` before a field removes its padding, and other letters need double quotes.
-`to_date` and `to_timestamp` take either a template or a Java pattern.
+`Month`, `Mon`, `MM`, `WW`, `W`, `IW`, `DDD`, `DD`, `Day`, `Dy`, `D`, `ID`, `HH24`, `HH12`, `MI`,
+`SS`, `MS`, `US`, `AM` and `TZ`. `FM` before a field removes its padding, and other letters need
+double quotes. `to_date` and `to_timestamp` take either a template or a Java pattern.
 
 ## Time zones
 
@@ -105,6 +105,10 @@ A zone is an IANA name such as `'Europe/Berlin'` or an offset such as `'+02:00'`
 built in, and have daylight saving time up to 2099. A local time that is repeated or skipped takes
 the offset from before the change. Abbreviations such as `PDT` can be formatted, but not parsed.
 Group by `date_trunc('day', time, zone)` for local days; windows are aligned to UTC.
+
+In SQL statements, `time AT TIME ZONE zone` is the local time of a `timestamptz`, and the instant of
+any other timestamp, as in PostgreSQL. A column is a `timestamptz` if it is declared so, or has a
+zone in a data frame or Parquet file. Cast any other instant: `at::timestamptz AT TIME ZONE ...`.
 
 ## User-defined functions
 

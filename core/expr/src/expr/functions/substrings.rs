@@ -213,7 +213,7 @@ pub(super) const TABLE: &[Function] = &[
         (2, 3),
         "regexp_matches(text, pattern[, flags]): whether the pattern matches anywhere in text",
         |a| {
-            let (flags, _) = flags(a, 2, "isx")?;
+            let (flags, _) = flags(a, 2, "imsx")?;
             let fixed = pattern(a, &flags)?;
             Ok(BoundCall::Kernel(
                 Type::Bool,
@@ -282,7 +282,7 @@ pub(super) const TABLE: &[Function] = &[
         "regexp_replace(text, pattern, replacement[, flags]): replaces the first match, or \
          all with the flag 'g'; \\1 inserts the first capture group",
         |a| {
-            let (flags, all) = flags(a, 3, "gisx")?;
+            let (flags, all) = flags(a, 3, "gimsx")?;
             let fixed = pattern(a, &flags)?;
             a.coerce(2, &Type::String)?;
             Ok(BoundCall::Kernel(

@@ -4,7 +4,7 @@
 //! refused by name. It reserves fewer words, since `user`, `offset` and `end` are common columns.
 
 use sqlparser::ast::Expr;
-use sqlparser::dialect::{Dialect, GenericDialect};
+use sqlparser::dialect::{Dialect, GenericDialect, Precedence};
 use sqlparser::keywords::{Keyword as K, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE_ALIAS};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
@@ -42,6 +42,17 @@ impl Dialect for Sql {
             _ => false,
         };
         column.then(|| p.parse_identifier().map(Expr::Identifier))
+    }
+    /// As in PostgreSQL, `||` binds less tightly than arithmetic. It also follows `->` and `->>`.
+    fn get_next_precedence(&self, p: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        let other = self.prec_value(Precedence::PgOther);
+        let is_of = matches!(&p.peek_nth_token_ref(1).token, Token::Word(w) if w.keyword == K::OF);
+        Some(Ok(match &p.peek_token_ref().token {
+            Token::StringConcat => other,
+            Token::Arrow | Token::LongArrow => other + 1,
+            Token::Word(w) if w.keyword == K::MEMBER && !is_of => self.prec_unknown(),
+            _ => return None,
+        }))
     }
     /// The parser asks this after a comma of the select list, to detect a trailing comma.
     fn is_column_alias(&self, word: &K, p: &mut Parser<'_>) -> bool {

@@ -67,7 +67,7 @@ impl Compiler<'_> {
                  To edit it instead, use CREATE OR REPLACE QUERY {other} AS INSERT ..."
             )
         });
-        let warning = self.warning.into_iter().chain(overlap).reduce(|a, b| format!("{a}\n{b}"));
+        let warning = self.warnings().into_iter().chain(overlap).reduce(|a, b| format!("{a}\n{b}"));
         Ok(Compiled::New { object: Box::new(object), partitions: None, warning })
     }
 

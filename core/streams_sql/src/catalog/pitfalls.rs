@@ -1,0 +1,152 @@
+//! Warnings about continuous queries whose result differs from that of the same one-off query.
+//! Released applications keep their plans, so these statements are neither changed nor refused.
+
+use crate::Kind;
+use crate::backend::{self, Context, Relation};
+use crate::expr::{Expr, PROCTIME};
+use crate::plan::{NodeOp, Plan, Sink, sink_columns};
+use wellhead_sql::plan::{Body, BoundQuery, Distinct, arguments};
+use wellhead_sql::rules;
+use wellhead_sql::syntax::Query;
+
+/// The binder's warnings, and those about the clock and the order of rows.
+pub(super) fn of_query(bound: &BoundQuery, rows: &Relation, cx: Context) -> Vec<String> {
+    let (mut warnings, mut copy) = (bound.warnings.clone(), bound.clone());
+    let is_maintained = rows.table && !rows.windowed || cx.target == Some(Kind::Table);
+
+    let mut compares_clock = false;
+    copy.query.visit_expressions(&mut |e| e.walk(&mut |part| compares_clock |= compares_now(part)));
+    if compares_clock && is_maintained && cx.target != Some(Kind::Stream) {
+        warnings.push(
+            "a comparison with now() is made once, when a row arrives, so no row leaves the result \
+             as time passes. Group by a window, and compare with now() where the result is read"
+                .to_owned(),
+        );
+    }
+
+    let has_rank =
+        matches!(&copy.query.body, Body::Select(s) if matches!(s.distinct, Distinct::On(_)));
+    let sorts = !copy.query.order_by.is_empty() && copy.query.limit.is_none() && !has_rank;
+    if sorts && cx.target.is_some() {
+        warnings.push(
+            "ORDER BY without LIMIT has no effect on a stored result: sort where it is read"
+                .to_owned(),
+        );
+    }
+    if rules::inherit_order(&mut copy, false) {
+        warnings.push(
+            "a continuous query does not keep the order of a subquery or view: repeat its ORDER BY \
+             beside LIMIT, or inside the aggregate or OVER"
+                .to_owned(),
+        );
+    }
+    warnings
+}
+
+fn compares_now(e: &Expr) -> bool {
+    let mut found = false;
+    if ["=", "<", "<=", ">", ">=", "between"].iter().any(|name| arguments(e, name).is_some()) {
+        e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
+    }
+    found
+}
+
+/// For a materialized view, whose nodes begin at `first_node`.
+pub(super) fn implicit_lookup(plan: &Plan, first_node: usize, query: &Query) -> Option<String> {
+    if !query.annotations.versions.is_empty() {
+        return None;
+    }
+    let is_table = |node| backend::output(plan, node).is_ok_and(|(_, is_table)| is_table);
+    let table =
+        plan.nodes[first_node..].iter().find_map(|node| match (&node.op, &node.inputs[..]) {
+            (NodeOp::Join(join), &[left, right]) if !is_table(left) && is_table(right) => {
+                Some(join.prefix.trim_end_matches('_'))
+            }
+            _ => None,
+        })?;
+    Some(format!(
+        "the join looks up {table} once for each row of the stream, and misses its later rows and \
+         changes. An aggregate in the same view has every match; to confirm the lookup, write FOR \
+         SYSTEM_TIME AS OF PROCTIME()"
+    ))
+}
+
+/// About the selected columns that a record has neither in its key nor in its value.
+pub(super) fn unwritten_columns(name: &str, sink: &Sink, rows: &Relation) -> Option<String> {
+    let (key, value) = sink_columns(sink, &rows.schema).ok()?;
+    let is_written = |field: &str| {
+        ["_timestamp", "_headers"].contains(&field)
+            || rows.schema.index(field).is_none_or(|at| key.contains(&at) || value.contains(&at))
+    };
+    let fields = rows.columns().into_iter().map(|(_, field)| field);
+    let omitted: Vec<String> = fields.filter(|field| !is_written(field)).collect();
+    (!omitted.is_empty()).then(|| {
+        format!(
+            "{name} omits {}, because a column whose name starts with _ is not written: give it \
+             an alias",
+            omitted.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Catalog, execute};
+    use wellhead_sql::parse::{Grammar, parse_script};
+
+    const SOURCES: &str = "CREATE STREAM o (cid string, _id int, n int, at timestamptz);
+        CREATE TABLE c (id string KEY, city string);
+        CREATE VIEW best AS SELECT cid, sum(n) AS n FROM o GROUP BY cid ORDER BY n DESC;
+        CREATE STREAM copy AS SELECT at, [n] AS l FROM o";
+
+    fn warnings(statement: &str) -> Vec<String> {
+        let (mut catalog, mut warnings) = (Catalog::new(), Vec::new());
+        for parsed in parse_script(&format!("{SOURCES}; {statement}"), Grammar::Prompt).unwrap() {
+            warnings = execute(&mut catalog, &parsed.statement).unwrap().warnings;
+            catalog.detach();
+        }
+        warnings
+    }
+
+    #[test]
+    fn a_result_that_differs_from_its_query_gets_one_warning() {
+        let (view, stream) = ("MATERIALIZED VIEW", "STREAM");
+        for (kind, query, part) in [
+            (view, "count(*) FROM o WHERE at > now() - INTERVAL '1 hour'", "now() is made once"),
+            (view, "n FROM o WHERE CAST(at AS date) = current_date", "now() is made once"),
+            (stream, "n FROM o WHERE at > now() - INTERVAL '1 hour'", ""),
+            (view, "cid, max(now()) AS seen FROM o GROUP BY cid", ""),
+            (view, "n, city FROM o JOIN c ON cid = id", "looks up c once"),
+            (view, "city, sum(n) FROM o JOIN c ON cid = id GROUP BY city", ""),
+            (view, "n, city FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id", ""),
+            (stream, "n, city FROM o JOIN c ON cid = id", ""),
+            (view, "string_agg(cid, ',') FROM best", "does not keep the order"),
+            (view, "* FROM best ORDER BY n DESC LIMIT 3", ""),
+            (view, "sum(n) FROM best", ""),
+            (view, "DISTINCT ON (n > 1) cid FROM best ORDER BY n > 1", "does not keep the order"),
+            (view, "id FROM c ORDER BY city", "no effect on a stored result"),
+            (stream, "* FROM o", "r omits _id,"),
+            (stream, "_id AS id, n FROM o", ""),
+            (stream, "l[1] AS x FROM copy", "start at 0"),
+            (stream, "at AT TIME ZONE 'Asia/Tokyo' AS x FROM copy", ""),
+        ] {
+            let found = warnings(&format!("CREATE {kind} r AS SELECT {query}"));
+            assert_eq!(found.len(), usize::from(!part.is_empty()), "{query}: {found:?}");
+            assert!(found.iter().all(|warning| warning.contains(part)), "{query}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_definition_of_release_0_4_gets_its_time_zones_from_its_statement() {
+        let (text, mut catalog) = ("CREATE STREAM s (a timestamptz, b timestamp)", Catalog::new());
+        execute(&mut catalog, &parse_script(text, Grammar::Prompt).unwrap()[0].statement).unwrap();
+        let new = catalog.export("s").unwrap();
+        let mut old = new.clone();
+        assert_eq!(old.as_object_mut().unwrap().remove("instants"), Some(["a"].into()));
+
+        let (old, new) = (old.to_string(), new.to_string());
+        assert!(Catalog::lacks_only_zones(&old, &new) && !Catalog::lacks_only_zones(&new, &old));
+        assert_eq!(Catalog::restore_types(&old, text).as_ref(), Some(&new));
+        assert_eq!(Catalog::restore_types(&new, text), None);
+    }
+}
