@@ -148,7 +148,7 @@ def main() -> int:
     suites = [
         *released_jobs.python_suites(selectors),
         *released_jobs.go_suites(selectors, exceptions),
-        *released_jobs.command_suites(selectors),
+        *released_jobs.command_suites(selectors, exceptions),
         *released_jobs.rust_block_suites(selectors),
     ]
     statuses, problems = run_suites(suites, exceptions)

@@ -19,6 +19,7 @@ from run import REPO, Job, Outcome
 TREE = REPO / "build" / "released-tests"
 LIBTEST_JSON = ["-Zunstable-options", "--format=json"]
 COMPILE_FAILED = "The test file does not compile."
+EXCEPTED_SECONDS_MAX = 120
 
 
 @dataclass
@@ -118,7 +119,7 @@ def read_go(package: str, outcome: Outcome) -> Results:
     return Results(statuses, log)
 
 
-def command_suites(selectors: list[str]) -> Iterator[Suite]:
+def command_suites(selectors: list[str], exceptions: list[str]) -> Iterator[Suite]:
     workspace = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]
     env = {
         "RUSTC_BOOTSTRAP": "1",
@@ -127,11 +128,23 @@ def command_suites(selectors: list[str]) -> Iterator[Suite]:
         "CARGO_PKG_VERSION": workspace["package"]["version"],
     }
     for file, names in select("core/cli/tests/*.rs", selectors):
-        binary = str(TREE / "build" / Path(file).stem)
-        rustc = ["rustc", "--test", str(TREE / file), "-o", binary, *rust_options("core/cli")]
-        script = f"""{shlex.join(rustc)} || {{ echo '{COMPILE_FAILED}'; exit 1; }}
-            {shlex.join([binary, *LIBTEST_JSON, "--exact", *names])}"""
-        yield Job(file, ["sh", "-c", script], TREE / "core/cli", env), read_libtest
+        # A query that is no longer refused may never end, so a test that must fail runs alone.
+        excepted = [e.partition("::")[2] for e in exceptions if e.startswith(f"{file}::")]
+        for name in (name for name in excepted if name in names or not names):
+            job = command_test(f"{file}::{name}", env, name)
+            job.seconds_max = EXCEPTED_SECONDS_MAX
+            yield job, read_exit_status
+        if not names or set(names) - set(excepted):
+            skips = [f"--skip={name}" for name in excepted]
+            yield command_test(file, env, *names, *skips), read_libtest
+
+
+def command_test(name: str, env: dict[str, str], *filters: str) -> Job:
+    file, binary = name.partition("::")[0], str(TREE / "build" / re.sub(r"\W+", "-", name))
+    rustc = ["rustc", "--test", str(TREE / file), "-o", binary, *rust_options("core/cli")]
+    script = f"""{shlex.join(rustc)} || {{ echo '{COMPILE_FAILED}'; exit 1; }}
+        {shlex.join([binary, *LIBTEST_JSON, "--exact", *filters])}"""
+    return Job(name, ["sh", "-c", script], TREE / "core/cli", env)
 
 
 def rust_block_suites(selectors: list[str]) -> Iterator[Suite]:
