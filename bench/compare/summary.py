@@ -28,8 +28,6 @@ CAVEATS = """\
 - **Nexmark and TPC-H** read a backlog from one partition per topic, so they show neither latency
   nor scaling. A stored query commits every 100 ms, and Flink at each checkpoint, every 10 s. Flink
   keeps all state on its heap; RocksDB is not measured.
-- **TPC-H rows without "stored"** compare `wellhead sql` with Flink without checkpoints, so both are
-  at least once. Their jobs are short, and more data would probably favor Flink.
 - **Nexmark's mean** includes six stateless queries. It omits q10, which writes files, and q12,
   whose windows in processing time have no comparable result.
 - **Transactions** are back to back, from one producer. Kafka rejects a transaction until the
