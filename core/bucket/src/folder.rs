@@ -137,6 +137,17 @@ impl Folder {
         Ok(names)
     }
 
+    /// Removes a folder's staged files, whatever their age.
+    pub fn remove_staged(&self, folder: &str) -> io::Result<()> {
+        for entry in if_present(fs::read_dir(self.root.join(folder)))?.into_iter().flatten() {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            if is_staged(&name) {
+                self.delete(&format!("{folder}/{name}"))?;
+            }
+        }
+        Ok(())
+    }
+
     pub fn delete(&self, name: &str) -> io::Result<()> {
         let path = self.root.join(name);
         if_present(fs::remove_file(&path)).or_else(|e| path.is_dir().then_some(None).ok_or(e))?;

@@ -52,6 +52,11 @@ pub trait Bucket: Send + Sync {
     fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
     /// Succeeds if the object does not exist.
     fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>>;
+    /// Removes what unfinished writes have left directly within `folder`, which no listing shows.
+    /// A write that still runs may fail. A store whose writes leave nothing has nothing to do.
+    fn abort_writes<'a>(&'a self, _folder: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// The bucket of tiered storage: the connection `name` among the node's properties

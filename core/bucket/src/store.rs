@@ -163,6 +163,17 @@ impl Bucket for Store {
             }
         }))
     }
+
+    fn abort_writes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.run("clean", folder, move |name| async move {
+            match &self.backend {
+                Backend::Folder(f) => self.in_folder(f, move |f| f.remove_staged(&name)).await,
+                // An object is written in one request.
+                #[cfg(feature = "s3")]
+                Backend::S3(_) => Ok(()),
+            }
+        }))
+    }
 }
 
 /// Ignores a trailing slash. `#` marks the staged files of a folder.

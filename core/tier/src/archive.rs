@@ -104,8 +104,7 @@ impl Archive {
         let partitions = store.list(&id.to_string()).await?;
         for kind in ["manifests", "data"] {
             for partition in &partitions {
-                let folder = format!("{id}/{partition}/{kind}");
-                store.delete(&folder, store.list_large(&folder).await?).await?;
+                store.delete_folder(&format!("{id}/{partition}/{kind}")).await?;
             }
         }
         Ok(())

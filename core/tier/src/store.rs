@@ -206,6 +206,14 @@ impl Store {
         stream::iter(names).map(delete).buffered(WRITES_MAX / 2).try_collect().await
     }
 
+    /// Deletes all objects of a folder, and what interrupted writes have left in it.
+    pub(crate) async fn delete_folder(&self, folder: &str) -> Result<()> {
+        self.delete(folder, self.list_large(folder).await?).await?;
+        let path = self.path(folder);
+        let call = || self.bucket.abort_writes(&path);
+        self.call(&self.writes, ("clean", &path), self.timeout(0), call).await
+    }
+
     async fn call<'a, T>(
         &self,
         permits: &Semaphore,

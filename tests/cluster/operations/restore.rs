@@ -105,6 +105,8 @@ fn a_restore_survives_the_loss_of_its_controller_and_of_a_downloading_leader() {
         all.filter(|file| file.parent().unwrap().ends_with("data")).collect::<Vec<_>>()
     };
     wait_for("the copy has begun", || !copies().is_empty());
+    // A kill during a write leaves such a file.
+    fs::write(copies()[0].with_file_name("chunk#1"), "").unwrap();
     let controller = cluster.status()["controller"].as_i64().unwrap() as i32;
     cluster.node(controller).kill();
     let (done, partial) = (running.join().unwrap(), copies());

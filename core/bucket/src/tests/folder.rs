@@ -63,3 +63,17 @@ async fn a_listing_hides_staged_files_and_removes_abandoned_ones() {
     assert_eq!(bucket.list("a").await, Ok(vec![]));
     assert!(!root.path().join("a").exists());
 }
+
+#[tokio::test]
+async fn aborting_writes_removes_recent_staged_files_and_no_object() {
+    let root = tempfile::tempdir().unwrap();
+    let bucket = in_folder(root.path());
+    assert_eq!(bucket.create("a/b", "1".into()).await, Ok(true));
+    File::create(root.path().join("a/c#1")).unwrap();
+
+    assert_eq!(bucket.abort_writes("a").await, Ok(()));
+    assert_eq!(bucket.abort_writes("missing").await, Ok(()));
+    assert_eq!(bucket.list("a").await, Ok(vec!["b".to_owned()]));
+    assert_eq!(bucket.delete("a/b").await, Ok(()));
+    assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
+}
