@@ -11,6 +11,9 @@
 //! - a processor's due timers, if there is no `state.max.bytes` or a timed operator follows it;
 //! - the rows that a rebuild or migration changes in the sinks of tables.
 //!
+//! A commit comes late while input waits and the last one was slow. A changed group is written
+//! whole, however few of its rows have changed, so frequent commits could take all the time.
+//!
 //! After a timeout, the application processes the next 50,000 rows one at a time. After another, or
 //! one in a rebuild, it quadruples `transaction.timeout.ms` for the life of the process, up to 5
 //! minutes. It keeps a timeout that you have set, and that of a fixed identity.
@@ -29,6 +32,13 @@ const GROWTH_MAX: usize = 4;
 /// How long the writes of one commit should take, with and without a transaction.
 const TRANSACTION_TARGET_MS: i64 = 1_000;
 const COMMIT_TARGET_MS: i64 = 30_000;
+/// The window shrinks once the writes take this many times their target. If most of them rewrite
+/// the same groups, a smaller window saves little time and divides the throughput.
+const TARGET_TOLERANCE: i64 = 2;
+/// While input waits, processing gets this many times as long as the last commit's writes.
+const PROCESSING_RATIO: i64 = 4;
+/// But no more than this, which leaves most of a transaction's default timeout.
+const PROCESSING_MS_MAX: i64 = 3_000;
 /// After a step was too large, this many rows are processed in minimal slices.
 const MINIMAL_ROWS: usize = 50_000;
 
@@ -59,6 +69,8 @@ pub struct Pacer {
     minimal_rows: usize,
     /// The greatest window while steps are minimal.
     ceiling_bytes: usize,
+    /// How long the last commit has interrupted the processing.
+    flush_ms: i64,
     open: Option<Work>,
     committing: Option<Work>,
 }
@@ -72,6 +84,7 @@ impl Pacer {
             window_bytes: starts_slowly.then_some(WINDOW_BYTES_INITIAL),
             minimal_rows: 0,
             ceiling_bytes: usize::MAX,
+            flush_ms: 0,
             open: None,
             committing: None,
         }
@@ -81,6 +94,12 @@ impl Pacer {
     pub fn room_bytes(&self) -> Option<usize> {
         let window = self.window_bytes?.min(self.ceiling_bytes);
         Some(window.saturating_sub(self.open.as_ref().map_or(0, |work| work.bytes)))
+    }
+
+    /// The least time between the starts of two commits while input waits.
+    pub fn backlog_interval_ms(&self, transaction_timeout_ms: i64) -> i64 {
+        let processing_ms_max = PROCESSING_MS_MAX.min(transaction_timeout_ms / 3);
+        self.flush_ms + (PROCESSING_RATIO * self.flush_ms).min(processing_ms_max)
     }
 
     pub fn is_minimal(&self) -> bool {
@@ -101,13 +120,14 @@ impl Pacer {
     /// A commit has written the open work, which took another `flush_ms`.
     pub fn on_flush(&mut self, flush_ms: i64) {
         self.on_commit();
+        self.flush_ms = flush_ms;
         self.committing = self.open.take();
         let Some(Work { bytes, write_ms, .. }) = self.committing else { return };
         let (write_ms, window) = (write_ms + flush_ms, self.window_bytes.unwrap_or(usize::MAX));
         let fitting = (bytes as f64 * self.target_ms as f64 / write_ms.max(1) as f64) as usize;
-        if write_ms > self.target_ms {
+        if write_ms > TARGET_TOLERANCE * self.target_ms {
             self.window_bytes = Some(fitting.max(WINDOW_BYTES_MIN).min(window));
-        } else if bytes >= window {
+        } else if write_ms <= self.target_ms && bytes >= window {
             self.window_bytes = Some(fitting.min(window.saturating_mul(GROWTH_MAX)));
         }
     }
@@ -176,5 +196,36 @@ impl TransactionTimeout {
             )
         );
         Error::new(Code::INVALID_TRANSACTION_TIMEOUT, text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Commits a full window whose writes take this long.
+    fn commit(pacer: &mut Pacer, flush_ms: i64) -> usize {
+        let bytes = pacer.room_bytes().unwrap();
+        pacer.on_step(Work { rows: 1, bytes, ..Work::default() });
+        pacer.on_flush(flush_ms);
+        pacer.room_bytes().unwrap()
+    }
+
+    #[test]
+    fn the_window_stays_while_commits_are_a_little_slow() {
+        let mut pacer = Pacer::new(true, 100);
+        assert_eq!(commit(&mut pacer, 10), 4 << 20);
+        assert_eq!(commit(&mut pacer, 1_500), 4 << 20);
+        assert_eq!(commit(&mut pacer, 4_000), 1 << 20);
+    }
+
+    #[test]
+    fn a_slow_commit_delays_the_next_within_the_transaction_timeout() {
+        let mut pacer = Pacer::new(true, 100);
+        commit(&mut pacer, 10);
+        assert_eq!(pacer.backlog_interval_ms(10_000), 50);
+        commit(&mut pacer, 1_000);
+        assert_eq!(pacer.backlog_interval_ms(10_000), 1_000 + 3_000);
+        assert_eq!(pacer.backlog_interval_ms(1_500), 1_000 + 500);
     }
 }

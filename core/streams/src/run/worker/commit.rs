@@ -33,7 +33,7 @@ impl Worker {
             r.drops.log(&self.cx, &r.active, false);
             self.commit_and_snapshot(r)?;
         } else if is_full
-            || (r.active.dirty && since >= self.cx.config.commit_interval_ms)
+            || (r.active.dirty && since >= self.commit_interval_ms(r))
             || ((since >= EXCHANGE_COMMIT_MS || r.active.engine.has_full_sender())
                 && r.active.engine.has_pending_markers())
         {
@@ -41,6 +41,15 @@ impl Worker {
             self.start_commit(r)?;
         }
         Ok(())
+    }
+
+    fn commit_interval_ms(&self, r: &WorkerState) -> i64 {
+        let configured_ms = self.cx.config.commit_interval_ms;
+        if !r.active.eager {
+            return configured_ms;
+        }
+        let timeout_ms = self.cx.cluster.transaction_timeout().ms();
+        configured_ms.max(self.pacer.backlog_interval_ms(timeout_ms))
     }
 
     /// Commits and waits for the result. Returns the reason if the group rejected the commit or
