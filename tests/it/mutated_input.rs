@@ -99,3 +99,8 @@ fn registry_schema() {
 fn otlp() {
     run("otlp");
 }
+
+#[test]
+fn chunk() {
+    run("chunk");
+}

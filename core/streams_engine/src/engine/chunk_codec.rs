@@ -64,6 +64,13 @@ pub(super) fn decode(schema: &Arc<Schema>, mut bytes: &[u8]) -> Result<Chunk> {
     Ok(chunk)
 }
 
+/// Decodes a chunk and encodes it again, for the fuzz target.
+#[cfg(feature = "test-util")]
+pub fn reencode_chunk(schema: &Arc<Schema>, bytes: &[u8]) -> Result<Vec<u8>> {
+    let mut out = Vec::new();
+    decode(schema, bytes).map(|chunk| encode(&chunk, &mut out)).map(|()| out)
+}
+
 pub(crate) fn put_origin(out: &mut Vec<u8>, chunk: &Chunk) {
     let origin = chunk.origin.as_deref();
     put_bytes(out, origin.map_or("", |o| &o.topic).as_bytes());

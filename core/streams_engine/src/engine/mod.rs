@@ -64,6 +64,8 @@ mod time_api;
 
 pub use crate::dead_letters::RejectionPolicy;
 pub use blame::RecordCost;
+#[cfg(feature = "test-util")]
+pub use chunk_codec::reencode_chunk;
 pub use distribution::timing_dependence;
 pub use event_time::timing::upstream_subtopologies;
 pub use event_time::{

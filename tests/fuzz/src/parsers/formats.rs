@@ -89,7 +89,7 @@ fn split(data: &[u8], separator: u8) -> Vec<Option<&[u8]>> {
 }
 
 /// The columns `a` to `k`.
-fn all_types() -> Vec<Field> {
+pub(super) fn all_types() -> Vec<Field> {
     let types = "int string float bool decimal(9,2) timestamp bytes json list<int> \
                  struct<a:int,b:list<string>> map<string,float>";
     ('a'..).zip(types.split(' ')).map(|(n, ty)| Field::new(n, Type::parse(ty).unwrap())).collect()

@@ -1,6 +1,7 @@
 //! The fuzz targets of the parsers, with their seeds. `tests/it/mutated_input.rs` also runs them,
 //! without coverage guidance.
 
+pub mod chunk;
 pub mod formats;
 pub mod otlp;
 mod seeds;
@@ -12,7 +13,8 @@ pub struct Target {
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-pub const TARGETS: [Target; 7] = [
+pub const TARGETS: [Target; 8] = [
+    Target { name: "chunk", run: chunk::chunk, seeds: chunk::seeds },
     Target { name: "sql", run: sql::sql, seeds: seeds::sql },
     Target { name: "json", run: formats::json, seeds: seeds::json },
     Target { name: "csv", run: formats::csv, seeds: seeds::csv },
