@@ -1,7 +1,7 @@
 //! The rows of a repartition record, which are encoded by column.
 
+use wellhead::streams::{Field, Schema, Type};
 use wellhead_streams_engine::engine::reencode_chunk;
-use wellhead_streams_engine::types::{Field, Schema, Type};
 
 /// The first byte chooses the type of the only column.
 pub fn chunk(data: &[u8]) {
