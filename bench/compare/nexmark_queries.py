@@ -10,7 +10,7 @@ START_MS = 1_700_000_000_000
 # Each topic ends with an event this long after the others, which closes their windows.
 TAIL_MS = 3_600_000
 
-COMMON = """ms BIGINT, extra STRING, ts AS to_timestamp(ms),
+COMMON = """ms BIGINT, extra STRING, ts AS to_timestamp_millis(ms),
     WATERMARK FOR ts AS ts - INTERVAL '4' SECOND"""
 SOURCES = {
     "person": ("STREAM", f"id BIGINT, name STRING, city STRING, state STRING, {COMMON}"),

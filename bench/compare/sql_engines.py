@@ -28,7 +28,7 @@ FLINK_SINK = """'properties.batch.size' = '262144', 'properties.linger.ms' = '20
     'properties.transaction.timeout.ms' = '900000'"""
 FLINK_UPSERT = "'connector' = 'upsert-kafka', 'key.format' = 'json'"
 FLINK_BUFFER = "'sink.buffer-flush.max-rows' = '50000', 'sink.buffer-flush.interval' = '1 s'"
-FLINK_SPELLINGS = {"varchar": "string", "to_timestamp(ms)": "TO_TIMESTAMP_LTZ(ms, 3)"}
+FLINK_SPELLINGS = {"varchar": "string", "to_timestamp_millis(ms)": "TO_TIMESTAMP_LTZ(ms, 3)"}
 
 
 class Source(NamedTuple):
