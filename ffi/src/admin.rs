@@ -28,7 +28,7 @@ pub unsafe extern "C" fn wh_admin_new(
             (properties(properties_ptr, property_count)?, OutParam::new(admin, "the admin")?)
         };
         log::init();
-        out.put(handle::insert(Admin::new(props)?.into())?);
+        out.put(handle::insert(Object::admin(Admin::new(props.clone())?, Some(props)))?);
         Ok(())
     })
 }
@@ -52,7 +52,7 @@ pub unsafe extern "C" fn wh_admin_of(client: u64, admin: *mut u64, err: *mut wh_
                 ));
             }
         };
-        out.put(handle::insert(created.into())?);
+        out.put(handle::insert(Object::admin(created, None))?);
         Ok(())
     })
 }
@@ -128,7 +128,9 @@ pub unsafe extern "C" fn wh_metadata(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn wh_admin_close(admin: u64, err: *mut wh_error) -> i32 {
     ffi_call(err, || {
-        handle::take_admin(admin)?.admin.close();
+        let client = handle::take_admin(admin)?;
+        client.connection.close();
+        client.admin.close();
         Ok(())
     })
 }

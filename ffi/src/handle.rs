@@ -11,6 +11,7 @@
 
 use crate::batch::Batch;
 use crate::driver_handle::Driver;
+use crate::json::connection::LazyConnection;
 use parking_lot::RwLock;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -159,11 +160,14 @@ pub struct AdminClient {
     /// Kept between calls, because a client's first pull query of a table takes more requests.
     #[cfg(feature = "pipelines")]
     pub queries: wellhead::pipelines::Client,
+    pub(crate) connection: LazyConnection,
 }
 
-impl From<Admin> for Object {
-    fn from(admin: Admin) -> Object {
+impl Object {
+    /// `properties` is None for an admin that has another client's configuration.
+    pub(crate) fn admin(admin: Admin, properties: Option<Vec<(String, String)>>) -> Object {
         Object::Admin(Arc::new(AdminClient {
+            connection: LazyConnection::new(properties),
             #[cfg(feature = "pipelines")]
             queries: wellhead::pipelines::Client::from_admin(admin.clone()),
             admin,

@@ -5,6 +5,7 @@
 //! "message" and "flags". A null or missing field takes its default.
 
 mod configs;
+pub(crate) mod connection;
 mod groups;
 #[cfg(feature = "pipelines")]
 mod queries;
@@ -149,6 +150,7 @@ pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) ->
         "delete_share_group_offsets" => queues::delete_offsets(admin, &r, timeout),
         "redrive" => queues::redrive(admin, &r, timeout),
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
+        "execute" => return client.connection.execute(&r, timeout),
         #[cfg(feature = "pipelines")]
         "execute_sql" => return queries::execute_sql(&client.queries, &r, timeout),
         #[cfg(feature = "pipelines")]

@@ -17,6 +17,8 @@ mod cancellation;
 mod command;
 mod compat;
 #[cfg(feature = "full")]
+mod connection;
+#[cfg(feature = "full")]
 mod console;
 mod consumer;
 mod dropped_records;
@@ -68,6 +70,9 @@ mod _wellhead {
     use super::command::_command;
     #[pymodule_export]
     use super::compat::_is_restored;
+    #[cfg(feature = "full")]
+    #[pymodule_export]
+    use super::connection::{_bootstrap_servers, Connection, Rows, Subscription};
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::console::Console;

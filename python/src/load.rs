@@ -194,6 +194,7 @@ pub fn _load<'py>(
     let listener =
         ProgressListener { progress, inferred: Vec::new(), interruption: interruption.clone() };
     let result = load(py, &sources, topic, shape, properties, settings, listener);
+    wellhead_session::note_change();
     lock(&interruption.raised).take().map_or(result, Err)
 }
 

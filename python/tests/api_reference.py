@@ -25,6 +25,7 @@ _REGISTRY = [f"schema_registry{name}" for name in ("", ".avro", ".json_schema", 
 PAGES = {
     "admin": ["admin"],
     "aio": ["aio"],
+    "dbapi": ["dbapi"],
     "wellhead": ["", "error", "serialization", "notebook"],
     "streams": ["streams", "streams.functions"],
     "schema-registry": _REGISTRY,

@@ -1,6 +1,7 @@
 //! End-to-end tests of `wellhead sql`, including shutdown by signal.
 
 mod common;
+mod sql_connection;
 mod sql_identity;
 
 use common::{BIN, Server, serving};

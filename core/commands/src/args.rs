@@ -88,6 +88,8 @@ pub enum Command {
     /// Run SQL on topics and files, at a prompt or from a script
     #[command(after_long_help = include_str!("args/help/sql.txt"))]
     Sql(Sql),
+    /// Connect to a data directory or a cluster, which stores what the statements create
+    Shell(crate::sql::Shell),
     /// Serve a web console for any Kafka cluster
     #[command(after_long_help = include_str!("args/help/console.txt"))]
     Console(ConsoleArgs),
@@ -481,7 +483,7 @@ pub struct Consume {
     pub registry: Option<String>,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub struct Sql {
     /// Run these statements and exit; may be repeated
     #[arg(

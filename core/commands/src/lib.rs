@@ -106,7 +106,7 @@ fn log(command: &Command) {
             let filter = format!("{USAGE_WARNINGS},wellhead_console=info");
             return logging::start(LogFormat::Text, Some(&filter));
         }
-        Command::Sql(_) => {
+        Command::Sql(_) | Command::Shell(_) => {
             let filter = format!("{USAGE_WARNINGS},{STREAMS_WARNINGS}");
             return logging::start(LogFormat::Text, Some(&filter));
         }
@@ -158,7 +158,8 @@ fn dispatch(cli: Cli) -> CommandResult {
         Command::Group { command } => group::run(&global, command),
         Command::Txn { command } => txn::run(&global, command),
         Command::Streams { command } => streams::run(&global, command),
-        Command::Sql(a) => sql::run(&global, &a),
+        Command::Sql(a) => sql::run(&global, &a, sql::Reads::Session),
+        Command::Shell(a) => sql::shell::run(global, a),
         Command::Bench { command } => bench::run(&global, command),
         Command::Completions { shell } => {
             // Into memory first: the generator panics when a closed pipe refuses it.

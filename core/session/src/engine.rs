@@ -10,7 +10,7 @@ use wellhead_streams::sql::memory::MemoryLimit;
 use wellhead_streams::sql::{Catalog, OneOffQuery};
 
 /// An engine for one-off queries.
-pub trait Engine {
+pub trait Engine: Send {
     /// Receives `--memory-limit`, before the first query.
     fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
         Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))

@@ -1,5 +1,5 @@
-//! The SQL session behind every front end. It does the I/O that planning needs, and runs the
-//! statements that change nothing.
+//! The SQL session behind every front end. It does the I/O that planning needs, runs the
+//! statements that change nothing, and sends the others to the cluster.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | `namespace`, `scope` | the order in which names resolve; the names of one statement |
 //! | `topics`, `sample`, `origin` | the schema of a topic without a declaration |
 //! | `session`, `sink` | running a statement, and receiving its result |
+//! | `connection`, `address` | the session that changes the cluster, and reads its own writes |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `table_retention` | the retention of the tables that a script declares |
@@ -16,8 +17,10 @@
 //!
 //! Only what the crate `wellhead` exports is a stable interface.
 
+mod address;
 mod bounded;
 pub mod compat;
+mod connection;
 mod deletions;
 mod engine;
 pub mod identity;
@@ -34,6 +37,8 @@ mod table_retention;
 mod tokens;
 mod topics;
 
+pub use address::bootstrap_servers;
+pub use connection::{Connection, note_change};
 pub use engine::{Engine, EngineFactory, ResultStream, set_engine_factory};
 pub use namespace::{Namespace, is_file};
 pub use origin::Origin;

@@ -4,6 +4,7 @@ use crate::origin::Origin;
 use crate::scope::{Resolver, Scope};
 use crate::stored::{Client, StatementResult};
 use crate::topics::Topics;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Result};
@@ -12,6 +13,9 @@ use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::registry;
 use wellhead_streams::sql::{Catalog, QueryResult};
 use wellhead_streams_sql::execute;
+
+/// Waits for the queries that feed these topics, and returns the warnings for their reader.
+pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<String>> + 'a;
 
 /// A clone shares the connections, and has its own declarations.
 #[derive(Clone)]
@@ -62,6 +66,19 @@ impl Namespace {
         statement: &Statement,
         is_external: &dyn Fn(&str) -> bool,
     ) -> Result<Scope> {
+        self.resolve_with(statement, is_external, &mut |topics| self.prepare_read(topics))
+    }
+
+    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>) -> Result<Vec<String>> {
+        Ok(self.client.prepare_read(topics, self.topics.timeout))
+    }
+
+    pub(crate) fn resolve_with(
+        &self,
+        statement: &Statement,
+        is_external: &dyn Fn(&str) -> bool,
+        await_writers: &mut AwaitWriters<'_>,
+    ) -> Result<Scope> {
         let load_cluster = || self.cluster_catalog();
         let mut resolver = Resolver::new(self.declared.clone(), &load_cluster, &self.topics);
         resolver.is_external = is_external;
@@ -71,7 +88,7 @@ impl Namespace {
         let is_stored = scope.relations.iter().any(|relation| relation.origin == Origin::Cluster);
         scope.warnings.extend(match statement {
             Statement::OneOff { query, describes } if query.explains() || *describes => Vec::new(),
-            Statement::OneOff { .. } if is_stored => self.client.prepare_read(&topics, timeout),
+            Statement::OneOff { .. } if is_stored => await_writers(&topics)?,
             Statement::OneOff { .. } | Statement::Select(_) if !topics.is_empty() => {
                 self.client.read_warnings(&topics, timeout)
             }

@@ -79,6 +79,15 @@ impl PushQuery {
     pub fn warnings(&self) -> &[String] {
         &self.deletions.warnings
     }
+    /// Those, and the dropped records.
+    pub fn all_warnings(&self) -> Vec<String> {
+        let dropped = self.dropped_records();
+        let dropped = dropped.entries().iter().map(ToString::to_string);
+        self.warnings().iter().cloned().chain(dropped).collect()
+    }
+    pub(crate) fn add_warnings(&mut self, warnings: Vec<String>) {
+        self.deletions.warnings.extend(warnings);
+    }
     /// Ends the query after at most this many further rows.
     pub fn limit(&mut self, rows: usize) {
         self.remaining = self.remaining.min(rows);

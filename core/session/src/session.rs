@@ -2,11 +2,12 @@
 
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine};
-use crate::namespace::{Namespace, is_file};
+use crate::namespace::{AwaitWriters, Namespace, is_file};
 use crate::parameters::Parameters;
 use crate::push::PushQuery;
 use crate::scope::Scope;
 use crate::sink::{Output, RowSink};
+use crate::stored::StatementResult;
 use crate::stored::script::parse_script;
 use std::time::Duration;
 use wellhead_base::{Error, Result};
@@ -113,12 +114,20 @@ impl Session {
 
     /// Resolves the names of a statement for a caller who may read this machine's files.
     pub fn resolve(&self, parsed: &Parsed) -> Result<Scope> {
+        self.resolve_with(parsed, &mut |topics| self.names.prepare_read(topics))
+    }
+
+    pub(crate) fn resolve_with(
+        &self,
+        parsed: &Parsed,
+        await_writers: &mut AwaitWriters<'_>,
+    ) -> Result<Scope> {
         if parsed.statement.needs_server() {
             return Ok(Scope::default());
         }
         let reads_files = matches!(parsed.statement, Statement::OneOff { .. });
-        let mut scope =
-            self.names.resolve(&parsed.statement, &|name| reads_files && is_file(name))?;
+        let is_external = |name: &str| reads_files && is_file(name);
+        let mut scope = self.names.resolve_with(&parsed.statement, &is_external, await_writers)?;
         // The engine reports a missing file.
         scope.missing.retain(|(name, _)| !(reads_files && name.contains('.')));
         scope.complete().map_err(|e| parsed.position.annotate(&e))
@@ -144,7 +153,10 @@ impl Session {
     /// Has the cluster execute a statement.
     pub fn forward(&self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
         let script = std::slice::from_ref(parsed);
-        let result = self.names.execute_stored(script, 0, self.names.topics.timeout)?;
+        self.deliver(self.names.execute_stored(script, 0, self.names.topics.timeout)?, sink)
+    }
+
+    pub(crate) fn deliver(&self, result: StatementResult, sink: &mut dyn RowSink) -> Result<()> {
         let Some(rows) = result.rows else { return sink.message(result.message) };
         sink.warnings(result.message.lines().map(str::to_owned).collect());
         sink.set_types(&result.types);
@@ -239,10 +251,7 @@ impl Session {
             for chunk in chunks {
                 sink.rows(&printable(chunk, query.types(), self.options.keeps_physical)?)?;
             }
-            let dropped = query.dropped_records();
-            let dropped = dropped.entries().iter().map(ToString::to_string);
-            let warnings = scope.warnings.iter().chain(query.warnings()).cloned();
-            sink.warnings(warnings.chain(dropped).collect());
+            sink.warnings([scope.warnings.clone(), query.all_warnings()].concat());
             if sink.wants_more() {
                 next = query.next(POLL_INTERVAL, &mut || sink.wants_more())?;
             }

@@ -43,6 +43,10 @@ pub struct Output {
     pub chunks: Vec<Chunk>,
     pub message: String,
     pub warnings: Vec<String>,
+    /// From a connection: the SQL type of each column.
+    pub types: Vec<SqlType>,
+    /// From a connection: how many rows the statement has returned or inserted.
+    pub row_count: Option<u64>,
 }
 
 impl RowSink for Output {

@@ -12,6 +12,9 @@
 //!
 #![cfg_attr(feature = "broker", doc = include_str!("examples.md"))]
 
+#[cfg(feature = "streams")]
+mod connection;
+
 /// The version of Wellhead.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The first 12 digits of the git commit that this build was made from, or "unknown". The variable
@@ -77,6 +80,7 @@ pub mod query {
 /// SQL on a cluster's topics, with the names and results of `wellhead sql`.
 #[cfg(feature = "streams")]
 pub mod sql {
+    pub use crate::connection::{Connection, Subscription};
     use std::time::Duration;
     use wellhead_session::{Namespace, SessionOptions};
     pub use wellhead_session::{Output, Parameter, Parameters, RowSink};

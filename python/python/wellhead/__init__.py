@@ -53,6 +53,8 @@ from .serializing_producer import SerializingProducer
 
 if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import _frozen as _frozen
+    from . import dbapi as dbapi
+    from ._connection import Connection, connect
     from ._console import Console
     from ._event_store import (
         ANY,
@@ -90,6 +92,8 @@ _LATER = {
     "VersionConflict": "._event_store",
     "JobId": "._queue",
     "JobQueue": "._queue",
+    "Connection": "._connection",
+    "connect": "._connection",
     "Console": "._console",
     "Loaded": "._load",
     "load": "._load",
@@ -114,6 +118,7 @@ __all__ = [
     "Batch",
     "Broker",
     "ConcurrentModificationException",
+    "Connection",
     "Console",
     "Consumer",
     "ConsumerGroupMetadata",
@@ -160,6 +165,7 @@ __all__ = [
     "Uuid",
     "Version",
     "VersionConflict",
+    "connect",
     "consistent",
     "fnv1a",
     "libversion",
@@ -186,6 +192,8 @@ _atexit.register(_live.end)
 
 
 def __getattr__(name: str) -> _Any:
+    if name == "dbapi":
+        return _importlib.import_module(".dbapi", __name__)
     if name not in _LATER:
         raise AttributeError(f"module 'wellhead' has no attribute {name!r}")
     found = globals()[name] = getattr(_importlib.import_module(_LATER[name], __name__), name)

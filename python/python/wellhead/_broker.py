@@ -10,6 +10,7 @@ from ._conf import _text
 from ._wellhead import KafkaError, KafkaException, _Broker, _resolve_path
 
 if TYPE_CHECKING:
+    from ._connection import Connection
     from ._console import Console
 
 B = TypeVar("B", bound="Broker")
@@ -34,7 +35,7 @@ def _for_reloaders(e: KafkaException) -> KafkaException:
 
 #: What names a cluster: `host:port`, a broker of this process, or `embedded://./data` for the one
 #: on that directory.
-Bootstrap = Union[str, "Broker"]
+Bootstrap = Union[str, "Broker", "Connection"]
 EMBEDDED = "embedded://"
 
 #: The latest console of each directory and `listen`.
@@ -185,7 +186,7 @@ class Broker:
         return f"<wellhead.Broker {self.data!r} {'closed' if self.closed else self.bootstrap_servers}>"
 
 
-def _require_broker(value: Broker) -> Broker:
+def _require_broker(value: "Union[Broker, Connection]") -> "Union[Broker, Connection]":
     """Rejects a `bootstrap` argument of the wrong type, such as a client's configuration."""
     if not hasattr(value, "bootstrap_servers"):
         raise TypeError(
@@ -233,7 +234,7 @@ def _open_on(data: str) -> Optional[Broker]:
 def registry_of(bootstrap: Bootstrap) -> Optional[str]:
     """The schema registry that belongs to a cluster: that of its broker, if it is one of this
     process and serves one, else $WELLHEAD_REGISTRY."""
-    broker: Optional[Broker] = None
+    broker: "Union[Broker, Connection, None]" = None
     if not isinstance(bootstrap, str):
         broker = _require_broker(bootstrap)
     elif bootstrap.startswith(EMBEDDED):

@@ -12,9 +12,11 @@ mod pull;
 mod queries;
 mod records;
 mod session;
+pub mod shell;
 mod signals;
 mod terminal;
 
+pub use shell::Shell;
 pub use wellhead_session::{Engine, EngineFactory, ResultStream, set_engine_factory};
 
 use crate::args::Sql;
@@ -29,7 +31,7 @@ use std::path::Path;
 use std::time::Duration;
 use wellhead::SharedBroker;
 use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead_session::{Namespace, Parameter, Parameters, SessionOptions};
+use wellhead_session::{Connection, Namespace, Parameter, Parameters, SessionOptions};
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no
 /// end.
@@ -46,7 +48,14 @@ const STREAMS_PROPERTIES: [&str; 7] = [
     "state.rebuild",
 ];
 
-pub fn run(global: &Global, args: &Sql) -> CommandResult {
+/// What runs the statements that have a result.
+#[derive(PartialEq, Eq)]
+pub enum Reads {
+    Session,
+    Connection,
+}
+
+pub fn run(global: &Global, args: &Sql, reads: Reads) -> CommandResult {
     let memory_limit = args.memory_limit.as_deref().map(MemoryLimit::parse).transpose()?;
     if args.server && args.keep_running && args.data.is_none() {
         return Err(Failure::new("With --server, the cluster keeps the queries running")
@@ -70,17 +79,23 @@ pub fn run(global: &Global, args: &Sql) -> CommandResult {
     let registry = cluster
         .registry(args.registry.as_ref())?
         .or_else(|| embedded.as_ref().and_then(SharedBroker::registry_url));
-    let mut options = SessionOptions::default();
-    (options.memory_limit, options.keeps_physical) = (memory_limit, json);
-    options.cache = args.cache.as_ref().map(|mode| mode == "on");
-    options.streams_properties.clone_from(&streams_properties);
-    options.streams_properties.retain(|(name, _)| name == "max.timestamp.ahead.ms");
     let mut properties = cluster.properties(&[]);
     properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
-    let sql =
-        wellhead_session::Session::new(Namespace::new(&properties, cluster.timeout)?, options);
+    let names = Namespace::new(&properties, cluster.timeout)?;
+    let sql_session = || {
+        let mut options = SessionOptions::default();
+        (options.memory_limit, options.keeps_physical) = (memory_limit, json);
+        options.cache = args.cache.as_ref().map(|mode| mode == "on");
+        options.streams_properties.clone_from(&streams_properties);
+        options.streams_properties.retain(|(name, _)| name == "max.timestamp.ahead.ms");
+        wellhead_session::Session::new(names.clone(), options)
+    };
 
-    let mut session = Session::new(cluster, sql, json, signals.clone(), args.state_dir.clone());
+    let state_dir = args.state_dir.clone();
+    let mut session = Session::new(cluster, sql_session(), json, signals.clone(), state_dir);
+    session.connection =
+        (reads == Reads::Connection).then(|| Connection::with_session(sql_session()));
+    drop(names);
     session.uses_server = args.server;
     session.is_dry_run = args.dry_run;
     session.parameters = parameters;

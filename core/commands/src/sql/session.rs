@@ -22,7 +22,7 @@ use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_session::identity::local::QueryRequest;
-use wellhead_session::{Parameters, Scope};
+use wellhead_session::{Connection, Parameters, Scope};
 use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::{declared_history_ms, execute, inputs, recorded};
@@ -34,6 +34,8 @@ pub struct Session {
     cluster: Cluster,
     admin: Admin,
     sql: wellhead_session::Session,
+    /// Runs the reads of `wellhead shell`.
+    pub connection: Option<Connection>,
     pub queries: ContinuousQueries,
     /// With it, the session runs only reads itself.
     pub uses_server: bool,
@@ -61,6 +63,7 @@ impl Session {
             queries: ContinuousQueries::new(cluster.clone(), state_dir),
             cluster,
             sql,
+            connection: None,
             json,
             uses_server: false,
             is_dry_run: false,
@@ -204,6 +207,14 @@ impl Session {
     }
 
     fn read(&mut self, parsed: &Parsed) -> Outcome {
+        if let Some(connection) = &mut self.connection {
+            let keep_waiting = self.signals.not_interrupted();
+            let mut poll = |_| Ok(keep_waiting());
+            let mut terminal = Terminal::new(self.json, &mut poll);
+            connection.read(parsed, &mut terminal).map_err(|e| self.cluster.failure(&e))?;
+            return terminal.finish();
+        }
+
         let scope = self.resolve(parsed)?;
         let is_one_off = matches!(&parsed.statement, Statement::OneOff { .. });
         let keep_waiting = self.signals.not_interrupted();

@@ -1,6 +1,6 @@
 //! Reads what a released server reports only as text. Its wording cannot change any more.
 
-use crate::stored::protocol::{Effect, Executed};
+use crate::stored::protocol::{Effect, Executed, out_of_date};
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error};
 
@@ -13,6 +13,16 @@ pub(crate) fn effect(executed: &Executed) -> Effect {
             _ => Effect::Other,
         }
     })
+}
+
+/// The warning in a line of a statement's message.
+pub(crate) fn warning_of(line: &str) -> Option<&str> {
+    line.strip_prefix("Warning: ")
+}
+
+/// Why a result may be out of date, if that is what a warning says.
+pub(crate) fn staleness_of(warning: &str) -> Option<&str> {
+    warning.strip_prefix(&out_of_date(""))
 }
 
 /// Adds what the text says to the error of a server up to release 0.4, which sends nothing else.

@@ -2,23 +2,21 @@
 
 use super::definitions::sql_catalog;
 use super::protocol::{
-    self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, InsertedRecord, Lookup,
-    ObjectId, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
+    self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, Lookup, ObjectId,
+    QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, local_queries, pull, response};
-use crate::compat::server_text::effect;
-use base64::prelude::{BASE64_STANDARD, Engine};
+use crate::compat::server_text::{effect, staleness_of};
+use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
-use wellhead_base::props::purpose::Purpose;
-use wellhead_base::{Code, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::sql;
-use wellhead_streams::{Expr, registry};
+use wellhead_streams::{registry, sql};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
@@ -28,6 +26,8 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(1_000_000);
 const LOOKUP_WAIT: Duration = Duration::from_secs(5);
 /// How long a read waits for the status of its queries, which travels in heartbeats.
 const STATUS_WAIT: Duration = Duration::from_secs(2);
+/// Longer than a node waits for a query to catch up.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
 const REGISTRY_URL: &str = "schema.registry.url";
 
 /// Executes SQL in the cluster, which stores the streams, tables and sinks and runs their queries.
@@ -169,12 +169,14 @@ impl Client {
                     "a pull query selects columns of one table by comparing its key with literals",
                 )),
             },
-            Statement::Values { into, columns, rows } => {
-                self.writing(|| self.insert(into, columns.as_deref(), rows, deadline))
-            }
+            Statement::Values { into, columns, rows } => self
+                .writing(|| self.insert(into, columns.as_deref(), rows, timeout.min(TIMEOUT_MAX))),
             _ => script::request(script, at, &|i| read_files(&script[i].statement))
                 .and_then(|request| self.writing(|| self.submit(request, at, deadline))),
         };
+        if !statement.is_read() {
+            note_change();
+        }
         result.map_err(|e| position.annotate(&e))
     }
 
@@ -250,11 +252,67 @@ impl Client {
 
     fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<String>> {
         self.catch_up_queries(Some(topics.clone()), deadline)?;
+        Ok(self.settled_warnings(topics, deadline)?.lines)
+    }
+
+    /// Like `prepare_read`, but waits for any backlog, and fails if a query is stopped.
+    pub(crate) fn await_current(
+        &self,
+        topics: &BTreeSet<String>,
+        timeout: Duration,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Vec<String>> {
+        let upstream = ClientRequest::Upstream(Some(topics.clone()));
+        for id in self.call::<Vec<ObjectId>>(upstream, Deadline::after(timeout))? {
+            let catch_up = || self.call(ClientRequest::CatchUp(id), Deadline::after(CATCH_UP_WAIT));
+            loop {
+                match catch_up() {
+                    Ok(()) => break,
+                    Err(e) if e.code == Code::STATE => return Err(stale(e.message())),
+                    Err(e) if e.code != Code::TIMED_OUT => return Err(e),
+                    Err(_) if !keep_waiting() => return Err(interrupted()),
+                    // This also ends the wait for a cluster that is gone.
+                    Err(_) => self.check_running(topics, timeout)?,
+                }
+            }
+        }
+
+        let warnings = unless_stopped(self.settled_warnings(topics, Deadline::after(timeout))?)?;
+        let local =
+            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
+        Ok([warnings, local].concat())
+    }
+
+    /// Fails if a query that feeds these topics is stopped.
+    pub(crate) fn check_running(&self, topics: &BTreeSet<String>, timeout: Duration) -> Result<()> {
+        unless_stopped(self.fetch_warnings(Some(topics), Deadline::after(timeout))?).map(drop)
+    }
+
+    /// A pull query whose failure leaves the statement to a scan, which also reports its errors.
+    /// None as well if the rows may be out of date.
+    pub(crate) fn try_lookup(
+        &self,
+        lookup: &Lookup,
+        fresh: bool,
+        timeout: Duration,
+    ) -> Option<StatementResult> {
+        let request = ClientRequest::Lookup(Lookup { fresh, ..lookup.clone() });
+        let found: FoundRows = self.call(request, Deadline::after(timeout)).ok()?;
+        let is_current = found.warning.lines().all(|line| staleness_of(line).is_none());
+        StatementResult::from_lookup(found).ok().filter(|_| is_current)
+    }
+
+    /// A query's status may still be that from before it caught up.
+    fn settled_warnings(
+        &self,
+        topics: &BTreeSet<String>,
+        deadline: Deadline,
+    ) -> Result<ReadWarnings> {
         let patience = Deadline::after(STATUS_WAIT.min(deadline.remaining() / 2));
         loop {
             let warnings = self.fetch_warnings(Some(topics), deadline)?;
             if !warnings.is_transient || patience.remaining() <= RETRY_BACKOFF {
-                return Ok(warnings.lines);
+                return Ok(warnings);
             }
             std::thread::sleep(RETRY_BACKOFF);
         }
@@ -310,37 +368,6 @@ impl Client {
             std::thread::sleep(backoff);
             (backoff, lookup.has_waited) = ((backoff * 2).min(RETRY_BACKOFF_MAX), true);
         }
-    }
-
-    fn insert(
-        &self,
-        into: &str,
-        columns: Option<&[String]>,
-        rows: &[Vec<Expr>],
-        deadline: Deadline,
-    ) -> Result<StatementResult> {
-        let catalog = self.catalog(None, deadline.remaining())?;
-        let (entry, ..) = catalog.find(into)?;
-        let records =
-            catalog.encode_rows(into, columns, rows)?.into_iter().map(|record| InsertedRecord {
-                key: record.key.map(|bytes| BASE64_STANDARD.encode(bytes)),
-                value: record.value.map(|bytes| BASE64_STANDARD.encode(bytes)),
-                timestamp_ms: record.timestamp,
-            });
-        let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic).to_owned();
-        let records: Vec<_> = records.collect();
-        if records.iter().any(|record| record.timestamp_ms.is_some())
-            && let Some(warning) =
-                self.admin.declare_purpose(&topic, Purpose::Output, deadline.remaining())
-        {
-            tracing::warn!("{warning}");
-        }
-
-        let body = protocol::encode(&ClientRequest::Produce { topic, records });
-        self.admin.extension_request(&body, deadline.remaining())?;
-        let plural = if rows.len() == 1 { "" } else { "s" };
-        let message = format!("{} row{plural} into {}", rows.len(), entry.name);
-        Ok(StatementResult::new(message, None, Vec::new()))
     }
 
     fn submit(
@@ -429,6 +456,17 @@ impl Client {
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
     }
+}
+
+fn unless_stopped(ReadWarnings { lines, is_transient }: ReadWarnings) -> Result<Vec<String>> {
+    match lines.iter().find_map(|line| staleness_of(line)) {
+        Some(why) if !is_transient => Err(stale(why)),
+        _ => Ok(lines),
+    }
+}
+
+fn stale(why: &str) -> Error {
+    Error::new(Code::STATE, format!("the result would be out of date: {why}"))
 }
 
 fn log_warnings(warnings: &[String]) {

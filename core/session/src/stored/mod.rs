@@ -3,9 +3,10 @@
 mod as_of;
 mod client;
 pub mod definitions;
+mod insert;
 mod local_queries;
 pub mod protocol;
-mod pull;
+pub(crate) mod pull;
 pub mod response;
 mod result;
 pub mod script;

@@ -6,6 +6,7 @@
 use super::protocol::{Condition, Lookup};
 use serde_json::Value;
 use wellhead_sql::parse::SimpleSelect;
+use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::{Expr, Scalar};
 
 /// Each comparison, and the same with its operands swapped.
@@ -18,6 +19,14 @@ pub fn parse(statement: &str) -> Option<Lookup> {
     // A comparison with null holds for no row.
     let limit = if conditions.iter().any(|c| c.value.is_null()) { Some(0) } else { limit };
     Some(Lookup { table, columns, conditions, limit, ..Lookup::default() })
+}
+
+/// A one-off query that may be a pull query by equalities.
+pub fn key_lookup(parsed: &Parsed) -> Option<Lookup> {
+    let is_query = matches!(parsed.statement, Statement::OneOff { .. });
+    let lookup = is_query.then(|| parse(&parsed.text))??;
+    let is_equality = |condition: &Condition| condition.operator == "=";
+    (!lookup.conditions.is_empty() && lookup.conditions.iter().all(is_equality)).then_some(lookup)
 }
 
 /// Whether it is a pull query with FOR SYSTEM_TIME AS OF.

@@ -3,10 +3,11 @@
 use super::{Catalog, CatalogObject, Entry, object};
 use crate::expr::{Expr, Signature};
 use crate::logical_types::{LogicalTypes, type_of};
-use crate::plan::{NodeId, Plan, Source};
+use crate::plan::{NodeId, Plan, Sink, Source};
 use crate::statement::select_all;
 use crate::types::Field;
 use crate::{EncodedRecord, Kind, backend, values};
+use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
 use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};
@@ -30,6 +31,14 @@ impl Catalog {
         o.listed = (!is_all).then(|| names.cloned().collect());
         o.types.extend(columns.into_iter().filter(|(_, ty)| !ty.is_physical()));
         self.add(o);
+        Ok(())
+    }
+
+    /// Lets INSERT write to a topic that was added for reading.
+    #[doc(hidden)]
+    pub fn set_sink(&mut self, name: &str, sink: Sink) -> Result<()> {
+        let at = self.object(name)?;
+        Arc::make_mut(&mut self.objects[at]).entry.sink = Some(sink);
         Ok(())
     }
 

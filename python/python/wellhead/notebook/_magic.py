@@ -18,6 +18,8 @@ from IPython.core.magic import (  # type: ignore[import-not-found,unused-ignore]
 
 from .. import _broker
 from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cluster
+from .._connection import Connection
+from .._dbapi_errors import Error
 from .._large import pyarrow as pa
 from .._parameters import encode
 from .._queries import QueryClient
@@ -50,7 +52,7 @@ _PREFIX = re.compile(
 )
 
 USAGE = """\
-%wellhead ADDRESS-or-DIRECTORY      connect to localhost:9092, ./data, or a Broker
+%wellhead ADDRESS-or-DIRECTORY      connect to localhost:9092, ./data, a Broker, or a Connection
 %wellhead                           list the topics
 %%wellhead [NAME] [OPTIONS]         run SQL; the result is the cell's value, also assigned to NAME
 %%wellhead --server                 manage the queries that the cluster stores and runs
@@ -81,6 +83,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         """`%wellhead ADDRESS-or-DIRECTORY` connects; `%%wellhead [NAME]` runs a SQL query."""
         line = _uncommented(line.strip())
         try:
+            if cell is not None and line == "--server" and isinstance(self._at, Connection):
+                return self._ask(cell, [])
             if cell is not None and line == "--server":
                 with QueryClient(self._at) as queries:
                     result = queries._execute(cell, self._parameters(cell), 30, is_repeatable=True)
@@ -93,7 +97,11 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
                 address, declared = self._address, self._declared
                 self._connect(line)
                 self._declared = declared if self._address == address else None
+            if isinstance(self._at, Connection):
+                return self._at
             return Cluster(nearest_cluster() if self._at is None else self._at, PATIENCE_S)
+        except Error as e:
+            raise UsageError(_words(e, cell or line)) from None
         except (KafkaException, ValueError, TypeError, ImportError, OSError, RuntimeError) as e:
             raise UsageError(_words(e, cell or line)) from None
         except Exception as e:
@@ -110,7 +118,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     def _mean(self, at: Optional[Bootstrap]) -> None:
         """Calls of this notebook that name no cluster mean this one too."""
         self._at = _broker._said = at
-        self._address = at._directory if isinstance(at, Broker) else at
+        self._address = at if isinstance(at, str) else getattr(at, "_directory", None)
         self._declared = None
 
     def _connect(self, where: str) -> None:
@@ -118,7 +126,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         if isinstance(given, Cluster):
             where = given.bootstrap_servers
             given = given.broker
-        if isinstance(given, Broker):
+        if isinstance(given, (Broker, Connection)):
             if given is not self._lent:
                 self.close()
             self._mean(given)
@@ -152,7 +160,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         if not text.strip():
             raise ValueError("this cell contains no query")
         # The cell's result shows the dropped records.
-        cluster = _Cluster(self._at, {})
+        connection = self._at if isinstance(self._at, Connection) else None
+        cluster = _Cluster(self._at, {} if connection is None else connection._config)
         session = Session(cluster, variable=self._variable, logs=False, declared=self._declared)
         script = _Script(text, encode(self._parameters(text)))
         answer: Optional[QueryResult]
@@ -165,7 +174,10 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         elif live := [option for option in given if option in _LIVE_OPTIONS]:
             raise ValueError(f"--{live[0]} needs a continuous query: add EMIT CHANGES")
         else:
-            answer = self._run(text, script, session)
+            if connection is None:
+                answer = self._run(text, script, session)
+            else:
+                answer = _execute(connection, text, self._parameters(text))
             if picture is not None and answer is not None:
                 answer = plot_once(answer, picture)
         self._declared = session.declared
@@ -250,6 +262,15 @@ def _run(script: _Script, session: Session) -> Optional[QueryResult]:
         raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
     rows = result.to_arrow_table()
     return QueryResult(rows, result.dropped_records(), session.warnings)
+
+
+def _execute(
+    connection: Connection, text: str, parameters: Dict[str, Any]
+) -> Optional[QueryResult]:
+    cursor = connection.execute(text, parameters)
+    if cursor.message:
+        print(cursor.message)
+    return None if cursor.description is None else QueryResult(cursor.arrow())
 
 
 def _words(e: BaseException, text: str) -> str:

@@ -1,0 +1,77 @@
+//! The connection, which runs every SQL statement.
+
+use crate::Result;
+use crate::sql::{Output, Parameters};
+use crate::streams::Chunk;
+use std::time::Duration;
+use wellhead_session::PushQuery;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Runs SQL on a data directory or a cluster, which stores what the statements create.
+///
+/// A query sees this process's earlier statements, also through materialized views. Calls block.
+/// See docs/reference/connections.md.
+pub struct Connection(wellhead_session::Connection);
+
+impl Connection {
+    /// Opens a data directory such as `./data`, which other processes may share, or connects to
+    /// brokers as `HOST:PORT,...`. A directory needs the feature `pipelines`.
+    pub fn open(address: &str) -> Result<Connection> {
+        let servers = wellhead_session::bootstrap_servers(address)?;
+        Connection::with_properties(&[("bootstrap.servers".to_owned(), servers)], TIMEOUT)
+    }
+
+    /// Takes the properties of a client and of a schema registry. `timeout` limits each request.
+    pub fn with_properties(properties: &[(String, String)], timeout: Duration) -> Result<Self> {
+        #[cfg(feature = "pipelines")]
+        crate::SharedBroker::register_scheme();
+        #[cfg(feature = "sql")]
+        wellhead_datafusion::session::register();
+        wellhead_session::Connection::new(properties, timeout).map(Connection)
+    }
+
+    /// Runs the statements of a script until one fails, and returns the result of the last. Its
+    /// columns have physical values, which `Output::types` can export as Arrow's dates and times.
+    pub fn execute(&mut self, script: &str, parameters: &Parameters) -> Result<Output> {
+        self.execute_while(script, parameters, &mut || true)
+    }
+
+    /// Like [`Connection::execute`], but fails with `INTR` once `keep_waiting` returns false.
+    pub fn execute_while(
+        &mut self,
+        script: &str,
+        parameters: &Parameters,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
+        self.0.execute(script, parameters, keep_waiting)
+    }
+
+    /// Runs one INSERT ... VALUES for each set of values. If a row is invalid, none is written.
+    pub fn execute_many(&mut self, insert: &str, sets: &[Parameters]) -> Result<Output> {
+        self.0.execute_many(insert, sets)
+    }
+
+    /// Follows the result of a SELECT, from the first records of its topics on.
+    pub fn subscribe(&self, query: &str, parameters: &Parameters) -> Result<Subscription> {
+        self.0.subscribe(query, parameters).map(Subscription)
+    }
+}
+
+/// The changes of a query's result. The query runs on the caller's thread until it is dropped.
+pub struct Subscription(PushQuery);
+
+impl Subscription {
+    /// Waits up to `wait` for changes. Returns None once the query has reached its LIMIT.
+    ///
+    /// A row of a table replaces the earlier one with its key, unless `Chunk::op` says that it is
+    /// a deletion or an earlier version.
+    pub fn poll(&mut self, wait: Duration) -> Result<Option<Vec<Chunk>>> {
+        self.0.next(wait, &mut || true)
+    }
+
+    /// The warnings so far, including those about dropped records.
+    pub fn warnings(&self) -> Vec<String> {
+        self.0.all_warnings()
+    }
+}

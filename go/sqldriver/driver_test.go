@@ -1,0 +1,151 @@
+//go:build cgo
+
+package sqldriver
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/wellhead-io/wellhead/go/kafka"
+)
+
+const totals = `
+	CREATE STREAM sales (city string, amount int) WITH (partitions = 2);
+	CREATE MATERIALIZED VIEW totals AS SELECT city, sum(amount) AS total FROM sales GROUP BY city`
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, code kafka.ErrorCode, text string) {
+	t.Helper()
+	if !errors.Is(err, code) || !strings.Contains(err.Error(), text) {
+		t.Fatalf("got %v, want %v with %q", err, code, text)
+	}
+}
+
+func open(t *testing.T, dir, script string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("wellhead", dir)
+	must(t, err)
+	t.Cleanup(func() { db.Close() })
+	must(t, db.Ping())
+	_, err = db.Exec(script)
+	must(t, err)
+	return db
+}
+
+func TestAPoolReadsItsOwnWrites(t *testing.T) {
+	dir, ctx := t.TempDir(), context.Background()
+	db := open(t, dir, totals)
+	reader, err := db.Conn(ctx)
+	must(t, err)
+	insert, err := db.Prepare("INSERT INTO sales VALUES (?, ?), ('Rome', 1)")
+	must(t, err)
+
+	for want := 1; want <= 3; want++ {
+		result, err := insert.Exec("Oslo", 1)
+		must(t, err)
+		inserted, _ := result.RowsAffected()
+		var total int
+		lookup := "SELECT total FROM totals WHERE city = $city"
+		must(t, reader.QueryRowContext(ctx, lookup, sql.Named("city", "Oslo")).Scan(&total))
+		if inserted != 2 || total != want {
+			t.Fatalf("%d rows and a total of %d, want 2 and %d", inserted, total, want)
+		}
+	}
+
+	must(t, reader.Close())
+	must(t, db.Close())
+	broker, err := kafka.NewBroker(dir, nil)
+	must(t, err)
+	defer broker.Close()
+	var sum int
+	db = open(t, broker.BootstrapServers(), "")
+	must(t, db.QueryRow("SELECT sum(total) FROM totals").Scan(&sum))
+	if sum != 6 {
+		t.Errorf("the sum is %d", sum)
+	}
+}
+
+func TestValuesComeBackAsTheyWereGiven(t *testing.T) {
+	db := open(t, t.TempDir(), `CREATE STREAM v (b bool, i int, f float, d decimal(30,3), s string,
+		y bytes, t timestamp, span interval day to second, j json, l list<int>, n string)
+		WITH (partitions = 1)`)
+	type row struct {
+		B    bool
+		I    int64
+		F    float64
+		D, S string
+		Y    []byte
+		T    time.Time
+		Span time.Duration
+		J, L string
+		N    sql.NullString
+	}
+	want := row{true, math.MinInt64, 0.1, "12345678901234567890.125", "it's é", []byte{0, 255},
+		time.UnixMilli(1711846923004).UTC(), 90 * time.Second, `{"a":null}`, "[1,2]",
+		sql.NullString{}}
+	_, err := db.Exec("INSERT INTO v VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", want.B, want.I,
+		want.F, json.Number(want.D), want.S, want.Y, want.T, want.Span, json.RawMessage(want.J),
+		[]int{1, 2}, want.N)
+	must(t, err)
+
+	var got row
+	must(t, db.QueryRow("SELECT * FROM v").Scan(&got.B, &got.I, &got.F, &got.D, &got.S, &got.Y,
+		&got.T, &got.Span, &got.J, &got.L, &got.N))
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+
+	var nan, infinity float64
+	var day time.Time
+	query := "SELECT 'NaN'::float AS a, '-inf'::float AS b, DATE '1969-12-31' AS c"
+	must(t, db.QueryRow(query).Scan(&nan, &infinity, &day))
+	if !math.IsNaN(nan) || !math.IsInf(infinity, -1) || day.Format(time.DateOnly) != "1969-12-31" {
+		t.Errorf("got %v, %v and %v", nan, infinity, day)
+	}
+}
+
+func TestErrorsNameTheirRemedy(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, err := sql.Open("wellhead", "data")
+	wantError(t, err, kafka.ErrInvalidArg, "./data for a new directory")
+
+	db := open(t, "./data", totals+"; PAUSE totals")
+	_, err = db.Query("SELECT * FROM totals")
+	wantError(t, err, kafka.ErrState, "RESUME totals")
+	_, err = db.Exec("SELECT amont FROM sales")
+	wantError(t, err, kafka.ErrInvalidArg, "amount")
+	_, err = db.Exec("SELECT ?", struct{}{})
+	wantError(t, err, kafka.ErrInvalidArg, "a parameter cannot be")
+	_, err = db.Begin()
+	wantError(t, err, kafka.ErrInvalidArg, "no transactions")
+	if err := db.QueryRow("SELECT * FROM sales").Scan(); !errors.Is(err, sql.ErrNoRows) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAContextEndsAStatementThatWaits(t *testing.T) {
+	broker, err := kafka.NewBroker(t.TempDir(), &kafka.ConfigMap{"listeners": "127.0.0.1:0"})
+	must(t, err)
+	db := open(t, broker.BootstrapServers(), totals)
+	must(t, broker.Close())
+
+	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+	defer cancel()
+	_, err = db.QueryContext(ctx, "SELECT * FROM totals")
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v", err)
+	}
+}

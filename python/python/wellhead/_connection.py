@@ -1,0 +1,171 @@
+"""`connect`: one connection for every SQL statement, embedded or remote."""
+
+import os
+import weakref
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from ._broker import Broker, give_back
+from ._cursor import Cursor
+from ._dbapi_errors import InterfaceError, ProgrammingError, translated
+from ._parameters import Parameters, encode
+from ._subscription import Subscription
+from ._topic_table import _Cluster
+from ._wellhead import _bootstrap_servers, _Connection
+
+if TYPE_CHECKING:
+    from ._load import Loaded
+
+
+def connect(
+    address: "str | os.PathLike[str] | Broker | Mapping[str, Any]",
+    config: Mapping[str, Any] | None = None,
+    *,
+    timeout: float = 30.0,
+) -> "Connection":
+    """Connects to a data directory or a cluster. See docs/reference/connections.md.
+
+        with wellhead.connect("./data") as db:
+            db.load("sales-*.csv", "sales")
+            db.execute("SELECT city, sum(amount) FROM sales GROUP BY city").fetchall()
+
+    `address` is a directory, which is created if necessary and which other processes may share;
+    brokers as `HOST:PORT,...`; a `Broker`; or client properties with `bootstrap.servers`. `config`
+    has further properties of a client and of a schema registry. `timeout` limits each request, in
+    seconds.
+    """
+    return Connection(address, config, timeout=timeout)
+
+
+class Connection:
+    """A connection of PEP 249 in autocommit mode. It is accepted wherever a `Broker` is.
+
+    The cluster stores what the statements create. Threads may share a connection, and their
+    statements run one at a time.
+    """
+
+    def __init__(
+        self,
+        address: "str | os.PathLike[str] | Broker | Mapping[str, Any]",
+        config: Mapping[str, Any] | None = None,
+        *,
+        timeout: float = 30.0,
+    ) -> None:
+        self._config = dict(config or {})
+        if isinstance(address, Mapping):
+            self._config = {**address, **self._config}
+            if "bootstrap.servers" not in self._config:
+                raise ProgrammingError("the properties must include bootstrap.servers")
+            address = self._config.pop("bootstrap.servers")
+        elif "bootstrap.servers" in self._config:
+            raise ProgrammingError("pass either an address or bootstrap.servers, not both")
+
+        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+        self._native: _Connection | None = None
+        with translated():
+            self._cluster = _Cluster(_bootstrap_of(address), self._config)
+            try:
+                self._native = _Connection(self._cluster.properties(), timeout)
+            except BaseException:
+                self.close()
+                raise
+
+    def execute(self, script: str, parameters: Parameters = None) -> Cursor:
+        """Runs statements in order, and returns a cursor with the last one's result.
+
+        `parameters` has the values of `?` and `$1` as a list, or those of `$name` as a dict. If a
+        statement fails, those before it stay in effect.
+        """
+        return self.cursor().execute(script, parameters)
+
+    def executemany(self, insert: str, parameters: Iterable[Parameters]) -> Cursor:
+        """Runs one INSERT ... VALUES for each set of values, in few requests.
+
+        If a row is invalid, none is written.
+        """
+        return self.cursor().executemany(insert, parameters)
+
+    def subscribe(
+        self, query: str, parameters: Parameters = None, *, timeout: float | None = None
+    ) -> Subscription:
+        """Follows the result of a SELECT, from the first records of its topics on.
+
+            for change in db.subscribe("SELECT * FROM totals"):
+                print(change.key, change.row)
+
+        With a `timeout`, the iteration ends once nothing has changed for that many seconds.
+        """
+        with translated():
+            native = self._open().subscribe(query, encode(parameters))
+        subscription = Subscription(native, self, timeout)
+        self._subscriptions.add(subscription)
+        return subscription
+
+    def load(self, source: Any, topic: str | None = None, **options: Any) -> "Loaded":
+        """Loads files or a table into a topic. It has the options and errors of `wellhead.load`."""
+        from ._load import load
+
+        self._open()
+        client = {k: v for k, v in self._config.items() if not k.startswith("schema.registry.")}
+        return load(source, topic, self.bootstrap_servers, client, **options)
+
+    def cursor(self) -> Cursor:
+        """A cursor without a result."""
+        self._open()
+        return Cursor(self)
+
+    def commit(self) -> None:
+        """Has no effect: each statement has committed when it returns."""
+        self._open()
+
+    def rollback(self) -> None:
+        """Has no effect, and undoes nothing."""
+        self._open()
+
+    @property
+    def bootstrap_servers(self) -> str:
+        """The `bootstrap.servers` for other clients."""
+        self._open()
+        return dict(self._cluster.client())["bootstrap.servers"]
+
+    @property
+    def registry_url(self) -> str | None:
+        """The URL of the schema registry, if the connection was given one."""
+        return self._cluster.registry()
+
+    @property
+    def closed(self) -> bool:
+        """Whether the connection has been closed."""
+        return self._native is None
+
+    def close(self) -> None:
+        """Ends its subscriptions, and closes a directory that nothing else in this process uses."""
+        native, self._native = self._native, None
+        try:
+            for subscription in list(self._subscriptions):
+                subscription.close()
+        finally:
+            if native is not None:
+                native.close()
+            borrowed, self._cluster._broker = self._cluster._broker, None
+            give_back(borrowed)
+
+    def __enter__(self) -> "Connection":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<wellhead.Connection {'closed' if self.closed else self._cluster._bootstrap}>"
+
+    def _open(self) -> _Connection:
+        if self._native is None:
+            raise InterfaceError("the connection is closed")
+        return self._native
+
+
+def _bootstrap_of(address: Any) -> Any:
+    if isinstance(address, os.PathLike):
+        return f"embedded://{os.path.expanduser(address)}"
+    return _bootstrap_servers(os.path.expanduser(address)) if isinstance(address, str) else address

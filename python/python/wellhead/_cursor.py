@@ -1,0 +1,165 @@
+"""`Cursor`: the result of a connection's statement."""
+
+import sys
+import warnings
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ._dbapi_errors import InterfaceError, ProgrammingError, Warning, translated
+from ._parameters import Parameters, encode
+from ._values import Row, Rows
+from ._wellhead import _Rows
+from .streams._frame import Frame
+
+if TYPE_CHECKING:
+    from ._connection import Connection
+
+#: How many rows an iteration converts at once.
+_BATCH_ROWS = 1024
+_PACKAGE = __name__.partition(".")[0]
+
+
+class Column(NamedTuple):
+    """An item of `Cursor.description`. Its `type_code` is the name of the SQL type."""
+
+    name: str
+    type_code: str
+    display_size: None = None
+    internal_size: None = None
+    precision: None = None
+    scale: None = None
+    null_ok: None = None
+
+
+class Cursor:
+    """Holds the result of a statement in memory. Each row is returned once, by any method."""
+
+    def __init__(self, connection: "Connection") -> None:
+        self.connection = connection
+        #: How many rows `fetchmany` returns by default.
+        self.arraysize = 1
+        #: How many rows the last statement has returned or inserted, or -1.
+        self.rowcount = -1
+        #: What the statements have reported, such as the effects of an edit or the text of EXPLAIN.
+        self.message = ""
+        self._rows: Rows | None = None
+        self._position = 0
+        self._is_closed = False
+
+    def execute(self, script: str, parameters: Parameters = None) -> "Cursor":
+        """Runs statements as `Connection.execute` does, and returns this cursor."""
+        self._reset()
+        with translated():
+            executed = self.connection._open().execute(script, encode(parameters))
+        return self._store(*executed)
+
+    def executemany(self, insert: str, parameters: Iterable[Parameters]) -> "Cursor":
+        """Inserts rows as `Connection.executemany` does, and returns this cursor."""
+        self._reset()
+        sets = list(parameters)
+        with translated():
+            executed = self.connection._open().execute_many(insert, list(map(encode, sets)))
+        return self._store(*executed)
+
+    @property
+    def description(self) -> list[Column] | None:
+        """The columns, or None if the statement has no rows."""
+        return None if self._rows is None else list(map(Column, self._rows.names, self._rows.types))
+
+    def fetchone(self) -> Row | None:
+        """The next row as a tuple, or None after the last."""
+        return next(iter(self.fetchmany(1)), None)
+
+    def fetchmany(self, size: int | None = None) -> list[Row]:
+        """Up to `size` rows."""
+        rows, size = self._result(), self.arraysize if size is None else size
+        if size < 0:
+            raise ProgrammingError(f"size must not be negative, but is {size}")
+        found = rows.read(self._position, size)
+        self._position += len(found)
+        return found
+
+    def fetchall(self) -> list[Row]:
+        """The remaining rows."""
+        return self.fetchmany(len(self._result()))
+
+    def __iter__(self) -> Iterator[Row]:
+        while batch := self._result().read(self._position, _BATCH_ROWS):
+            for row in batch:
+                self._position = expected = self._position + 1
+                yield row
+                if self._position != expected:  # the loop's body has fetched rows too
+                    break
+
+    def df(self) -> Any:
+        """The remaining rows as a `pandas.DataFrame`. Requires pandas and pyarrow."""
+        return self._remaining(Frame.to_pandas)
+
+    def pl(self) -> Any:
+        """The remaining rows as a `polars.DataFrame`."""
+        return self._remaining(Frame.to_polars)
+
+    def arrow(self) -> Any:
+        """The remaining rows as a `pyarrow.Table`."""
+        return self._remaining(Frame.to_pyarrow)
+
+    def close(self) -> None:
+        """Frees the rows."""
+        self._rows, self._is_closed = None, True
+
+    def setinputsizes(self, sizes: object) -> None:
+        """Has no effect."""
+
+    def setoutputsize(self, size: int, column: int | None = None) -> None:
+        """Has no effect."""
+
+    def __enter__(self) -> "Cursor":
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        if self._rows is None:
+            return f"<wellhead.Cursor: {self.message or 'no result'}>"
+        return f"<wellhead.Cursor of {len(self._rows)} rows: {', '.join(self._rows.names)}>"
+
+    def _reset(self) -> None:
+        self._check_open()
+        self._rows, self._position, self.rowcount, self.message = None, 0, -1, ""
+
+    def _store(
+        self, rows: _Rows | None, count: int | None, message: str, notes: list[str]
+    ) -> "Cursor":
+        self._rows = None if rows is None else Rows(rows)
+        self.rowcount, self.message = -1 if count is None else count, message
+        for note in notes:
+            warn(note)
+        return self
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise InterfaceError("the cursor is closed")
+
+    def _result(self) -> Rows:
+        self._check_open()
+        if self._rows is None:
+            text = ": its text is in `message`" if self.message else ""
+            raise ProgrammingError(f"the last statement has no rows{text}")
+        return self._rows
+
+    def _remaining(self, convert: Any) -> Any:
+        rows = self._result()
+        with translated():
+            frame = Frame(rows.native.exported()).slice(self._position)
+        table = convert(frame)
+        self._position = len(rows)
+        return table
+
+
+def warn(text: str) -> None:
+    """Warns at the caller's line, however many of the package's frames lie between."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and frame.f_globals.get("__name__", "").partition(".")[0] == _PACKAGE:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(text, Warning, stacklevel=level)

@@ -1,0 +1,211 @@
+//! The native base of `wellhead.connect`. `wellhead/_values.py` converts the values of results.
+
+use crate::frame::Frame;
+use crate::query_engine;
+use crate::session::{STACK_BYTES, parameters};
+use crate::streams::raise;
+use crate::wait::{self, ForkGuard, lock, seconds};
+use arrow_array::{ArrayRef, RecordBatch};
+use pyo3::prelude::*;
+use serde_json::{Map, Value, json};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use wellhead::streams::Chunk;
+use wellhead::streams::chunk::{Op, kernel};
+use wellhead::streams::logical::SqlType;
+use wellhead_base::Result;
+use wellhead_session::{Output, Parameters, PushQuery};
+
+#[pyfunction]
+pub fn _bootstrap_servers(address: &str) -> PyResult<String> {
+    wellhead_session::bootstrap_servers(address).map_err(|e| raise(&e))
+}
+
+/// A statement's rows, row count, message and warnings.
+type Executed = (Option<Rows>, Option<u64>, String, Vec<String>);
+
+#[pyclass(name = "_Connection", module = "wellhead._wellhead", frozen)]
+pub struct Connection(ForkGuard<Arc<Shared>>);
+
+struct Shared {
+    connection: Mutex<wellhead_session::Connection>,
+    /// Closes the client without the lock, which a running statement holds.
+    admin: wellhead::Admin,
+    is_closed: AtomicBool,
+}
+
+impl Connection {
+    /// Statements run one at a time. One that Ctrl-C has abandoned ends at its next check.
+    fn run<T: Send + 'static>(
+        &self,
+        py: Python<'_>,
+        work: impl FnOnce(&mut wellhead_session::Connection, &mut dyn FnMut() -> bool) -> Result<T>
+        + Send
+        + 'static,
+    ) -> PyResult<T> {
+        self.0.check("connection")?;
+        let (shared, is_abandoned) = (self.0.get().clone(), Arc::new(AtomicBool::new(false)));
+        let abandoned = is_abandoned.clone();
+        let outcome = wait::run_with_stack(py, STACK_BYTES, move || {
+            let mut keep_waiting = || !abandoned.load(Relaxed) && !shared.is_closed.load(Relaxed);
+            work(&mut lock(&shared.connection), &mut keep_waiting)
+        });
+        is_abandoned.store(true, Relaxed);
+        outcome?.map_err(|e| raise(&e))
+    }
+}
+
+#[pymethods]
+impl Connection {
+    #[new]
+    fn new(py: Python<'_>, properties: Vec<(String, String)>, timeout: f64) -> PyResult<Self> {
+        crate::log::install_subscriber();
+        query_engine::register();
+        let open = move || {
+            let connection =
+                wellhead_session::Connection::new(&properties, seconds(Some(timeout)))?;
+            let admin = connection.admin().clone();
+            admin.describe_cluster(seconds(Some(timeout)))?;
+            Ok(Shared { connection: connection.into(), admin, is_closed: false.into() })
+        };
+        let shared: Result<Shared> = wait::run(py, open)?;
+        Ok(Connection(ForkGuard::new(Arc::new(shared.map_err(|e| raise(&e))?))))
+    }
+
+    fn execute(&self, py: Python<'_>, script: String, params: String) -> PyResult<Executed> {
+        self.run(py, move |connection, keep_waiting| {
+            executed(connection.execute(&script, &parameters(&params)?, keep_waiting)?)
+        })
+    }
+
+    fn execute_many(
+        &self,
+        py: Python<'_>,
+        insert: String,
+        sets: Vec<String>,
+    ) -> PyResult<Executed> {
+        self.run(py, move |connection, _| {
+            let sets = sets.iter().map(|json| parameters(json));
+            executed(connection.execute_many(&insert, &sets.collect::<Result<Vec<Parameters>>>()?)?)
+        })
+    }
+
+    fn subscribe(&self, py: Python<'_>, query: String, params: String) -> PyResult<Subscription> {
+        let query = self.run(py, move |c, _| c.subscribe(&query, &parameters(&params)?))?;
+        let key_len = query.is_table().then(|| query.schema().key_len());
+        let select_list = query.select_list().to_vec();
+        Ok(Subscription { query: ForkGuard::new(Mutex::new(Some(query))), key_len, select_list })
+    }
+
+    fn close(&self, py: Python<'_>) {
+        if self.0.in_owning_process() {
+            let shared = self.0.get();
+            shared.is_closed.store(true, Relaxed);
+            py.detach(|| shared.admin.close());
+        }
+    }
+}
+
+fn executed(
+    Output { chunks, types, row_count, message, warnings, .. }: Output,
+) -> Result<Executed> {
+    let rows = Chunk::concat(&chunks)?.map(|chunk| Rows { chunk, types });
+    Ok((rows, row_count, message, warnings))
+}
+
+/// Rows with physical values.
+#[pyclass(name = "_Rows", module = "wellhead._wellhead", frozen)]
+pub struct Rows {
+    chunk: Chunk,
+    types: Vec<SqlType>,
+}
+
+impl Rows {
+    fn frame(&self, convert: fn(&SqlType, &ArrayRef) -> Result<ArrayRef>) -> Result<Frame> {
+        let mut columns = Vec::new();
+        let typed = self.chunk.schema.fields().iter().zip(&self.types);
+        for ((field, ty), column) in typed.zip(&self.chunk.columns) {
+            columns.push((&field.name, convert(ty, column)?, true));
+        }
+        Ok(Frame::new(&RecordBatch::try_from_iter_with_nullable(columns).map_err(kernel)?))
+    }
+}
+
+#[pymethods]
+impl Rows {
+    fn physical(&self) -> PyResult<Frame> {
+        self.frame(|_, column| Ok(column.clone())).map_err(|e| raise(&e))
+    }
+
+    /// With Arrow's dates, times and intervals.
+    fn exported(&self) -> PyResult<Frame> {
+        self.frame(SqlType::export).map_err(|e| raise(&e))
+    }
+
+    /// The name of each column's type, and its structure as JSON.
+    fn types(&self) -> Vec<(String, String)> {
+        self.types.iter().map(|ty| (ty.to_string(), structure(ty).to_string())).collect()
+    }
+}
+
+/// A list of a type's kind and its parts.
+fn structure(ty: &SqlType) -> Value {
+    match ty {
+        SqlType::List(of) => json!(["list", structure(of)]),
+        SqlType::Map(key, value) => json!(["map", structure(key), structure(value)]),
+        SqlType::Struct(members) => {
+            let members = members.iter().map(|(name, ty)| (name.clone(), structure(ty)));
+            json!(["struct", members.collect::<Map<_, _>>()])
+        }
+        SqlType::Duration | SqlType::FractionalDuration => json!(["duration"]),
+        other => json!([other.to_string()]),
+    }
+}
+
+#[pyclass(name = "_Subscription", module = "wellhead._wellhead", frozen)]
+pub struct Subscription {
+    /// None once it is closed.
+    query: ForkGuard<Mutex<Option<PushQuery>>>,
+    /// How many leading columns identify a table's row. None for a stream.
+    #[pyo3(get)]
+    key_len: Option<usize>,
+    #[pyo3(get)]
+    select_list: Vec<usize>,
+}
+
+/// Rows, and whether each is a deletion.
+type Changes = (Rows, Vec<bool>);
+
+#[pymethods]
+impl Subscription {
+    /// The changes that arrive within `wait` seconds, or None at the end.
+    fn poll(&self, py: Python<'_>, wait: f64) -> PyResult<Option<Vec<Changes>>> {
+        self.query.check("subscription")?;
+        let poll = || {
+            let mut held = lock(self.query.get());
+            let Some(query) = held.as_mut() else { return Ok(None) };
+            let chunks = query.next(seconds(Some(wait)), &mut || true)?;
+            let changes = |chunk: &Chunk| changes(chunk, query.types());
+            chunks.map(|chunks| chunks.iter().map(changes).collect()).transpose()
+        };
+        py.detach(poll).map_err(|e| raise(&e))
+    }
+
+    fn warnings(&self, py: Python<'_>) -> Vec<String> {
+        py.detach(|| lock(self.query.get()).iter().flat_map(PushQuery::all_warnings).collect())
+    }
+
+    fn close(&self, py: Python<'_>) {
+        if self.query.in_owning_process() {
+            py.detach(|| drop(lock(self.query.get()).take()));
+        }
+    }
+}
+
+/// Leaves out the earlier versions of updated rows.
+fn changes(chunk: &Chunk, types: &[SqlType]) -> Result<Changes> {
+    let rows = 0..chunk.len() as u32;
+    let kept: Vec<u32> = rows.filter(|row| chunk.op(*row as usize) != Op::Before).collect();
+    let deletions = kept.iter().map(|row| chunk.op(*row as usize) == Op::Delete).collect();
+    Ok((Rows { chunk: chunk.take(&kept)?, types: types.to_vec() }, deletions))
+}

@@ -1,0 +1,303 @@
+"""`wellhead.connect`, with DataFusion and without it, and `wellhead shell`."""
+
+import json
+import subprocess
+import sys
+import threading
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+
+import pytest
+
+import wellhead
+from wellhead import dbapi
+
+TOTALS = """
+    CREATE STREAM sales (city string, amount int) WITH (partitions = 2);
+    CREATE MATERIALIZED VIEW totals AS SELECT city, sum(amount) AS total FROM sales GROUP BY city"""
+LOOKUP = "SELECT total FROM totals WHERE city = ?"
+
+
+@pytest.fixture(params=["datafusion", "streams"])
+def engine(request, monkeypatch):
+    if request.param == "streams":
+        monkeypatch.setitem(sys.modules, "wellhead._executor", None)
+    else:
+        pytest.importorskip("datafusion")
+
+
+@pytest.fixture
+def db(tmp_path):
+    with wellhead.connect(tmp_path / "data") as connection:
+        yield connection
+
+
+def test_a_view_of_a_loaded_file_has_the_inserted_row(db, engine, tmp_path):
+    (tmp_path / "sales-1.csv").write_text("city,amount\nOslo,1\nRome,2\n")
+    (tmp_path / "sales-2.csv").write_text("city,amount\nOslo,3\n")
+    db.load(tmp_path / "sales-*.csv", "sales")
+    for _ in range(2):
+        db.execute(
+            "CREATE MATERIALIZED VIEW IF NOT EXISTS totals AS "
+            "SELECT city, sum(amount) AS total FROM sales GROUP BY city"
+        )
+    assert db.execute("INSERT INTO sales (city, amount) VALUES (?, ?)", ["Oslo", 5]).rowcount == 1
+    assert sorted(db.execute("SELECT * FROM totals")) == [("Oslo", 9), ("Rome", 2)]
+
+
+def test_a_lookup_sees_each_write_of_the_process(db, tmp_path):
+    db.execute(TOTALS)
+    with wellhead.connect(str(tmp_path / "data")) as other:
+        for n in range(1, 7):
+            if n % 3:
+                (db, other)[n % 2].execute("INSERT INTO sales VALUES ('Oslo', 1)")
+            else:
+                wellhead.load([{"city": "Oslo", "amount": 1}], "sales", db, again=True)
+            assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(n,)]
+            assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(n,)]
+    assert db.execute(LOOKUP, ["Rome"]).fetchone() is None
+
+
+def test_a_lookup_equals_its_scan(db, engine):
+    db.execute("""
+        CREATE TABLE t (id int, day date, "Name" string, price decimal(9,2), PRIMARY KEY (id, day))
+            WITH (partitions = 2);
+        INSERT INTO t VALUES (1, '2024-01-02', 'a', 1.5), (1, '2024-01-03', NULL, 2),
+            (2, '2024-01-02', 'b', NULL)""")
+
+    def outcome(query):
+        try:
+            cursor = db.execute(query)
+        except dbapi.ProgrammingError:
+            return "refused"
+        return cursor.description, sorted(cursor, key=repr)
+
+    conditions = ["id = 1", "ID = 2", "id = 1.0", "id = 1.5", "id = '1'", "id = 'x'", "id = NULL"]
+    conditions += ["id = true", "id = 1 AND id = 2", "name = 'a'", "day = '2024-01-02'"]
+    conditions += [f"id = 1 AND day = {day}" for day in ("'2024-01-03'", "DATE '2024-01-02'", 0)]
+    for columns in ["*", "price, id", "NAME, DAY", "id, id", "current_date"]:
+        for condition in conditions if columns == "*" else conditions[:1]:
+            query = f"SELECT {columns} FROM t WHERE {condition}"
+            assert outcome(query) == outcome(f"{query} AND 1 + 1 = 2"), query
+
+
+def test_a_stopped_view_is_an_error_with_its_remedy(db):
+    db.execute(f"{TOTALS}; CREATE MATERIALIZED VIEW large AS SELECT * FROM totals WHERE total > 1")
+    db.execute("INSERT INTO sales VALUES ('Oslo', 1)")
+    assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(1,)]
+
+    db.execute("PAUSE totals; INSERT INTO sales VALUES ('Oslo', 1)")
+    for query in ["SELECT * FROM totals", LOOKUP.replace("?", "'Oslo'"), "SELECT * FROM large"]:
+        with pytest.raises(dbapi.OperationalError, match="totals is paused; RESUME totals"):
+            db.execute(query)
+    with pytest.raises(dbapi.OperationalError, match="totals is paused; RESUME totals"):
+        db.subscribe("SELECT * FROM large")
+    assert db.execute("SELECT count(*) FROM sales").fetchone() == (2,)
+    assert db.execute("RESUME totals; SELECT * FROM large").fetchall() == [("Oslo", 2)]
+
+
+def test_values_come_back_as_they_were_given(db, engine):
+    db.execute("""
+        CREATE STREAM v (b bool, i int, f float, d decimal(30,3), s string, y bytes, t timestamp,
+            day date, clock time, span interval day to second, j json, l list<date>)
+        WITH (partitions = 1)""")
+    moment = datetime(2024, 3, 31, 1, 2, 3, 4000, timezone.utc)
+    row = (True, -(2**63), 0.1, Decimal("12345678901234567890.125"), "it's é", b"\0\xff", moment)
+    row += (date(1969, 12, 31), time(9, 30, 0, 1), timedelta(days=1, milliseconds=5))
+    row += ({"a": [1, None]}, [date(2024, 2, 29), None])
+    rows = [row, (None,) * len(row)]
+    assert db.executemany(f"INSERT INTO v VALUES ({', '.join('?' * len(row))})", rows).rowcount == 2
+
+    cursor = db.execute("SELECT * FROM v")
+    assert cursor.fetchall() == rows
+    kinds = {column.name: column.type_code for column in cursor.description}
+    assert [name for name in kinds if kinds[name] == dbapi.NUMBER] == ["i", "f", "d"]
+    assert [name for name in kinds if kinds[name] == dbapi.DATETIME] == [
+        "t", "day", "clock", "span"]  # fmt: skip
+
+    nested = "SELECT {'at': t, 'n': i} AS s, MAP['k', day] AS m, to_date('2024-01-02') AS p FROM v"
+    assert db.execute(nested).fetchone() == (
+        {"at": moment, "n": -(2**63)}, {"k": date(1969, 12, 31)}, date(2024, 1, 2))  # fmt: skip
+    assert db.execute("SELECT NULL AS nothing").fetchall() == [(None,)]
+
+
+def test_an_insert_into_a_loaded_topic_is_written_like_its_other_rows(db, tmp_path):
+    (tmp_path / "in.csv").write_text("id,day,at,price\n1,2024-01-02,2024-01-02T03:04:05Z,1.5\n")
+    db.load(tmp_path / "in.csv", "loaded", key="id", time="at")
+    types = db.execute("DESCRIBE SELECT * FROM loaded").fetchall()
+    db.execute("INSERT INTO loaded (id, day, at, price) VALUES (2, '2024-01-03', '2024-01-03', 2)")
+
+    assert db.execute("DESCRIBE SELECT * FROM loaded").fetchall() == types
+    midnight = datetime(2024, 1, 3, tzinfo=timezone.utc)
+    found = db.execute("SELECT key, day::date, at, _timestamp, price FROM loaded WHERE id = 2")
+    assert found.fetchall() == [("2", date(2024, 1, 3), midnight, midnight, 2.0)]
+
+    db.load(tmp_path / "in.csv", "positional", format="csv")
+    with pytest.raises(dbapi.ProgrammingError, match="needs a declaration of the topic positional"):
+        db.execute("INSERT INTO positional (id) VALUES (3)")
+
+
+def test_executemany_writes_all_rows_or_none(db):
+    db.execute(TOTALS)
+    insert = "INSERT INTO sales VALUES ($city, $amount)"
+    rows = [{"city": "x" * 1000, "amount": n} for n in range(2000)]
+    for bad, why in [({"city": "a"}, "row 2001.*amount has no value"),
+                     ({"city": "a", "amount": "b"}, "'b' is not a valid value"),
+                     ({"city": "a" * 2**20, "amount": 1}, "row 2001 is too large")]:  # fmt: skip
+        with pytest.raises(dbapi.ProgrammingError, match=why):
+            db.executemany(insert, [*rows, bad])
+    with pytest.raises(dbapi.ProgrammingError, match="only one INSERT"):
+        db.executemany("SELECT ?", [[1]])
+
+    assert db.executemany(insert, []).rowcount == 0
+    assert db.executemany(insert, iter(rows)).rowcount == 2000
+    assert db.execute("SELECT count(*), sum(amount) FROM sales").fetchone() == (2000, 1999 * 1000)
+
+
+def test_a_cursor_returns_each_row_once(db):
+    query = "SELECT * FROM generate_series(1, 6) AS t (n) ORDER BY n"
+    with db.cursor() as cursor:
+        assert (cursor.description, cursor.rowcount) == (None, -1)
+        assert cursor.execute(query).rowcount == 6
+        assert (cursor.fetchone(), cursor.fetchmany(2)) == ((1,), [(2,), (3,)])
+        assert next(iter(cursor)) == (4,)
+        assert cursor.arrow().to_pydict() == {"n": [5, 6]}
+        assert cursor.fetchall() == []
+
+        cursor.execute(TOTALS)
+        assert cursor.message == "Created stream sales\nCreated table totals"
+        with pytest.raises(dbapi.ProgrammingError, match="has no rows"):
+            cursor.fetchall()
+    with pytest.raises(dbapi.InterfaceError, match="cursor is closed"):
+        cursor.execute(query)
+
+    assert db.execute(query).df()["n"].sum() == db.execute(query).pl()["n"].sum() == 21
+    assert list(db.execute("SELECT * FROM totals").df()) == ["city", "total"]
+
+
+def test_an_invalid_statement_names_its_position_and_changes_nothing(db):
+    db.execute(TOTALS)
+    insert = "INSERT INTO sales VALUES ('Oslo', 1);\n"
+    for script, why in [(f"{insert}SELEC 1", r"did you mean SELECT.*line 2, column 1"),
+                        (f"{insert}SELECT * FROM sales EMIT CHANGES", r"subscribe.*line 2"),
+                        ("SELECT ?, amont FROM sales", r"amont.*column 11")]:  # fmt: skip
+        with pytest.raises(dbapi.ProgrammingError, match=why):
+            db.execute(script, ["a long value"] if "?" in script else None)
+    assert db.execute("SELECT count(*) FROM sales").fetchone() == (0,)
+
+
+def test_a_warning_names_the_callers_line(db):
+    db.execute("CREATE STREAM tagged (tags list<string>) WITH (partitions = 1)")
+    for statement in ["", "CREATE MATERIALIZED VIEW v AS "]:
+        with pytest.warns(dbapi.Warning, match="second") as caught:
+            db.execute(f"{statement}SELECT tags[1] AS tag FROM tagged")
+        assert caught[0].filename == __file__
+
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        assert "defined in the cluster's catalog" in db.execute("DESCRIBE tagged").message
+
+
+def test_a_subscription_has_upserts_and_deletions(db):
+    db.execute("""
+        CREATE TABLE stock (id int KEY, n int) WITH (partitions = 1);
+        INSERT INTO stock VALUES (1, 5)""")
+    changes = db.subscribe("SELECT n FROM stock WHERE n > ?", [0])
+    assert next(changes) == ((1,), {"id": 1, "n": 5})
+    db.execute("INSERT INTO stock VALUES (1, 6)")
+    assert next(changes) == ((1,), {"id": 1, "n": 6})
+    db.execute("INSERT INTO stock VALUES (1, 0)")
+    assert next(changes) == ((1,), None)
+
+    db.execute(f"{TOTALS}; INSERT INTO sales VALUES ('Oslo', 1)")
+    assert list(db.subscribe("SELECT city FROM sales LIMIT 1")) == [(None, {"city": "Oslo"})]
+    assert list(db.subscribe("SELECT * FROM sales WHERE amount > 1", timeout=0)) == []
+    with pytest.raises(dbapi.ProgrammingError, match="takes one SELECT"):
+        db.subscribe("DROP TABLE stock")
+
+    with ThreadPoolExecutor() as pool:
+        rest = pool.submit(list, changes)
+        db.close()
+        assert rest.result() == []
+
+
+def test_a_short_script_needs_no_close(python, tmp_path):
+    script = """
+        import gc, sys, wellhead
+        _, data, totals = sys.argv
+        wellhead.connect(data).execute(totals)
+        wellhead.connect(data).execute("INSERT INTO sales VALUES ('Oslo', 1)")
+        changes = wellhead.connect(data).subscribe("SELECT * FROM totals")
+        gc.collect()
+        print(next(changes).row)"""
+    done = python(script, tmp_path / "data", TOTALS)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "{'city': 'Oslo', 'total': 1}\n", "")
+
+
+def test_threads_share_a_connection(db):
+    db.execute(TOTALS)
+    barrier = threading.Barrier(3)
+
+    def write_and_read(city):
+        barrier.wait()
+        db.execute("INSERT INTO sales VALUES (?, ?)", [city, len(city)])
+        return db.execute(LOOKUP, [city]).fetchone()
+
+    with ThreadPoolExecutor(3) as pool:
+        assert list(pool.map(write_and_read, ["a", "bb", "ccc"])) == [(1,), (2,), (3,)]
+
+
+def test_every_kind_of_address_reaches_the_same_catalog(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for address in ["data", "", "a:1,b"]:
+        with pytest.raises(dbapi.ProgrammingError, match=r"\./data"):
+            wellhead.connect(address)
+    assert list(tmp_path.iterdir()) == []
+
+    with wellhead.connect("./data") as db:
+        db.execute(f"{TOTALS}; INSERT INTO sales VALUES ('Oslo', 1)")
+    with pytest.raises(dbapi.InterfaceError, match="connection is closed"):
+        db.execute("SELECT 1")
+
+    # This needs the directory for itself.
+    with wellhead.Broker("data", "127.0.0.1:0") as broker:
+        listen = broker.listen
+        for address in ["data", broker, listen, {"bootstrap.servers": listen}]:
+            with wellhead.connect(address) as db:
+                assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(1,)]
+                with wellhead.QueryClient(db) as queries:
+                    assert queries.get("totals", "Oslo")["total"] == 1
+        assert not broker.closed
+    with pytest.raises(dbapi.OperationalError, match=listen):
+        wellhead.connect(listen, timeout=0.5)
+
+
+def test_the_shell_runs_the_same_statements(db, tmp_path):
+    def shell(script, *options):
+        command = [sys.executable, "-m", "wellhead", "shell", tmp_path / "data", *options]
+        return subprocess.run(command, input=script, capture_output=True, text=True)
+
+    done = shell(f"{TOTALS}; INSERT INTO sales VALUES ('Oslo', $n); {LOOKUP[:-1]}'Oslo'",
+                 "--param", "n=5")  # fmt: skip
+    assert (done.returncode, json.loads(done.stdout)) == (0, {"total": 5}), done.stderr
+    assert db.execute("SELECT * FROM totals").fetchall() == [("Oslo", 5)]
+
+    done = shell("", "-c", "PAUSE totals", "-c", "SELECT * FROM totals")
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "RESUME totals" in done.stderr
+
+
+def test_cells_run_on_a_connection(db):
+    shell = pytest.importorskip("IPython").InteractiveShell()
+    shell.user_ns.update(db=db, city="Oslo")
+    shell.run_line_magic("load_ext", "wellhead")
+    try:
+        shell.run_line_magic("wellhead", "db")
+        shell.run_cell_magic("wellhead", "", f"{TOTALS}; INSERT INTO sales VALUES ($city, 2)")
+        result = shell.run_cell_magic("wellhead", "", "SELECT * FROM totals")
+    finally:
+        shell.run_line_magic("unload_ext", "wellhead")
+    assert result.to_pylist() == [{"city": "Oslo", "total": 2}]
+    assert not db.closed
