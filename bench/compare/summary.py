@@ -28,7 +28,6 @@ CAVEATS = """\
 - **Nexmark and TPC-H** read a backlog from one partition per topic, so they show neither latency
   nor scaling. A stored query commits every 100 ms, or less often if its commits are slow, and Flink
   at each checkpoint, every 10 s. Flink keeps all state on its heap; RocksDB is not measured.
-- **The join at ten times the size** shared its cores with builds and tests, on all sides.
 - **Nexmark's mean** includes six stateless queries. It omits q10, which writes files, and q12,
   whose windows in processing time have no comparable result.
 - **Transactions** are back to back, from one producer. Kafka rejects a transaction until the
