@@ -289,7 +289,9 @@ def test_the_shell_runs_the_same_statements(db, tmp_path):
     assert "RESUME totals" in done.stderr
 
 
-def test_cells_run_on_a_connection(db):
+def test_cells_run_on_a_connection(db, monkeypatch):
+    # IPython sets the prompt, which would make later tests look like an interactive session.
+    monkeypatch.setattr(sys, "ps1", "", raising=False)
     shell = pytest.importorskip("IPython").InteractiveShell()
     shell.user_ns.update(db=db, city="Oslo")
     shell.run_line_magic("load_ext", "wellhead")
