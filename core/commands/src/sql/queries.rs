@@ -163,6 +163,7 @@ impl ContinuousQueries {
         config.state_dir.clone_from(&self.state_dir);
         // A short interval keeps an interactive session responsive.
         config.commit_interval_ms = 200;
+        config.client.insert(0, ("commit.pacing".to_owned(), "true".to_owned()));
         config.former = request.existing_output;
         if config.former != ExistingOutput::Joined {
             // CREATE ... AS owns its topic. The user's own setting comes later, and overrides this.

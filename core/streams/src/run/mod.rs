@@ -140,7 +140,7 @@ impl Config {
         Config {
             application: application.into(),
             client: vec![("bootstrap.servers".to_owned(), bootstrap.into())],
-            commit_interval_ms: 1000,
+            commit_interval_ms: settings::COMMIT_INTERVAL_MS,
             state_dir: None,
             snapshot_interval_ms: 60_000,
             purge_interval_ms: 30_000,
@@ -210,8 +210,11 @@ impl Config {
         }
 
         Settings::parse(&c.client)?;
-        // As in Kafka Streams: consumers see the output of a transaction only after its commit.
-        let transactional_ms = client_config::is_exactly_once(&c.client)?.then_some(100);
+        if commit_interval_ms.is_some() {
+            c.client.insert(0, (settings::COMMIT_PACING.to_owned(), "false".to_owned()));
+        }
+        let transactional_ms =
+            client_config::is_exactly_once(&c.client)?.then_some(settings::TRANSACTION_MS);
         c.commit_interval_ms =
             commit_interval_ms.or(transactional_ms).unwrap_or(c.commit_interval_ms);
         if !wellhead_base::ids::topic_name_valid(&c.application) {

@@ -63,6 +63,8 @@ impl Work {
 }
 
 pub struct Pacer {
+    /// `commit.pacing`.
+    pub delays_commits: bool,
     target_ms: i64,
     /// A commit is due at this size. None: no commit has been slow.
     window_bytes: Option<usize>,
@@ -80,6 +82,7 @@ impl Pacer {
         let starts_slowly = is_transactional && commit_interval_ms <= TRANSACTION_TARGET_MS;
         let target_ms = if is_transactional { TRANSACTION_TARGET_MS } else { COMMIT_TARGET_MS };
         Pacer {
+            delays_commits: true,
             target_ms: target_ms.max(commit_interval_ms / 4),
             window_bytes: starts_slowly.then_some(WINDOW_BYTES_INITIAL),
             minimal_rows: 0,
@@ -217,6 +220,20 @@ mod tests {
         assert_eq!(commit(&mut pacer, 10), 4 << 20);
         assert_eq!(commit(&mut pacer, 1_500), 4 << 20);
         assert_eq!(commit(&mut pacer, 4_000), 1 << 20);
+    }
+
+    #[test]
+    fn only_the_default_interval_is_paced_unasked() {
+        use crate::run::Config;
+        let paces = |pairs: &[(&str, &str)]| {
+            let pairs = pairs.iter().copied().chain([("application.id", "app")]);
+            Config::from_pairs(pairs).unwrap().paces_commits()
+        };
+        assert!(paces(&[]) && paces(&[("processing.guarantee", "exactly_once_v2")]));
+        assert!(!paces(&[("commit.interval.ms", "1000")]) && !paces(&[("commit.pacing", "false")]));
+        assert!(paces(&[("commit.pacing", "true"), ("commit.interval.ms", "50")]));
+        assert!(Config::new("app", "").paces_commits());
+        assert!(!Config { commit_interval_ms: 100, ..Config::new("app", "") }.paces_commits());
     }
 
     #[test]

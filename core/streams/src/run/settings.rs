@@ -13,11 +13,17 @@ use wellhead_streams_engine::dead_letters::SkipList;
 use wellhead_streams_engine::engine::RejectionPolicy;
 use wellhead_streams_plan::Checked;
 
+/// The default `commit.interval.ms`.
+pub const COMMIT_INTERVAL_MS: i64 = 1_000;
+/// That with exactly-once. As in Kafka Streams, consumers see output only after its commit.
+pub const TRANSACTION_MS: i64 = 100;
 /// The simulations use budgets that hold a few keys.
 const STATE_BYTES_MIN: usize = if cfg!(test) { 1 } else { 1 << 20 };
 /// The worker thread alone polls and produces, so more threads rarely help.
 const DEFAULT_THREADS_MAX: usize = 8;
+pub const COMMIT_PACING: &str = "commit.pacing";
 pub const NAMES: &[&str] = &[
+    COMMIT_PACING,
     "dead.letter.replay",
     "dead.letter.skip",
     "dead.letter.topic",
@@ -36,6 +42,7 @@ pub const NAMES: &[&str] = &[
 
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
+    commit_pacing: Option<bool>,
     pub standby_replicas: usize,
     pub query_listener: QueryListener,
     /// `None` is `Local`, with a warning about a partial result.
@@ -84,12 +91,8 @@ impl Settings {
                 "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
                 "query.scope" => settings.query_scope = Some(QueryScope::parse(value)?),
-                "sink.exclusive" => {
-                    settings.exclusive_sinks =
-                        value.to_ascii_lowercase().parse().map_err(|_| {
-                            Error::invalid_arg(format!("{name}={value}: expected true or false"))
-                        })?;
-                }
+                "sink.exclusive" => settings.exclusive_sinks = boolean(name, value)?,
+                COMMIT_PACING => settings.commit_pacing = Some(boolean(name, value)?),
                 "state.version" => settings.state_version = StateVersion::parse(value),
                 "thread.nice" => settings.thread_nice = number(name, value, 0..=19)?,
                 "writer.timeout.ms" => {
@@ -123,7 +126,20 @@ impl Settings {
     }
 }
 
+fn boolean(name: &str, value: &str) -> Result<bool> {
+    let parsed = value.to_ascii_lowercase().parse();
+    parsed.map_err(|_| Error::invalid_arg(format!("{name}={value}: expected true or false")))
+}
+
 impl Config {
+    /// Whether a slow commit may delay the next. An interval that a program has chosen bounds what
+    /// a crash repeats, so by default it is kept.
+    pub(super) fn paces_commits(&self) -> bool {
+        let chosen = Settings::parse(&self.client).ok().and_then(|s| s.commit_pacing);
+        let defaults = [Some(COMMIT_INTERVAL_MS), self.is_exactly_once().then_some(TRANSACTION_MS)];
+        chosen.unwrap_or(defaults.contains(&Some(self.commit_interval_ms)))
+    }
+
     pub(super) fn has_exclusive_sinks(&self) -> bool {
         Settings::parse(&self.client).is_ok_and(|settings| settings.exclusive_sinks)
     }

@@ -102,6 +102,7 @@ impl Worker {
         status: Arc<SharedStatus>,
     ) -> Worker {
         let mut pacer = Pacer::new(config.is_exactly_once(), config.commit_interval_ms);
+        pacer.delays_commits = config.paces_commits();
         if cluster.supervision().is_some_and(|node| node.has_minimal_steps.load(Relaxed)) {
             pacer.minimize();
         }

@@ -147,6 +147,7 @@ impl SimApplication {
             poll_records: 1 + world.below(60) as usize,
             ..Config::new("program", "")
         };
+        config.client.push(("commit.pacing".into(), "true".into()));
         config.client.extend(budget.map(|bytes| ("state.max.bytes".into(), bytes)));
         let threads = std::env::var("WELLHEAD_THREADS").unwrap_or(kind.threads.to_string());
         config.client.push(("num.stream.threads".into(), threads));

@@ -45,7 +45,7 @@ impl Worker {
 
     fn commit_interval_ms(&self, r: &WorkerState) -> i64 {
         let configured_ms = self.cx.config.commit_interval_ms;
-        if !r.active.eager {
+        if !r.active.eager || !self.pacer.delays_commits {
             return configured_ms;
         }
         let timeout_ms = self.cx.cluster.transaction_timeout().ms();
