@@ -157,7 +157,7 @@ def test_the_first_lookup_of_a_script_has_the_earlier_input(tmp_path):
                 queries.execute(DEPOSIT)
         with wellhead.Broker(tmp_path, wellhead_queries_enable=True) as broker:
             with wellhead.QueryClient(broker) as queries:
-                assert queries.get("balances", "ann")["cents"] == total
+                assert queries.get("balances", "ann", timeout=180)["cents"] == total
 
 
 END_DURING_START = """

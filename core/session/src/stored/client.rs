@@ -22,8 +22,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// A longer timeout could overflow the clock.
 const TIMEOUT_MAX: Duration = Duration::from_secs(1_000_000);
-/// How long a fresh lookup waits for queries that are starting or behind.
-const LOOKUP_WAIT: Duration = Duration::from_secs(5);
+/// A fresh lookup waits for queries that are starting or behind: for a sixth of its timeout within
+/// these bounds, and never for more than half of it.
+const LOOKUP_WAIT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 /// How long a read waits for the status of its queries, which travels in heartbeats.
 const STATUS_WAIT: Duration = Duration::from_secs(2);
 /// Longer than a node waits for a query to catch up.
@@ -348,7 +349,8 @@ impl Client {
     }
 
     fn lookup(&self, mut lookup: Lookup, deadline: Deadline) -> Result<StatementResult> {
-        let patience = Deadline::after(LOOKUP_WAIT.min(deadline.remaining() / 2));
+        let (timeout, (least, most)) = (deadline.remaining(), LOOKUP_WAIT);
+        let patience = Deadline::after((timeout / 6).clamp(least, most).min(timeout / 2));
         let mut backoff = RETRY_BACKOFF;
         loop {
             // A fresh lookup holds the lock. Otherwise it could mark the table as synced after
