@@ -145,9 +145,9 @@ func encodeArgs(args []driver.NamedValue) (any, error) {
 		}
 	}
 	if hasNames {
-		return sqlparams.Encode([]any{named})
+		return sqlparams.EncodeMicros([]any{named})
 	}
-	return sqlparams.Encode(list)
+	return sqlparams.EncodeMicros(list)
 }
 
 // statement is only its text: the cluster has no prepared statements.

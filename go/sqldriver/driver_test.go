@@ -79,8 +79,8 @@ func TestAPoolReadsItsOwnWrites(t *testing.T) {
 }
 
 func TestValuesComeBackAsTheyWereGiven(t *testing.T) {
-	db := open(t, t.TempDir(), `CREATE STREAM v (b bool, i int, f float, d decimal(30,3), s string,
-		y bytes, t timestamp, span interval day to second, j json, l list<int>, n string)
+	db := open(t, t.TempDir(), `CREATE STREAM v (b bool, i bigint, f float, d numeric(30,3), s text,
+		y bytes, t timestamp, span interval, j json, l list<int>, n string)
 		WITH (partitions = 1)`)
 	type row struct {
 		B    bool
@@ -89,15 +89,15 @@ func TestValuesComeBackAsTheyWereGiven(t *testing.T) {
 		D, S string
 		Y    []byte
 		T    time.Time
-		Span time.Duration
+		Span string
 		J, L string
 		N    sql.NullString
 	}
 	want := row{true, math.MinInt64, 0.1, "12345678901234567890.125", "it's é", []byte{0, 255},
-		time.UnixMilli(1711846923004).UTC(), 90 * time.Second, `{"a":null}`, "[1,2]",
+		time.UnixMicro(1711846923004005).UTC(), "00:01:30", `{"a": null}`, "[1,2]",
 		sql.NullString{}}
 	_, err := db.Exec("INSERT INTO v VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", want.B, want.I,
-		want.F, json.Number(want.D), want.S, want.Y, want.T, want.Span, json.RawMessage(want.J),
+		want.F, json.Number(want.D), want.S, want.Y, want.T, 90*time.Second, json.RawMessage(want.J),
 		[]int{1, 2}, want.N)
 	must(t, err)
 

@@ -51,7 +51,7 @@ func (r *rows) Columns() []string {
 func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
 	name, _, _ := strings.Cut(r.columns[index].Type, "(")
 	name, _, _ = strings.Cut(name, "<")
-	return strings.ToUpper(name)
+	return strings.ToUpper(strings.TrimSuffix(name, "[us]"))
 }
 
 func (r *rows) Next(values []driver.Value) error {
@@ -98,6 +98,8 @@ func decodeValue(sqlType string, raw json.RawMessage) (driver.Value, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case sqlType == "timestamp[us]", sqlType == "timestamptz[us]":
+		return time.Parse("2006-01-02T15:04:05.999999", strings.TrimSuffix(text, "Z"))
 	case sqlType == "float":
 		return strconv.ParseFloat(text, 64)
 	case sqlType == "json":

@@ -84,9 +84,10 @@ impl Connection {
         insert: String,
         sets: Vec<String>,
     ) -> PyResult<Executed> {
-        self.run(py, move |connection, _| {
+        self.run(py, move |connection, keep_waiting| {
             let sets = sets.iter().map(|json| parameters(json));
-            executed(connection.execute_many(&insert, &sets.collect::<Result<Vec<Parameters>>>()?)?)
+            let sets = sets.collect::<Result<Vec<Parameters>>>()?;
+            executed(connection.execute_many(&insert, &sets, keep_waiting)?)
         })
     }
 

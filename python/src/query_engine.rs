@@ -167,4 +167,7 @@ impl ResultStream for ResultBatches<'_> {
     fn warnings(&self) -> Vec<String> {
         self.run.warnings.lines()
     }
+    fn failure(&self) -> Option<String> {
+        self.run.warnings.failures().iter().next().map(|failure| failure.as_error())
+    }
 }

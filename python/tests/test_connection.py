@@ -100,12 +100,12 @@ def test_a_stopped_view_is_an_error_with_its_remedy(db):
 
 def test_values_come_back_as_they_were_given(db, engine):
     db.execute("""
-        CREATE STREAM v (b bool, i int, f float, d decimal(30,3), s string, y bytes, t timestamp,
-            day date, clock time, span interval day to second, j json, l list<date>)
+        CREATE STREAM v (b bool, i bigint, f float, d numeric(30,3), s text, y bytea, t timestamptz,
+            day date, clock time, span interval, j json, l date[])
         WITH (partitions = 1)""")
-    moment = datetime(2024, 3, 31, 1, 2, 3, 4000, timezone.utc)
+    moment = datetime(2024, 3, 31, 1, 2, 3, 4001, timezone.utc)
     row = (True, -(2**63), 0.1, Decimal("12345678901234567890.125"), "it's é", b"\0\xff", moment)
-    row += (date(1969, 12, 31), time(9, 30, 0, 1), timedelta(days=1, milliseconds=5))
+    row += (date(1969, 12, 31), time(9, 30, 0, 1), timedelta(days=-1, microseconds=5))
     row += ({"a": [1, None]}, [date(2024, 2, 29), None])
     rows = [row, (None,) * len(row)]
     assert db.executemany(f"INSERT INTO v VALUES ({', '.join('?' * len(row))})", rows).rowcount == 2
@@ -117,9 +117,11 @@ def test_values_come_back_as_they_were_given(db, engine):
     assert [name for name in kinds if kinds[name] == dbapi.DATETIME] == [
         "t", "day", "clock", "span"]  # fmt: skip
 
-    nested = "SELECT {'at': t, 'n': i} AS s, MAP['k', day] AS m, to_date('2024-01-02') AS p FROM v"
+    nested = "SELECT {'at': t, 'n': i} AS s, MAP['k', day] AS m, '2024-01-02'::date AS p FROM v"
     assert db.execute(nested).fetchone() == (
         {"at": moment, "n": -(2**63)}, {"k": date(1969, 12, 31)}, date(2024, 1, 2))  # fmt: skip
+    classic = db.execute("SET dialect = classic; SELECT to_date('2024-01-02')")
+    assert classic.fetchone() == (date(2024, 1, 2),)
     assert db.execute("SELECT NULL AS nothing").fetchall() == [(None,)]
 
 
@@ -144,7 +146,7 @@ def test_executemany_writes_all_rows_or_none(db):
     insert = "INSERT INTO sales VALUES ($city, $amount)"
     rows = [{"city": "x" * 1000, "amount": n} for n in range(2000)]
     for bad, why in [({"city": "a"}, "row 2001.*amount has no value"),
-                     ({"city": "a", "amount": "b"}, "'b' is not a valid value"),
+                     ({"city": "a", "amount": "b"}, "amount: 'b' is not a valid"),
                      ({"city": "a" * 2**20, "amount": 1}, "row 2001 is too large")]:  # fmt: skip
         with pytest.raises(dbapi.ProgrammingError, match=why):
             db.executemany(insert, [*rows, bad])
@@ -167,7 +169,7 @@ def test_a_cursor_returns_each_row_once(db):
         assert cursor.fetchall() == []
 
         cursor.execute(TOTALS)
-        assert cursor.message == "Created stream sales\nCreated table totals"
+        assert cursor.message == "Created stream sales\nCreated materialized view totals"
         with pytest.raises(dbapi.ProgrammingError, match="has no rows"):
             cursor.fetchall()
     with pytest.raises(dbapi.InterfaceError, match="cursor is closed"):
@@ -189,7 +191,7 @@ def test_an_invalid_statement_names_its_position_and_changes_nothing(db):
 
 
 def test_a_warning_names_the_callers_line(db):
-    db.execute("CREATE STREAM tagged (tags list<string>) WITH (partitions = 1)")
+    db.execute("CREATE TABLE tagged (tags text[]); SET dialect = classic")
     for statement in ["", "CREATE MATERIALIZED VIEW v AS "]:
         with pytest.warns(dbapi.Warning, match="second") as caught:
             db.execute(f"{statement}SELECT tags[1] AS tag FROM tagged")
@@ -202,13 +204,13 @@ def test_a_warning_names_the_callers_line(db):
 
 def test_a_subscription_has_upserts_and_deletions(db):
     db.execute("""
-        CREATE TABLE stock (id int KEY, n int) WITH (partitions = 1);
+        CREATE TABLE stock (id int PRIMARY KEY, n int);
         INSERT INTO stock VALUES (1, 5)""")
     changes = db.subscribe("SELECT n FROM stock WHERE n > ?", [0])
-    assert next(changes) == ((1,), {"id": 1, "n": 5})
-    db.execute("INSERT INTO stock VALUES (1, 6)")
-    assert next(changes) == ((1,), {"id": 1, "n": 6})
-    db.execute("INSERT INTO stock VALUES (1, 0)")
+    assert next(changes) == ((1,), {"n": 5})
+    db.execute("UPDATE stock SET n = 6")
+    assert next(changes) == ((1,), {"n": 6})
+    db.execute("UPDATE stock SET n = 0")
     assert next(changes) == ((1,), None)
 
     db.execute(f"{TOTALS}; INSERT INTO sales VALUES ('Oslo', 1)")
@@ -283,6 +285,9 @@ def test_the_shell_runs_the_same_statements(db, tmp_path):
                  "--param", "n=5")  # fmt: skip
     assert (done.returncode, json.loads(done.stdout)) == (0, {"total": 5}), done.stderr
     assert db.execute("SELECT * FROM totals").fetchall() == [("Oslo", 5)]
+
+    done = shell("SELECT date '2024-01-31' AS d, '2024-01-31 10:00Z'::timestamptz(3) AS t")
+    assert json.loads(done.stdout) == {"d": "2024-01-31", "t": "2024-01-31T10:00:00.000000Z"}
 
     done = shell("", "-c", "PAUSE totals", "-c", "SELECT * FROM totals")
     assert (done.returncode, done.stdout) == (1, "")

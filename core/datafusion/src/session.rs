@@ -78,4 +78,7 @@ impl ResultStream for RunningQuery<'_> {
     fn warnings(&self) -> Vec<String> {
         self.0.warnings().lines()
     }
+    fn failure(&self) -> Option<String> {
+        self.0.warnings().failures().iter().next().map(|failure| failure.as_error())
+    }
 }

@@ -65,6 +65,13 @@ pub struct Failure {
     pub example: String,
 }
 
+impl Failure {
+    /// The message where it fails a statement.
+    pub fn as_error(&self) -> String {
+        format!("{}: {}; {}", self.kind.name(), self.example, self.kind.advice())
+    }
+}
+
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Failure { kind, count, example } = self;

@@ -17,6 +17,8 @@ pub mod headers;
 pub mod limits;
 #[doc(hidden)]
 pub mod logical;
+#[doc(hidden)]
+pub mod postgres;
 mod spelling;
 #[doc(hidden)]
 pub mod sql;

@@ -204,6 +204,10 @@ impl ResultStream for BoundedRows {
         Ok(Some(self.sorted(&rows)?.iter().map(slice).collect()))
     }
 
+    fn failure(&self) -> Option<String> {
+        self.dropped.failure()
+    }
+
     fn warnings(&self) -> Vec<String> {
         self.dropped
             .entries()

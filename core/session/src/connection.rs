@@ -1,9 +1,11 @@
 //! A connection: the session that runs every statement, with every name in the cluster's catalog.
+//! Its dialect is `postgres`, until SET changes it.
 //!
 //! A one-off query first waits for the stored queries that feed it, and fails if one is stopped. A
 //! lookup by key waits only if this process has changed something since that table's last lookup.
 //! Otherwise each lookup beside a busy producer would force a commit.
 
+use crate::change::{Execution, KeyedStores};
 use crate::compat::server_text::{staleness_of, warning_of};
 use crate::namespace::Namespace;
 use crate::parameters::Parameters;
@@ -12,14 +14,14 @@ use crate::session::{Session, SessionOptions};
 use crate::sink::{Output, RowSink};
 use crate::stored::StatementResult;
 use crate::stored::pull::key_lookup;
-use crate::stored::script::parse_script;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::Admin;
+use wellhead_client::{Admin, EventStore};
 use wellhead_sql::parse::{self, Grammar};
-use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_sql::syntax::{Action, NewRows, Parsed, Statement};
+use wellhead_sql::{Postgres, clause_of};
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Schema, Type};
@@ -37,6 +39,9 @@ pub struct Connection {
     session: Session,
     /// By table: the count of changes that its rows were last known to include.
     current_tables: HashMap<String, u64>,
+    /// None after `SET dialect = classic`.
+    dialect: Option<Postgres>,
+    stores: KeyedStores,
 }
 
 impl Connection {
@@ -48,7 +53,17 @@ impl Connection {
     }
 
     pub fn with_session(session: Session) -> Connection {
-        Connection { session, current_tables: HashMap::new() }
+        let (dialect, stores) = (Some(Postgres::default()), KeyedStores::default());
+        Connection { session, current_tables: HashMap::new(), dialect, stores }
+    }
+
+    pub fn parse(&self, script: &str) -> Result<Vec<Parsed>> {
+        parse::parse_connection_script(script, self.dialect.as_ref())
+    }
+
+    /// A text with the same meaning for any reader.
+    pub fn with_dialect(&self, script: &str) -> String {
+        script.to_owned() + &clause_of(self.dialect.as_ref())
     }
 
     /// Runs the statements of a script until one fails. The result has the rows or the row count
@@ -60,8 +75,8 @@ impl Connection {
         parameters: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        parameters.apply(script, |script| {
-            let statements = parse_script(script)?;
+        parameters.for_connection().apply(script, |script| {
+            let statements = self.parse(script)?;
             if let Some(live) = statements.iter().find(|s| is_continuous(s)) {
                 let why = "a query with EMIT does not end: remove EMIT, or subscribe to the query";
                 return Err(live.position.annotate(&Error::invalid_arg(why)));
@@ -75,33 +90,44 @@ impl Connection {
         })
     }
 
-    /// Runs one INSERT ... VALUES for each set of values. All rows are checked before the first is
-    /// written, and they travel together.
-    pub fn execute_many(&mut self, insert: &str, sets: &[Parameters]) -> Result<Output> {
-        let mut merged: Option<Parsed> = None;
+    /// Runs a statement for each set of values. The rows of a plain INSERT ... VALUES are all
+    /// checked before the first is written, and they travel together.
+    pub fn execute_many(
+        &mut self,
+        statement: &str,
+        sets: &[Parameters],
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
+        let in_row = |number: usize, e: Error| {
+            e.reworded(format!("with the parameters of row {number}: {}", e.message()))
+        };
+        let mut statements: Vec<Parsed> = Vec::new();
         for (parameters, number) in sets.iter().zip(1..) {
-            let parsed = parameters.apply(insert, parse_insert).map_err(|e| {
-                e.reworded(format!("with the parameters of row {number}: {}", e.message()))
-            })?;
-            match (&mut merged, parsed) {
-                (
-                    Some(Parsed { statement: Statement::Values { rows, .. }, .. }),
-                    Parsed { statement: Statement::Values { rows: more, .. }, .. },
-                ) => rows.extend(more),
-                (_, first) => merged = Some(first),
-            }
+            let parsed =
+                parameters.for_connection().apply(statement, |text| one_change(self.parse(text)?));
+            let parsed = parsed.map_err(|e| in_row(number, e))?;
+            let apart = match statements.first_mut() {
+                Some(first) => merge_rows(first, parsed),
+                None => Some(parsed),
+            };
+            statements.extend(apart);
         }
 
-        match merged {
-            Some(merged) => self.statement(&[merged], 0, &mut || true),
-            None => Ok(Output { row_count: Some(0), ..Output::default() }),
+        let (mut total, is_merged) = (Output::default(), statements.len() < sets.len());
+        let mut count = 0;
+        for at in 0..statements.len() {
+            let output = self.statement(&statements[at..=at], 0, keep_waiting);
+            let output = output.map_err(|e| if is_merged { e } else { in_row(at + 1, e) })?;
+            count += output.row_count.unwrap_or(0);
+            total.warnings.extend(output.warnings);
         }
+        Ok(Output { row_count: Some(count), ..total })
     }
 
     /// Starts a continuous query. It needs no EMIT.
     pub fn subscribe(&self, query: &str, parameters: &Parameters) -> Result<PushQuery> {
-        parameters.apply(query, |query| {
-            let statements = parse::parse_script(query, Grammar::Application)?;
+        parameters.for_connection().apply(query, |query| {
+            let statements = parse::parse_script(&self.with_dialect(query), Grammar::Application)?;
             let [parsed @ Parsed { statement: Statement::Select(select), .. }] = &statements[..]
             else {
                 return Err(Error::invalid_arg("a subscription takes one SELECT"));
@@ -151,7 +177,17 @@ impl Connection {
         &self.session.names.topics.admin
     }
 
-    fn statement(
+    pub(crate) fn names(&self) -> &Namespace {
+        &self.session.names
+    }
+
+    pub(crate) fn keyed_store(&mut self, topic: &str) -> Result<EventStore> {
+        let topics = &self.session.names.topics;
+        self.stores.get(&topics.admin, topic, topics.timeout)
+    }
+
+    /// Runs `script[at]`. An edit takes the new definitions of its dependents from the script.
+    pub fn statement(
         &mut self,
         script: &[Parsed],
         at: usize,
@@ -161,11 +197,28 @@ impl Connection {
             return Err(interrupted());
         }
         let (parsed, names) = (&script[at], &self.session.names);
-        if !parsed.statement.is_read() {
-            let result = names.execute_stored(script, at, names.topics.timeout)?;
-            return Ok(of_change(&parsed.statement, result));
+        match &parsed.statement {
+            Statement::Set(dialect) => {
+                self.dialect.clone_from(dialect);
+                Ok(Output::default())
+            }
+            Statement::Change(change) => {
+                let execution =
+                    Execution { connection: self, change, keep_waiting, warnings: Vec::new() };
+                execution.run().map_err(|e| parsed.position.annotate(&e))
+            }
+            read if read.is_read() => self.collect(parsed, keep_waiting),
+            stored => {
+                Ok(of_change(stored, names.execute_stored(script, at, names.topics.timeout)?))
+            }
         }
+    }
 
+    pub(crate) fn collect(
+        &mut self,
+        parsed: &Parsed,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
         let mut collector = Collector { output: Output::default(), keep_waiting, is_cut: false };
         self.read(parsed, &mut collector)?;
         let Collector { mut output, is_cut: false, .. } = collector else {
@@ -187,11 +240,35 @@ fn is_continuous(parsed: &Parsed) -> bool {
     matches!(parsed.statement, Statement::Select(_))
 }
 
-fn parse_insert(text: &str) -> Result<Parsed> {
-    match <[Parsed; 1]>::try_from(parse_script(text)?) {
-        Ok([insert @ Parsed { statement: Statement::Values { .. }, .. }]) => Ok(insert),
-        _ => Err(Error::invalid_arg("only one INSERT ... VALUES can take many sets of parameters")),
+fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
+    match <[Parsed; 1]>::try_from(statements) {
+        Ok([one @ Parsed { statement: Statement::Values { .. } | Statement::Change(_), .. }]) => {
+            Ok(one)
+        }
+        _ => Err(Error::invalid_arg(
+            "only one INSERT, UPDATE or DELETE can take many sets of parameters",
+        )),
     }
+}
+
+/// Adds the rows of a plain INSERT ... VALUES to those of the first. Returns any other statement.
+fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
+    match (&mut first.statement, &mut next.statement) {
+        (Statement::Values { rows, .. }, Statement::Values { rows: more, .. }) => rows.append(more),
+        (Statement::Change(first), Statement::Change(change)) => {
+            match (&mut first.action, &mut change.action) {
+                (
+                    Action::Insert { rows: NewRows::Values(rows), on_conflict, .. },
+                    Action::Insert { rows: NewRows::Values(more), .. },
+                ) if on_conflict.as_ref().is_none_or(|clause| clause.assignments.is_empty()) => {
+                    rows.append(more);
+                }
+                _ => return Some(next),
+            }
+        }
+        _ => return Some(next),
+    }
+    None
 }
 
 fn of_change(statement: &Statement, StatementResult { message, .. }: StatementResult) -> Output {

@@ -43,6 +43,11 @@ pub trait ResultStream {
     fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>>;
     /// The warnings, which are complete after the last batch.
     fn warnings(&self) -> Vec<String>;
+    /// Describes the first value so far that is null because it could not be computed.
+    #[doc(hidden)]
+    fn failure(&self) -> Option<String> {
+        None
+    }
 }
 /// Creates an engine from client properties; `None` if no engine is installed.
 pub type EngineFactory =

@@ -19,11 +19,13 @@
 
 mod address;
 mod bounded;
+mod change;
 pub mod compat;
 mod connection;
 mod deletions;
 mod engine;
 pub mod identity;
+mod information_schema;
 mod namespace;
 mod origin;
 mod parameters;

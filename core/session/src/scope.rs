@@ -1,5 +1,6 @@
 //! Resolves the names of one statement. The order is: declarations, the cluster's catalog, topics.
 
+use crate::information_schema;
 use crate::origin::Origin;
 use crate::topics::{Topics, Usage};
 use std::collections::{BTreeSet, VecDeque};
@@ -82,6 +83,9 @@ impl<'a> Resolver<'a> {
             if !seen.insert(name.clone()) {
                 continue;
             }
+            if self.add_information_schema(&name)? {
+                continue;
+            }
             if !self.add_defined(&name)? {
                 undeclared.push((name, position));
             } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
@@ -126,6 +130,19 @@ impl<'a> Resolver<'a> {
         Ok(true)
     }
 
+    /// Its rows are those of this moment, so only a one-off query can read it.
+    fn add_information_schema(&mut self, name: &str) -> Result<bool> {
+        if self.usage.is_continuous || !name.to_ascii_lowercase().starts_with("information_schema.")
+        {
+            return Ok(false);
+        }
+        let topics = self.topics;
+        let Some(text) = information_schema::definition(name, self.cluster()?, topics)? else {
+            return Ok(false);
+        };
+        self.scope.catalog.add_view(name, &text).map(|()| true)
+    }
+
     fn cluster(&mut self) -> Result<&Catalog> {
         match &mut self.cluster {
             Some(catalog) => Ok(catalog),
@@ -145,7 +162,8 @@ impl<'a> Resolver<'a> {
         let own = self.scope.catalog.export(input).ok();
         if is_stored && ((self.is_external)(input) || own.is_some() && own != stored) {
             return Err(Error::invalid_arg(format!(
-                "the cluster's view {view} reads {input}, which your own {input} hides: rename yours"
+                "the cluster's view {view} reads {input}, which your own {input} hides: rename \
+                 yours"
             )));
         }
         Ok(())

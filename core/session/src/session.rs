@@ -138,7 +138,8 @@ impl Session {
         sink.warnings(scope.warnings.clone());
         let outcome = match &parsed.statement {
             Statement::OneOff { query, describes } => {
-                self.one_off(&one_off_query(query, *describes)?, scope, sink)
+                let is_strict = query.annotations.postgres.is_some();
+                self.one_off(&one_off_query(query, *describes)?, is_strict, scope, sink)
             }
             Statement::Select(query) => self.push(query, scope, sink),
             local @ (Statement::Explain(_) | Statement::Describe(_)) => {
@@ -179,9 +180,11 @@ impl Session {
         sink.listing(["name", "what"], all)
     }
 
+    /// With `is_strict`, a value that cannot be computed fails the query.
     fn one_off(
         &mut self,
         query: &OneOffQuery,
+        is_strict: bool,
         scope: &Scope,
         sink: &mut dyn RowSink,
     ) -> Result<()> {
@@ -199,9 +202,12 @@ impl Session {
         }
         sink.set_types(&types);
         sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
-        while sink.wants_more()
-            && let Some(columns) = result.next(&mut || sink.wants_more())?
-        {
+        while sink.wants_more() {
+            let next = result.next(&mut || sink.wants_more())?;
+            if let Some(why) = result.failure().filter(|_| is_strict) {
+                return Err(Error::invalid_arg(why));
+            }
+            let Some(columns) = next else { break };
             let times = vec![0; columns.first().map_or(0, |column| column.len())];
             let chunk = Chunk::new(schema.clone(), columns, times);
             sink.rows(&printable(chunk, &types, keeps_physical)?)?;
@@ -272,7 +278,11 @@ fn describe(statement: &Statement, scope: &Scope, sink: &mut dyn RowSink) -> Res
 }
 
 /// Converts the columns whose physical values would mislead a reader, such as dates.
-fn printable(mut chunk: Chunk, types: &[SqlType], keeps_physical: bool) -> Result<Chunk> {
+pub(crate) fn printable(
+    mut chunk: Chunk,
+    types: &[SqlType],
+    keeps_physical: bool,
+) -> Result<Chunk> {
     if keeps_physical || types.iter().all(SqlType::is_physical) {
         return Ok(chunk);
     }

@@ -49,6 +49,17 @@ pub struct Output {
     pub row_count: Option<u64>,
 }
 
+impl Output {
+    /// Passes its physical rows to a sink that prints them.
+    #[doc(hidden)]
+    pub fn replay(&self, sink: &mut dyn RowSink) -> Result<()> {
+        sink.set_types(&self.types);
+        self.chunks.iter().try_for_each(|rows| {
+            sink.rows(&crate::session::printable(rows.clone(), &self.types, false)?)
+        })
+    }
+}
+
 impl RowSink for Output {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
         self.chunks.push(chunk.clone());

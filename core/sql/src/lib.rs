@@ -8,6 +8,7 @@
 pub mod aggregate;
 mod bind;
 mod catalog;
+mod dialect;
 pub mod parse;
 pub mod plan;
 pub mod rules;
@@ -15,8 +16,11 @@ mod stack;
 pub mod syntax;
 pub mod typing;
 
-pub use bind::{Mode, SYNONYMS, bind, bind_expression, clauses, in_definition};
+pub use bind::{
+    Mode, RowScope, SYNONYMS, bind, bind_expression, clauses, column_name, in_definition,
+};
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
+pub use dialect::{Postgres, clause_of};
 pub use parse::parse_query;
 pub use stack::with_large_stack;
 pub use wellhead_expr::logical::SqlType;

@@ -172,6 +172,15 @@ impl DroppedRecords {
         self.with_kinds().find(|(_, kind)| *kind == wanted).map(|(entry, _)| entry)
     }
 
+    /// The message of a statement that fails with the first value that could not be computed.
+    #[doc(hidden)]
+    pub fn failure(&self) -> Option<String> {
+        self.with_kinds().find_map(|(entry, kind)| match kind {
+            DropKind::Value(kind) => Some(format!("{}: {}", kind.name(), entry.first.reason)),
+            _ => None,
+        })
+    }
+
     /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &DroppedRecords) {
         for (e, kind) in other.with_kinds() {

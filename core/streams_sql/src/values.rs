@@ -46,10 +46,7 @@ pub(super) fn encode(
     columns: Option<&[String]>,
     rows: &[Vec<Expr>],
 ) -> Result<Vec<EncodedRecord>> {
-    let Some(sink) = &entry.sink else {
-        return Err(Error::invalid_arg(format!("{} has no topic to write to", entry.name)));
-    };
-
+    sink_of(entry)?;
     let at: Vec<usize> = match columns {
         None => (0..schema.len()).collect(),
         Some(all) => all.iter().map(|n| column(schema, n)).collect::<Result<_>>()?,
@@ -65,11 +62,49 @@ pub(super) fn encode(
     }
     let cells = cells(schema, types, &at, rows)?;
 
+    // A column list with only the key deletes it, unless the table has no other column.
+    let deletes = is_table(entry)
+        && schema.key_len() < schema.len()
+        && at.iter().all(|i| *i < schema.key_len());
+    let nulls_delete = is_table(entry) && Case::NullInserts.is_restored();
+    encode_cells(entry, schema, &cells, RecordForm { deletes, nulls_delete, repeats_key: false })
+}
+
+fn sink_of(entry: &Entry) -> Result<&plan::Sink> {
+    entry
+        .sink
+        .as_ref()
+        .ok_or_else(|| Error::invalid_arg(format!("{} has no topic to write to", entry.name)))
+}
+
+fn is_table(entry: &Entry) -> bool {
+    entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream)
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct RecordForm {
+    pub deletes: bool,
+    /// A row whose values are all null is a tombstone.
+    pub nulls_delete: bool,
+    /// A JSON value has the key's columns too.
+    pub repeats_key: bool,
+}
+
+/// `cells` has a column for each field of the schema.
+pub(super) fn encode_cells(
+    entry: &Entry,
+    schema: &Arc<Schema>,
+    cells: &[ArrayRef],
+    RecordForm { deletes, nulls_delete, repeats_key }: RecordForm,
+) -> Result<Vec<EncodedRecord>> {
+    let (sink, rows) = (sink_of(entry)?, cells.first().map_or(0, |column| column.len()));
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // Key columns are repeated in the value if a query's sink does so, or if there is no other.
     let has_values = schema.key_len() < schema.len();
-    let value: Vec<usize> = if !has_values {
+    let value: Vec<usize> = if repeats_key && sink.format == Format::Json {
+        (0..schema.len()).collect()
+    } else if !has_values {
         key.clone()
     } else if entry.source.is_some() && !entry.repeats_key() {
         (schema.key_len()..schema.len()).collect()
@@ -91,8 +126,7 @@ pub(super) fn encode(
     };
 
     let null = |list: &[usize], row: usize| list.iter().all(|i| cells[*i].is_null(row));
-    let table = entry.source.as_ref().is_some_and(|s| s.kind != SourceKind::Stream);
-    if let Some(row) = (0..rows.len()).find(|row| table && null(&key, *row)) {
+    if let Some(row) = (0..rows).find(|row| is_table(entry) && null(&key, *row)) {
         let names: Vec<&str> = schema.key_fields().iter().map(|f| f.name.as_str()).collect();
         return Err(Error::invalid_arg(format!(
             "row {} has no key: a row of the table {} needs {}",
@@ -112,9 +146,6 @@ pub(super) fn encode(
 
     // Single-column formats encode null as a null payload.
     let no_payload = sink.format.encoder(&fields(&value))?.null_is_none();
-    // A column list with only the key deletes it, unless the table has no other column.
-    let deletes = table && has_values && at.iter().all(|i| *i < schema.key_len());
-    let nulls_delete = table && Case::NullInserts.is_restored();
     let written =
         encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| EncodedRecord {
             key: keys.next().filter(|_| !null(&key, row)),
@@ -129,7 +160,7 @@ pub(super) fn encode(
         });
 
     let written: Vec<EncodedRecord> = written.collect();
-    check_round_trip(entry, schema, &cells, &written, deletes || nulls_delete)?;
+    check_round_trip(entry, schema, cells, &written, deletes || nulls_delete)?;
     Ok(written)
 }
 
@@ -145,7 +176,8 @@ pub(super) fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<
     let from =
         if *from == Type::Int && *to != SqlType::Date { SqlType::Duration } else { from.into() };
     let applies =
-        matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval);
+        matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval)
+            || matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval);
     applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
 }
 

@@ -47,9 +47,10 @@ impl Connection {
         self.0.execute(script, parameters, keep_waiting)
     }
 
-    /// Runs one INSERT ... VALUES for each set of values. If a row is invalid, none is written.
-    pub fn execute_many(&mut self, insert: &str, sets: &[Parameters]) -> Result<Output> {
-        self.0.execute_many(insert, sets)
+    /// Runs one INSERT, UPDATE or DELETE for each set of values. If a row of an INSERT ... VALUES
+    /// without DO UPDATE is invalid, none is written.
+    pub fn execute_many(&mut self, statement: &str, sets: &[Parameters]) -> Result<Output> {
+        self.0.execute_many(statement, sets, &mut || true)
     }
 
     /// Follows the result of a SELECT, from the first records of its topics on.

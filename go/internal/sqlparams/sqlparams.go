@@ -12,33 +12,47 @@ import (
 
 type typed = map[string]any
 
+// encoder cuts times and durations to milliseconds, unless keepsMicros is set.
+type encoder struct{ keepsMicros bool }
+
 // Encode takes positional values, or one map[string]any of named values.
-func Encode(params []any) (any, error) {
+func Encode(params []any) (any, error) { return encoder{}.encodeAll(params) }
+
+// EncodeMicros is like Encode, but keeps microseconds.
+func EncodeMicros(params []any) (any, error) { return encoder{true}.encodeAll(params) }
+
+func (e encoder) encodeAll(params []any) (any, error) {
 	if len(params) == 1 {
 		if named, ok := params[0].(map[string]any); ok {
-			return encodeNamed(named)
+			return e.encodeNamed(named)
 		}
 	}
-	return encode(params)
+	return e.encode(params)
 }
 
-func encodeNamed(named map[string]any) (_ any, err error) {
+func (e encoder) encodeNamed(named map[string]any) (_ any, err error) {
 	values := map[string]any{}
 	for name, value := range named {
-		if values[name], err = encode(value); err != nil {
+		if values[name], err = e.encode(value); err != nil {
 			return nil, err
 		}
 	}
 	return values, nil
 }
 
-func encode(value any) (_ any, err error) {
+func (e encoder) encode(value any) (_ any, err error) {
 	switch v := value.(type) {
 	case nil:
 		return nil, nil
 	case time.Time:
+		if e.keepsMicros {
+			return typed{"timestamp": v.UTC().Format("2006-01-02T15:04:05.000000Z")}, nil
+		}
 		return typed{"timestamp": strconv.FormatInt(v.UnixMilli(), 10)}, nil
 	case time.Duration:
+		if e.keepsMicros {
+			return typed{"interval": fmt.Sprintf("%d microseconds", v.Microseconds())}, nil
+		}
 		return typed{"interval": fmt.Sprintf("%d ms", v.Milliseconds())}, nil
 	case json.Number:
 		return typed{"decimal": string(v)}, nil
@@ -66,11 +80,11 @@ func encode(value any) (_ any, err error) {
 	case v.Kind() == reflect.Pointer && v.IsNil():
 		return nil, nil
 	case v.Kind() == reflect.Pointer:
-		return encode(v.Elem().Interface())
+		return e.encode(v.Elem().Interface())
 	case v.Kind() == reflect.Slice:
 		list := make([]any, v.Len())
 		for i := range list {
-			if list[i], err = encode(v.Index(i).Interface()); err != nil {
+			if list[i], err = e.encode(v.Index(i).Interface()); err != nil {
 				return nil, err
 			}
 		}

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from ._broker import Broker, give_back
 from ._cursor import Cursor
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
-from ._parameters import Parameters, encode
+from ._parameters import Parameters, encode_for_connection
 from ._subscription import Subscription
 from ._topic_table import _Cluster
 from ._wellhead import _bootstrap_servers, _Connection
@@ -78,12 +78,13 @@ class Connection:
         """
         return self.cursor().execute(script, parameters)
 
-    def executemany(self, insert: str, parameters: Iterable[Parameters]) -> Cursor:
-        """Runs one INSERT ... VALUES for each set of values, in few requests.
+    def executemany(self, statement: str, parameters: Iterable[Parameters]) -> Cursor:
+        """Runs one INSERT, UPDATE or DELETE for each set of values.
 
-        If a row is invalid, none is written.
+        Without DO UPDATE, the rows of INSERT ... VALUES travel together, and none is written if
+        one is invalid.
         """
-        return self.cursor().executemany(insert, parameters)
+        return self.cursor().executemany(statement, parameters)
 
     def subscribe(
         self, query: str, parameters: Parameters = None, *, timeout: float | None = None
@@ -96,7 +97,7 @@ class Connection:
         With a `timeout`, the iteration ends once nothing has changed for that many seconds.
         """
         with translated():
-            native = self._open().subscribe(query, encode(parameters))
+            native = self._open().subscribe(query, encode_for_connection(parameters))
         subscription = Subscription(native, self, timeout)
         self._subscriptions.add(subscription)
         return subscription

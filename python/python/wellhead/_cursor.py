@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._dbapi_errors import InterfaceError, ProgrammingError, Warning, translated
-from ._parameters import Parameters, encode
+from ._parameters import Parameters, encode_for_connection
 from ._values import Row, Rows
 from ._wellhead import _Rows
 from .streams._frame import Frame
@@ -38,7 +38,7 @@ class Cursor:
         self.connection = connection
         #: How many rows `fetchmany` returns by default.
         self.arraysize = 1
-        #: How many rows the last statement has returned or inserted, or -1.
+        #: How many rows the last statement has returned or changed, or -1.
         self.rowcount = -1
         #: What the statements have reported, such as the effects of an edit or the text of EXPLAIN.
         self.message = ""
@@ -50,15 +50,16 @@ class Cursor:
         """Runs statements as `Connection.execute` does, and returns this cursor."""
         self._reset()
         with translated():
-            executed = self.connection._open().execute(script, encode(parameters))
+            executed = self.connection._open().execute(script, encode_for_connection(parameters))
         return self._store(*executed)
 
-    def executemany(self, insert: str, parameters: Iterable[Parameters]) -> "Cursor":
-        """Inserts rows as `Connection.executemany` does, and returns this cursor."""
+    def executemany(self, statement: str, parameters: Iterable[Parameters]) -> "Cursor":
+        """Runs a statement as `Connection.executemany` does, and returns this cursor."""
         self._reset()
         sets = list(parameters)
         with translated():
-            executed = self.connection._open().execute_many(insert, list(map(encode, sets)))
+            encoded = list(map(encode_for_connection, sets))
+            executed = self.connection._open().execute_many(statement, encoded)
         return self._store(*executed)
 
     @property

@@ -4,7 +4,7 @@ import builtins
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ._wellhead import KafkaException
+from ._wellhead import KafkaError, KafkaException
 
 
 class Warning(builtins.Warning):
@@ -39,7 +39,7 @@ class DataError(DatabaseError):
 
 
 class IntegrityError(DatabaseError):
-    """Not raised: a row replaces the earlier one with its key."""
+    """A row would repeat a primary key, or break NOT NULL or CHECK."""
 
 
 class InternalError(DatabaseError):
@@ -57,4 +57,6 @@ def translated() -> Iterator[None]:
     except (ValueError, TypeError) as e:
         raise ProgrammingError(str(e)) from None
     except KafkaException as e:
+        if e.args[0].code() == KafkaError.INVALID_RECORD:
+            raise IntegrityError(e.args[0].str()) from None
         raise OperationalError(e.args[0].str()) from e

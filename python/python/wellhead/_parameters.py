@@ -7,7 +7,7 @@ import json
 import numbers
 import warnings
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from .streams._times import is_moment, is_span, moment_ms
@@ -45,11 +45,30 @@ def _warn_if_ambiguous(as_of: AsOf) -> None:
 
 
 def encode(params: Parameters) -> str:
+    return _encode(params, _value)
+
+
+def encode_for_connection(params: Parameters) -> str:
+    return _encode(params, _value_for_connection)
+
+
+def _encode(params: Parameters, convert: Callable[[Any], Any]) -> str:
     if isinstance(params, Mapping):
-        return json.dumps({name: _value(value) for name, value in params.items()})
+        return json.dumps({name: convert(value) for name, value in params.items()})
     if params is None or isinstance(params, (list, tuple)):
-        return json.dumps([_value(value) for value in params or ()])
+        return json.dumps([convert(value) for value in params or ()])
     raise TypeError(f"params must be a list, a tuple or a dict, not {type(params).__name__}")
+
+
+def _value_for_connection(value: Any) -> Any:
+    """A naive datetime has no time zone, and the days of a timedelta are calendar days."""
+    if isinstance(value, datetime.datetime) and moment_ms(value) is not None:
+        return {"timestamp": datetime.datetime.isoformat(value)}
+    if isinstance(value, datetime.timedelta):
+        return {"interval": f"{value.days} days {value.seconds}.{value.microseconds:06} seconds"}
+    if isinstance(value, (list, tuple, set, frozenset)):
+        return [_value_for_connection(element) for element in value]
+    return _value(value)
 
 
 def _value(value: Any) -> Any:

@@ -3,6 +3,7 @@
 import datetime
 import functools
 import json
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -12,6 +13,11 @@ from .streams._times import datetime_of_ms
 Row = tuple[Any, ...]
 Convert = Callable[[Any], Any]
 
+# The parts of an interval's text, such as `1 year -2 days +04:05:06.5`.
+_DATE_FIELD = re.compile(r"([-+]?\d+) (year|mon|day)")
+_CLOCK = re.compile(r"([-+]?)(\d+):(\d\d):(\d\d)\.?(\d*)")
+_DAYS = {"year": 365, "mon": 30, "day": 1}
+
 
 class Rows:
     """The rows of a result, which are converted when they are read."""
@@ -20,7 +26,8 @@ class Rows:
         self.native = native
         self._frame: _Frame = native.physical()
         self.names = self._frame.names()
-        self.types, structures = zip(*native.types())
+        types, structures = zip(*native.types())
+        self.types = [name.replace("[us]", "") for name in types]
         self._converters = list(map(_converter_of, structures))
 
     def __len__(self) -> int:
@@ -39,7 +46,27 @@ def _date(ms: int) -> datetime.date | int:
     return time.date() if isinstance(time, datetime.datetime) else time
 
 
+def _timestamp(text: str) -> datetime.datetime:
+    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def _interval(text: str) -> datetime.timedelta:
+    """As in psycopg, a month counts as 30 days and a year as 365."""
+    days = sum(int(count) * _DAYS[unit] for count, unit in _DATE_FIELD.findall(text))
+    sign, hours, minutes, seconds, fraction = (_CLOCK.findall(text) or [("",) * 5])[0]
+    clock = datetime.timedelta(
+        hours=int(hours or 0),
+        minutes=int(minutes or 0),
+        seconds=int(seconds or 0),
+        microseconds=int(fraction.ljust(6, "0")),
+    )
+    return datetime.timedelta(days) + (-clock if sign == "-" else clock)
+
+
 _SCALARS: dict[str, Convert] = {
+    "timestamp[us]": _timestamp,
+    "timestamptz[us]": _timestamp,
+    "interval[us]": _interval,
     "timestamp": datetime_of_ms,
     "date": _date,
     "time": datetime.time.fromisoformat,

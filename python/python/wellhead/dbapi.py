@@ -62,7 +62,7 @@ class _TypeObject:
 STRING = _TypeObject("string")
 BINARY = _TypeObject("bytes")
 NUMBER = _TypeObject("int", "float", "decimal")
-DATETIME = _TypeObject("timestamp", "date", "time", "interval")
+DATETIME = _TypeObject("timestamp", "timestamptz", "date", "time", "interval")
 ROWID = _TypeObject()
 
 Date, Time, Timestamp, Binary = datetime.date, datetime.time, datetime.datetime, bytes

@@ -14,6 +14,8 @@ const REPLICAS: i32 = 3;
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     create: bool,
+    /// Its topic is that of a table, which keeps only the last record of a key.
+    is_table: bool,
     partitions: i32,
     replication_factor: i32,
     configs: Vec<(String, String)>,
@@ -23,11 +25,23 @@ pub struct StoreOptions {
 impl Default for StoreOptions {
     fn default() -> Self {
         let timeout = Duration::from_secs(30);
-        Self { create: true, partitions: -1, replication_factor: -1, configs: Vec::new(), timeout }
+        Self {
+            create: true,
+            is_table: false,
+            partitions: -1,
+            replication_factor: -1,
+            configs: Vec::new(),
+            timeout,
+        }
     }
 }
 
 impl StoreOptions {
+    /// For the existing topic of a table.
+    #[doc(hidden)]
+    pub fn of_table() -> Self {
+        Self { create: false, is_table: true, ..Self::default() }
+    }
     /// Whether to create a missing topic. The default is true.
     pub fn create(self, create: bool) -> Self {
         Self { create, ..self }
@@ -86,7 +100,10 @@ pub(super) async fn ensure_topic(mut call: Call, mut options: StoreOptions) -> R
     }
 
     let topic = &call.router.topic;
-    if let Some(warning) = purposes::declare(call.deadline.clone(), topic, Purpose::Events).await {
+    if !options.is_table
+        && let Some(warning) =
+            purposes::declare(call.deadline.clone(), topic, Purpose::Events).await
+    {
         tracing::warn!("{warning}");
     }
     if !options.configs.is_empty() {

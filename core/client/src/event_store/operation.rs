@@ -20,7 +20,8 @@ impl<T: Send + 'static> Operation<T> {
         Self { task, lost }
     }
 
-    pub(super) fn wait(mut self) -> Result<T> {
+    #[doc(hidden)]
+    pub fn wait(mut self) -> Result<T> {
         loop {
             if let Poll::Ready(result) = self.poll_from_thread() {
                 return result;

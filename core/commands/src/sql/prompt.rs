@@ -214,7 +214,8 @@ pub fn run(session: &mut Session) -> CommandResult {
         .spawn(move || read_lines(asks, &lines))
         .map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
     print_line(format_args!(
-        "wellhead sql {} at {}. Statements end with ; and help shows them.",
+        "wellhead {} {} at {}. Statements end with ; and help shows them.",
+        if session.connection.is_some() { "shell" } else { "sql" },
         wellhead::VERSION_AND_COMMIT,
         session.bootstrap()
     ));

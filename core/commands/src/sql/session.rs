@@ -22,7 +22,7 @@ use wellhead::{Admin, Code, Error};
 use wellhead_base::props::nearest;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_session::identity::local::QueryRequest;
-use wellhead_session::{Connection, Parameters, Scope};
+use wellhead_session::{Connection, Output, Parameters, RowSink, Scope};
 use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::{declared_history_ms, execute, inputs, recorded};
@@ -119,16 +119,21 @@ impl Session {
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
-        let bound = self.parameters.bind(text)?;
+        let for_connection = self.connection.as_ref().map(|_| self.parameters.for_connection());
+        let bound = for_connection.as_ref().unwrap_or(&self.parameters).bind(text)?;
         self.run_script(&bound.text).map_err(|f| f.map_message(|m| bound.relocate_message(m)))
     }
 
     fn run_script(&mut self, text: &str) -> CommandResult {
         if self.is_dry_run && self.uses_server {
-            return self.dry_run_on_server(text);
+            let text = self.connection.as_ref().map_or(text.to_owned(), |c| c.with_dialect(text));
+            return self.dry_run_on_server(&text);
         }
         let go_on = self.signals.not_interrupted();
-        let statements = parse_script(text, Grammar::Cluster)?;
+        let statements = match &self.connection {
+            Some(connection) => connection.parse(text)?,
+            None => parse_script(text, Grammar::Cluster)?,
+        };
         if !self.uses_server && statements.iter().any(|s| s.statement.needs_server()) {
             let error = parse_script(text, Grammar::Prompt).err().map(Failure::from);
             let error = error.unwrap_or_else(|| Failure::new("The session has no stored queries"));
@@ -178,6 +183,13 @@ impl Session {
         if script[at].statement.is_read() {
             return self.read(&script[at]);
         }
+        if let (Some(connection), Statement::Change(_) | Statement::Set(_)) =
+            (&mut self.connection, &script[at].statement)
+        {
+            let keep_waiting = self.signals.not_interrupted();
+            let output = connection.statement(script, at, &mut || keep_waiting());
+            return self.print_change(output.map_err(|e| self.cluster.failure(&e))?);
+        }
         let result = self.sql.names.execute_stored(script, at, self.cluster.timeout);
         let result = result.map_err(|e| match e.code {
             // The cause is in the message, and is rarely an unreachable broker.
@@ -188,6 +200,22 @@ impl Session {
             print_status(&result.message);
         }
         Ok(())
+    }
+
+    /// The rows of RETURNING, or else the status.
+    fn print_change(&self, output: Output) -> Outcome {
+        output.warnings.iter().for_each(note);
+        if output.chunks.is_empty() {
+            if !self.quiet && !output.message.is_empty() {
+                print_status(&output.message);
+            }
+            return Ok(());
+        }
+        let mut poll = |_| Ok(true);
+        let mut terminal = Terminal::new(self.json, &mut poll).with_text_times();
+        terminal.set_types(&output.types);
+        output.replay(&mut terminal)?;
+        terminal.finish()
     }
 
     fn run(&mut self, parsed: &Parsed, following: &[Parsed]) -> Outcome {
@@ -210,7 +238,7 @@ impl Session {
         if let Some(connection) = &mut self.connection {
             let keep_waiting = self.signals.not_interrupted();
             let mut poll = |_| Ok(keep_waiting());
-            let mut terminal = Terminal::new(self.json, &mut poll);
+            let mut terminal = Terminal::new(self.json, &mut poll).with_text_times();
             connection.read(parsed, &mut terminal).map_err(|e| self.cluster.failure(&e))?;
             return terminal.finish();
         }

@@ -32,6 +32,9 @@ pub struct Shell {
     /// Show what the script would create, keep, migrate or rebuild, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// The schema registry [default: $WELLHEAD_REGISTRY; for a directory, the embedded one]
+    #[arg(short = 'r', long, value_name = "URL")]
+    registry: Option<String>,
 }
 
 pub fn run(mut global: Global, shell: Shell) -> CommandResult {
@@ -42,7 +45,8 @@ pub fn run(mut global: Global, shell: Shell) -> CommandResult {
     let data = data.map(PathBuf::from);
     global.bootstrap.take_if(|_| data.is_some());
 
-    let Shell { command: execute, file, param, dry_run, .. } = shell;
-    let args = Sql { execute, file, param, dry_run, data, server: true, ..Sql::default() };
+    let Shell { command: execute, file, param, dry_run, registry, .. } = shell;
+    let args =
+        Sql { execute, file, param, dry_run, registry, data, server: true, ..Sql::default() };
     super::run(&global, &args, Reads::Connection)
 }

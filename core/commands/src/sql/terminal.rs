@@ -5,14 +5,20 @@ use super::print::{self, Rows};
 use crate::fail::{CommandResult, Failure};
 use crate::stderr::note;
 use wellhead::Result;
-use wellhead::streams::Chunk;
+use wellhead::streams::expr::{Bound, col};
+use wellhead::streams::logical::SqlType;
+use wellhead::streams::{Chunk, Schema, Type};
 use wellhead_session::RowSink;
+use wellhead_sql::Postgres;
+use wellhead_sql::typing::Typed;
 
 pub struct Terminal<'a> {
     json: bool,
     /// Learns whether the result is live. Returns false after Ctrl-C.
     poll: &'a mut dyn FnMut(bool) -> std::result::Result<bool, Failure>,
     rows: Option<Rows>,
+    /// Only the shell has them: it prints times as text, also in JSON.
+    types: Option<Vec<SqlType>>,
     is_live: bool,
     pub is_empty_listing: bool,
     pub warnings: Vec<String>,
@@ -26,7 +32,11 @@ impl<'a> Terminal<'a> {
         poll: &'a mut dyn FnMut(bool) -> std::result::Result<bool, Failure>,
     ) -> Terminal<'a> {
         let (rows, is_live, is_empty_listing, warnings, failure) = Default::default();
-        Terminal { json, poll, rows, is_live, is_empty_listing, warnings, failure }
+        Terminal { json, poll, rows, types: None, is_live, is_empty_listing, warnings, failure }
+    }
+
+    pub fn with_text_times(self) -> Terminal<'a> {
+        Terminal { types: Some(Vec::new()), ..self }
     }
 
     pub fn finish(self) -> Outcome {
@@ -43,6 +53,8 @@ impl<'a> Terminal<'a> {
 
 impl RowSink for Terminal<'_> {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
+        let converted = self.types.as_ref().map(|types| times_as_text(chunk, types)).transpose()?;
+        let chunk = converted.as_ref().unwrap_or(chunk);
         let rows = match &mut self.rows {
             Some(rows) => rows,
             none => none.insert(Rows::new(&chunk.schema, self.json)?),
@@ -73,6 +85,12 @@ impl RowSink for Terminal<'_> {
         self.is_live = true;
     }
 
+    fn set_types(&mut self, types: &[SqlType]) {
+        if let Some(own) = &mut self.types {
+            types.clone_into(own);
+        }
+    }
+
     fn listing(&mut self, titles: [&str; 2], rows: Vec<(String, String)>) -> Result<()> {
         self.is_empty_listing = rows.is_empty();
         let [first, second] = titles.map(str::to_uppercase);
@@ -80,4 +98,19 @@ impl RowSink for Terminal<'_> {
         self.record(print::list(self.json, &[&first, &second], &rows));
         Ok(())
     }
+}
+
+/// Gives dates and times in milliseconds the form of those in microseconds, which is ISO 8601.
+fn times_as_text(chunk: &Chunk, types: &[SqlType]) -> Result<Chunk> {
+    let (mut fields, mut columns) = (chunk.schema.fields().to_vec(), chunk.columns.clone());
+    for (at, field) in fields.iter_mut().enumerate().filter(|(_, f)| f.ty == Type::Timestamp) {
+        let (from, to) = match types.get(at) {
+            Some(SqlType::Date) => (SqlType::Date, SqlType::String),
+            _ => (SqlType::Timestamp, SqlType::PgTimestampTz),
+        };
+        let text = Postgres::default().convert(Typed::new(col(&field.name), from), &to)?;
+        columns[at] = Bound::new(&text.expr, &chunk.schema)?.eval(chunk)?;
+        field.ty = Type::String;
+    }
+    Ok(chunk.replace(Schema::new(fields, chunk.schema.key_len())?, columns))
 }

@@ -162,6 +162,13 @@ fn column(name: &str, schema: &Schema) -> Result<TypedNode> {
 }
 
 fn call(f: &'static Function, source: &[Expr], schema: &Schema, depth: usize) -> Result<TypedNode> {
+    if let [Expr::Call { name: inner, args }] = source
+        && let [value] = &args[..]
+        && functions::postgres::INVERSES.contains(&(f.name, inner))
+    {
+        return bind(value, schema, depth + 1);
+    }
+
     let values = source.iter().take(lambda::position(f.name).unwrap_or(usize::MAX));
     let list = values.map(|a| bind(a, schema, depth + 1)).collect::<Result<Vec<_>>>()?;
     if source.len() < f.args.0 || source.len() > f.args.1 {

@@ -26,7 +26,7 @@ impl Fallible {
             "_time_micros" => return Some(Fallible::Cast("time".into())),
             "_interval" | "_duration" => return Some(Fallible::Cast("interval".into())),
             "_single_row" => FailureKind::Cardinality,
-            "/" | "%" | "div" | "_divide" => FailureKind::DivisionByZero,
+            "/" | "%" | "div" | "_divide" | "_quotient" => FailureKind::DivisionByZero,
             "+" | "-" | "*" | "neg" | "abs" | "round" | "floor" | "ceil" | "gcd" | "lcm"
             | "_multiply" => FailureKind::Overflow,
             "add_months" | "timestampadd" | "timestampdiff" | "_add_interval"
@@ -126,7 +126,9 @@ impl Check {
                 "a scalar subquery with more than one row".to_owned()
             }
             (Fallible::Function("_multiply", _), [a, b, ..]) => format!("{a} * {b}"),
-            (Fallible::Function("_divide", _), [a, b, ..]) => format!("{a} / {b}"),
+            (Fallible::Function("_divide" | "_quotient", _), [a, b, ..]) => {
+                format!("{a} / {b}")
+            }
             (Fallible::Function(name, _), [a, b]) if name.len() == 1 => format!("{a} {name} {b}"),
             (Fallible::Function(name, _), _) => format!("{name}({})", values.join(", ")),
         }

@@ -166,7 +166,7 @@ fn skip_string(b: &[u8], i: usize) -> Option<usize> {
     }
 }
 /// The offset after the value at `i`. Counting brackets is sufficient for valid JSON.
-fn skip(b: &[u8], i: usize) -> Option<usize> {
+pub(crate) fn skip(b: &[u8], i: usize) -> Option<usize> {
     match b.get(i)? {
         b'"' => skip_string(b, i),
         b'{' | b'[' => {

@@ -28,7 +28,7 @@ pub mod text;
 mod typed;
 #[doc(hidden)]
 pub mod udf;
-mod zone;
+pub(crate) mod zone;
 
 pub use bind::Bound;
 pub use build::{CaseBuilder, call, case, col, lit};

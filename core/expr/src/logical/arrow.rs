@@ -3,6 +3,7 @@
 use super::{Interval, SqlType, time};
 use crate::calendar::{DAY_MS, date_of};
 use crate::chunk::kernel as arrow_error;
+use crate::postgres::{interval, timestamp};
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{
@@ -11,7 +12,7 @@ use arrow_array::types::{
 };
 use arrow_array::{
     Array, ArrayRef, Int64Array, IntervalMonthDayNanoArray, StringArray, Time64MicrosecondArray,
-    make_array, new_empty_array,
+    TimestampMicrosecondArray, make_array, new_empty_array,
 };
 use arrow_schema::{DataType, FieldRef, IntervalUnit, TimeUnit};
 use std::sync::Arc;
@@ -161,6 +162,24 @@ fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
             let one = |text: &str| time::parse(text).ok_or_else(|| invalid(text));
             let all: Result<Time64MicrosecondArray> =
                 texts()?.iter().map(|text| text.map(one).transpose()).collect();
+            Arc::new(all?)
+        }
+        SqlType::PgTimestamp | SqlType::PgTimestampTz => {
+            let one = |text: &str| timestamp::parse_stored(text).ok_or_else(|| invalid(text));
+            let all: Result<TimestampMicrosecondArray> =
+                texts()?.iter().map(|text| text.map(one).transpose()).collect();
+            Arc::new(all?.with_timezone_opt((*ty == SqlType::PgTimestampTz).then_some("UTC")))
+        }
+        SqlType::PgInterval => {
+            let one = |text: &str| {
+                let interval::Interval { months, days, micros } = interval::Interval::parse(text)?;
+                let (months, days) = (months.try_into().ok()?, days.try_into().ok()?);
+                Some(IntervalMonthDayNano::new(months, days, micros.checked_mul(1000)?))
+            };
+            let one = |text| one(text).ok_or_else(|| invalid(text));
+            let texts = texts()?;
+            let all: Result<IntervalMonthDayNanoArray> =
+                texts.iter().map(|text| text.map(one).transpose()).collect();
             Arc::new(all?)
         }
         _ => {

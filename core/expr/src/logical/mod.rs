@@ -41,6 +41,12 @@ pub enum SqlType {
     FractionalDuration,
     /// A string in the form of [`Interval`].
     Interval,
+    /// The `timestamp` of the dialect `postgres`: a string of [`crate::postgres::timestamp`].
+    PgTimestamp,
+    /// Its `timestamptz`, likewise.
+    PgTimestampTz,
+    /// Its `interval`: a string of [`crate::postgres::interval`].
+    PgInterval,
     List(Box<SqlType>),
     Struct(Vec<(String, SqlType)>),
     Map(Box<SqlType>, Box<SqlType>),
@@ -74,6 +80,7 @@ impl SqlType {
             SqlType::Float | SqlType::FractionalDuration => Type::Float,
             &SqlType::Decimal { precision, scale } => Type::Decimal { precision, scale },
             SqlType::String | SqlType::Time | SqlType::Interval => Type::String,
+            SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => Type::String,
             SqlType::Null | SqlType::Opaque(_) => Type::String,
             SqlType::Bytes => Type::Bytes,
             SqlType::Timestamp | SqlType::Date => Type::Timestamp,
@@ -111,6 +118,7 @@ impl SqlType {
         match self {
             SqlType::Date | SqlType::Time | SqlType::Interval => false,
             SqlType::Duration | SqlType::FractionalDuration => false,
+            SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => false,
             SqlType::List(of) => of.is_physical(),
             SqlType::Map(key, value) => key.is_physical() && value.is_physical(),
             SqlType::Struct(members) => members.iter().all(|(_, ty)| ty.is_physical()),

@@ -78,6 +78,9 @@ impl SqlType {
         let words: Vec<_> = words.filter(|w| !w.bytes().all(|b| b.is_ascii_digit())).collect();
         Ok(match words[..] {
             ["null"] => SqlType::Null,
+            ["timestamp[us]"] => SqlType::PgTimestamp,
+            ["timestamptz[us]"] => SqlType::PgTimestampTz,
+            ["interval[us]"] => SqlType::PgInterval,
             ["date"] => SqlType::Date,
             ["time"] | ["time", "without", "time", "zone"] => SqlType::Time,
             ["timestamptz" | "timestamp_ntz"]
@@ -137,6 +140,9 @@ impl fmt::Display for SqlType {
             SqlType::Duration => f.write_str("interval day to second"),
             SqlType::FractionalDuration => f.write_str("interval day to microsecond"),
             SqlType::Interval => f.write_str("interval"),
+            SqlType::PgTimestamp => f.write_str("timestamp[us]"),
+            SqlType::PgTimestampTz => f.write_str("timestamptz[us]"),
+            SqlType::PgInterval => f.write_str("interval[us]"),
             SqlType::List(of) => write!(f, "list<{of}>"),
             SqlType::Struct(members) => write_struct(members, f),
             SqlType::Map(key, value) => write!(f, "map<{key}, {value}>"),

@@ -25,6 +25,7 @@ mod compile;
 mod crash_marker;
 mod dead_letters;
 mod disk_account;
+mod drops;
 mod freshness;
 mod instance;
 mod job;

@@ -14,6 +14,7 @@ use std::ops::Range;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_streams::expr::parse_millis;
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, names};
 use wellhead_streams::{Field, Keys, Schema, Type};
@@ -54,6 +55,7 @@ pub fn execute(
     let (fields, types) = (view.columns.fields.clone(), view.columns.types.clone());
     let projection = projection(&view.columns, lookup)?;
     check_key_is_visible(&view.columns, view.source.key.len(), lookup)?;
+    check_key_is_comparable(&view.columns, lookup)?;
     let range = key_range(&view.source.key, lookup)?;
 
     let ReadWarnings { mut lines, is_transient } = freshness.check(node, caller, topic, lookup);
@@ -100,6 +102,23 @@ fn check_key_is_visible(columns: &ViewColumns, key_len: usize, lookup: &Lookup) 
              its query with GROUP BY the columns to look up",
             lookup.table
         ))),
+    }
+}
+
+/// The times of the dialect `postgres` are stored as text, which a value need not spell alike.
+fn check_key_is_comparable(columns: &ViewColumns, lookup: &Lookup) -> Result<()> {
+    let compared = lookup.conditions.iter().filter_map(|c| index_of(&columns.fields, &c.column));
+    let is_text = |at: &usize| {
+        matches!(
+            columns.types.get(*at),
+            Some(SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval)
+        )
+    };
+    match compared.chain(0..lookup.key.len()).find(is_text).map(|at| &columns.fields[at].name) {
+        Some(name) => {
+            Err(needs_local_engine(format!("a pull query cannot compare the time {name}")))
+        }
+        None => Ok(()),
     }
 }
 

@@ -1,9 +1,8 @@
 //! Executes one statement. Everything is checked before anything changes.
 
-use super::checks::{
-    await_drops, check_is_user_topic, check_job, missing_topic, partitions_warning, uses_topic,
-};
+use super::checks::{await_drops, check_job, missing_topic, partitions_warning};
 use super::compile::{self, Compiled};
+use super::drops::{self, removal};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::purposes::declare_table;
 use super::session::Session;
@@ -19,13 +18,17 @@ use wellhead_broker::extension::Operation;
 use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Effect;
 use wellhead_session::stored::script;
-use wellhead_sql::syntax::{Kind, Parsed, Show, Statement};
+use wellhead_sql::parse::with_column;
+use wellhead_sql::syntax::{Kind, Options, Parsed, Show, Statement, option};
 use wellhead_streams::LimitScope;
 use wellhead_streams::run::history;
 use wellhead_streams_sql::declared_history_ms;
 
 /// Parsing takes a hundred times the text's size, so a longer statement is authorized before it.
 const UNAUTHORIZED_BYTES_MAX: usize = 64 << 10;
+/// A connection reads and writes a table's rows through this index.
+const KEY_INDEX: [(&str, &str); 2] =
+    [("wellhead.key.index", "true"), ("wellhead.key.partitioner", "consistent")];
 
 pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) {
@@ -50,7 +53,9 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
         let (mut updated, mut effect) = (Vec::new(), None);
         for (at, parsed) in statements.iter().enumerate() {
-            if parsed.statement.is_read() || matches!(parsed.statement, Statement::Values { .. }) {
+            if parsed.statement.is_read()
+                || matches!(parsed.statement, Statement::Values { .. } | Statement::Change(_))
+            {
                 continue;
             }
             let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
@@ -113,10 +118,18 @@ impl<'a> Execution<'a> {
             }
             Statement::Terminate(name) => self.drop(name, &["query", "sink"], false, false),
             Statement::Drop { kind, name, if_exists, delete_topic } => {
-                let kind = if *kind == Kind::Stream { "stream" } else { "table" };
-                let is_either = session.sql_catalog().is_materialized_view(name);
-                let kinds = if is_either { ["stream", "table"] } else { [kind, "view"] };
-                self.drop(name, &kinds, *if_exists, *delete_topic)
+                self.drop(name, &self.kinds(*kind, name), *if_exists, *delete_topic)
+            }
+            Statement::DropWithData { kind, name, if_exists, delete_topic, cascade } => {
+                let Some(object) = self.to_drop(name, &self.kinds(*kind, name), *if_exists)? else {
+                    return Ok(Executed::message(drops::not_declared(session, name)));
+                };
+                let (objects, message) =
+                    drops::with_data(session, object, *delete_topic, *cascade)?;
+                self.commit_all(objects, message)
+            }
+            Statement::AddColumn { table, column, definition, if_not_exists } => {
+                self.add_column(table, column, definition, *if_not_exists)
             }
 
             Statement::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
@@ -181,9 +194,10 @@ impl<'a> Execution<'a> {
         }
 
         await_drops(session, &object)?;
+        let is_postgres = self.parsed.statement.declaration().is_some();
         let missing = match &object.job {
             Some(job) => check_job(session, &object, job).map(|()| None)?,
-            None => missing_topic(session, &object, partitions)?,
+            None => missing_topic(session, &object, partitions.or(is_postgres.then_some(1)))?,
         };
         if session.version == Version::default() && !session.is_dry_run {
             session.node.host.create_catalog()?;
@@ -197,7 +211,9 @@ impl<'a> Execution<'a> {
             }
         }
         // An earlier attempt of this request may have created the topic already.
-        let declared = object.topic().filter(|_| object.job.is_none() && partitions.is_some());
+        // But DROP in the dialect `postgres` would then delete one that existed before.
+        let is_created = if is_postgres { missing.is_some() } else { partitions.is_some() };
+        let declared = object.topic().filter(|_| object.job.is_none() && is_created);
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
         let warning = warning
@@ -210,13 +226,18 @@ impl<'a> Execution<'a> {
         let (objects, message) = match old {
             Some(old) => self.plan_edit(Some(old), &object)?,
             None if replaces_inferred_schema => self.plan_edit(None, &object)?,
-            None => (vec![object], format!("Created {kind} {name}")),
+            None => (vec![object], format!("Created {} {name}", noun(self.parsed).unwrap_or(kind))),
         };
         let warning = warning + &declare_table(session, &objects[0])?;
 
         let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
             topic.configs.extend(history_ms.map(history::topic_config));
+            if is_postgres && kind == "table" {
+                topic
+                    .configs
+                    .extend(KEY_INDEX.map(|(name, value)| (name.to_owned(), value.to_owned())));
+            }
             let created = client.admin.create_topics(&[topic], REQUEST_TIMEOUT, false)?;
             check_outcomes(created, Code::TOPIC_ALREADY_EXISTS)?;
         } else if let Some((topic, ms)) = objects[0].topic().zip(history_ms)
@@ -278,33 +299,59 @@ impl<'a> Execution<'a> {
         self.commit(Object { desired, ..object.clone() }, message)
     }
 
-    fn drop(&self, name: &str, kinds: &[&str], if_exists: bool, delete: bool) -> Result<Executed> {
-        let session = self.session;
-        if (if_exists || self.request.is_retry) && session.catalog.named(name).is_none() {
-            return Ok(Executed::message(format!("{name} does not exist")));
+    /// The kinds of objects that DROP accepts for this keyword.
+    fn kinds(&self, kind: Kind, name: &str) -> [&'static str; 2] {
+        let kind = if kind == Kind::Stream { "stream" } else { "table" };
+        let is_either = self.session.sql_catalog().is_materialized_view(name);
+        if is_either { ["stream", "table"] } else { [kind, "view"] }
+    }
+
+    fn to_drop(&self, name: &str, kinds: &[&str], if_exists: bool) -> Result<Option<&Object>> {
+        if (if_exists || self.request.is_retry) && self.session.catalog.named(name).is_none() {
+            return Ok(None);
         }
         let object = self.managed(name)?;
         let (name, kind) = (&object.name, object.kind());
         if !kinds.contains(&kind) {
             return Err(Error::invalid_arg(format!("{name} is a {kind}: {}", removal(object))));
         }
-        let topic = object.topic().filter(|_| delete);
-        let shares_topic =
-            |o: &Object| o.id != object.id && topic.is_some_and(|t| uses_topic(o, t));
-        let user = session.dependent_of(object);
-        if let Some(user) = user.or_else(|| session.catalog.live().find(|o| shares_topic(o))) {
-            let why = format!("{} uses {name} or its topic: {} first", user.name, removal(user));
-            return Err(Error::invalid_arg(why));
+        Ok(Some(object))
+    }
+
+    fn drop(&self, name: &str, kinds: &[&str], if_exists: bool, delete: bool) -> Result<Executed> {
+        let Some(object) = self.to_drop(name, kinds, if_exists)? else {
+            return Ok(Executed::message(format!("{name} does not exist")));
+        };
+        let message = format!("Dropped {} {}", object.kind(), object.name);
+        self.commit(drops::dropped(self.session, object, delete, &[])?, message)
+    }
+
+    /// Runs the table's own statement again, with one more column.
+    fn add_column(
+        &self,
+        table: &str,
+        column: &str,
+        definition: &str,
+        if_not_exists: bool,
+    ) -> Result<Executed> {
+        let object = self.managed(table)?;
+        let columns = self.session.sql_catalog().column_names(&object.name).unwrap_or_default();
+        if columns.iter().any(|name| name.eq_ignore_ascii_case(column)) {
+            let message = format!("{} already has a column {column}", object.name);
+            return if if_not_exists {
+                Ok(Executed::message(message))
+            } else {
+                Err(Error::invalid_arg(message))
+            };
         }
-        let mut delete_topic_id = None;
-        if let Some(topic) = topic {
-            check_is_user_topic(topic)?;
-            session.authorize_topic(Operation::Delete, topic)?;
-            let found = session.node.admin(session.caller)?.topic(topic)?;
-            delete_topic_id = found.map(|topic| topic.id.to_string());
-        }
-        let desired = DesiredState::Dropped { delete_topic_id };
-        self.commit(Object { desired, ..object.clone() }, format!("Dropped {kind} {name}"))
+
+        let request =
+            Execute { text: with_column(&object.statement, definition)?, ..self.request.clone() };
+        let create = parse_script(&request.text)?.pop().expect("it is one statement");
+        let execution = Execution::new(self.session, &request, &create);
+        let executed = execution.create();
+        self.staged.replace(execution.staged.take());
+        executed
     }
 
     fn commit(&self, object: Object, message: String) -> Result<Executed> {
@@ -335,10 +382,22 @@ fn changed(object: &Object, message: String) -> Executed {
     Executed { pending: object.needs_node().then_some(object.id), ..Executed::message(message) }
 }
 
-/// The statement that removes an object.
-fn removal(object: &Object) -> String {
-    match object.kind() {
-        "query" => format!("TERMINATE {}", object.name),
-        kind => format!("DROP {} {}", kind.to_uppercase(), object.name),
+/// What a statement in the dialect `postgres` calls its object, if that may not be its kind.
+fn noun(parsed: &Parsed) -> Option<&'static str> {
+    let statement = match &parsed.statement {
+        Statement::Replace(inner) => inner,
+        other => other,
+    };
+    let is_set = |with: &Options| with.iter().any(|(name, _)| name == option::MATERIALIZED);
+    match statement {
+        Statement::Create { with, .. } if is_set(with) && statement.declaration().is_some() => {
+            Some("table")
+        }
+        Statement::CreateAs { with, query, .. }
+            if is_set(with) && query.annotations.postgres.is_some() =>
+        {
+            Some("materialized view")
+        }
+        _ => None,
     }
 }

@@ -46,7 +46,10 @@ impl Export {
             ));
         };
         if !to {
-            let why = format!("COPY FROM is not supported: use `wellhead load {filename}`");
+            let why = format!(
+                "COPY FROM is not supported: use `wellhead load {filename}`, or on a \
+                 connection INSERT INTO ... SELECT * FROM '{filename}'"
+            );
             return Err(Error::invalid_arg(why));
         }
 

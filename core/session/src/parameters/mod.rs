@@ -19,6 +19,8 @@ pub struct Parameters {
     /// By name, or by position from "1".
     values: BTreeMap<String, Parameter>,
     positional: usize,
+    /// The literals are for a connection, whose dialect may be `postgres`.
+    is_for_connection: bool,
 }
 
 impl Parameters {
@@ -54,12 +56,16 @@ impl Parameters {
             Value::Object(all) => all.iter().map(|(name, v)| read(name.clone(), v)).collect(),
             _ => Err(Error::invalid_arg("the parameters must be a list or an object")),
         };
-        Ok(Parameters { values: values?, positional: json.as_array().map_or(0, Vec::len) })
+        Ok(Parameters {
+            values: values?,
+            positional: json.as_array().map_or(0, Vec::len),
+            is_for_connection: false,
+        })
     }
 
     /// The names and numbers of a script's placeholders, in order.
     pub fn names_in(script: &str) -> Result<Vec<String>> {
-        Ok(placeholders::find(script)?.into_iter().map(|found| found.name).collect())
+        Ok(placeholders::find(script, false)?.into_iter().map(|found| found.name).collect())
     }
 
     /// Passes the script with these values to any call that takes SQL, as in
@@ -69,12 +75,19 @@ impl Parameters {
         run(&bound.text).map_err(|e| bound.relocate(e))
     }
 
+    /// The same values for a connection's script.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_connection(&self) -> Parameters {
+        Parameters { is_for_connection: true, ..self.clone() }
+    }
+
     /// Fails if a placeholder has no value, or a positional value has no placeholder.
     #[doc(hidden)]
     pub fn bind(&self, script: &str) -> Result<BoundScript> {
         let mut bound = BoundScript { original: script.to_owned(), ..BoundScript::default() };
         let (mut copied, mut used) = (0, BTreeSet::new());
-        for found in placeholders::find(script)? {
+        for found in placeholders::find(script, self.is_for_connection)? {
             let literal = self.literal(&found).map_err(|e| found.position.annotate(&e))?;
             bound.text.push_str(&script[copied..found.bytes.start]);
             let start = bound.text.len();
@@ -86,7 +99,7 @@ impl Parameters {
         bound.text.push_str(&script[copied..]);
         match (1..=self.positional).find(|n| !used.contains(&n.to_string())) {
             Some(n) => Err(Error::invalid_arg(format!(
-                "the parameter ${n} has a value, but no placeholder"
+                "the parameter ${n} has a value, but no placeholder: write ? or ${n}"
             ))),
             None => Ok(bound),
         }
@@ -95,8 +108,8 @@ impl Parameters {
     fn literal(&self, Placeholder { name, context, .. }: &Placeholder) -> Result<String> {
         let refused = |why| Err(Error::invalid_arg(format!("the parameter ${name} {why}")));
         let Some(value) = self.values.get(name) else { return refused("has no value") };
-        let literal = value.literal();
-        Ok(match (context, value.elements()) {
+        let literal = value.literal(self.is_for_connection);
+        Ok(match (context, value.elements(self.is_for_connection)) {
             (Context::Name, _) => return refused("is a value, and cannot be a name or a file"),
             (Context::InList, Some(elements)) => format!("({elements})"),
             (Context::Ordinal, _) if literal.parse::<i64>().is_ok() => {

@@ -2,6 +2,7 @@
 
 use super::{START, advance};
 use crate::tokens::{is_any, tokenize};
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use std::ops::Range;
 use wellhead_base::{Error, Result};
@@ -38,7 +39,8 @@ enum List {
     Arguments,
 }
 
-pub fn find(script: &str) -> Result<Vec<Placeholder>> {
+/// With `has_operator`, a `?` may be an operator of JSON.
+pub fn find(script: &str, has_operator: bool) -> Result<Vec<Placeholder>> {
     if !script.contains(['?', '$']) {
         return Ok(Vec::new());
     }
@@ -50,7 +52,9 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
 
     for (i, current) in tokens.iter().enumerate() {
         let previous = token(i.wrapping_sub(1));
-        if let Token::Placeholder(text) = &current.token {
+        if let Token::Placeholder(text) = &current.token
+            && !(has_operator && text == "?" && is_operator(previous, token(i + 1)))
+        {
             let at = current.span.start;
             while (position.line, position.column) < (at.line, at.column)
                 && let Some(passed) = rest.next()
@@ -103,6 +107,16 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
         };
     }
     Ok(found)
+}
+
+/// Whether a `?` between these tokens is, or begins, `?`, `?|` or `?&`.
+fn is_operator(previous: &Token, next: &Token) -> bool {
+    let follows_value = match previous {
+        Token::Word(word) => word.keyword == Keyword::NoKeyword || is_any(previous, "DATA JSONB"),
+        other => *other == Token::RParen,
+    };
+    matches!(next, Token::SingleQuotedString(_))
+        || follows_value && matches!(next, Token::Pipe | Token::Ampersand)
 }
 
 /// The list that a keyword starts.

@@ -42,7 +42,7 @@ impl Client {
             conditions.push(format!(
                 "{} {operator} {}",
                 quoted(&column.name),
-                parameter?.literal()
+                parameter?.literal(false)
             ));
         }
         let (table, filter) = (quoted(table), conditions.join(" AND "));

@@ -300,7 +300,8 @@ impl Client {
         let request = ClientRequest::Lookup(Lookup { fresh, ..lookup.clone() });
         let found: FoundRows = self.call(request, Deadline::after(timeout)).ok()?;
         let is_current = found.warning.lines().all(|line| staleness_of(line).is_none());
-        StatementResult::from_lookup(found).ok().filter(|_| is_current)
+        let is_right = is_current && pull::needs_no_conversion(lookup, &found);
+        StatementResult::from_lookup(found).ok().filter(|_| is_right)
     }
 
     /// A query's status may still be that from before it caught up.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Error, Result};
 use wellhead_streams::plan::{Sink, Source, SourceKind};
-use wellhead_streams::sql::Catalog;
+use wellhead_streams::sql::{Catalog, EncodedRecord};
 use wellhead_streams::topic_schema::{self, Column, TopicSchema};
 use wellhead_streams::{Expr, Format};
 
@@ -27,12 +27,25 @@ impl Client {
         let catalog = self.catalog_with_target(into, timeout)?;
         let (entry, ..) = catalog.find(into)?;
         let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic);
-        let records =
-            catalog.encode_rows(into, columns, rows)?.into_iter().map(|record| InsertedRecord {
-                key: record.key.map(|bytes| BASE64_STANDARD.encode(bytes)),
-                value: record.value.map(|bytes| BASE64_STANDARD.encode(bytes)),
-                timestamp_ms: record.timestamp,
-            });
+        let written =
+            self.write_records(topic, catalog.encode_rows(into, columns, rows)?, timeout)?;
+        let plural = if written == 1 { "" } else { "s" };
+        let message = format!("{written} row{plural} into {}", entry.name);
+        Ok(StatementResult::new(message, None, Vec::new()))
+    }
+
+    /// Returns their number. An error says how many are stored.
+    pub(crate) fn write_records(
+        &self,
+        topic: &str,
+        records: Vec<EncodedRecord>,
+        timeout: Duration,
+    ) -> Result<usize> {
+        let records = records.into_iter().map(|record| InsertedRecord {
+            key: record.key.map(|bytes| BASE64_STANDARD.encode(bytes)),
+            value: record.value.map(|bytes| BASE64_STANDARD.encode(bytes)),
+            timestamp_ms: record.timestamp,
+        });
         let records: Vec<_> = records.collect();
         let has_times = records.iter().any(|record| record.timestamp_ms.is_some());
         let batches = batches(records)?;
@@ -54,14 +67,12 @@ impl Client {
             written += count;
         }
 
-        let plural = if written == 1 { "" } else { "s" };
-        let message = format!("{written} row{plural} into {}", entry.name);
-        Ok(StatementResult::new(message, None, Vec::new()))
+        Ok(written)
     }
 
     /// The cluster's catalog, and the topic of this name if it has a stored schema. Rows are never
     /// written by an inferred one.
-    fn catalog_with_target(&self, name: &str, timeout: Duration) -> Result<Catalog> {
+    pub(crate) fn catalog_with_target(&self, name: &str, timeout: Duration) -> Result<Catalog> {
         let mut catalog = self.catalog(None, timeout)?;
         if catalog.name_of(name).is_none()
             && let Ok(Some(schema)) = topic_schema::fetch(&self.admin, name, timeout)

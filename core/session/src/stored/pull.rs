@@ -3,10 +3,12 @@
 //! They have a released grammar of their own, `SimpleSelect`, in which any word is a column. The
 //! syntax tree would make a literal or a call of some, such as `current_date`.
 
-use super::protocol::{Condition, Lookup};
+use super::protocol::{Condition, FoundRows, Lookup};
 use serde_json::Value;
 use wellhead_sql::parse::SimpleSelect;
 use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::sql::names;
 use wellhead_streams::{Expr, Scalar};
 
 /// Each comparison, and the same with its operands swapped.
@@ -27,6 +29,21 @@ pub fn key_lookup(parsed: &Parsed) -> Option<Lookup> {
     let lookup = is_query.then(|| parse(&parsed.text))??;
     let is_equality = |condition: &Condition| condition.operator == "=";
     (!lookup.conditions.is_empty() && lookup.conditions.iter().all(is_equality)).then_some(lookup)
+}
+
+/// Whether each value of a lookup has its column's type, so that it means the same in any dialect.
+pub fn needs_no_conversion(lookup: &Lookup, found: &FoundRows) -> bool {
+    lookup.conditions.iter().all(|Condition { column, value, .. }| {
+        let at = names::find(column, found.fields.iter().map(|field| field.name.as_str()));
+        match (at.and_then(|at| found.types.get(at)), value) {
+            (Some(SqlType::Int), Value::Number(n)) => n.is_i64(),
+            (Some(SqlType::Date), Value::String(text)) => text.len() == "2024-01-31".len(),
+            (Some(SqlType::String), Value::String(_)) | (Some(SqlType::Bool), Value::Bool(_)) => {
+                true
+            }
+            _ => false,
+        }
+    })
 }
 
 /// Whether it is a pull query with FOR SYSTEM_TIME AS OF.

@@ -245,10 +245,11 @@ pub fn column_type(ty: &SqlType) -> String {
         SqlType::Float | SqlType::FractionalDuration => "double precision",
         SqlType::Decimal { precision, scale } => &format!("numeric({precision},{scale})"),
         SqlType::Bytes => "bytea",
-        SqlType::Timestamp => "timestamptz",
+        SqlType::Timestamp | SqlType::PgTimestampTz => "timestamptz",
+        SqlType::PgTimestamp => "timestamp",
         SqlType::Date => "date",
         SqlType::Time => "time",
-        SqlType::Interval => "interval",
+        SqlType::Interval | SqlType::PgInterval => "interval",
         SqlType::Json | SqlType::List(_) | SqlType::Struct(_) | SqlType::Map(..) => "jsonb",
         _ => "text",
     };

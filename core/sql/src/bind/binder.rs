@@ -32,7 +32,8 @@ pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<
     match binder.statement(&tree) {
         Ok(query) => {
             let (columns, warnings) = (binder.columns, binder.pitfalls.into_warnings());
-            Ok(BoundQuery { query, columns, is_basic: false, position, warnings })
+            let reads_clock = binder.usage.reads_clock;
+            Ok(BoundQuery { query, columns, is_basic: false, reads_clock, position, warnings })
         }
         Err(e) => Err(position.annotate(&binder.columns.name_in_error(&e))),
     }
@@ -76,6 +77,8 @@ pub(super) struct Binder<'a> {
     pub ctes: Vec<Cte>,
     pub usage: Usage,
     pub pitfalls: Pitfalls,
+    /// The expression is computed once for each row that a statement writes.
+    pub writes_rows: bool,
 }
 
 /// What counts against the limits of a statement.
@@ -87,6 +90,7 @@ pub(super) struct Usage {
     pub day_counts: DayCounts,
     /// The calls of `random()` and the like.
     pub volatile_calls: usize,
+    pub reads_clock: bool,
     relations: usize,
     views: usize,
     nodes: usize,
@@ -94,8 +98,19 @@ pub(super) struct Usage {
 
 impl<'a> Binder<'a> {
     pub fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
-        let (columns, blocks, ctes, usage, pitfalls) = Default::default();
-        Binder { text, catalog, mode, defines: None, columns, blocks, ctes, usage, pitfalls }
+        let (columns, blocks, ctes, usage, pitfalls, writes_rows) = Default::default();
+        Binder {
+            text,
+            catalog,
+            mode,
+            defines: None,
+            columns,
+            blocks,
+            ctes,
+            usage,
+            pitfalls,
+            writes_rows,
+        }
     }
 
     fn statement(&mut self, tree: &ast::Query) -> Result<Query> {

@@ -2,18 +2,19 @@
 
 use super::expression::size;
 use super::naming::{NATIVE, function_name};
+use super::pitfalls::calls;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
-use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall};
+use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall, SortKey};
 use crate::syntax::{arguments_of, name_position};
-use crate::typing::{self, AggregateTyping, Typed};
+use crate::typing::{self, AggregateTyping, Typed, postgres};
 use crate::{FunctionKind, Position, SqlType, aggregate};
 use sqlparser::ast;
 use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::lambda::LAMBDA;
-use wellhead_expr::expr::{Expr, Scalar, call, col, functions, lit};
+use wellhead_expr::expr::{Expr, PROCTIME, Scalar, call, col, functions, lit};
 
 const PARAMETER: &str = "_parameter";
 /// DataFusion's functions that give another value at each call.
@@ -45,6 +46,7 @@ impl Binder<'_> {
         }
         let is_scalar = ["unnest", "grouping"].contains(&name.as_str())
             || typing::is_function(&name)
+            || (self.postgres().is_some() && postgres::is_function(&name))
             || (!aggregate::is_known(&name) && self.is_foreign(&name));
         if !is_scalar {
             return match &f.over {
@@ -62,13 +64,18 @@ impl Binder<'_> {
         match name.as_str() {
             "unnest" => self.unnest_call(&written, position),
             "grouping" => self.grouping(&written),
-            _ => self.scalar_function(&name, &written),
+            _ => {
+                let value = self.scalar_function(&name, &written)?;
+                let is_lookup = f.name.to_string().eq_ignore_ascii_case(PROCTIME);
+                self.usage.reads_clock |=
+                    written.len() <= 1 && !is_lookup && calls(&value.expr, &[PROCTIME]);
+                Ok(value)
+            }
         }
     }
 
     fn is_aggregate(&self, name: &str) -> bool {
-        aggregate::is_known(name)
-            || self.catalog.foreign_kind(name) == Some(FunctionKind::Aggregate)
+        aggregate::is_known(name) || self.foreign_kind(name) == Some(FunctionKind::Aggregate)
     }
 
     fn scalar_function(&mut self, name: &str, written: &[&ast::Expr]) -> Result<Typed> {
@@ -84,12 +91,22 @@ impl Binder<'_> {
                 }
             });
         }
-        self.pitfalls.check_call(name, &args);
+        if self.postgres().is_none() {
+            self.pitfalls.check_call(name, &args);
+        }
         self.call(name, args)
     }
 
     /// Types a call. The engine's own function applies if there is no built-in one for it.
     pub fn call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        if let Some(pg) = self.postgres().filter(|_| !self.is_foreign(name)) {
+            let before: usize = args.iter().map(size).sum();
+            let value = pg.call(name, args)?;
+            return self
+                .count_nodes(size(&value).saturating_sub(before))
+                .map(|()| value.with_instant(true));
+        }
+
         let name =
             if name == "||" && self.mode == Mode::OneOff { concatenation(&args) } else { name };
         let args = self.convert_strings(name, args);
@@ -215,9 +232,27 @@ impl Binder<'_> {
                     .to_vec(),
                 _ => Vec::new(),
             };
-            operands.push(self.with_parameters(parameters, e)?);
+            let mut operand = self.with_parameters(parameters, e)?;
+            let is_fraction = aggregate::resolve_name(name).is_some_and(aggregate::is_percentile)
+                && matches!(operand.expr, Expr::Lit(Scalar::Decimal(_)));
+            if let Some(pg) = self.postgres().filter(|_| is_fraction) {
+                operand = pg.convert(operand, &SqlType::Float)?;
+            }
+            operands.push(operand);
             Ok(operands[operands.len() - 1].expr.clone())
         })?;
+
+        // PostgreSQL removes duplicates by sorting, which programs have come to rely on.
+        if let (Some(_), true, [], [value, ..]) =
+            (self.postgres(), bound.distinct, &bound.order_by[..], &bound.args[..])
+            && matches!(bound.function.as_str(), "collect" | "string_agg")
+        {
+            bound.order_by.push(SortKey {
+                expr: value.clone(),
+                descending: false,
+                nulls_first: false,
+            });
+        }
 
         // The only other expression is the value of arg_max, which has the type of the first.
         let typed = |e: &Expr| match operands
@@ -240,7 +275,7 @@ impl Binder<'_> {
         let ours = match (!bound.foreign)
             .then(|| built_in(bound.clone(), args.first().cloned(), self.mode))
         {
-            Some(Err(e)) if self.catalog.foreign_kind(name).is_some() => Some(e),
+            Some(Err(e)) if self.foreign_kind(name).is_some() => Some(e),
             Some(typed) => return typed,
             None => None,
         };

@@ -48,6 +48,11 @@ impl Binder<'_> {
     }
 
     fn node(&mut self, e: &E) -> Result<Typed> {
+        if let Some(pg) = self.postgres()
+            && let Some(value) = self.postgres_node(pg, e)?
+        {
+            return Ok(value);
+        }
         if let Some(parts) = name_parts(e)
             && let (used, column) = self.column(&parts)?
             && used == parts.len()
@@ -236,7 +241,13 @@ impl Binder<'_> {
     }
 
     pub fn is_foreign(&self, name: &str) -> bool {
-        self.catalog.foreign_kind(name) == Some(FunctionKind::Scalar)
+        self.foreign_kind(name) == Some(FunctionKind::Scalar)
+    }
+
+    pub fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
+        let is_allowed =
+            self.postgres().is_none() || super::postgres_calls::FOREIGN.contains(&name);
+        self.catalog.foreign_kind(name).filter(|_| is_allowed)
     }
 }
 

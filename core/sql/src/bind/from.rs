@@ -27,6 +27,12 @@ impl Binder<'_> {
             }
             _ => table_position(factor),
         };
+        if self.postgres().is_some()
+            && let Some(input) =
+                self.set_function(factor, position).map_err(|e| position.annotate(&e))?
+        {
+            return Ok(input);
+        }
         self.check(clauses::table(factor), position)?;
         self.count_relation()
             .and_then(|()| self.table_at(factor, position))
@@ -115,7 +121,7 @@ impl Binder<'_> {
             let is_scan =
                 matches!(source, Source::Scan(_)) && (has_metadata || value.ty != SqlType::Time);
             let value = if is_scan { typing::scanned(value) } else { value };
-            Binding::new(qualifier, &self.columns[*id].name, value)
+            Binding::new(qualifier, &self.columns[*id].name, self.in_dialect(value))
         };
         let mut bindings: Vec<Binding> = columns.iter().map(binding).collect();
         let mut metadata = Vec::new();
@@ -190,7 +196,7 @@ impl Binder<'_> {
         let args = self.exprs(&syntax::plain_arguments(name, args)?)?;
         let is_constant = args.iter().all(|arg| arg.expr.columns().is_empty());
         let is_instant = args.iter().any(|arg| arg.is_instant);
-        let (source, ty) = if is_constant && self.catalog.foreign_kind(&function).is_some() {
+        let (source, ty) = if is_constant && self.foreign_kind(&function).is_some() {
             let call = self.foreign(FunctionKind::Table, &function, args)?;
             (Source::Function(call.clone()), call.returns)
         } else {
@@ -217,6 +223,10 @@ impl Binder<'_> {
         };
         let time = column(&call.time)?;
         let partition_by = call.partition_by.iter().map(column).collect::<Result<_>>()?;
+        if matches!(self.columns[time].ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) {
+            let why = "this window needs an event time: declare WATERMARK FOR its column";
+            return Err(Error::invalid_arg(why));
+        }
         let is_instant = self.columns[time].is_instant;
         let bounds =
             WINDOW_BOUNDS.map(|name| self.add_column(name, SqlType::Timestamp, is_instant));
@@ -257,7 +267,7 @@ impl Binder<'_> {
         Input { bindings, ..self.input(&qualifier, rows, true, position) }
     }
 
-    fn apply_alias(&mut self, input: &mut Input, alias: &ast::TableAlias) -> Result<()> {
+    pub fn apply_alias(&mut self, input: &mut Input, alias: &ast::TableAlias) -> Result<()> {
         input.item.qualifier.clone_from(&alias.name.value);
         input.bindings.retain(|b| b.visibility != Visibility::Qualified);
         input.bindings.iter_mut().for_each(|b| b.qualifier.clone_from(&alias.name.value));

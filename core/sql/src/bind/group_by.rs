@@ -8,7 +8,7 @@ use crate::plan::{
     WindowTableKind, rewrite,
 };
 use crate::syntax::{self, Part, error, integer};
-use crate::typing::Typed;
+use crate::typing::{Typed, postgres};
 use crate::{Position, SqlType};
 use sqlparser::ast;
 use std::collections::HashSet;
@@ -49,7 +49,7 @@ impl Binder<'_> {
             let syntax::WindowClause { window, grace_ms, position } = *clause;
             self.check(clauses::scalar_function(call), position)?;
             let time = first_argument(call).filter(|e| integer(e).is_none());
-            let time = time.map(|e| self.window_time(e)).transpose()?;
+            let time = time.map(|e| self.window_time(e)).transpose()?.map(postgres::to_classic);
             let is_instant = time.as_ref().is_some_and(|time| time.is_instant);
             let [start, end] =
                 [0, 1].map(|i| self.add_column(WINDOW_BOUNDS[i], SqlType::Timestamp, is_instant));
@@ -189,6 +189,9 @@ impl Binder<'_> {
         }
         self.block().unnest_before_grouping();
         self.add_dependent_bounds();
+        if self.postgres().is_some() {
+            self.add_dependent_columns();
+        }
 
         let block = self.block();
         let mut grouped = block.grouped();
@@ -227,6 +230,30 @@ impl Binder<'_> {
 
         block.select.group_by = Some(std::mem::take(&mut block.group_by));
         Ok(())
+    }
+
+    /// The key of a table determines its other columns.
+    fn add_dependent_columns(&mut self) {
+        let block = self.block();
+        let later = after_grouping(&mut block.select);
+        let read: Vec<_> = later.iter().flat_map(|(e, _)| ColumnId::all_in(e)).collect();
+        let is_grouped =
+            |id: &ColumnId| block.group_by.keys.iter().any(|key| key.expr == id.expr());
+
+        let mut dependent = Vec::new();
+        for item in block.select.inputs().filter(|_| block.group_by.sets.is_none()) {
+            if let Source::Scan(scan) = &item.source
+                && (scan.is_table && item.columns[..scan.key_len].iter().all(is_grouped))
+                && scan.key_len > 0
+            {
+                dependent.extend(item.columns.iter().filter(|id| read.contains(id)).copied());
+            }
+        }
+        for id in dependent {
+            let (index, position) =
+                (self.block().group_by.keys.len(), self.block().select.position);
+            self.add_key(self.typed(id), Element { index, position, constants: false });
+        }
     }
 
     /// One bound of a window table function determines the others.

@@ -39,6 +39,7 @@ impl Binder<'_> {
     /// Whether values without a common type become strings, as in `n UNION ALL 'total'`.
     pub fn unify_as_strings(&self, values: &[Typed]) -> bool {
         self.mode == Mode::OneOff
+            && self.postgres().is_none()
             && values.iter().any(|value| value.ty == SqlType::String)
             && values.iter().all(|value| !value.ty.physical().is_nested())
     }

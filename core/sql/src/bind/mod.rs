@@ -20,7 +20,10 @@ mod naming;
 mod order_by;
 mod over;
 mod pitfalls;
+mod postgres;
+mod postgres_calls;
 mod query;
+mod row;
 mod scope;
 mod select;
 mod sets;
@@ -35,6 +38,8 @@ mod zones;
 
 pub(crate) use binder::constant;
 pub use binder::{Mode, bind, in_definition};
+pub use postgres::column_name;
+pub use row::RowScope;
 pub use standalone::bind_expression;
 pub(crate) use zones::has_time_zone;
 

@@ -47,6 +47,13 @@ impl Binder<'_> {
         before: &[Selected],
     ) -> Result<(Binding, Naming)> {
         let value = self.expr(e)?;
+        if self.postgres().is_some() && name_parts(e).and_then(|_| self.whole_column(e)).is_none() {
+            let name = super::column_name(e);
+            let is_free = before.iter().all(|other| other.binding.name != name);
+            let naming = if is_free { Naming::Alias } else { Naming::Derived };
+            return Ok((Binding::new("", &name, value), naming));
+        }
+
         let e = if self.mode == Mode::Continuous { unnested(e) } else { e };
         if let Some(column) = name_parts(e).and_then(|_| self.whole_column(e)) {
             let is_synonym = scope::synonym(&column.name).is_some()
@@ -110,6 +117,7 @@ impl Binder<'_> {
     pub fn add_items(&mut self, selected: Vec<Selected>) -> Result<()> {
         let has_joins = self.block().inputs.windows(2).any(|b| b[0].qualifier != b[1].qualifier);
         let is_stored = self.mode == Mode::Continuous && self.usage.depth == 0;
+        let may_repeat = self.postgres().is_some() && !is_stored;
         let aliases = selected.iter().filter(|s| has_joins && s.naming == Naming::Alias);
         let aliases: HashSet<String> = aliases.map(|s| s.binding.name.clone()).collect();
         // Each name with its value, and the last suffix that was tried for it.
@@ -122,7 +130,10 @@ impl Binder<'_> {
                 continue;
             }
             let can_qualify = is_wildcard || (has_joins && naming == Naming::Column);
-            if namesake.is_some() && (naming == Naming::Alias || (is_stored && !can_qualify)) {
+            if namesake.is_some()
+                && !may_repeat
+                && (naming == Naming::Alias || (is_stored && !can_qualify))
+            {
                 let name = &binding.name;
                 let why = format!("two columns of the query are called {name}: rename one with AS");
                 return Err(error(position, &why));

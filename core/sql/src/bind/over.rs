@@ -3,11 +3,10 @@
 use super::calls::CallResult;
 use super::order_by::constant_int;
 use super::scope::Clause;
-use super::sets::{common_type, convert};
 use super::{Binder, clauses};
 use crate::plan::{ColumnId, Frame, FrameBound, FrameUnits, WindowCall, WindowFunction};
 use crate::syntax::{arguments_of, sort_key};
-use crate::typing::{self, Typed};
+use crate::typing::{self, Typed, postgres};
 use crate::{Position, SqlType};
 use sqlparser::ast::{self, NamedWindowDefinition, NamedWindowExpr, WindowFrameBound, WindowSpec};
 use wellhead_base::{Error, Result};
@@ -81,7 +80,7 @@ impl Binder<'_> {
         let (function, result, is_instant) = if is_window(name) {
             let ignore_nulls = ignores_nulls(f)?;
             let args = self.exprs(&arguments_of(f)?)?;
-            let (function, ty) = window_function(name, &args, ignore_nulls)?;
+            let (function, ty) = window_function(self, name, &args, ignore_nulls)?;
             (function, CallResult { ty, typing: None }, args.iter().any(|arg| arg.is_instant))
         } else {
             let (call, result) = self.aggregate_call(name, f)?;
@@ -91,13 +90,41 @@ impl Binder<'_> {
         let partition_by = partition_by.collect::<Result<_>>()?;
         let (mut order_by, mut key_types) = (Vec::new(), Vec::new());
         for key in &spec.order_by {
-            let value = typing::sort_key(self.expr(&key.expr)?);
+            let mut value = typing::sort_key(self.expr(&key.expr)?);
+            if matches!(value.ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) {
+                value.expr = postgres::micros(value.clone());
+            }
             order_by.push(sort_key(value.expr, &key.options));
             key_types.push(value.ty);
         }
         let frame = self.frame(&spec.window_frame.clone().unwrap_or_default(), &key_types)?;
         let id = self.add_column(name, result.ty.clone(), is_instant);
         Ok((WindowCall { id, function, partition_by, order_by, frame, position }, result))
+    }
+
+    /// An offset in the classic types. Beside a time with microseconds, it is a number of those.
+    fn frame_value(&mut self, e: &ast::Expr, keys: &[SqlType]) -> Result<Typed> {
+        let mut value = self.expr(e)?;
+        let Some(pg) = self.postgres() else { return Ok(value) };
+        match (keys, &value.ty) {
+            (_, SqlType::String) => value = pg.convert(value, &SqlType::PgInterval)?,
+            (_, SqlType::Decimal { .. }) => return pg.convert(value, &SqlType::Float),
+            _ => {}
+        }
+
+        let is_instant = matches!(keys, [SqlType::Timestamp | SqlType::PgTimestampTz]);
+        let fixed = postgres::fixed_micros(&value)
+            .filter(|micros| pg.is_utc() || !is_instant || *micros < DAY_MS * 1000);
+        match (keys, fixed) {
+            ([SqlType::PgTimestamp | SqlType::PgTimestampTz], Some(micros)) => {
+                Ok(typing::literal(micros.into()))
+            }
+            ([SqlType::PgTimestamp | SqlType::PgTimestampTz], None) => Err(no_fixed_length()),
+            (_, None) if is_instant && !pg.is_utc() && value.ty == SqlType::PgInterval => {
+                Err(no_fixed_length())
+            }
+            _ => Ok(postgres::to_classic(value)),
+        }
     }
 
     fn frame(&mut self, frame: &ast::WindowFrame, keys: &[SqlType]) -> Result<Frame> {
@@ -122,7 +149,13 @@ impl Binder<'_> {
             return Err(invalid("it ends before it starts"));
         }
         let mut bound = |bound: &WindowFrameBound| -> Result<FrameBound> {
-            let mut offset = |e| frame_offset(self.expr(e)?, units, keys).map_err(invalid);
+            let keys = if units == FrameUnits::Range {
+                keys
+            } else {
+                &[SqlType::Int][..keys.len().min(1)]
+            };
+            let mut offset =
+                |e| frame_offset(self.frame_value(e, keys)?, units, keys).map_err(invalid);
             Ok(match bound {
                 Preceding(Some(e)) => FrameBound::Preceding(offset(e)?),
                 Following(Some(e)) => FrameBound::Following(offset(e)?),
@@ -138,13 +171,14 @@ impl Binder<'_> {
 }
 
 fn window_function(
+    binder: &Binder<'_>,
     name: &str,
     args: &[Typed],
     ignore_nulls: bool,
 ) -> Result<(WindowFunction, SqlType)> {
     let takes = |what: &str| Error::invalid_arg(format!("{name} takes {what}"));
     Ok(match (name, args) {
-        ("lag" | "lead", _) => lag(args, name == "lead", ignore_nulls)?
+        ("lag" | "lead", _) => lag(binder, args, name == "lead", ignore_nulls)?
             .ok_or_else(|| takes("a value, then optionally a constant offset and a default"))?,
         ("nth_value", _) => {
             let n = args.get(1).and_then(constant_int).filter(|n| *n != 0 && args.len() == 2);
@@ -165,6 +199,12 @@ fn window_function(
     })
 }
 
+fn no_fixed_length() -> Error {
+    Error::invalid_arg(
+        "this offset needs a fixed length: use no months, and outside of UTC no days",
+    )
+}
+
 fn frame_offset(value: Typed, units: FrameUnits, keys: &[SqlType]) -> Result<Scalar, &'static str> {
     use SqlType as T;
     let whole = constant_int(&value).filter(|n| *n >= 0);
@@ -179,7 +219,10 @@ fn frame_offset(value: Typed, units: FrameUnits, keys: &[SqlType]) -> Result<Sca
         (_, [T::Int | T::Float | T::Decimal { .. }], _, Expr::Lit(x @ Scalar::Float(0.0..))) => {
             Some(x)
         }
-        (_, [key], ..) if key.physical().numeric() || matches!(key, T::Date | T::Timestamp) => {
+        (_, [key], ..)
+            if key.physical().numeric()
+                || matches!(key, T::Date | T::Timestamp | T::PgTimestamp | T::PgTimestampTz) =>
+        {
             whole.map(Scalar::Int)
         }
         _ => return Err("RANGE with an offset needs ORDER BY one number, date or timestamp"),
@@ -189,6 +232,7 @@ fn frame_offset(value: Typed, units: FrameUnits, keys: &[SqlType]) -> Result<Sca
 
 /// None if the arguments are not those of `lag`.
 fn lag(
+    binder: &Binder<'_>,
     args: &[Typed],
     is_lead: bool,
     ignore_nulls: bool,
@@ -197,10 +241,11 @@ fn lag(
     let offset = offset.and_then(|n| if is_lead { n.checked_neg() } else { Some(n) });
     let (Some(offset), 1..=3) = (offset, args.len()) else { return Ok(None) };
     let values: Vec<Typed> = args.iter().step_by(2).cloned().collect();
-    let ty = common_type(&values)?;
+    let ty = binder.common_type(&values)?;
     // The engines convert between physical types themselves, and released plans have no cast.
-    let cast =
-        |v: &Typed| if ty.is_physical() { Ok(v.expr.clone()) } else { convert(v.clone(), &ty) };
+    let cast = |v: &Typed| {
+        if ty.is_physical() { Ok(v.expr.clone()) } else { binder.convert(v.clone(), &ty) }
+    };
     let (value, default) = (cast(&values[0])?, values.get(1).map(cast).transpose()?);
     Ok(Some((WindowFunction::Lag { value, offset, default, ignore_nulls }, ty)))
 }

@@ -1,7 +1,6 @@
 //! Binds a query with its WITH clause, and VALUES.
 
 use super::binder::Cte;
-use super::sets::{common_type, convert};
 use super::{Binder, clauses};
 use crate::Position;
 use crate::plan::{Body, ColumnId, Query, SetOperation, SetOperator, Source};
@@ -137,7 +136,7 @@ impl Binder<'_> {
         for input in [first, self.body(right)?] {
             super::sets::check_width("UNION", output.len(), &input)?;
             let cast = |(from, to): (&ColumnId, &ColumnId)| {
-                convert(self.typed(*from), &self.columns[*to].ty)
+                self.convert(self.typed(*from), &self.columns[*to].ty)
             };
             let row = input.output.iter().zip(&output).map(cast).collect::<Result<_>>()?;
             inputs.push((input, row));
@@ -168,10 +167,10 @@ impl Binder<'_> {
         }
         let (mut rows, mut output) = (vec![Vec::new(); values.rows.len()], Vec::new());
         for column in columns {
-            let ty = common_type(&column).map_err(|e| position.annotate(&e))?;
+            let ty = self.common_type(&column).map_err(|e| position.annotate(&e))?;
             let is_instant = column.iter().any(|value| value.is_instant);
             for (row, value) in rows.iter_mut().zip(column) {
-                row.push(convert(value, &ty)?);
+                row.push(self.convert(value, &ty)?);
             }
             output.push(self.add_column(&format!("column{}", output.len() + 1), ty, is_instant));
         }

@@ -7,7 +7,7 @@ use crate::typing::{self, Typed};
 use crate::{Position, SqlType};
 use sqlparser::ast::{self, SetExpr, SetQuantifier as Q};
 use wellhead_base::Result;
-use wellhead_expr::expr::{Expr, Scalar};
+use wellhead_expr::expr::Scalar;
 use wellhead_expr::sql::names;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -57,15 +57,15 @@ impl Binder<'_> {
             let values: Vec<_> =
                 ids.iter().map(|id| id.map_or_else(null, |c| self.typed(c))).collect();
             // As in PostgreSQL, a literal can take the type of the other inputs.
-            let ty = common_type(&values).or_else(|_| {
-                common_type(&queries.iter().zip(&values).map(literal_of).collect::<Vec<_>>())
+            let ty = self.common_type(&values).or_else(|_| {
+                self.common_type(&queries.iter().zip(&values).map(literal_of).collect::<Vec<_>>())
             });
             let ty =
                 ty.or_else(|e| self.unify_as_strings(&values).then_some(SqlType::String).ok_or(e));
             let ty = ty.map_err(|_| {
                 let typed = || values.iter().zip(&queries).filter(|(v, _)| v.ty != SqlType::Null);
                 let first = typed().next().map_or(&values[0], |(value, _)| value);
-                let differs = |v: &Typed| common_type(&[first.clone(), v.clone()]).is_err();
+                let differs = |v: &Typed| self.common_type(&[first.clone(), v.clone()]).is_err();
                 let (other, at) = typed().find(|(v, _)| differs(v)).unwrap_or((first, &queries[0]));
                 let why = format!(
                     "the column {name} of a {keyword} is both {} and {}: add a CAST",
@@ -76,8 +76,9 @@ impl Binder<'_> {
             let is_instant = values.iter().any(|value| value.is_instant);
             for ((row, value), query) in rows.iter_mut().zip(values).zip(&queries) {
                 let constant = literal_of((query, &value));
-                let column = convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
-                row.push(column.or_else(|_| convert(constant, &ty))?);
+                let column =
+                    self.convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
+                row.push(column.or_else(|_| self.convert(constant, &ty))?);
             }
             output.push(self.add_column(&name, ty, is_instant));
         }
@@ -115,17 +116,6 @@ impl Binder<'_> {
         }
         Ok(columns)
     }
-}
-
-pub(super) fn common_type(values: &[Typed]) -> Result<SqlType> {
-    match values {
-        [first, rest @ ..] if rest.iter().all(|value| value.ty == first.ty) => Ok(first.ty.clone()),
-        _ => typing::common_type(values),
-    }
-}
-
-pub(super) fn convert(value: Typed, to: &SqlType) -> Result<Expr> {
-    Ok(if value.ty == *to { value.expr } else { typing::cast(value, to)?.expr })
 }
 
 pub(super) fn check_width(keyword: &str, width: usize, query: &Query) -> Result<()> {

@@ -35,7 +35,7 @@ pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<
     if binder.columns.next_id() == ColumnId(0) { Ok(value) } else { Err(no_subqueries()) }
 }
 
-struct NoRelations;
+pub(super) struct NoRelations;
 
 impl Catalog for NoRelations {
     fn relation(&self, _: &str, _: &TableOptions) -> Result<Relation> {
@@ -43,6 +43,6 @@ impl Catalog for NoRelations {
     }
 }
 
-fn no_subqueries() -> Error {
+pub(super) fn no_subqueries() -> Error {
     Error::invalid_arg("a subquery is only allowed in a query")
 }

@@ -72,9 +72,15 @@ impl Binder<'_> {
         Ok(self.add_subquery(e, SubqueryKind::Any(comparisons), query, SqlType::Bool))
     }
 
-    fn any_element(&mut self, left: &E, operator: &str, list: &E) -> Result<Typed> {
+    pub fn any_element(&mut self, left: &E, operator: &str, list: &E) -> Result<Typed> {
         const ELEMENT: &str = "_element";
-        let (operand, list) = (self.expr(left)?, self.expr(list)?);
+        let (operand, mut list) = (self.expr(left)?, self.expr(list)?);
+        let is_empty =
+            crate::plan::arguments(&list.expr, "make_array").is_some_and(<[_]>::is_empty);
+        let is_untyped = is_empty || matches!(list.ty, SqlType::String | SqlType::Null);
+        if let Some(pg) = self.postgres().filter(|_| is_untyped) {
+            list = pg.convert(list, &SqlType::List(Box::new(operand.ty.clone())))?;
+        }
         let (list, ty) = list_of(list)
             .map_err(|_| Error::invalid_arg("ANY and ALL take a subquery or a list"))?;
         let body = self.call(operator, vec![operand, parameter(ELEMENT, ty.clone()).value])?;

@@ -46,6 +46,9 @@ impl Binder<'_> {
     }
 
     fn case(&self, mut when: Vec<(Typed, Typed)>, mut otherwise: Option<Typed>) -> Result<Typed> {
+        if let Some(pg) = self.postgres() {
+            return Ok(pg.case(when, otherwise)?.with_instant(true));
+        }
         let values: Vec<_> = when.iter().map(|(_, then)| then).chain(&otherwise).cloned().collect();
         if self.unify_as_strings(&values) && typing::common_type(&values).is_err() {
             for value in when.iter_mut().map(|(_, then)| then).chain(&mut otherwise) {

@@ -61,7 +61,12 @@ impl Binder<'_> {
             let rule = "FOR SYSTEM_TIME AS OF needs a constant timestamp or a parameter";
             version.position.annotate(&e.wrapped(Code::INVALID_ARG, format!("{rule}: {e}")))
         };
-        let time = typed_constant(&version.time, self.text).map_err(refuse)?;
+        let mut time = typed_constant(&version.time, self.text).map_err(refuse)?;
+        if let Some(pg) = self.postgres().filter(|_| time.ty != Int) {
+            time = typing::postgres::to_classic(
+                pg.convert(time, &SqlType::PgTimestampTz).map_err(refuse)?,
+            );
+        }
         if !time.expr.columns().is_empty() || !matches!(time.ty, Timestamp | Date | String | Int) {
             return Err(refuse(Error::invalid_arg(format!("{} is not one", version.time))));
         }

@@ -21,11 +21,23 @@ impl Binder<'_> {
         alias: Option<&ast::TableAlias>,
         position: Position,
     ) -> Result<Input> {
-        let lists = self.exprs(lists)?;
+        self.unnest_as("unnest", lists, ordinality, alias, position)
+    }
+
+    /// `function` names the column, unless there is an alias.
+    pub fn unnest_as(
+        &mut self,
+        function: &str,
+        lists: &[&ast::Expr],
+        ordinality: bool,
+        alias: Option<&ast::TableAlias>,
+        position: Position,
+    ) -> Result<Input> {
+        let (lists, is_postgres) = (self.exprs(lists)?, self.postgres().is_some());
         let instants: Vec<bool> = lists.iter().map(|list| list.is_instant).collect();
         let lists = lists.into_iter().map(list_of).collect::<Result<Vec<_>>>()?;
         let (lists, elements): (Vec<Expr>, Vec<SqlType>) = lists.into_iter().unzip();
-        let name = alias.map_or("unnest", |alias| &alias.name.value);
+        let name = alias.map_or(function, |alias| &alias.name.value);
         let named = alias.map_or(0, |alias| alias.columns.len());
         let fields = match &elements[..] {
             [] => return Err(Error::invalid_arg("UNNEST needs a list or a map")),
@@ -33,11 +45,12 @@ impl Binder<'_> {
             _ => Vec::new(),
         };
         // In a one-off query `*` has the whole struct.
-        let expands = !fields.is_empty() && (named > 0 || self.mode == Mode::Continuous);
+        let expands =
+            !fields.is_empty() && (named > 0 || self.mode == Mode::Continuous || is_postgres);
         let whole = elements.into_iter().map(|ty| (name.to_owned(), ty));
         let mut columns = if expands { fields.clone() } else { whole.collect() };
         columns.extend(ordinality.then(|| ("ordinality".to_owned(), SqlType::Int)));
-        if named != columns.len() && named > 0 {
+        if named != columns.len() && named > 0 && !is_postgres {
             return Err(Error::invalid_arg(format!(
                 "this UNNEST has {} column(s): name each, as in AS {name} (a, b)",
                 columns.len()

@@ -1,10 +1,12 @@
 //! Parses CREATE STREAM, TABLE and VIEW, with their columns and options.
 
+use super::constraints;
 use super::cursor::{TokenCursor, quoted};
 use super::statement::STORED_ONLY;
 use crate::SqlType;
 use crate::plan::arguments;
-use crate::syntax::{Column, Kind, Options, Statement, option};
+use crate::syntax::{Column, Constraints, Kind, Options, Query, Statement, option};
+use crate::typing::postgres::Target;
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::Result;
 use wellhead_expr::expr::text::{DefaultResolver, ExprConverter, nested_type};
@@ -46,7 +48,8 @@ type Computed = (Result<Expr>, String);
 
 /// The list in parentheses after the name of a stream or table.
 #[derive(Default)]
-struct ColumnList {
+pub(super) struct ColumnList {
+    pub constraints: Constraints,
     /// The columns of its records.
     stored: Vec<Column>,
     /// All names in order, with the expression and text of each computed column.
@@ -75,7 +78,11 @@ impl TokenCursor<'_> {
         let other = UNSUPPORTED_OBJECTS
             .iter()
             .find(|(w, _)| self.at_word(w))
-            .map(|(_, hint)| format!("; {hint}"))
+            .map(|(word, hint)| match self.postgres {
+                Some(_) if word.starts_with("TEMP") => "every table is stored: DROP it afterwards",
+                _ => hint,
+            })
+            .map(|hint| format!("; {hint}"))
             .unwrap_or_default();
         Err(self.unexpected(format!("expected STREAM or TABLE after {after}{other}")))
     }
@@ -106,23 +113,23 @@ impl TokenCursor<'_> {
         let name = self.name(if kind == Kind::Stream { "a stream" } else { "a table" })?;
 
         if view {
-            let with = vec![(option::QUERY.to_owned(), Scalar::String(self.view_query(&name)?))];
+            let columns = self.view_columns()?;
+            let text = self.view_query(&name, &columns)?.text;
+            let with = vec![(option::QUERY.to_owned(), Scalar::String(self.with_clause(&text)))];
             return Ok(Statement::Create { kind, name, if_not_exists, columns: Vec::new(), with });
         }
         if materialized {
+            let columns = if self.postgres.is_some() { self.view_columns()? } else { Vec::new() };
             let mut with = self.options()?;
             with.push((option::MATERIALIZED.to_owned(), true.into()));
-            self.expect("AS")?;
-            return Ok(Statement::CreateAs {
-                kind,
-                name,
-                if_not_exists,
-                with,
-                query: self.query()?,
-            });
+            let query = self.view_query(&name, &columns)?;
+            return Ok(Statement::CreateAs { kind, name, if_not_exists, with, query });
         }
 
+        let start = self.location();
         let columns = if self.accept_token(&Token::LParen) { Some(self.columns()?) } else { None };
+        let declaration =
+            (self.postgres.is_some() && columns.is_some()).then(|| self.text_since(start));
         let (at, mut with) = (self.location(), self.options()?);
         let connector =
             with.extract_if(.., |(name, _)| name == "connector").next().map(|(_, value)| value);
@@ -156,11 +163,21 @@ impl TokenCursor<'_> {
 
         // A format with a schema can supply the columns.
         let columns = match columns {
-            Some(list) => {
-                // In Flink's DDL, a table without a primary key is append-only.
-                let as_in_flink = connector.is_some() || list.watermark.is_some();
-                if as_in_flink && kind == Kind::Table && !list.stored.iter().any(|c| c.key) {
+            Some(mut list) => {
+                // As in Flink's DDL, a table without a primary key is append-only.
+                let may_append =
+                    connector.is_some() || list.watermark.is_some() || declaration.is_some();
+                if may_append && kind == Kind::Table && !list.stored.iter().any(|c| c.key) {
                     kind = Kind::Stream;
+                    with.extend(
+                        declaration.map(|_| (option::MATERIALIZED.to_owned(), true.into())),
+                    );
+                }
+                if let Some(text) = declaration {
+                    let watermark = list.watermark.as_ref().map(|(column, ..)| column.as_str());
+                    constraints::fit_time_types(&mut list.stored, &with, watermark);
+                    constraints::check(&list.constraints, &name, &list.stored)?;
+                    with.push((option::DECLARATION.to_owned(), self.with_clause(text).into()));
                 }
                 with.extend(self.column_options(&name, &list)?);
                 list.stored
@@ -181,8 +198,8 @@ impl TokenCursor<'_> {
         Ok(Statement::Create { kind, name, if_not_exists, columns, with })
     }
 
-    /// Parses `[(columns)] AS query`, and returns the text of a query with these columns.
-    fn view_query(&mut self, name: &str) -> Result<String> {
+    /// Parses `[(columns)]`, and quotes them.
+    fn view_columns(&mut self) -> Result<Vec<String>> {
         let mut columns = Vec::new();
         if self.accept_token(&Token::LParen) {
             while columns.is_empty() || self.accept_token(&Token::Comma) {
@@ -190,12 +207,24 @@ impl TokenCursor<'_> {
             }
             self.expect_token(&Token::RParen)?;
         }
+        Ok(columns)
+    }
+
+    /// Parses `AS query`, and gives its columns these names.
+    fn view_query(&mut self, name: &str, columns: &[String]) -> Result<Query> {
+        const PREFIX: &str = "SELECT * FROM (";
         self.expect("AS")?;
-        let text = self.query()?.text;
+        let (at, query) = (self.location(), self.query()?);
         if columns.is_empty() {
-            return Ok(text);
+            return Ok(query);
         }
-        Ok(format!("SELECT * FROM ({text}) AS {} ({})", quoted(name), columns.join(", ")))
+
+        // The padding keeps the positions of errors.
+        let indent = at.column as usize - 1 - if at.line == 1 { PREFIX.len() } else { 0 };
+        let padding = "\n".repeat(at.line as usize - 1) + &" ".repeat(indent);
+        let rest = format!("{}) AS {} ({})", query.text, quoted(name), columns.join(", "));
+        let renamed = super::parse_query(&self.with_clause(&format!("{PREFIX}{padding}{rest}")))?;
+        Ok(Query { text: format!("{PREFIX}{rest}"), position: query.position, ..renamed })
     }
 
     /// The options that carry computed columns and the watermark.
@@ -207,7 +236,8 @@ impl TokenCursor<'_> {
                 None => quoted(name),
             });
             let items = items.collect::<Vec<_>>().join(", ");
-            options.push((option::QUERY, format!("SELECT {items} FROM {}", quoted(name)).into()));
+            let query = format!("SELECT {items} FROM {}", quoted(name));
+            options.push((option::QUERY, self.with_clause(&query).into()));
         }
         if let Some((column, delay_ms, at)) = &list.watermark {
             let found = names::find(column, list.all.iter().map(|(name, _)| name.as_str()));
@@ -250,13 +280,14 @@ impl TokenCursor<'_> {
     }
 
     /// Parses what follows a column's name. Returns its expression if records do not store it.
-    fn column(&mut self, name: &str, stored: &mut Vec<Column>) -> Result<Option<Computed>> {
+    fn column(&mut self, name: &str, list: &mut ColumnList) -> Result<Option<Computed>> {
         if self.accept("AS") {
             let start = self.location();
             let e = ExprConverter::new(self.source, &DefaultResolver).expr(&self.parse_expr()?);
             return Ok(Some((e, self.text_since(start).to_owned())));
         }
-        let ((ty, is_instant), at) = (self.data_type()?, self.location());
+        let ((target, is_instant), at) = (self.data_type()?, self.location());
+        let ty = target.ty.clone();
         if self.accept("METADATA") {
             let key = if self.accept("FROM") { self.option_name()? } else { name.to_lowercase() };
             self.accept("VIRTUAL");
@@ -264,10 +295,17 @@ impl TokenCursor<'_> {
                 let why = "METADATA can be FROM 'timestamp', 'topic', 'partition' or 'offset'";
                 return Err(self.source.error(at, why));
             };
-            let ty = ty.physical();
+            let is_time = matches!(ty, SqlType::PgTimestamp | SqlType::PgTimestampTz);
+            let ty = if is_time { SqlType::Timestamp } else { ty }.physical();
             let e = if own == ty { col(column) } else { col(column).cast(ty) };
             return Ok(Some((Ok(e.clone()), e.to_string())));
         }
+        if self.postgres.is_some() {
+            let key = self.column_constraints(name, target, &mut list.constraints)?;
+            list.stored.push(Column::new(name.to_owned(), ty, key));
+            return Ok(None);
+        }
+
         let primary = self.accept("PRIMARY");
         let key = self.accept("KEY");
         if primary && !key {
@@ -276,13 +314,15 @@ impl TokenCursor<'_> {
         if primary {
             self.accept_all(&["NOT", "ENFORCED"]);
         }
-        stored.push(Column { name: name.to_owned(), ty, key, is_instant });
+        list.stored.push(Column { name: name.to_owned(), ty, key, is_instant });
         Ok(None)
     }
 
-    fn columns(&mut self) -> Result<ColumnList> {
+    pub(super) fn columns(&mut self) -> Result<ColumnList> {
         let (mut list, start) = (ColumnList::default(), self.location());
+        list.constraints.text = self.annotations();
         loop {
+            self.accept_constraint_name()?;
             let at = self.location();
             if self.accept_all(&["PRIMARY", "KEY"]) {
                 self.primary_key(&mut list.stored)?;
@@ -291,21 +331,24 @@ impl TokenCursor<'_> {
                 if list.watermark.replace(self.watermark()?).is_some() {
                     return Err(self.source.error(at, "there can be only one WATERMARK"));
                 }
-            } else {
+            } else if !self.accept_check(&mut list.constraints)? && !self.at_table_constraint() {
                 let name = self.word("a column")?;
                 if list.all.iter().any(|(n, _)| *n == name) {
                     return Err(self
                         .source
                         .error(at, format!("there are two columns named \"{name}\"")));
                 }
-                let computed = self.column(&name, &mut list.stored)?;
+                let computed = self.column(&name, &mut list)?;
                 list.all.push((name, computed));
             }
-            if let Some(word) = CONSTRAINTS.iter().find(|w| self.at_word(w)) {
-                return Err(self.unexpected(format!(
-                    "the constraint {word} is not supported: a column has a name, a type and \
-                     optionally KEY"
-                )));
+            if let Some(word) = CONSTRAINTS.iter().chain(&["FOREIGN"]).find(|w| self.at_word(w)) {
+                let rule = match self.postgres {
+                    Some(_) => "use PRIMARY KEY, NOT NULL, DEFAULT or CHECK",
+                    None => "a column has a name, a type and optionally KEY",
+                };
+                return Err(
+                    self.unexpected(format!("the constraint {word} is not supported: {rule}"))
+                );
             }
             if !self.accept_token(&Token::Comma) {
                 if list.watermark.is_some() || list.all.len() > list.stored.len() {
@@ -315,6 +358,9 @@ impl TokenCursor<'_> {
                 return Ok(list);
             }
         }
+    }
+    fn at_table_constraint(&self) -> bool {
+        self.postgres.is_some() && (self.at_word("UNIQUE") || self.at_words(&["FOREIGN", "KEY"]))
     }
     /// Parses the list of `PRIMARY KEY (a, b)`, which follows the columns.
     fn primary_key(&mut self, columns: &mut [Column]) -> Result<()> {
@@ -336,7 +382,7 @@ impl TokenCursor<'_> {
         }
     }
     /// Also returns whether the type has a time zone.
-    fn data_type(&mut self) -> Result<(SqlType, bool)> {
+    pub fn data_type(&mut self) -> Result<(Target, bool)> {
         let at = self.location();
         if nested_type::starts(self.peek(), self.peek_second()) {
             let parsed =
@@ -346,12 +392,18 @@ impl TokenCursor<'_> {
                 self.expect_token(&Token::RBracket)?;
                 ty = SqlType::parse(&format!("{ty}[]"))?;
             }
-            return Ok((ty, false));
+            return Ok((ty.into(), false));
         }
         let t = self.p.parse_data_type();
         let written = self.parsed(t)?;
-        let ty = SqlType::from_ast(&written).map_err(|e| self.source.error(at, e.message()))?;
-        Ok((ty, crate::bind::has_time_zone(&written)))
+        let target = match self.postgres {
+            Some(_) => Target::of(&written),
+            None => SqlType::from_ast(&written).map(Target::from),
+        };
+        Ok((
+            target.map_err(|e| self.source.error(at, e.message()))?,
+            crate::bind::has_time_zone(&written),
+        ))
     }
 
     /// A word, or a string as in Flink.

@@ -1,13 +1,13 @@
 //! A cursor over SQL tokens, with syntax errors that include the position.
 
-use crate::Position;
-use crate::syntax::{not_a_file, to_position};
+use crate::syntax::{Annotations, not_a_file, to_position};
+use crate::{Position, Postgres, clause_of};
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Location, Token};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::parse_duration;
-use wellhead_expr::expr::text::{ParsedExpr, SourceText, Sql, parser};
+use wellhead_expr::expr::text::{ParsedExpr, SourceText, grammar, parser_of_tokens, tokenize};
 
 /// Keywords that start a clause and therefore cannot be unquoted names.
 const CLAUSES: [&str; 21] = [
@@ -26,11 +26,39 @@ pub struct TokenCursor<'a> {
     pub p: Parser<'a>,
     /// The source, for the queries that outlive it.
     pub script: Arc<str>,
+    /// None in the classic dialect. The source ends before the clause that selects it.
+    pub postgres: Option<Postgres>,
 }
 
 impl<'a> TokenCursor<'a> {
     pub fn new(text: &'a str) -> Result<TokenCursor<'a>> {
-        Ok(TokenCursor { source: SourceText(text), p: parser(text, &Sql)?, script: text.into() })
+        TokenCursor::in_dialect(text, None)
+    }
+    /// `default` applies unless the text has a clause of its own.
+    pub fn in_dialect(text: &'a str, default: Option<&Postgres>) -> Result<TokenCursor<'a>> {
+        let mut tokens = tokenize(text)?;
+        let (text, postgres) = match Postgres::take(&mut tokens)? {
+            Some((own, at)) => (&text[..offset(text, at)], Some(own)),
+            None => (text, default.cloned()),
+        };
+        let p = parser_of_tokens(text, tokens, postgres.is_some())?;
+        Ok(TokenCursor { source: SourceText(text), p, script: text.into(), postgres })
+    }
+    /// A cursor over other tokens of the same text.
+    pub fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> TokenCursor<'a> {
+        let p = Parser::new(grammar(self.postgres.is_some())).with_tokens_with_locations(tokens);
+        TokenCursor { p, script: self.script.clone(), postgres: self.postgres.clone(), ..*self }
+    }
+    pub fn annotations(&self) -> Annotations {
+        Annotations {
+            script: self.script.clone(),
+            postgres: self.postgres.clone(),
+            ..Annotations::default()
+        }
+    }
+    /// Makes a part of the source a text with the same dialect.
+    pub fn with_clause(&self, text: &str) -> String {
+        text.to_owned() + &clause_of(self.postgres.as_ref())
     }
     pub fn location(&self) -> Location {
         self.p.peek_token_ref().span.start

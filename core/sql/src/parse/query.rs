@@ -19,13 +19,20 @@ const QUERY_WORDS: [&str; 4] = ["SELECT", "WITH", "VALUES", "FROM"];
 
 /// Parses a text that is one query.
 pub fn parse_query(text: &str) -> Result<Query> {
-    let mut t = TokenCursor::new(text)?;
-    let query = t.query_tree(t.location(), Vec::new(), ONE_OFF_DEPTH_MAX)?;
-    t.accept_token(&Token::SemiColon);
-    if *t.peek() == Token::EOF { Ok(query) } else { Err(t.unexpected("expected one query")) }
+    TokenCursor::new(text)?.whole_query()
 }
 
 impl TokenCursor<'_> {
+    pub fn whole_query(&mut self) -> Result<Query> {
+        let query = self.query_tree(self.location(), Vec::new(), ONE_OFF_DEPTH_MAX)?;
+        self.accept_token(&Token::SemiColon);
+        if *self.peek() == Token::EOF {
+            Ok(query)
+        } else {
+            Err(self.unexpected("expected one query"))
+        }
+    }
+
     pub fn at_query(&self) -> bool {
         QUERY_WORDS.iter().any(|w| self.at_word(w)) || *self.peek() == Token::LParen
     }
@@ -63,7 +70,7 @@ impl TokenCursor<'_> {
         Ok(Some(Statement::OneOff { query, describes }))
     }
 
-    fn has_emit(&mut self) -> bool {
+    pub fn has_emit(&mut self) -> bool {
         let mut found = false;
         self.look_ahead(&mut |t| {
             found |= ["CHANGES", "FINAL", "EVERY"].iter().any(|mode| t.at_words(&["EMIT", mode]));

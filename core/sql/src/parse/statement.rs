@@ -1,7 +1,7 @@
 //! Splits a script into statements, and parses those without a file of their own.
 
 use super::cursor::{TokenCursor, is_word, offset};
-use crate::syntax::{Annotations, Kind, Parsed, Show, Statement, to_position};
+use crate::syntax::{Kind, Parsed, Show, Statement, to_position};
 use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::Result;
 use wellhead_expr::expr::text::Sql;
@@ -16,33 +16,13 @@ pub enum Grammar {
     Prompt,
     /// As at the prompt, with sinks, PAUSE and RESUME.
     Cluster,
+    /// Those and SET.
+    Connection,
 }
 
 /// Parses statements that are separated by semicolons.
 pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
-    let mut t = TokenCursor::new(script)?;
-    let mut found = Vec::new();
-    loop {
-        while t.accept_token(&Token::SemiColon) {}
-        if *t.peek() == Token::EOF {
-            return Ok(found);
-        }
-        let (position, start) = (t.position(), t.location());
-        let statement = match grammar {
-            Grammar::Application => t.statement(),
-            Grammar::Prompt => t.prompt_statement(),
-            Grammar::Cluster => t.cluster_statement(),
-        };
-        let statement = statement
-            .map_err(|e| t.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e)))?;
-        let text = match t.peek() {
-            _ if !t.at_end() => return Err(t.unexpected("expected the end of the statement")),
-            _ if grammar != Grammar::Cluster => "",
-            Token::EOF => script.get(offset(script, start)..).unwrap_or_default(),
-            _ => t.text(start, t.location()),
-        };
-        found.push(Parsed { statement, text: text.trim_end().to_owned(), position });
-    }
+    TokenCursor::new(script)?.statements(grammar)
 }
 
 /// Whether the text ends with a semicolon outside quotes and comments. If not, a prompt should read
@@ -98,7 +78,51 @@ const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
     ("LOAD", "`wellhead load FILE` loads files into topics"),
 ];
 
+/// The hints that differ in the dialect `postgres`.
+const UNSUPPORTED_IN_POSTGRES: [(&str, &str); 2] = [
+    ("MERGE", "use INSERT ... ON CONFLICT"),
+    ("REFRESH", "a materialized view is always up to date"),
+];
+
 impl TokenCursor<'_> {
+    /// Stops after a SET, which may change how the rest is parsed.
+    pub fn statements(&mut self, grammar: Grammar) -> Result<Vec<Parsed>> {
+        let mut found: Vec<Parsed> = Vec::new();
+        loop {
+            while self.accept_token(&Token::SemiColon) {}
+            let follows_set =
+                found.last().is_some_and(|last| matches!(last.statement, Statement::Set(_)));
+            if follows_set || *self.peek() == Token::EOF {
+                return Ok(found);
+            }
+
+            let (position, start) = (self.position(), self.location());
+            let statement = match grammar {
+                Grammar::Application => self.statement(),
+                Grammar::Prompt => self.prompt_statement(),
+                Grammar::Cluster => self.cluster_statement(),
+                Grammar::Connection => self
+                    .setting()
+                    .and_then(|found| found.map_or_else(|| self.cluster_statement(), Ok)),
+            };
+            let statement = statement.map_err(|e| {
+                self.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e))
+            })?;
+
+            let script = self.source.0;
+            let text = match self.peek() {
+                _ if !self.at_end() => {
+                    return Err(self.unexpected("expected the end of the statement"));
+                }
+                _ if matches!(grammar, Grammar::Application | Grammar::Prompt) => None,
+                Token::EOF => script.get(offset(script, start)..),
+                _ => Some(self.text(start, self.location())),
+            };
+            let text = text.map(|text| self.with_clause(text.trim_end())).unwrap_or_default();
+            found.push(Parsed { statement, text, position });
+        }
+    }
+
     pub fn prompt_statement(&mut self) -> Result<Statement> {
         self.one_off_query()?.map_or_else(|| self.statement(), Ok)
     }
@@ -169,15 +193,19 @@ impl TokenCursor<'_> {
             return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
         }
 
-        if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
+        let own = UNSUPPORTED_IN_POSTGRES.iter().filter(|_| self.postgres.is_some());
+        if let Some((word, hint)) =
+            own.chain(&UNSUPPORTED_STATEMENTS).find(|(w, _)| self.at_word(w))
+        {
             return Err(self.unexpected(format!("{word} is not supported: {hint}")));
         }
         let word = self.peek().to_string();
         let near =
             nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let changes = if self.postgres.is_some() { "UPDATE, DELETE, ALTER, SET, " } else { "" };
         Err(self.unexpected(format!(
-            "a statement begins with CREATE, SELECT, INSERT, SHOW, DESCRIBE, EXPLAIN, TERMINATE or \
-             DROP{near}"
+            "a statement begins with CREATE, SELECT, INSERT, {changes}SHOW, DESCRIBE, EXPLAIN, \
+             TERMINATE or DROP{near}"
         )))
     }
     /// Skips one of these optional keywords, unless it is the name itself.
@@ -208,7 +236,7 @@ impl TokenCursor<'_> {
         }
 
         self.expect("VALUES")?;
-        let text = Annotations { script: self.script.clone(), ..Annotations::default() };
+        let text = self.annotations();
         let mut rows = Vec::new();
 
         loop {

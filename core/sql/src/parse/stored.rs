@@ -57,6 +57,12 @@ impl SimpleSelect {
 
 impl TokenCursor<'_> {
     pub fn cluster_statement(&mut self) -> Result<Statement> {
+        if self.postgres.is_some()
+            && let Some(statement) = self.postgres_statement()?
+        {
+            return Ok(statement);
+        }
+
         let replace = self.accept_all(&["CREATE", "OR", "REPLACE", "SINK"]);
         if replace || self.accept_all(&["CREATE", "SINK"]) {
             let if_not_exists = self.accept_all(&["IF", "NOT", "EXISTS"]);
@@ -109,7 +115,8 @@ impl TokenCursor<'_> {
             return self.query_name().map(Statement::ExplainStored);
         }
         if self.accept_all(&["EXPLAIN", "SCRIPT"]) {
-            return Ok(Statement::ExplainScript(self.rest_of_script()));
+            let rest = self.rest_of_script();
+            return Ok(Statement::ExplainScript(self.with_clause(&rest)));
         }
         let changes = ["CREATE", "INSERT"].iter().any(|word| is_word(self.peek_second(), word));
         if changes && self.accept("EXPLAIN") {
@@ -127,7 +134,7 @@ impl TokenCursor<'_> {
         Ok(Statement::NamedInsert(query, Box::new(insert)))
     }
 
-    fn rest_of_script(&mut self) -> String {
+    pub fn rest_of_script(&mut self) -> String {
         let start = offset(&self.script, self.location());
         while self.p.next_token().token != Token::EOF {}
         let blanked = |(at, c)| if at < start && c != '\n' { ' ' } else { c };

@@ -16,7 +16,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_expr::expr::text::Sql;
+use wellhead_expr::expr::text::grammar;
 
 /// sqlparser's frames are large. A query that may nest deeper than this gets its own stack.
 const SHALLOW_DEPTH: usize = 16;
@@ -58,7 +58,7 @@ impl TokenCursor<'_> {
         prefix: Vec<TokenWithSpan>,
         depth_max: usize,
     ) -> Result<Query> {
-        let mut found = Annotations { script: self.script.clone(), ..Annotations::default() };
+        let mut found = self.annotations();
         self.look_ahead(&mut |t| {
             if let Token::Word(word) = t.peek() {
                 found.words.entry(word.value.to_ascii_uppercase()).or_default().push(t.position());
@@ -90,12 +90,13 @@ impl TokenCursor<'_> {
             || !found.versions.is_empty();
         let (source, script, text) =
             (self.source, self.script.clone(), self.text_since(start).to_owned());
+        let postgres = self.postgres.clone();
 
         let parse = move || {
-            let p = Parser::new(&Sql)
+            let p = Parser::new(grammar(postgres.is_some()))
                 .with_recursion_limit(depth_max)
                 .with_tokens_with_locations(standard);
-            let mut rest = TokenCursor { source, p, script };
+            let mut rest = TokenCursor { source, p, script, postgres };
             let tree = rest.p.parse_statement();
             let tree = rest.parsed(tree)?;
             if rest.at_end() {

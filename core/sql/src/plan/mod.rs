@@ -38,6 +38,8 @@ pub struct BoundQuery {
     pub columns: Columns,
     /// It has only the clauses of releases 0.1.0 and 0.2.0, whose column names then apply.
     pub is_basic: bool,
+    /// It calls `now()` or the like. `PROCTIME()`, which marks a lookup, does not count.
+    pub reads_clock: bool,
     pub position: Position,
     /// Where the result may not be what its author expects.
     pub warnings: Vec<String>,

@@ -1,5 +1,6 @@
 //! The syntax tree: our statements, around sqlparser's tree of a query.
 
+mod change;
 mod nodes;
 mod query;
 mod relations;
@@ -7,6 +8,7 @@ mod statement;
 mod unbound;
 
 pub use crate::parse::window_table::WindowTableCall;
+pub use change::{Action, Change, ColumnRules, Constraints, NewRows, OnConflict, Update, Value};
 pub use nodes::{arguments_of, conjuncts, dotted, integer, name_parts, table_position, unnested};
 pub(crate) use nodes::{
     body_position, error, name_position, not_a_file, plain_arguments, query_position, sort_key,

@@ -1,7 +1,7 @@
 //! Statements.
 
-use super::Query;
-use crate::{Position, SqlType};
+use super::{Change, Query};
+use crate::{Position, Postgres, SqlType};
 use std::fmt;
 use wellhead_expr::expr::{Expr, Scalar};
 
@@ -91,6 +91,24 @@ pub enum Statement {
     ExplainScript(String),
     /// `CREATE QUERY name AS INSERT INTO ... SELECT ...`.
     NamedInsert(CreateQuery, Box<Statement>),
+    Change(Box<Change>),
+    /// `definition` is the text of the column's name and type.
+    AddColumn {
+        table: String,
+        column: String,
+        definition: String,
+        if_not_exists: bool,
+    },
+    /// DROP in the dialect `postgres`, which also deletes a topic that its CREATE has made.
+    DropWithData {
+        kind: Kind,
+        name: String,
+        if_exists: bool,
+        delete_topic: bool,
+        cascade: bool,
+    },
+    /// A connection's SET, with the dialect that results.
+    Set(Option<Postgres>),
 }
 
 impl Statement {
@@ -116,6 +134,14 @@ impl Statement {
             Statement::DryRun(inner) => inner.relation_options(),
             Statement::Create { with, .. } | Statement::CreateAs { with, .. } => with,
             _ => &[],
+        }
+    }
+
+    /// The option [`option::DECLARATION`].
+    pub fn declaration(&self) -> Option<&str> {
+        match self.relation_options().iter().find(|(name, _)| name == option::DECLARATION) {
+            Some((_, Scalar::String(text))) => Some(text),
+            _ => None,
         }
     }
 
@@ -151,6 +177,9 @@ impl Statement {
                 | S::DryRun(_)
                 | S::ExplainScript(_)
                 | S::NamedInsert(..)
+                | S::Change(_)
+                | S::AddColumn { .. }
+                | S::DropWithData { .. }
         )
     }
 }
@@ -237,7 +266,11 @@ pub mod option {
     pub const COLUMNS: &str = "COLUMNS";
     pub const EVENT_TIME: &str = "EVENT_TIME";
     pub const WATERMARK_DELAY_MS: &str = "WATERMARK_DELAY_MS";
-    /// CREATE MATERIALIZED VIEW, whose query decides whether it is a stream or a table.
+    /// It is a table to its author, also if it only appends: CREATE MATERIALIZED VIEW, or CREATE
+    /// TABLE without a key.
     pub const MATERIALIZED: &str = "MATERIALIZED";
-    pub const ALL: [&str; 5] = [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS, MATERIALIZED];
+    /// The column list in the dialect `postgres`, for [`crate::parse::parse_constraints`].
+    pub const DECLARATION: &str = "DECLARATION";
+    pub const ALL: [&str; 6] =
+        [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS, MATERIALIZED, DECLARATION];
 }

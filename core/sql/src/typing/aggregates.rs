@@ -3,7 +3,7 @@
 use super::arithmetic::duration;
 use super::decimals::{QUOTIENT_EXTRA_SCALE, QUOTIENT_SCALE_MIN};
 use super::typed::PACKED;
-use super::{Typed, cast, sort_key};
+use super::{Typed, cast, postgres, sort_key};
 use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_expr::decimal::DIGITS_MAX;
@@ -28,6 +28,9 @@ enum Outcome {
     Duration,
     PackedInterval,
     EpochMillis(SqlType),
+    PackedPgInterval,
+    /// Microseconds, as an interval or as a timestamp of this type.
+    Micros(SqlType),
 }
 
 /// `function` is a canonical name.
@@ -45,6 +48,13 @@ pub fn aggregate(function: &str, argument: Typed) -> Result<AggregateTyping> {
         ("sum" | "min" | "max" | "quantile_disc", SqlType::Interval) => {
             let packed = argument.packed().cast(PACKED.physical());
             (Typed::new(packed, PACKED), Outcome::PackedInterval)
+        }
+        ("sum" | "min" | "max" | "quantile_disc", SqlType::PgInterval) => {
+            (Typed::new(postgres::packed(argument), PACKED), Outcome::PackedPgInterval)
+        }
+        (_, ty @ SqlType::PgInterval) if is_average => (sort_key(argument), Outcome::Micros(ty)),
+        (_, ty) if argument.is_postgres_time() && (is_average || family == "quantile_disc") => {
+            (Typed::new(postgres::micros(argument), SqlType::Int), Outcome::Micros(ty))
         }
         _ if is_average && argument.is_interval() => (sort_key(argument), Outcome::Duration),
         (_, ty @ (SqlType::Date | SqlType::Timestamp))
@@ -80,6 +90,9 @@ impl AggregateTyping {
             Outcome::Duration => duration(result),
             Outcome::PackedInterval => Typed::of_packed(result.expr),
             Outcome::EpochMillis(ty) => cast(result, ty)?,
+            Outcome::PackedPgInterval => postgres::of_packed(result.expr),
+            Outcome::Micros(SqlType::PgInterval) => postgres::elapsed(result.expr.cast(Type::Int)),
+            Outcome::Micros(ty) => postgres::of_micros(result.expr.cast(Type::Int), ty),
         };
         Ok(value.with_instant(self.argument.is_instant))
     }

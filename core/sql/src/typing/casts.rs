@@ -1,7 +1,7 @@
 //! Explicit casts, and the literals that name their type.
 
 use super::literals::string;
-use super::{Typed, decimals, literal, physical};
+use super::{Typed, decimals, literal, physical, postgres};
 use wellhead_base::{Error, Result};
 use wellhead_expr::calendar::{self, DAY_MS};
 use wellhead_expr::expr::{Expr, Scalar, call, functions, lit};
@@ -13,6 +13,9 @@ pub fn cast(value: Typed, to: &SqlType) -> Result<Typed> {
     use SqlType::{
         Date, Duration, FractionalDuration, Interval, Json, Null, String, Time, Timestamp,
     };
+    if matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval) {
+        return crate::Postgres::default().convert(postgres::from_classic(value), to);
+    }
     let expr = match (&value.ty, to) {
         (Null, Null) | (Time, Time | String) | (Interval, Interval | String) => value.expr,
         (Null, _) if *to != Date => Expr::Lit(Scalar::Null).cast(to.physical()),
@@ -81,6 +84,11 @@ pub fn scanned(column: Typed) -> Typed {
     match column.ty {
         SqlType::Time => Typed::of_micros(column.micros()),
         SqlType::Interval => Typed::of_packed(column.packed()),
+        SqlType::PgInterval => postgres::of_packed(postgres::packed(column)),
+        SqlType::PgTimestamp | SqlType::PgTimestampTz => {
+            let ty = column.ty.clone();
+            postgres::of_micros(postgres::micros(column), &ty)
+        }
         _ => column,
     }
 }

@@ -83,6 +83,7 @@ pub fn join_keys(a: Typed, b: Typed) -> Result<(Typed, Typed)> {
 pub fn sort_key(value: Typed) -> Typed {
     match value.ty {
         SqlType::Interval => Typed::new(value.millis(), SqlType::Duration),
+        SqlType::PgInterval => super::postgres::interval_length(value),
         _ => value,
     }
 }
@@ -97,6 +98,9 @@ pub(super) fn unify(construct: &str, values: Vec<Typed>) -> Result<(Vec<Typed>, 
         values.iter().filter(|v| v.ty != SqlType::Null && v.text().is_none()).collect();
     let ty = match typed.first() {
         Some(_) if typed.iter().all(|v| v.ty == SqlType::Date) => SqlType::Date,
+        Some(first) if first.is_postgres_time() && typed.iter().all(|v| v.ty == first.ty) => {
+            first.ty.clone()
+        }
         Some(_) if typed.iter().all(|v| v.is_duration()) => duration(common).ty,
         _ => common.ty,
     };

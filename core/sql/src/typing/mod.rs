@@ -14,6 +14,7 @@ mod functions;
 mod intervals;
 mod literals;
 mod physical;
+pub mod postgres;
 mod template;
 #[cfg(test)]
 mod tests;

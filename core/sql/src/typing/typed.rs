@@ -61,6 +61,10 @@ impl Typed {
         matches!(self.ty, SqlType::Duration | SqlType::FractionalDuration)
     }
 
+    pub(super) fn is_postgres_time(&self) -> bool {
+        matches!(self.ty, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval)
+    }
+
     pub(super) fn is_interval(&self) -> bool {
         self.is_duration() || self.ty == SqlType::Interval
     }

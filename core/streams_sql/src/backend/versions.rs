@@ -29,7 +29,8 @@ pub(crate) fn query(
     cx: Context,
 ) -> Result<Relation> {
     let with = |version| Candidate::new(plan, catalog, bound, Context { version, ..cx });
-    let released = (!cx.bounded).then(|| with(RuleVersion::V1).ok()).flatten();
+    let released =
+        (!cx.bounded && !cx.avoids_lookups).then(|| with(RuleVersion::V1).ok()).flatten();
     let is_new = cx.is_new || released.as_ref().is_none_or(|old| !old.is_released(cx));
     let mut chosen = match released.filter(|old| old.rows.table || !cx.creates_table()) {
         Some(old) if cx.is_new => with(RuleVersion::V2).unwrap_or(old),

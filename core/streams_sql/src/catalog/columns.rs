@@ -3,12 +3,14 @@
 use super::{Catalog, CatalogObject, Entry, object};
 use crate::expr::{Expr, Signature};
 use crate::logical_types::{LogicalTypes, type_of};
-use crate::plan::{NodeId, Plan, Sink, Source};
+use crate::plan::{NodeId, Plan, RecordDecoder, Sink, Source};
 use crate::statement::select_all;
 use crate::types::Field;
+use crate::values::RecordForm;
 use crate::{EncodedRecord, Kind, backend, values};
+use arrow_array::ArrayRef;
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
 use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};
 
@@ -61,6 +63,41 @@ impl Catalog {
     ) -> Result<Vec<EncodedRecord>> {
         let o = &self.objects[self.object(into)?];
         values::encode(&o.entry, &o.schema, &o.types, columns.or(o.listed.as_deref()), rows)
+    }
+
+    /// Encodes rows that have each field of the schema. With `deletes`, they are tombstones.
+    #[doc(hidden)]
+    pub fn encode_columns(
+        &self,
+        into: &str,
+        fields: &[ArrayRef],
+        deletes: bool,
+    ) -> Result<Vec<EncodedRecord>> {
+        let o = &self.objects[self.object(into)?];
+        let form =
+            RecordForm { deletes, nulls_delete: false, repeats_key: o.declaration.is_some() };
+        values::encode_cells(&o.entry, &o.schema, fields, form)
+    }
+
+    /// The fields of a table's records. Fails if one cannot be read.
+    #[doc(hidden)]
+    pub fn decode_records(
+        &self,
+        table: &str,
+        keys: &[Option<&[u8]>],
+        values: &[Option<&[u8]>],
+    ) -> Result<Vec<ArrayRef>> {
+        let o = &self.objects[self.object(table)?];
+        let source = o.entry.source.as_ref().expect("a table has a topic");
+        let lenient = Source { strict: false, ..source.clone() };
+        let (fields, mut unreadable) =
+            RecordDecoder::new(&lenient, &o.schema)?.decode(keys, values)?;
+        match unreadable.pop_first() {
+            Some((_, why)) => {
+                Err(Error::invalid_arg(format!("a row of {table} cannot be read: {why}")))
+            }
+            None => Ok(fields),
+        }
     }
 
     /// The SQL type of a field of a stream or table, also of one that `*` omits.

@@ -24,6 +24,8 @@ pub(super) fn source(
     let format = o.value_format(&topic)?.unwrap_or(Format::Json).for_source(declared(false))?;
     let key_format = o.key_format(&topic)?.map(|f| f.for_source(declared(true))).transpose()?;
     let (definition, _) = (o.text(option::QUERY)?, o.text(option::COLUMNS)?);
+    let declaration = o.text(option::DECLARATION)?;
+    let materialized = o.bool(option::MATERIALIZED)?.unwrap_or(false);
     let mut types = logical_types::of_columns(columns);
 
     let (time, delay_ms) = (o.text("timestamp")?, o.int(option::WATERMARK_DELAY_MS)?);
@@ -37,15 +39,7 @@ pub(super) fn source(
     let grace_ms = grace_ms.or(delay_ms).unwrap_or(0);
     let idle_after_ms = o.duration("idle_after")?;
 
-    let from_latest = match o.text("from")?.as_deref() {
-        None | Some("earliest") => false,
-        Some("latest") => true,
-        Some(other) => {
-            return Err(Error::invalid_arg(format!(
-                "the option from must be 'earliest' or 'latest', not '{other}'"
-            )));
-        }
-    };
+    let from_latest = starts_at_latest(o.text("from")?.as_deref())?;
     let strict = o.bool("strict")?.unwrap_or(false);
     o.history_ms(kind)?;
     o.finish()?;
@@ -116,6 +110,28 @@ pub(super) fn source(
     };
     types.retain(|_, ty| !ty.is_physical());
     let instants = logical_types::instants(columns);
-    let details = EntryDetails { definition, types, instants, ..EntryDetails::default() };
+    // The classic dialect lists the key first.
+    let is_reordered =
+        declaration.is_some() && definition.is_none() && !columns.is_sorted_by_key(|c| !c.key);
+    let listed = is_reordered.then(|| columns.iter().map(|c| c.name.clone()).collect());
+    let details = EntryDetails {
+        definition,
+        types,
+        instants,
+        listed,
+        materialized,
+        declaration,
+        is_new: false,
+    };
     defined(&alone, None, entry, details)
+}
+
+fn starts_at_latest(from: Option<&str>) -> Result<bool> {
+    match from {
+        None | Some("earliest") => Ok(false),
+        Some("latest") => Ok(true),
+        Some(other) => Err(Error::invalid_arg(format!(
+            "the option from must be 'earliest' or 'latest', not '{other}'"
+        ))),
+    }
 }

@@ -23,6 +23,8 @@ pub(super) struct CatalogObject {
     pub materialized: bool,
     /// The query of a view, or the one that adds computed columns.
     pub definition: Option<String>,
+    /// Its column list, if that is in the dialect `postgres`.
+    pub declaration: Option<String>,
     pub types: LogicalTypes,
     /// The columns that are a `timestamptz`.
     pub instants: Vec<String>,
@@ -43,6 +45,7 @@ impl CatalogObject {
             inherits_grace: false,
             materialized: false,
             definition: None,
+            declaration: None,
             types: LogicalTypes::new(),
             instants: Vec::new(),
             listed: None,
@@ -63,13 +66,16 @@ pub(super) fn defined(
     plan: &Plan,
     checked: Option<&Checked>,
     entry: Entry,
-    EntryDetails { definition, types, instants, listed, is_new, materialized }: EntryDetails,
+    details: EntryDetails,
 ) -> Result<CatalogObject> {
+    let EntryDetails { definition, types, instants, listed, is_new, materialized, declaration } =
+        details;
     match definition {
         Some(text) if entry.source.is_none() => CatalogObject::view(&entry.name, &text),
         definition => Ok(CatalogObject {
             materialized,
             definition,
+            declaration,
             types,
             instants,
             listed,

@@ -4,12 +4,13 @@ use super::columns::{self, WithRankingKeys};
 use super::{Catalog, CatalogObject, Entry, pitfalls};
 use crate::backend::{self, Context, Relation};
 use crate::compat::is_basic;
-use crate::expr::Expr;
+use crate::expr::{Expr, call, col};
 use crate::format::Format;
 use crate::logical_types::LogicalTypes;
 use crate::options::OptionReader;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::statement::reject_limit;
+use crate::types::{Field, Type};
 use crate::{Kind, Options};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -98,9 +99,19 @@ impl Catalog {
         let bound = self.bind(q)?;
         let inputs = self.with_view_inputs(q.relations.iter().map(|r| &r.name));
         let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
-        let cx = Context { is_new, ..cx };
-        let rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
+        let is_postgres = q.annotations.postgres.is_some();
+        if is_postgres && bound.reads_clock && cx.target == Some(Kind::Table) {
+            return Err(q.position.annotate(&Error::invalid_arg(
+                "a materialized view cannot read the clock, since its rows would not change as \
+                 time passes: compare with now() where it is read, for example in a plain view",
+            )));
+        }
+        let cx = Context { is_new: is_new || is_postgres, avoids_lookups: is_postgres, ..cx };
+        let mut rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
             .map_err(|e| locate(q, bound.columns.name_in_error(&e)))?;
+        if is_postgres && cx.target.is_some() {
+            count_unstorable(plan, &mut rows)?;
+        }
         self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, &rows, cx)))?);
         let (types, instants) =
             (columns::result_types(&bound, &rows), columns::result_instants(&bound, &rows));
@@ -109,7 +120,14 @@ impl Catalog {
 
     /// Binds a continuous query, without the LIMIT that its reader applies.
     fn bind(&self, q: &Query) -> Result<BoundQuery> {
-        let bind = || wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous);
+        let bind = || {
+            let mut bound = wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous)?;
+            // This would change the plans of released queries, which get a warning instead.
+            if q.annotations.postgres.is_some() {
+                wellhead_sql::rules::inherit_order(&mut bound, false);
+            }
+            Ok(bound)
+        };
         let mut bound = with_large_stack(bind).map_err(|e| locate(q, e))?;
         if q.written_row_limit().is_some() {
             bound.query.limit = None;
@@ -189,6 +207,25 @@ fn locate(query: &Query, e: Error) -> Error {
     match wellhead_expr::sql::split_position(&e) {
         Some((why, _)) if query.annotations.is_generated => Error::new(e.code, why),
         _ => e,
+    }
+}
+
+/// JSON stores NaN, the infinities and JSON's own null as null. They count as failed values.
+fn count_unstorable(plan: &mut Plan, rows: &mut Relation) -> Result<()> {
+    let checked = |field: &Field| {
+        let function = match field.ty {
+            Type::Float => "_pg_store_float",
+            Type::Json => "_pg_store_json",
+            _ => return None,
+        };
+        Some((field.name.clone(), call(function, [field.name.as_str().into(), col(&field.name)])))
+    };
+    let columns: Vec<_> =
+        rows.schema.fields()[rows.schema.key_len()..].iter().filter_map(checked).collect();
+    if columns.is_empty() {
+        Ok(())
+    } else {
+        rows.push(plan, NodeOp::Select { columns, keep: true })
     }
 }
 

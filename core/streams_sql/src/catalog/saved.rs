@@ -24,6 +24,8 @@ pub(crate) struct EntryDetails {
     pub(super) is_new: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) materialized: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) declaration: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,6 +47,7 @@ impl Catalog {
             listed: o.listed.clone(),
             is_new: o.is_new,
             materialized: o.materialized,
+            declaration: o.declaration.clone(),
         }
     }
 

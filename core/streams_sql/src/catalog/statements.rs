@@ -146,7 +146,9 @@ impl Catalog {
             Show::Topics => return Err(cli_only("SHOW TOPICS")),
             Show::Queries => return Err(cli_only("SHOW QUERIES")),
         };
-        let of = |o: &&Arc<CatalogObject>| (o.kind == Kind::Stream) == streams;
+        let is_table =
+            |o: &CatalogObject| o.kind != Kind::Stream || o.materialized && o.declaration.is_some();
+        let of = |o: &&Arc<CatalogObject>| is_table(o) != streams;
         let one = |o: &Arc<CatalogObject>| {
             if o.is_view() {
                 return (o.entry.name.clone(), "VIEW".to_owned());

@@ -42,6 +42,29 @@ impl Catalog {
         self.index_of(name).is_some_and(|at| self.objects[at].materialized)
     }
 
+    /// Whether CREATE ... AS fills it. Only a declaration's sink has a key format of its own.
+    #[doc(hidden)]
+    pub fn is_query_result(&self, name: &str) -> bool {
+        let object = self.index_of(name).map(|at| &self.objects[at]);
+        object.and_then(|o| o.entry.sink.as_ref()).is_some_and(|sink| sink.key_format.is_none())
+            || object.is_some_and(|o| o.materialized && o.declaration.is_none())
+    }
+
+    /// Its column list, if that is in the dialect `postgres`.
+    #[doc(hidden)]
+    pub fn declaration(&self, name: &str) -> Option<&str> {
+        self.objects[self.index_of(name)?].declaration.as_deref()
+    }
+
+    /// Adds a view whose query is known to be valid.
+    #[doc(hidden)]
+    pub fn add_view(&mut self, name: &str, text: &str) -> Result<()> {
+        if !self.contains(name) {
+            self.add(CatalogObject::view(name, text)?);
+        }
+        Ok(())
+    }
+
     pub(crate) fn with_view_inputs(
         &self,
         names: impl IntoIterator<Item = impl AsRef<str>>,

@@ -11,7 +11,17 @@ use wellhead_sql::syntax::{self, Statement};
 pub fn text(statement: &Statement) -> String {
     match statement {
         Statement::OneOff { query, .. } => query.text.clone(),
-        _ => released(statement).map(|s| s.to_string()).unwrap_or_default(),
+        _ => released(statement).map(|s| s.to_string() + &dialect(statement)).unwrap_or_default(),
+    }
+}
+
+/// What the released tree lacks of a statement in the dialect `postgres`.
+fn dialect(statement: &Statement) -> String {
+    match statement.body() {
+        Statement::CreateAs { query, .. }
+        | Statement::Insert { query, .. }
+        | Statement::Select(query) => wellhead_sql::clause_of(query.annotations.postgres.as_ref()),
+        other => other.declaration().unwrap_or_default().to_owned(),
     }
 }
 

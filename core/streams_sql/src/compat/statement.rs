@@ -90,7 +90,13 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
         S::Pause(name) => return Command::Pause(name),
         S::Resume(name) | S::Recover { name, .. } => return Command::Resume(name),
         S::ExplainStored(name) => return Command::Explain(name),
-        S::ExplainScript(_) => return Command::Explain(String::new()),
+        S::ExplainScript(_)
+        | S::Change(_)
+        | S::AddColumn { .. }
+        | S::DropWithData { .. }
+        | S::Set(_) => {
+            return Command::Explain(String::new());
+        }
         S::NamedInsert(_, insert) => return convert(*insert),
         S::DryRun(inner) => return Command::DryRun(Box::new(convert(*inner))),
     })

@@ -18,3 +18,5 @@ SELECT CASE WHEN s LIKE 'a%' THEN substr('abc', 2, 1) ELSE coalesce(j ->> 'a', '
 CREATE STREAM n (k string KEY, m map<string, int>, at timestamp, WATERMARK FOR at AS at - INTERVAL '5' SECOND) WITH (format = 'json'); DESCRIBE n; DROP STREAM n
 CREATE VIEW v AS SELECT "id" /* a */ FROM o; CREATE OR REPLACE STREAM w AS SELECT * FROM v PARTITION BY id; INSERT INTO w SELECT c AS id FROM o
 INSERT INTO t (id, s) VALUES (1, U&'\0041'); EXPLAIN SELECT 1 FROM t; COPY (SELECT * FROM t) TO 'a.csv' (HEADER); SHOW TABLES
+SELECT to_char(at AT TIME ZONE 'Asia/Kolkata', 'FMDay YYYY') || E'\\n', l[2:], j #>> '{a,0}', p / 3, interval '1 mon -2 days 03:04' * x FROM o EMIT CHANGES USING DIALECT postgres TIME ZONE 'Europe/Oslo'
+CREATE TABLE n (k text PRIMARY KEY, v numeric(6,2) NOT NULL DEFAULT 1 CHECK (v > 0), at timestamptz); CREATE MATERIALIZED VIEW m (a, b) AS SELECT k ~* '^a', avg(v) FROM n GROUP BY 1 USING DIALECT postgres

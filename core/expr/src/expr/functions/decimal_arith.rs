@@ -79,7 +79,10 @@ pub(super) fn at_scale(args: &mut Args<'_>) -> Result<BoundCall> {
         }));
     }
     let scale = take_scale(args, s1.saturating_sub(s2)..=DIGITS_MAX)?;
-    Ok(binary_kernel(DIGITS_MAX, scale, move |a, b| decimal::ratio(a, scale + s2 - s1, b)))
+    let more = u8::from(args.function == "_quotient");
+    Ok(binary_kernel(DIGITS_MAX, scale, move |a, b| {
+        decimal::rescale(decimal::ratio(a, scale + more + s2 - s1, b)?, more, 0)
+    }))
 }
 
 /// Raises the scale for a comparison. A value that does not fit becomes the largest one that does.

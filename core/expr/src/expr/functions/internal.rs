@@ -22,6 +22,7 @@ pub(super) const TABLE: &[Function] = &[
     row("_to_date", &[], (1, 1), "_to_date(a): a, which JSON output has as text", identity),
     row("_multiply", &[], (3, 3), "_multiply(a, b, scale): rounded", decimal_arith::at_scale),
     row("_divide", &[], (3, 3), "_divide(a, b, scale): truncated", decimal_arith::at_scale),
+    row("_quotient", &[], (3, 3), "_quotient(a, b, scale): rounded", decimal_arith::at_scale),
     row("_saturate", &[], (2, 2), "_saturate(a, scale): a clamping cast", decimal_arith::saturate),
     row("_single_row", &[], (1, 1), "_single_row(count): fails above 1", |a| {
         ints(a, &[Type::Int], |args, row| Some(int(&args[0], row)).filter(|count| *count <= 1))

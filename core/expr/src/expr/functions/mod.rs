@@ -18,6 +18,7 @@ mod logic;
 mod maps;
 mod math;
 mod nested;
+pub(super) mod postgres;
 #[cfg(test)]
 mod reference_tests;
 mod strings;
@@ -82,14 +83,18 @@ pub fn all() -> impl Iterator<Item = &'static Function> {
 }
 /// Finds a function by name or alias, ignoring case.
 pub fn lookup(name: &str) -> Option<&'static Function> {
-    all().chain(internal::TABLE).find(|f| {
+    all().chain(internal()).find(|f| {
         f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
     })
+}
+/// The functions that only SQL's typing generates.
+pub(super) fn internal() -> impl Iterator<Item = &'static Function> {
+    internal::TABLE.iter().chain(postgres::TABLES.into_iter().flatten())
 }
 /// Whether only SQL's typing generates this function. Release 0.3.0 has none of them.
 #[doc(hidden)]
 pub fn is_internal(name: &str) -> bool {
-    internal::TABLE.iter().any(|f| f.name == name)
+    internal().any(|f| f.name == name)
 }
 /// Like [`lookup`], but an unknown name is an error that suggests the nearest one.
 pub fn find(name: &str) -> Result<&'static Function> {

@@ -532,3 +532,27 @@ fn nothing_panics() {
     }
     assert!(good > 5000, "only {good} calls could be bound");
 }
+
+#[test]
+fn no_kernel_of_the_dialect_postgres_panics() {
+    let c = chunk();
+    let mut args: Vec<Expr> = [i64::MIN, i64::MAX, 0, -1, 250_000 << 40].map(Expr::from).to_vec();
+    args.extend(["", "month", "Asia/Kolkata", "[{}]"].map(Expr::from));
+    args.extend([f64::INFINITY.into(), true.into(), call("make_array", [Expr::from("-1")])]);
+    args.push(call("_pg_interval", [Expr::from("-29000 years")]));
+
+    let kernels = super::super::functions::internal().filter(|f| f.name.starts_with("_pg_"));
+    let mut bound = 0;
+    for f in kernels {
+        // Arguments after the third repeat the earlier ones.
+        for choice in 0..args.len().pow(f.args.0.min(3) as u32) {
+            let arg = |i: usize| args[choice / args.len().pow(i as u32 % 3) % args.len()].clone();
+            let e = call(f.name, (0..f.args.0).map(arg));
+            if let Ok(Ok(values)) = Bound::new(&e, &c.schema).map(|b| b.eval(&c)) {
+                assert_eq!(values.len(), 4, "{e}");
+                bound += 1;
+            }
+        }
+    }
+    assert!(bound > 500, "only {bound} calls could be bound");
+}

@@ -7,12 +7,13 @@
 mod convert;
 mod dialect;
 pub mod nested_type;
+mod postgres;
 mod source;
 mod sugar;
 mod unicode;
 
 pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
-pub use dialect::Sql;
+pub use dialect::{Sql, grammar};
 pub use source::SourceText;
 
 use super::{DEPTH_MAX, Expr};
@@ -32,10 +33,24 @@ const SET_OPERATORS: &[Keyword] =
     &[Keyword::UNION, Keyword::INTERSECT, Keyword::EXCEPT, Keyword::MINUS];
 const UNION_ADVICE: &str = "list rows with VALUES, or read many files with a pattern ('*.csv')";
 
-pub fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
+#[doc(hidden)]
+pub fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
+    let tokens = Tokenizer::new(&Sql, text).tokenize_with_location();
+    tokens.map_err(|e| SourceText(text).parser(e.into(), Location { line: 1, column: 1 }))
+}
+
+pub fn parser<'a>(text: &'a str, _dialect: &'a Sql) -> Result<Parser<'a>> {
+    parser_of_tokens(text, tokenize(text)?, false)
+}
+
+/// `tokens` are those of `text`.
+#[doc(hidden)]
+pub fn parser_of_tokens(
+    text: &str,
+    tokens: Vec<TokenWithSpan>,
+    is_postgres: bool,
+) -> Result<Parser<'static>> {
     let source = SourceText(text);
-    let tokens = Tokenizer::new(dialect, text).tokenize_with_location();
-    let tokens = tokens.map_err(|e| source.parser(e.into(), Location { line: 1, column: 1 }))?;
     if let Some(at) = too_deep(&tokens) {
         let advice = shortening_advice(&tokens[at.saturating_sub(TOKENS_MAX)..at]);
         let why = format!(
@@ -54,8 +69,11 @@ pub fn parser<'a>(text: &'a str, dialect: &'a Sql) -> Result<Parser<'a>> {
     }
     let tokens = unicode::fold_escapes(tokens)
         .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))?;
-    let tokens = sugar::desugar(nested_type::fold_casts(tokens));
-    Ok(Parser::new(dialect).with_recursion_limit(DEPTH_MAX).with_tokens_with_locations(tokens))
+    let tokens = if is_postgres { postgres::simplify(tokens) } else { tokens };
+    let tokens = sugar::desugar(nested_type::fold_casts(tokens), is_postgres);
+    Ok(Parser::new(grammar(is_postgres))
+        .with_recursion_limit(DEPTH_MAX)
+        .with_tokens_with_locations(tokens))
 }
 
 fn keywords<'a>(

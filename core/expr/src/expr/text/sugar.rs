@@ -3,7 +3,7 @@
 //!
 //! | written | parsed as |
 //! |---|---|
-//! | `address->city` | `address['city']` |
+//! | `address->city`, in the classic dialect | `address['city']` |
 //! | `transform(l, x -> x + 1)`, or with `=>` | `transform(l, _lambda('x', x + 1))` |
 //! | `STRUCT(a := 1)` | `named_struct('a', 1)` |
 //! | `MAP('a' := 1)`, `MAP['a', 1]` | `map_of('a', 1)` |
@@ -26,7 +26,7 @@ struct Bracket {
     in_lambda: bool,
 }
 
-pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+pub(super) fn desugar(tokens: Vec<TokenWithSpan>, is_postgres: bool) -> Vec<TokenWithSpan> {
     let mut out: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     let (mut open, mut current) = (Vec::new(), Bracket::default());
     // The position in `out` of the last token that is not whitespace.
@@ -102,7 +102,7 @@ pub(super) fn desugar(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 }
             }
 
-            (Token::Arrow, _) => {
+            (Token::Arrow, _) if !is_postgres => {
                 let mut ahead = rest;
                 if let Some(field) = advance(&mut ahead).and_then(word) {
                     let field = Token::SingleQuotedString(field.to_owned());

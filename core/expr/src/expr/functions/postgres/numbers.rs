@@ -1,0 +1,64 @@
+//! Numbers and booleans.
+
+use super::{Function, INVALID, Missing::Cast, NULL, function};
+use crate::postgres::{number_template, text};
+use std::hash::{BuildHasher, RandomState};
+use wellhead_base::env::{Clock, SystemClock};
+
+pub(super) const TABLE: &[Function] = &[
+    function!("_pg_int"(Text), Cast("integer"), |r| r.text(0).trim().parse::<i64>().ok()),
+    function!("_pg_bool"(Text), Cast("boolean"), |r| text::parse_bool(r.text(0))),
+    // The second argument is the number of bits.
+    function!("_pg_store_float"(Text, Float), INVALID, |r| {
+        Some(r.float(1)).filter(|x| x.is_finite())
+    }),
+    function!("_pg_power"(Float, Float), INVALID, |r| {
+        let (base, exponent) = (r.float(0), r.float(1));
+        let has_infinite = !base.is_finite() || !exponent.is_finite();
+        Some(base.powf(exponent)).filter(|power| power.is_finite() || has_infinite)
+    }),
+    function!("_pg_int2"(Int), Cast("smallint"), |r| i16::try_from(r.int(0)).ok().map(i64::from)),
+    function!("_pg_int4"(Int), Cast("integer"), |r| i32::try_from(r.int(0)).ok().map(i64::from)),
+    function!("_pg_round"(Float), NULL, |r| Some(r.float(0).round_ties_even())),
+    function!("_pg_float_text"(Float), NULL, |r| Some(text::of_float(r.float(0)))),
+    // A numeric takes 15 digits of a float.
+    function!("_pg_float_digits"(Float), NULL, |r| Some(format!("{:.14e}", r.float(0)))),
+    function!("_pg_to_char"(Text, Text), INVALID, |r| number_template::format(
+        r.text(0),
+        r.text(1)
+    )),
+    // The digits of a negative number depend on a width that our integers do not have.
+    function!("_pg_to_hex"(Int), INVALID, |r| (r.int(0) >= 0).then(|| format!("{:x}", r.int(0)))),
+    function!("_pg_bits"(Text, Int, Int), INVALID, |r| {
+        let (a, b) = (r.int(1), r.int(2));
+        match r.text(0) {
+            "&" => Some(a & b),
+            "|" => Some(a | b),
+            "#" => Some(a ^ b),
+            "<<" => a.checked_shl(b.try_into().ok()?),
+            _ => a.checked_shr(b.try_into().ok()?),
+        }
+    }),
+    function!("_pg_width_bucket"(Float, Float, Float, Int), INVALID, |r| {
+        let ([x, low, high], count) = ([0, 1, 2].map(|i| r.float(i)), r.int(3));
+        let bucket = ((x - low) * count as f64 / (high - low)).floor();
+        let is_valid = count > 0 && (high - low).is_normal() && !x.is_nan();
+        is_valid.then(|| (bucket.clamp(-1.0, count as f64) as i64).saturating_add(1))
+    }),
+    volatile(function!("_pg_random"(), NULL, |_| Some((random() >> 11) as f64 / 2f64.powi(53)))),
+    volatile(function!("_pg_random_uuid"(), NULL, |_| {
+        let bits = u128::from(random()) << 64 | u128::from(random());
+        let version_4 = bits & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62;
+        Some(text::of_uuid(version_4))
+    })),
+];
+
+const fn volatile(function: Function) -> Function {
+    Function { deterministic: false, ..function }
+}
+
+/// Each `RandomState` has new keys, which derive from the system's entropy. A forked child would
+/// continue its parent's, so the process id and the time are hashed.
+fn random() -> u64 {
+    RandomState::new().hash_one((std::process::id(), SystemClock::default().wall_ms()))
+}

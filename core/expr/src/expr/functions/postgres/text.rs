@@ -1,0 +1,82 @@
+//! Strings, regular expressions, bytes and arrays. A pattern is the result of `_pg_pattern`.
+
+use super::{Function, INVALID, Missing, Missing::Cast, NULL, function};
+use crate::failures::FailureKind;
+use crate::limits::result_bytes_max;
+use crate::postgres::{pattern, text};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use regex::Captures;
+
+const BASE64_LINE_BYTES: usize = 57;
+
+pub(super) const TABLE: &[Function] = &[
+    // Positions before the first character count, but select nothing.
+    function!("_pg_substring"(Text, Int, Int), INVALID, |r| {
+        let (start, count) = (r.int(1), Some(r.int(2)).filter(|count| *count >= 0)?);
+        let [from, to] = [start, start.saturating_add(count)].map(|at| (at.max(1) - 1) as usize);
+        Some(r.text(0).chars().take(to).skip(from).collect::<String>())
+    }),
+    // The assignment to a varchar(n), which may only drop spaces.
+    function!("_pg_varchar"(Text, Int), Missing::Failure(FailureKind::Conversion), |r| {
+        let end = r.text(0).char_indices().nth(r.int(1).try_into().ok()?).map(|(at, _)| at);
+        let (kept, rest) = r.text(0).split_at(end.unwrap_or(r.text(0).len()));
+        rest.bytes().all(|b| b == b' ').then(|| kept.to_owned())
+    }),
+    function!("_pg_format"(Text, Texts), INVALID, |r| text::format(r.text(0), &r.texts(1))),
+    function!("_pg_split"(Text, Text), NULL, |r| {
+        let parts: Vec<&str> = match (r.text(0), r.text(1)) {
+            ("", _) => Vec::new(),
+            (whole, "") => vec![whole],
+            (whole, separator) => whole.split(separator).collect(),
+        };
+        Some(parts.into_iter().map(|part| Some(part.to_owned())).collect::<Vec<_>>())
+    }),
+    function!("_pg_uuid"(Text), Cast("uuid"), |r| text::parse_uuid(r.text(0)).map(text::of_uuid)),
+    function!("_pg_bytes"(Text), Cast("bytea"), |r| text::parse_bytes(r.text(0))),
+    function!("_pg_base64"(Bytes), NULL, |r| {
+        let line = |bytes: &[u8]| {
+            BASE64_STANDARD.encode(bytes) + if bytes.len() == BASE64_LINE_BYTES { "\n" } else { "" }
+        };
+        Some(r.bytes(0).chunks(BASE64_LINE_BYTES).map(line).collect::<String>())
+    }),
+    function!("_pg_pattern"(Text, Text), INVALID, |r| pattern::translate(r.text(0), r.text(1))),
+    function!("_pg_similar"(Text), INVALID, |r| pattern::of_similar(r.text(0))),
+    function!("_pg_regexp_match"(Text, Text), NULL, |r| {
+        pattern::compile(r.text(1))?.captures(r.text(0)).map(|found| groups(&found))
+    }),
+    // Each match is the text of an array.
+    function!("_pg_regexp_matches"(Text, Text), NULL, |r| {
+        let array = |found: Captures<'_>| {
+            let groups = groups(&found);
+            Some(text::of_array(&groups.iter().map(Option::as_deref).collect::<Vec<_>>()))
+        };
+        Some(
+            pattern::matches(&*pattern::compile(r.text(1))?, r.text(0))
+                .map(array)
+                .collect::<Vec<_>>(),
+        )
+    }),
+    function!("_pg_regexp_replace"(Text, Text, Text, Bool), INVALID, |r| {
+        let (regex, whole) = (pattern::compile(r.text(1))?, r.text(0));
+        let (mut out, mut copied) = (String::new(), 0);
+        for found in pattern::matches(&regex, whole).take(if r.bool(3) { usize::MAX } else { 1 }) {
+            let range = found.get(0)?.range();
+            out.push_str(&whole[copied..range.start]);
+            pattern::expand(r.text(2), &found, &mut out);
+            copied = Some(range.end).filter(|_| out.len() <= result_bytes_max())?;
+        }
+        Some(out + &whole[copied..])
+    }),
+    function!("_pg_array"(Text), Cast("array"), |r| text::parse_array(r.text(0))),
+    function!("_pg_array_text"(Texts), NULL, |r| Some(text::of_array(&r.texts(0)))),
+    // The index from 0 of a subscript.
+    function!("_pg_index"(Int), NULL, |r| r.int(0).checked_sub(1).filter(|at| *at >= 0)),
+    // Unlike `greatest`, it is null if an argument is.
+    function!("_pg_at_least"(Int, Int), NULL, |r| Some(r.int(0).max(r.int(1)))),
+];
+
+/// The groups of a match, or the whole match if the pattern has none.
+fn groups(found: &Captures<'_>) -> Vec<Option<String>> {
+    let groups = found.iter().skip(usize::from(found.len() > 1));
+    groups.map(|group| Some(group?.as_str().to_owned())).collect()
+}

@@ -1,0 +1,16 @@
+//! PostgreSQL's values, for the dialect `postgres`: their text forms and their arithmetic.
+//!
+//! A time is a number of microseconds since 1970. A local time is represented like an instant, as
+//! the one at which a UTC clock shows it. `expr::functions::postgres` makes kernels of all this.
+
+pub mod interval;
+pub(crate) mod json;
+pub(crate) mod number_template;
+pub(crate) mod pattern;
+pub(crate) mod text;
+pub(crate) mod time_template;
+pub mod timestamp;
+pub mod zone;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,248 @@
+//! The templates of `to_char` and `to_timestamp` for times, such as `YYYY-MM-DD HH24:MI`.
+
+use super::interval::Interval;
+use super::timestamp::{
+    DAY, HOUR, JULIAN_EPOCH, MINUTE, SECOND, field, in_range, midnight, number, weekday,
+};
+use super::zone::{Zone, offset_text};
+
+#[rustfmt::skip]
+const MONTHS: [&str; 12] = [
+    "January", "February", "March", "April", "May", "June", "July", "August", "September",
+    "October", "November", "December",
+];
+const DAYS: [&str; 7] =
+    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+
+/// All of PostgreSQL's fields, also those that are refused, since other text is copied. A field
+/// precedes those that it starts with.
+#[rustfmt::skip]
+const FIELDS: &[&str] = &[
+    "A.D.", "A.M.", "AD", "AM", "B.C.", "BC", "CC", "DAY", "DDD", "DD", "DY", "D", "FF1", "FF2",
+    "FF3", "FF4", "FF5", "FF6", "FX", "HH24", "HH12", "HH", "IDDD", "ID", "IW", "IYYY", "IYY", "IY",
+    "I", "J", "MI", "MM", "MONTH", "MON", "MS", "OF", "P.M.", "PM", "Q", "RM", "SSSSS", "SSSS",
+    "SS", "TZH", "TZM", "TZ", "US", "WW", "W", "Y,YYY", "YYYY", "YYY", "YY", "Y",
+];
+
+enum Piece<'a> {
+    Literal(&'a str),
+    Field(Field<'a>),
+}
+
+struct Field<'a> {
+    name: &'static str,
+    written: &'a str,
+    /// Without the prefix `FM`.
+    is_padded: bool,
+    /// `TH` or `th`.
+    suffix: Option<&'a str>,
+}
+
+fn pieces(mut rest: &str) -> Vec<Piece<'_>> {
+    let mut all = Vec::new();
+    while let Some(first) = rest.chars().next() {
+        let unprefixed =
+            ["FM", "fm", "TM", "tm"].iter().find_map(|prefix| rest.strip_prefix(prefix));
+        let text = unprefixed.unwrap_or(rest);
+        let is_spelling = |name: &&&str| {
+            let is_name = ["DAY", "DY", "MONTH", "MON"].contains(name);
+            let title = is_name.then(|| name[..1].to_owned() + &name[1..].to_lowercase());
+            [name.to_string(), name.to_lowercase()]
+                .iter()
+                .chain(&title)
+                .any(|s| text.starts_with(s))
+        };
+
+        if let Some(name) = FIELDS.iter().find(is_spelling) {
+            let (written, after) = text.split_at(name.len());
+            let suffix = after.get(..2).filter(|suffix| ["TH", "th"].contains(suffix));
+            rest = &after[suffix.map_or(0, str::len)..];
+            all.push(Piece::Field(Field {
+                name,
+                written,
+                is_padded: unprefixed.is_none(),
+                suffix,
+            }));
+        } else if unprefixed.is_some() {
+            rest = text;
+        } else {
+            let literal;
+            (literal, rest) = match first {
+                '"' => rest[1..].split_once('"').unwrap_or((&rest[1..], "")),
+                '\\' if rest[1..].starts_with('"') => rest[1..].split_at(1),
+                _ => rest.split_at(first.len_utf8()),
+            };
+            all.push(Piece::Literal(literal));
+        }
+    }
+    all
+}
+
+/// Only an instant has a zone.
+pub fn format(time: i64, zone: Option<Zone>, template: &str) -> Option<String> {
+    let rules = zone.unwrap_or(Zone::UTC);
+    let local = in_range(rules.to_local(time)?)?;
+    let (part, days) = (|unit| field(unit, time, rules), local.div_euclid(DAY));
+    let (month, day) = (MONTHS[part("month")? as usize - 1], DAYS[weekday(days) as usize]);
+
+    write(template, &|f| {
+        let padded = |name: &str| format!("{name:0$}", if f.is_padded { 9 } else { 0 });
+        let last_digits =
+            |unit| Some(f.number(part(unit)? % 10i64.pow(f.name.len() as u32), f.name.len()));
+        Some(match f.name {
+            "MONTH" => f.cased(&padded(month)),
+            "MON" => f.cased(&month[..3]),
+            "DAY" => f.cased(&padded(day)),
+            "DY" => f.cased(&day[..3]),
+            "YYYY" | "YYY" | "YY" | "Y" => last_digits("year")?,
+            "IYYY" | "IYY" | "IY" | "I" => last_digits("isoyear")?,
+            "CC" => f.number(part("century")?, 2),
+            "Q" => f.number(part("quarter")?, 1),
+            "MM" => f.number(part("month")?, 2),
+            "WW" => f.number((part("doy")? + 6) / 7, 2),
+            "W" => f.number((part("day")? + 6) / 7, 1),
+            "IW" => f.number(part("week")?, 2),
+            "DDD" => f.number(part("doy")?, 3),
+            "DD" => f.number(part("day")?, 2),
+            "D" => f.number(part("dow")? + 1, 1),
+            "ID" => f.number(part("isodow")?, 1),
+            "J" => f.number(days + JULIAN_EPOCH, 1),
+            "AD" | "BC" => f.cased("AD"),
+            "TZ" => f.cased(&zone.map_or(Some(String::new()), |zone| zone.abbreviation(time))?),
+            "OF" if f.is_padded => offset_text(local - time, false),
+            "TZH" => offset_text(local - time, true)[..3].to_owned(),
+            "TZM" => offset_text(local - time, true)[4..6].to_owned(),
+            _ => f.clock(local.rem_euclid(DAY))?,
+        })
+    })
+}
+
+pub fn format_interval(interval: Interval, template: &str) -> Option<String> {
+    let Interval { months, days, micros } = interval;
+    (months >= 0 && days >= 0 && micros >= 0).then_some(())?;
+    write(template, &|f| match f.name {
+        "YYYY" => Some(f.number(months / 12, 4)),
+        "MM" => Some(f.number(months % 12, 2)),
+        "DD" => Some(f.number(days, 2)),
+        _ => f.clock(micros),
+    })
+}
+
+fn write(template: &str, value: &dyn Fn(&Field<'_>) -> Option<String>) -> Option<String> {
+    let text = |piece| match piece {
+        Piece::Literal(text) => Some(str::to_owned(text)),
+        Piece::Field(field) => value(&field),
+    };
+    pieces(template).into_iter().map(text).collect()
+}
+
+impl Field<'_> {
+    fn number(&self, n: i64, digits: usize) -> String {
+        let ordinal = match (n % 100 / 10, n % 10) {
+            (1, _) | (_, 0 | 4..) => "th",
+            (_, 1) => "st",
+            (_, 2) => "nd",
+            _ => "rd",
+        };
+        let suffix = match self.suffix {
+            Some("TH") => ordinal.to_uppercase(),
+            suffix => suffix.map_or("", |_| ordinal).to_owned(),
+        };
+        format!("{n:00$}{suffix}", if self.is_padded { digits } else { 0 })
+    }
+
+    /// A word in the case of the field.
+    fn cased(&self, word: &str) -> String {
+        match self.written {
+            written if written == self.name => word.to_uppercase(),
+            written if written.starts_with(char::is_lowercase) => word.to_lowercase(),
+            _ => word.to_owned(),
+        }
+    }
+
+    fn clock(&self, clock: i64) -> Option<String> {
+        let fraction = |digits: usize| format!("{:06}", clock % SECOND)[..digits].to_owned();
+        let is_morning = clock % DAY < 12 * HOUR;
+        Some(match self.name {
+            "HH24" => self.number(clock / HOUR, 2),
+            "HH12" | "HH" => self.number((clock / HOUR + 11) % 12 + 1, 2),
+            "MI" => self.number(clock / MINUTE % 60, 2),
+            "SS" => self.number(clock / SECOND % 60, 2),
+            "SSSS" | "SSSSS" => self.number(clock / SECOND, 1),
+            "MS" => fraction(3),
+            "US" => fraction(6),
+            "AM" | "PM" => self.cased(if is_morning { "AM" } else { "PM" }),
+            "A.M." | "P.M." => self.cased(if is_morning { "A.M." } else { "P.M." }),
+            name => fraction(name.strip_prefix("FF")?.parse().ok()?),
+        })
+    }
+}
+
+/// Returns a local time. Spaces and punctuation in the text need not be those of the template.
+pub fn parse(text: &str, template: &str) -> Option<i64> {
+    let (pieces, mut rest) = (pieces(template), text);
+    let ([mut year, mut month, mut day, mut hour], mut clock) = ([1, 1, 1, 0], 0);
+    let (mut is_afternoon, mut is_twelve_hour) = (false, false);
+
+    for (at, piece) in pieces.iter().enumerate() {
+        rest = rest.trim_start();
+        let name = match piece {
+            _ if rest.is_empty() => break,
+            Piece::Literal(literal) if !literal.contains(char::is_alphanumeric) => {
+                rest = rest.strip_prefix(|c: char| c.is_ascii_punctuation()).unwrap_or(rest);
+                continue;
+            }
+            Piece::Literal(literal) => {
+                rest = rest.strip_prefix(literal)?;
+                continue;
+            }
+            Piece::Field(field) => Some(field.name).filter(|_| field.suffix.is_none())?,
+        };
+
+        let is_adjacent = matches!(pieces.get(at + 1), Some(Piece::Field(_)));
+        let mut digits = |width: usize| {
+            let run = rest.bytes().take_while(u8::is_ascii_digit).count();
+            let digits;
+            (digits, rest) = rest.split_at(if is_adjacent { run.min(width) } else { run });
+            Some((number(digits)?, digits.len() as u32))
+        };
+        match name {
+            "YYYY" => year = digits(4)?.0,
+            "YY" => year = digits(2).filter(|n| n.1 <= 2).map(|(n, _)| (n + 30) % 100 + 1970)?,
+            "MM" => month = digits(2)?.0,
+            "DD" => day = digits(2)?.0,
+            "HH24" | "HH12" | "HH" => {
+                hour = digits(2).filter(|n| n.0 < 24)?.0;
+                is_twelve_hour |= name != "HH24";
+            }
+            "MI" => clock += digits(2).filter(|n| n.0 < 60)?.0 * MINUTE,
+            "SS" => clock += digits(2).filter(|n| n.0 < 60)?.0 * SECOND,
+            "MS" | "US" => {
+                let width = if name == "MS" { 3 } else { 6 };
+                let (n, len) = digits(width).filter(|n| n.1 as usize <= width)?;
+                clock += n * 10i64.pow(6 - len);
+            }
+            "MONTH" => month = take_word(&mut rest, &MONTHS)? + 1,
+            "MON" => month = take_word(&mut rest, &MONTHS.map(|name| &name[..3]))? + 1,
+            "DAY" => _ = take_word(&mut rest, &DAYS)?,
+            "DY" => _ = take_word(&mut rest, &DAYS.map(|name| &name[..3]))?,
+            "AM" | "PM" => {
+                (is_afternoon, is_twelve_hour) = (take_word(&mut rest, &["AM", "PM"])? == 1, true);
+            }
+            _ => return None,
+        }
+    }
+
+    if is_twelve_hour {
+        hour = (1..=12).contains(&hour).then_some(hour % 12 + 12 * i64::from(is_afternoon))?;
+    }
+    Some(midnight(year, month, day)? + hour * HOUR + clock)
+}
+
+/// Takes one of the words, ignoring case, and returns its index.
+fn take_word(rest: &mut &str, words: &[&str]) -> Option<i64> {
+    let starts = |word: &&str| rest.get(..word.len()).is_some_and(|s| s.eq_ignore_ascii_case(word));
+    let at = words.iter().position(starts)?;
+    *rest = &rest[words[at].len()..];
+    Some(at as i64)
+}

@@ -1,0 +1,299 @@
+//! Runs INSERT, UPDATE, DELETE and CREATE TABLE ... AS in the dialect `postgres`.
+//!
+//! A statement computes and checks all of its rows before it writes one. In a table of this
+//! dialect, each row is then written on the condition that its key is as the statement read it, so
+//! no concurrent write is lost. If none of its rows is written, the statement starts over.
+
+mod columns;
+mod rows;
+mod store;
+mod table;
+
+pub(crate) use store::KeyedStores;
+
+use crate::Connection;
+use crate::connection::interrupted;
+use crate::sink::Output;
+use columns::Columns;
+use rows::Evaluator;
+use std::collections::HashSet;
+use store::{Current, Written};
+use table::Table;
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_base::{Code, Error, Result};
+use wellhead_sql::clause_of;
+use wellhead_sql::parse::quoted;
+use wellhead_sql::plan::{arguments, conjuncts};
+use wellhead_sql::syntax::{Action, Change, NewRows, OnConflict, Parsed, Query, Statement, Update};
+use wellhead_streams::Expr;
+
+/// The rows that a statement writes, or those that it deletes.
+struct Planned {
+    rows: Columns,
+    deletes: bool,
+    /// What is known of their keys, if the writes are conditional.
+    current: Option<Current>,
+}
+
+pub(crate) struct Execution<'a> {
+    pub connection: &'a mut Connection,
+    pub change: &'a Change,
+    pub keep_waiting: &'a mut dyn FnMut() -> bool,
+    pub warnings: Vec<String>,
+}
+
+impl Execution<'_> {
+    pub fn run(mut self) -> Result<Output> {
+        if let Action::Create { if_not_exists, rows } = &self.change.action {
+            return self.create(*if_not_exists, rows);
+        }
+
+        let names = self.connection.names().clone();
+        let (table, clock) = (Table::open(&names, &self.change.table)?, SystemClock::default());
+        loop {
+            let evaluator = Evaluator::new(&table, self.change);
+            let planned = match &self.change.action {
+                Action::Insert { columns, rows, on_conflict } => {
+                    let new = self.new_rows(&evaluator, columns.as_deref(), rows)?;
+                    self.insert(&evaluator, new, on_conflict.as_ref())?
+                }
+                Action::Update(update) => self.update(&evaluator, update)?,
+                Action::Create { .. } => unreachable!("it was handled above"),
+            };
+
+            if let Some(planned) = planned {
+                let output = self.output(&evaluator, &planned)?;
+                if self.write(&table, planned)? == Written::All {
+                    return Ok(output);
+                }
+            }
+            if clock.mono_ms() as u128 > names.topics.timeout.as_millis() {
+                let why = format!(
+                    "other writers kept changing these rows of {}: nothing is written",
+                    table.name
+                );
+                return Err(Error::new(Code::VERSION_CONFLICT, why));
+            }
+        }
+    }
+
+    fn query(&mut self, query: &Query) -> Result<Columns> {
+        let statement = Statement::OneOff { query: query.clone(), describes: false };
+        let parsed = Parsed { statement, text: String::new(), position: query.position };
+        let mut output = self.connection.collect(&parsed, self.keep_waiting)?;
+        self.warnings.append(&mut output.warnings);
+        Columns::of_result(&output)
+    }
+
+    /// The rows of INSERT, with their defaults.
+    fn new_rows(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        names: Option<&[String]>,
+        rows: &NewRows,
+    ) -> Result<Columns> {
+        match rows {
+            NewRows::Values(rows) => evaluator.of_values(names, rows),
+            NewRows::Query(query) => evaluator.of_query(names, &self.query(query)?),
+        }
+    }
+
+    fn insert(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        new: Columns,
+        on_conflict: Option<&OnConflict>,
+    ) -> Result<Option<Planned>> {
+        let table = evaluator.table;
+        evaluator.check(&new)?;
+        table.check_conflict_clause(on_conflict)?;
+        if !table.is_guarded() {
+            return Ok(Some(Planned { rows: new, deletes: false, current: None }));
+        }
+
+        let keys = table.keys(&new)?;
+        let current = self.read_keys(table, &keys)?;
+        let (mut seen, mut absent, mut taken) = (HashSet::new(), Vec::new(), Vec::new());
+        for (key, row) in keys.iter().zip(0u32..) {
+            let (is_repeated, exists) = (!seen.insert(key), current.value(key).is_some());
+            match on_conflict {
+                _ if !is_repeated && !exists => absent.push(row),
+                None => return Err(table.duplicate(&new, row)),
+                Some(clause) if clause.assignments.is_empty() => {}
+                Some(_) if !is_repeated => taken.push(row),
+                Some(_) => {
+                    let why = "DO UPDATE cannot change a row twice: remove the duplicate keys";
+                    return Err(Error::invalid_arg(why));
+                }
+            }
+        }
+
+        let mut rows = new.take(&absent)?;
+        if let Some(clause) = on_conflict.filter(|clause| !clause.assignments.is_empty()) {
+            let keys: Vec<_> = taken.iter().map(|row| keys[*row as usize].clone()).collect();
+            let updated = evaluator.on_conflict(
+                clause,
+                &table.decode(&keys, &current)?,
+                &new.take(&taken)?,
+            )?;
+            evaluator.check(&updated)?;
+            rows = rows.followed_by(&updated)?;
+        }
+        Ok(Some(Planned { rows, deletes: false, current: Some(current) }))
+    }
+
+    /// None if a row has changed since the statement read it.
+    fn update(&mut self, evaluator: &Evaluator<'_>, update: &Update) -> Result<Option<Planned>> {
+        let (table, deletes) = (evaluator.table, update.assignments.is_empty());
+        table.check_update(&update.assignments)?;
+        // Only a query can compute a value from a subquery or another table.
+        let values = evaluator.bind_assignments(&evaluator.scope(), &update.assignments);
+        let values = values.ok().filter(|_| !update.reads_others);
+
+        let by_key = if values.is_some() { self.by_key(evaluator, update)? } else { None };
+        let (found, current) = match by_key {
+            Some((found, current)) => (found, Some(current)),
+            None => {
+                let query = if values.is_some() { &update.old_rows } else { &update.rows };
+                let Some(scanned) = self.by_query(evaluator, query)? else { return Ok(None) };
+                scanned
+            }
+        };
+
+        let old = evaluator.stored_part(&found)?;
+        let rows = match values {
+            Some(values) => evaluator.assign(&old, &old, &values)?,
+            None => {
+                evaluator.assign(&old, &found, &evaluator.selected(&found, &update.assignments)?)?
+            }
+        };
+        if !deletes {
+            evaluator.check(&rows)?;
+        }
+        Ok(Some(Planned { rows, deletes, current }))
+    }
+
+    /// The row that matches, without a query, if the condition gives the whole key.
+    fn by_key(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        update: &Update,
+    ) -> Result<Option<(Columns, Current)>> {
+        let table = evaluator.table;
+        let filter = update.filter.as_ref().filter(|_| table.is_guarded());
+        let Some(Ok(filter)) = filter.map(|e| evaluator.bind_condition(&evaluator.scope(), e))
+        else {
+            return Ok(None);
+        };
+        let value_of = |column: usize| {
+            conjuncts(&filter).into_iter().find_map(|e| match arguments(e, "=")? {
+                [Expr::Col(name), value]
+                    if *name == column.to_string() && value.columns().is_empty() =>
+                {
+                    Some(value)
+                }
+                _ => None,
+            })
+        };
+        let Some(wanted) = evaluator.of_key(&value_of) else { return Ok(None) };
+
+        let mut keys = table.keys(&wanted)?;
+        let current = self.read_keys(table, &keys)?;
+        keys.retain(|key| current.value(key).is_some());
+        Ok(Some((table.decode(&keys, &current)?.filter(&filter)?, current)))
+    }
+
+    /// None if one of the rows has changed since the query began.
+    fn by_query(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        query: &Query,
+    ) -> Result<Option<(Columns, Option<Current>)>> {
+        let table = evaluator.table;
+        let ends =
+            table.is_guarded().then(|| table.end_offsets(self.connection.names())).transpose()?;
+        let found = self.query(query)?;
+        let keys = table.keys(&evaluator.stored_part(&found)?)?;
+        let found = found.take(&first_of_each(&keys))?;
+
+        let Some(ends) = ends else { return Ok(Some((found, None))) };
+        let current = self.read_keys(table, &keys)?;
+        Ok((!current.has_changed_since(&ends)).then_some((found, Some(current))))
+    }
+
+    fn read_keys(&mut self, table: &Table, keys: &[Vec<u8>]) -> Result<Current> {
+        store::read(&self.connection.keyed_store(table.topic())?, keys, self.keep_waiting)
+    }
+
+    fn output(&self, evaluator: &Evaluator<'_>, planned: &Planned) -> Result<Output> {
+        let (count, table) = (planned.rows.len(), &evaluator.table.name);
+        let (rows, verb) = (
+            if count == 1 { "row" } else { "rows" },
+            match &self.change.action {
+                Action::Update(_) if planned.deletes => "deleted from",
+                Action::Update(_) => "updated in",
+                _ => "into",
+            },
+        );
+        let mut output = evaluator.returning(&planned.rows, &self.change.returning)?;
+        output.message = format!("{count} {rows} {verb} {table}");
+        (output.row_count, output.warnings) = (Some(count as u64), self.warnings.clone());
+        Ok(output)
+    }
+
+    fn write(
+        &mut self,
+        table: &Table,
+        Planned { rows, deletes, current }: Planned,
+    ) -> Result<Written> {
+        let records = table.encode(&rows, deletes)?;
+        if !(self.keep_waiting)() {
+            return Err(interrupted());
+        }
+        let written = match current {
+            Some(current) => {
+                let store = self.connection.keyed_store(table.topic())?;
+                store::write(&store, &records, &current, self.keep_waiting)
+            }
+            None => {
+                let names = self.connection.names();
+                names
+                    .client
+                    .write_records(table.topic(), records, names.topics.timeout)
+                    .map(|_| Written::All)
+            }
+        };
+        crate::note_change();
+        written
+    }
+
+    /// The table has no key, as in PostgreSQL.
+    fn create(&mut self, if_not_exists: bool, query: &Query) -> Result<Output> {
+        let (names, name) = (self.connection.names().clone(), &self.change.table);
+        if names.cluster_catalog()?.name_of(name).is_some() || names.topics.find(name)?.is_some() {
+            let message = format!("{name} already exists");
+            let unchanged = Output { message: message.clone(), ..Output::default() };
+            return if if_not_exists { Ok(unchanged) } else { Err(Error::invalid_arg(message)) };
+        }
+
+        let found = self.query(query)?;
+        let (columns, clause) =
+            (found.definitions().join(", "), clause_of(self.change.text.postgres.as_ref()));
+        let create =
+            crate::parse_script(&format!("CREATE TABLE {} ({columns}){clause}", quoted(name)))?;
+        names.execute_stored(&create, 0, names.topics.timeout)?;
+
+        let table = Table::open(&names, name)?;
+        let evaluator = Evaluator::new(&table, self.change);
+        let planned =
+            Planned { rows: evaluator.of_query(None, &found)?, deletes: false, current: None };
+        let output = self.output(&evaluator, &planned)?;
+        self.write(&table, planned).map(|_| output)
+    }
+}
+
+/// A join may match a row more than once.
+fn first_of_each(keys: &[Vec<u8>]) -> Vec<u32> {
+    let mut seen = HashSet::new();
+    keys.iter().zip(0..).filter(|(key, _)| seen.insert(*key)).map(|(_, row)| row).collect()
+}

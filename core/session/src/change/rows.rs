@@ -1,0 +1,332 @@
+//! Computes the rows that a statement writes: values, defaults, assignments and RETURNING.
+
+use super::columns::Columns;
+use super::table::{Table, violation};
+use crate::sink::Output;
+use sqlparser::ast::{self, SelectItem};
+use wellhead_base::env::{Clock, SystemClock};
+use wellhead_base::{Error, Result};
+use wellhead_sql::plan::{arguments, rewrite};
+use wellhead_sql::syntax::{Annotations, Change, OnConflict, Value};
+use wellhead_sql::typing::{self, Typed};
+use wellhead_sql::{Postgres, RowScope, column_name, with_large_stack};
+use wellhead_streams::arrow::arrow_array::{Array, ArrayRef, new_empty_array};
+use wellhead_streams::arrow::arrow_select::concat::concat;
+use wellhead_streams::chunk::kernel;
+use wellhead_streams::expr::PROCTIME;
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::{Chunk, Expr, Field, Scalar, Schema};
+
+/// An expression of this depth binds on any thread's stack.
+const SHALLOW_DEPTH: usize = 4;
+
+/// The index of a column, and its new value.
+type Assignment = (usize, Expr);
+
+pub struct Evaluator<'a> {
+    pub table: &'a Table,
+    change: &'a Change,
+    pg: Postgres,
+    now_ms: i64,
+}
+
+impl<'a> Evaluator<'a> {
+    pub fn new(table: &'a Table, change: &'a Change) -> Evaluator<'a> {
+        let pg = change.text.postgres.clone().unwrap_or_default();
+        Evaluator { table, change, pg, now_ms: SystemClock::default().wall_ms() }
+    }
+
+    /// The table's own columns.
+    pub fn scope(&self) -> RowScope {
+        RowScope::default().with(&self.change.alias, &self.table.columns)
+    }
+
+    fn bind(&self, scope: &RowScope, e: &ast::Expr, text: &Annotations) -> Result<Typed> {
+        let bind = || scope.bind(e, text);
+        let mut value = if is_shallow(e, SHALLOW_DEPTH) { bind() } else { with_large_stack(bind) }?;
+        let now = Expr::Lit(Scalar::Timestamp(self.now_ms));
+        rewrite(&mut value.expr, &mut |part| arguments(part, PROCTIME).map(|_| now.clone()));
+        Ok(value)
+    }
+
+    pub fn bind_condition(&self, scope: &RowScope, e: &ast::Expr) -> Result<Expr> {
+        Ok(typing::condition(self.bind(scope, e, &self.change.text)?)?.expr)
+    }
+
+    /// Converts a value for a column. None is its default.
+    fn for_column(&self, value: Option<Typed>, column: usize) -> Result<Expr> {
+        let (rules, ty) = (self.table.rules(column), &self.table.columns[column].1);
+        let default =
+            rules.and_then(|rules| rules.default.as_ref()).zip(self.table.constraints.as_ref());
+        let value = match (value, default) {
+            (Some(value), _) => value,
+            (None, Some((e, declared))) => self.bind(&RowScope::default(), e, &declared.text)?,
+            (None, None) => typing::literal(Scalar::Null),
+        };
+        let declared = match rules {
+            Some(rules) => self.pg.assign(value, &rules.target),
+            None => Ok(value),
+        };
+        Ok(declared
+            .and_then(|value| self.pg.store(value, ty))
+            .map_err(|e| self.in_column(column, &e))?
+            .expr)
+    }
+
+    fn in_column(&self, column: usize, e: &Error) -> Error {
+        e.reworded(format!("column {}: {}", self.table.columns[column].0, e.message()))
+    }
+
+    fn compute(&self, input: &Columns, (column, e): &Assignment) -> Result<ArrayRef> {
+        input.evaluate(e).map_err(|e| self.in_column(*column, &e))
+    }
+
+    /// The columns that `count` values go to.
+    fn targets(&self, names: Option<&[String]>, count: usize) -> Result<Vec<usize>> {
+        let all = match names {
+            Some(names) => {
+                names.iter().map(|name| self.table.index(name)).collect::<Result<Vec<_>>>()?
+            }
+            None => (0..self.table.columns.len().min(count)).collect(),
+        };
+        if let Some(at) = (0..all.len()).find(|at| all[..*at].contains(&all[*at])) {
+            return Err(self.in_column(all[at], &Error::invalid_arg("it is named twice")));
+        }
+        if all.len() != count {
+            return Err(Error::invalid_arg(format!(
+                "INSERT has {} column(s), and {count} value(s)",
+                all.len()
+            )));
+        }
+        Ok(all)
+    }
+
+    /// Fills each column with `given`, or else with its default.
+    fn complete(
+        &self,
+        len: usize,
+        given: &dyn Fn(usize) -> Option<Result<ArrayRef>>,
+    ) -> Result<Columns> {
+        let default =
+            |column| self.compute(&Columns::blank(len), &(column, self.for_column(None, column)?));
+        let arrays = (0..self.table.columns.len())
+            .map(|column| given(column).unwrap_or_else(|| default(column)));
+        Ok(Columns::new(self.table.columns.clone(), arrays.collect::<Result<_>>()?, len))
+    }
+
+    pub fn of_query(&self, names: Option<&[String]>, found: &Columns) -> Result<Columns> {
+        let targets = self.targets(names, found.names.len())?;
+        self.complete(found.len(), &|column| {
+            let value = found.column(targets.iter().position(|target| *target == column)?);
+            Some(
+                self.for_column(Some(value), column)
+                    .and_then(|e| self.compute(found, &(column, e))),
+            )
+        })
+    }
+
+    pub fn of_values(&self, names: Option<&[String]>, rows: &[Vec<Value>]) -> Result<Columns> {
+        if rows.iter().any(|row| row.len() != rows[0].len()) {
+            return Err(Error::invalid_arg("the rows of VALUES must have the same length"));
+        }
+        let targets = self.targets(names, rows[0].len())?;
+        self.complete(rows.len(), &|column| {
+            let at = targets.iter().position(|target| *target == column)?;
+            Some(self.of_cells(column, &mut rows.iter().map(|row| row[at].as_ref())))
+        })
+    }
+
+    /// Converts each run of constants of one type together, which is much faster.
+    fn of_cells(
+        &self,
+        column: usize,
+        cells: &mut dyn Iterator<Item = Option<&ast::Expr>>,
+    ) -> Result<ArrayRef> {
+        let (scope, one) = (RowScope::default(), Columns::blank(1));
+        let cells =
+            cells.map(|cell| cell.map(|e| self.bind(&scope, e, &self.change.text)).transpose());
+        let cells = cells.collect::<Result<Vec<_>>>()?;
+
+        let mut parts = vec![new_empty_array(&self.table.columns[column].1.physical().arrow())];
+        for run in cells.chunk_by(|a, b| a.as_ref().map(|a| &a.ty) == b.as_ref().map(|b| &b.ty)) {
+            let (input, value) = match &run[0] {
+                Some(first) if run.len() > 1 && first.ty != SqlType::Null => {
+                    let values = run
+                        .iter()
+                        .flatten()
+                        .map(|value| self.compute(&one, &(column, value.expr.clone())));
+                    let values = concatenated(&values.collect::<Result<Vec<_>>>()?)?;
+                    let input = Columns::new(
+                        vec![(String::new(), first.ty.clone())],
+                        vec![values],
+                        run.len(),
+                    );
+                    let value = input.column(0);
+                    (input, Some(value))
+                }
+                first => (Columns::blank(run.len()), first.clone()),
+            };
+            parts.push(self.compute(&input, &(column, self.for_column(value, column)?))?);
+        }
+        concatenated(&parts)
+    }
+
+    /// A row that has only its key. None unless `value_of` gives each part in the column's type.
+    pub fn of_key<'e>(&self, value_of: &dyn Fn(usize) -> Option<&'e Expr>) -> Option<Columns> {
+        let mut arrays = Vec::new();
+        for (column, (_, ty)) in self.table.columns.iter().enumerate() {
+            let (is_key, null) =
+                (self.table.key().contains(&column), Expr::Lit(Scalar::Null).cast(ty.physical()));
+            let value =
+                Columns::blank(1).evaluate(if is_key { value_of(column)? } else { &null }).ok()?;
+            let fits = *value.data_type() == ty.physical().arrow() && value.is_valid(0) == is_key;
+            arrays.push(Some(value).filter(|_| fits)?);
+        }
+        Some(Columns::new(self.table.columns.clone(), arrays, 1))
+    }
+
+    /// The table's columns, with which the result of a query begins.
+    pub fn stored_part(&self, found: &Columns) -> Result<Columns> {
+        let column = |(name, ty): &(String, SqlType)| {
+            let at = found.names.iter().position(|(other, _)| other == name).expect("* lists it");
+            found.evaluate(&self.pg.store(found.column(at), ty)?.expr)
+        };
+        let arrays = self.table.columns.iter().map(column).collect::<Result<_>>()?;
+        Ok(Columns::new(self.table.columns.clone(), arrays, found.len()))
+    }
+
+    pub fn bind_assignments(
+        &self,
+        scope: &RowScope,
+        written: &[(String, Value)],
+    ) -> Result<Vec<Assignment>> {
+        let bind = |(name, value): &(String, Value)| {
+            let value =
+                value.as_ref().map(|e| self.bind(scope, e, &self.change.text)).transpose()?;
+            let column = self.table.index(name)?;
+            Ok((column, self.for_column(value, column)?))
+        };
+        written.iter().map(bind).collect()
+    }
+
+    /// The assignments whose values are the last columns of a query's result.
+    pub fn selected(
+        &self,
+        found: &Columns,
+        written: &[(String, Value)],
+    ) -> Result<Vec<Assignment>> {
+        let bind = |((name, value), at): (&(String, Value), usize)| {
+            let column = self.table.index(name)?;
+            Ok((column, self.for_column(value.as_ref().map(|_| found.column(at)), column)?))
+        };
+        written.iter().zip(found.names.len() - written.len()..).map(bind).collect()
+    }
+
+    /// `input` has what the assignments read of each row.
+    pub fn assign(
+        &self,
+        old: &Columns,
+        input: &Columns,
+        assignments: &[Assignment],
+    ) -> Result<Columns> {
+        let mut new = old.clone();
+        for assignment in assignments {
+            new.arrays[assignment.0] = self.compute(input, assignment)?;
+        }
+        Ok(new)
+    }
+
+    /// The rows that DO UPDATE makes of the stored ones and the proposed ones.
+    pub fn on_conflict(
+        &self,
+        clause: &OnConflict,
+        old: &Columns,
+        excluded: &Columns,
+    ) -> Result<Columns> {
+        let (scope, mut both) =
+            (self.scope().with("excluded", &self.table.columns), old.beside(excluded));
+        if let Some(condition) = &clause.filter {
+            both = both.filter(&self.bind_condition(&scope, condition)?)?;
+        }
+        let old =
+            Columns::new(old.names.clone(), both.arrays[..old.arrays.len()].to_vec(), both.len());
+        self.assign(&old, &both, &self.bind_assignments(&scope, &clause.assignments)?)
+    }
+
+    /// Fails if a row breaks NOT NULL or CHECK, or lacks a part of its key.
+    pub fn check(&self, rows: &Columns) -> Result<()> {
+        let (table, name) = (self.table, &self.table.name);
+        for (column, values) in rows.arrays.iter().enumerate() {
+            let is_required =
+                table.key().contains(&column) || table.rules(column).is_some_and(|r| r.is_required);
+            if is_required && values.logical_null_count() > 0 {
+                return Err(violation(&format!(
+                    "the column {} of {name} cannot be null",
+                    table.columns[column].0
+                )));
+            }
+        }
+
+        let Some(declared) = &table.constraints else { return Ok(()) };
+        for (text, condition) in &declared.checks {
+            let scope = RowScope::default().with(name, &table.columns);
+            let holds = typing::condition(self.bind(&scope, condition, &declared.text)?)?.expr;
+            if rows.filter(&holds.not())?.len() > 0 {
+                return Err(violation(&format!("a row of {name} would break {text}")));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn returning(&self, rows: &Columns, items: &[SelectItem]) -> Result<Output> {
+        let (scope, mut values) = (self.scope(), Vec::new());
+        for item in items {
+            let (name, e) =
+                match item {
+                    SelectItem::UnnamedExpr(e) => (column_name(e), e),
+                    SelectItem::ExprWithAlias { expr, alias } => (alias.value.clone(), expr),
+                    SelectItem::Wildcard(_) if item.to_string() == "*" => {
+                        values.extend(rows.names.iter().zip(0..).map(|((name, _), at)| {
+                            (name.clone(), typing::scanned(rows.column(at)))
+                        }));
+                        continue;
+                    }
+                    _ => {
+                        return Err(Error::invalid_arg(format!(
+                            "RETURNING {item} is not supported: list the columns"
+                        )));
+                    }
+                };
+            values.push((name, self.bind(&scope, e, &self.change.text)?));
+        }
+        if values.is_empty() {
+            return Ok(Output::default());
+        }
+
+        let fields = values.iter().map(|(name, value)| Field::new(name, value.ty.physical()));
+        let arrays =
+            values.iter().map(|(_, value)| rows.evaluate(&value.expr)).collect::<Result<_>>()?;
+        let chunk = Chunk::new(Schema::new(fields.collect(), 0)?, arrays, vec![0; rows.len()]);
+        let types = values.into_iter().map(|(_, value)| value.ty).collect();
+        Ok(Output { chunks: vec![chunk], types, ..Output::default() })
+    }
+}
+
+fn concatenated(parts: &[ArrayRef]) -> Result<ArrayRef> {
+    concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>()).map_err(kernel)
+}
+
+/// Whether it is made of a few operators, names and literals, as parameters are.
+fn is_shallow(e: &ast::Expr, depth: usize) -> bool {
+    use ast::Expr as E;
+    let part = |e| depth > 0 && is_shallow(e, depth - 1);
+    match e {
+        E::Value(_) | E::TypedString(_) | E::Identifier(_) | E::CompoundIdentifier(_) => true,
+        E::Nested(inner) | E::UnaryOp { expr: inner, .. } | E::Cast { expr: inner, .. } => {
+            part(inner)
+        }
+        E::Interval(interval) => part(&interval.value),
+        E::BinaryOp { left, right, .. } => part(left) && part(right),
+        _ => false,
+    }
+}

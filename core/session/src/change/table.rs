@@ -1,0 +1,164 @@
+//! The table that a statement changes: its columns, their rules, and its records.
+
+use super::columns::Columns;
+use super::store::Current;
+use crate::namespace::Namespace;
+use std::collections::HashMap;
+use wellhead_base::{Error, Result};
+use wellhead_client::TopicPartition;
+use wellhead_client::admin::OffsetSpec;
+use wellhead_sql::parse::parse_constraints;
+use wellhead_sql::syntax::{ColumnRules, Constraints, OnConflict, Value};
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::sql::{Catalog, EncodedRecord, Kind, names};
+
+pub struct Table {
+    catalog: Catalog,
+    pub name: String,
+    topic: String,
+    /// The stored columns, in the order of their declaration.
+    pub columns: Vec<(String, SqlType)>,
+    /// For each field of a record, key first, its index in `columns`.
+    fields: Vec<usize>,
+    /// 0 if it only appends.
+    key_len: usize,
+    /// None unless the dialect `postgres` has declared it.
+    pub constraints: Option<Constraints>,
+}
+
+impl Table {
+    pub fn open(names: &Namespace, name: &str) -> Result<Table> {
+        let catalog = names.client.catalog_with_target(name, names.topics.timeout)?;
+        let (entry, kind, schema) = catalog.find(name)?;
+        let (Some(sink), false) = (&entry.sink, catalog.is_query_result(name)) else {
+            let why =
+                format!("{} is computed by a query: change the tables that it reads", entry.name);
+            return Err(Error::invalid_arg(why));
+        };
+
+        let mut columns = catalog.columns(name)?;
+        columns.retain(|(name, _)| schema.index(name).is_some());
+        let index = |field: &wellhead_streams::Field| {
+            columns.iter().position(|(name, _)| *name == field.name)
+        };
+        let fields = schema.fields().iter().map(index).collect::<Option<_>>();
+        let fields = fields.expect("a declaration lists all of its fields");
+        let key_len = if kind == Kind::Stream { 0 } else { schema.key_len() };
+        let constraints = catalog.declaration(name).map(parse_constraints).transpose()?;
+        let (name, topic) = (entry.name.clone(), sink.topic.clone());
+        Ok(Table { catalog, name, topic, columns, fields, key_len, constraints })
+    }
+
+    pub fn topic(&self) -> &str {
+        &self.topic
+    }
+
+    /// Whether its rows are written conditionally.
+    pub fn is_guarded(&self) -> bool {
+        self.key_len > 0 && self.constraints.is_some()
+    }
+
+    /// The indexes of the key's columns.
+    pub fn key(&self) -> &[usize] {
+        &self.fields[..self.key_len]
+    }
+
+    pub fn index(&self, column: &str) -> Result<usize> {
+        names::find(column, self.columns.iter().map(|(name, _)| name.as_str()))
+            .ok_or_else(|| Error::invalid_arg(format!("{} has no column \"{column}\"", self.name)))
+    }
+
+    pub fn rules(&self, column: usize) -> Option<&ColumnRules> {
+        self.constraints.as_ref()?.columns.iter().find(|rules| rules.name == self.columns[column].0)
+    }
+
+    pub fn check_update(&self, assignments: &[(String, Value)]) -> Result<()> {
+        if self.key_len == 0 {
+            let why = format!(
+                "{} has no primary key, so it only appends: declare it with one",
+                self.name
+            );
+            return Err(Error::invalid_arg(why));
+        }
+        let mut assigned = Vec::new();
+        for (column, _) in assignments {
+            let index = self.index(column)?;
+            if self.key().contains(&index) {
+                let why =
+                    format!("{column} is part of the key: DELETE the row, and INSERT another");
+                return Err(Error::invalid_arg(why));
+            } else if assigned.contains(&index) {
+                return Err(Error::invalid_arg(format!("the column {column} is assigned twice")));
+            }
+            assigned.push(index);
+        }
+        Ok(())
+    }
+
+    pub fn check_conflict_clause(&self, clause: Option<&OnConflict>) -> Result<()> {
+        let Some(OnConflict { columns, assignments, .. }) = clause else { return Ok(()) };
+        if !self.is_guarded() {
+            let why = "ON CONFLICT needs a table that a connection has created with a PRIMARY KEY";
+            return Err(Error::invalid_arg(why));
+        }
+        let given = columns.iter().map(|name| self.index(name)).collect::<Result<Vec<_>>>()?;
+        let is_key = given.len() == self.key_len && self.key().iter().all(|at| given.contains(at));
+        if !given.is_empty() && !is_key {
+            return Err(Error::invalid_arg(
+                "the columns after ON CONFLICT must be the primary key",
+            ));
+        }
+        self.check_update(assignments)
+    }
+
+    pub fn duplicate(&self, rows: &Columns, row: u32) -> Error {
+        let values: Vec<_> =
+            self.key().iter().map(|column| rows.text(*column, row as usize)).collect();
+        let (name, key) = (&self.name, values.join(", "));
+        violation(&format!("{name} would have two rows with the key ({key}): add ON CONFLICT"))
+    }
+
+    /// With `deletes`, each record is a tombstone.
+    pub fn encode(&self, rows: &Columns, deletes: bool) -> Result<Vec<EncodedRecord>> {
+        let fields: Vec<_> =
+            self.fields.iter().map(|column| rows.arrays[*column].clone()).collect();
+        self.catalog.encode_columns(&self.name, &fields, deletes)
+    }
+
+    pub fn keys(&self, rows: &Columns) -> Result<Vec<Vec<u8>>> {
+        let records = self.encode(rows, true)?.into_iter();
+        Ok(records.map(|record| record.key.expect("a table's record has a key")).collect())
+    }
+
+    /// The current rows of these keys, which exist.
+    pub fn decode(&self, keys: &[Vec<u8>], current: &Current) -> Result<Columns> {
+        let values: Vec<_> = keys.iter().map(|key| current.value(key)).collect();
+        let keys: Vec<_> = keys.iter().map(|key| Some(&key[..])).collect();
+        let mut arrays: Vec<_> = self
+            .fields
+            .iter()
+            .zip(self.catalog.decode_records(&self.name, &keys, &values)?)
+            .collect();
+        arrays.sort_by_key(|(column, _)| **column);
+        Ok(Columns::new(
+            self.columns.clone(),
+            arrays.into_iter().map(|(_, array)| array).collect(),
+            keys.len(),
+        ))
+    }
+
+    /// By partition.
+    pub fn end_offsets(&self, names: &Namespace) -> Result<HashMap<i32, i64>> {
+        let partitions =
+            names.topics.find(&self.topic)?.map(|topic| topic.partitions).unwrap_or_default();
+        let spec = |id| (TopicPartition::new(self.topic.as_str(), id), OffsetSpec::Latest);
+        let specs: Vec<_> = partitions.iter().map(|partition| spec(partition.id)).collect();
+        let found = names.topics.admin.list_offsets(&specs, true, names.topics.timeout)?;
+        found.into_iter().map(|(of, end)| Ok((of.partition, end?.offset))).collect()
+    }
+}
+
+/// The error of a row that breaks a constraint.
+pub fn violation(why: &str) -> Error {
+    Error::new(wellhead_base::Code::INVALID_RECORD, why)
+}

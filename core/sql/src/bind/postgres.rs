@@ -1,0 +1,291 @@
+//! Binds the expressions whose syntax has another meaning in the dialect `postgres`, and names its
+//! columns. `typing::postgres` has the meaning of calls.
+
+use super::Binder;
+use super::naming::function_name;
+use super::scope::Visibility;
+use crate::syntax::{name_parts, unnested};
+use crate::typing::postgres::{self, Target};
+use crate::typing::{self, Typed};
+use crate::{Postgres, SqlType};
+use sqlparser::ast::{self, AccessExpr, BinaryOperator as B, Expr as E, Subscript, UnaryOperator};
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, Scalar};
+
+impl<'a> Binder<'a> {
+    pub fn postgres(&self) -> Option<&'a Postgres> {
+        self.text.postgres.as_ref()
+    }
+
+    /// None leaves the expression to the rules of both dialects.
+    pub fn postgres_node(&mut self, pg: &Postgres, e: &E) -> Result<Option<Typed>> {
+        if let Some(digits) = number(e) {
+            return postgres::number(&digits).map(Some);
+        }
+        Ok(Some(match e {
+            E::Identifier(name) => return self.whole_row(&name.value),
+            E::TypedString(typed) => {
+                let Some(text) = typed.value.value.clone().into_string() else { return Ok(None) };
+                pg.cast(typing::literal(text.into()), &Target::of(&typed.data_type)?)?
+            }
+            E::Cast { kind, expr, data_type, format: None } => {
+                let (value, target) = (self.expr(expr)?, Target::of(data_type)?);
+                match kind {
+                    ast::CastKind::TryCast | ast::CastKind::SafeCast => {
+                        pg.try_cast(value, &target)?
+                    }
+                    _ => pg.cast(value, &target)?,
+                }
+            }
+            E::Interval(interval) => self.postgres_interval(pg, interval)?,
+            E::CompoundFieldAccess { root, access_chain } => {
+                return self.subscripted(pg, root, access_chain);
+            }
+            E::Function(f) => return self.postgres_function(f),
+            _ => return self.postgres_call(e),
+        }))
+    }
+
+    /// Binds the operators and the calls with keywords.
+    fn postgres_call(&mut self, e: &E) -> Result<Option<Typed>> {
+        let (name, args) = match e {
+            E::BinaryOp { left, op: B::StringConcat, right } => {
+                ("||".into(), vec![self.concatenated(left)?, self.concatenated(right)?])
+            }
+            E::BinaryOp { left, op, right } if has_own_rule(op) => {
+                (op.to_string(), self.exprs(&[left, right])?)
+            }
+            E::UnaryOp { op: UnaryOperator::BitwiseNot, expr } => {
+                ("~".into(), self.exprs(&[expr])?)
+            }
+            E::AtTimeZone { timestamp, time_zone } => {
+                ("timezone".into(), self.exprs(&[time_zone, timestamp])?)
+            }
+            E::Extract { field, expr, .. } => {
+                let unit = typing::literal(field.to_string().trim_matches('\'').into());
+                ("extract".into(), vec![unit, self.expr(expr)?])
+            }
+            E::Substring { expr, substring_from, substring_for, .. } => {
+                let start = substring_from.as_deref().map(|e| self.expr(e)).transpose()?;
+                let mut args = vec![self.expr(expr)?, start.unwrap_or(typing::literal(1.into()))];
+                args.extend(substring_for.as_deref().map(|e| self.expr(e)).transpose()?);
+                ("substring".into(), args)
+            }
+            E::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
+                let mut args = self.exprs(&[expr, overlay_what, overlay_from])?;
+                args.extend(overlay_for.as_deref().map(|e| self.expr(e)).transpose()?);
+                ("overlay".into(), args)
+            }
+            E::SimilarTo { negated, expr, pattern, escape_char: None } => {
+                let args = self.exprs(&[expr, pattern])?;
+                let matches = self.call("similar", args)?;
+                return self.negate_if(*negated, matches).map(Some);
+            }
+            E::Like { negated: false, any: true, expr, pattern, escape_char: None } => {
+                return self.any_element(expr, "like", pattern).map(Some);
+            }
+            E::ILike { negated: false, any: true, expr, pattern, escape_char: None } => {
+                return self.any_element(expr, "ilike", pattern).map(Some);
+            }
+            _ => return Ok(None),
+        };
+        self.call(&name, args).map(Some)
+    }
+
+    /// A literal that is cast to text must not be read as an array or JSON, as a bare one is.
+    fn concatenated(&mut self, operand: &E) -> Result<Typed> {
+        let value = self.expr(operand)?;
+        let is_typed = matches!(unnested(operand), E::Cast { .. })
+            && matches!(value.expr, Expr::Lit(Scalar::String(_)))
+            && value.ty == SqlType::String;
+        if is_typed { self.call("concat", vec![value]) } else { Ok(value) }
+    }
+
+    /// The name of an item of FROM stands for its row, unless a column has it.
+    fn whole_row(&mut self, name: &str) -> Result<Option<Typed>> {
+        let Some(table) = self.block().qualifier(name).map(str::to_owned) else { return Ok(None) };
+        if self.column(&[name]).is_ok() {
+            return Ok(None);
+        }
+        let columns = self.block().inputs.iter();
+        let own = columns.filter(|b| b.qualifier == table && b.visibility != Visibility::Unlisted);
+        let args = own.flat_map(|b| [typing::literal(b.name.as_str().into()), b.value.clone()]);
+        let args = args.collect();
+        self.call("named_struct", args).map(Some)
+    }
+
+    fn postgres_interval(&mut self, pg: &Postgres, written: &ast::Interval) -> Result<Typed> {
+        let parse = |text: String| pg.convert(typing::literal(text.into()), &SqlType::PgInterval);
+        let value = self.expr(&written.value)?;
+        let text = match (&value.expr, &value.ty) {
+            (Expr::Lit(Scalar::String(text)), SqlType::String) => Some(text.trim().to_owned()),
+            _ => None,
+        };
+        let is_plain =
+            written.last_field.is_none() && written.fractional_seconds_precision.is_none();
+
+        match (text, &written.leading_field) {
+            (Some(text), None) => parse(text),
+            // PostgreSQL drops the smaller fields of any other text.
+            (Some(text), Some(unit)) if is_plain && text.parse::<i64>().is_ok() => {
+                parse(format!("{text} {unit}"))
+            }
+            (None, Some(unit)) if is_plain => {
+                self.call("*", vec![value, parse(format!("1 {unit}"))?])
+            }
+            _ => {
+                Err(Error::invalid_arg("write the units in the text, as in INTERVAL '1 day 02:30'"))
+            }
+        }
+    }
+
+    fn subscripted(
+        &mut self,
+        pg: &Postgres,
+        root: &E,
+        chain: &[AccessExpr],
+    ) -> Result<Option<Typed>> {
+        let Some(first) = chain.iter().position(|step| matches!(step, AccessExpr::Subscript(_)))
+        else {
+            return Ok(None);
+        };
+        let (root, access_chain) = (Box::new(root.clone()), chain[..first].to_vec());
+        let mut value = self.expr(&E::CompoundFieldAccess { root, access_chain })?;
+
+        for step in &chain[first..] {
+            let mut bound = |e: &Option<E>| e.as_ref().map(|e| self.expr(e)).transpose();
+            value = match step {
+                AccessExpr::Subscript(Subscript::Index { index }) => {
+                    pg.subscript(value, self.expr(index)?)?
+                }
+                AccessExpr::Subscript(Subscript::Slice {
+                    lower_bound,
+                    upper_bound,
+                    stride: None,
+                }) => pg.slice(value, bound(lower_bound)?, bound(upper_bound)?)?,
+                AccessExpr::Dot(E::Identifier(member)) => {
+                    pg.subscript(value, typing::literal(member.value.as_str().into()))?
+                }
+                other => return Err(Error::invalid_arg(format!("{other} is not supported here"))),
+            };
+        }
+        Ok(Some(value))
+    }
+
+    /// The type of a column with these values.
+    pub fn common_type(&self, values: &[Typed]) -> Result<SqlType> {
+        match (values, self.postgres()) {
+            ([first, rest @ ..], _) if rest.iter().all(|v| v.ty == first.ty) => {
+                Ok(first.ty.clone())
+            }
+            (_, Some(pg)) => pg.common_type(values),
+            (_, None) => typing::common_type(values),
+        }
+    }
+
+    pub fn convert(&self, value: Typed, to: &SqlType) -> Result<Expr> {
+        Ok(match self.postgres() {
+            _ if value.ty == *to => value.expr,
+            Some(pg) => pg.convert(value, to)?.expr,
+            None => typing::cast(value, to)?.expr,
+        })
+    }
+
+    /// Converts a column that the other dialect may have defined.
+    pub fn in_dialect(&self, column: Typed) -> Typed {
+        match self.postgres() {
+            Some(_) => postgres::from_classic(column),
+            // It describes the relation.
+            None if self.text.is_generated => column,
+            None => postgres::to_classic(column),
+        }
+    }
+}
+
+fn has_own_rule(op: &B) -> bool {
+    let is_shared = matches!(op, B::And | B::Or | B::Spaceship | B::DuckIntegerDivide)
+        || matches!(op, B::Plus | B::Minus | B::Multiply | B::Divide | B::Modulo)
+        || matches!(op, B::PGLikeMatch | B::PGNotLikeMatch | B::PGILikeMatch | B::PGNotILikeMatch)
+        || super::expression::comparison(op).is_some();
+    !is_shared && postgres::is_function(&op.to_string())
+}
+
+/// The text of a numeric literal, with its sign.
+fn number(e: &E) -> Option<String> {
+    match e {
+        E::Value(ast::ValueWithSpan { value: ast::Value::Number(digits, _), .. }) => {
+            Some(digits.clone())
+        }
+        E::UnaryOp { op: UnaryOperator::Minus, expr } if matches!(**expr, E::Value(_)) => {
+            Some(format!("-{}", number(expr)?))
+        }
+        _ => None,
+    }
+}
+
+/// The name of a select item without an alias.
+pub fn column_name(e: &E) -> String {
+    own_name(e).or_else(|| kind_name(e)).unwrap_or_else(|| "?column?".to_owned())
+}
+
+/// The name of a column or function, which a cast or CASE around it keeps.
+fn own_name(e: &E) -> Option<String> {
+    let name = match unnested(e) {
+        e @ (E::Identifier(_) | E::CompoundIdentifier(_)) => name_parts(e)?.pop()?,
+        E::Function(f) => return Some(function_name(f)),
+        E::Cast { expr: inner, .. } | E::Case { else_result: Some(inner), .. } => {
+            return own_name(inner);
+        }
+        E::CompoundFieldAccess { root, access_chain } => {
+            let member = |step: &AccessExpr| match step {
+                AccessExpr::Dot(member) => own_name(member),
+                AccessExpr::Subscript(_) => None,
+            };
+            return access_chain.iter().rev().find_map(member).or_else(|| own_name(root));
+        }
+        E::Subquery(query) => match query.body.as_select()?.projection.first()? {
+            ast::SelectItem::ExprWithAlias { alias, .. } => &alias.value,
+            ast::SelectItem::UnnamedExpr(e) => return Some(column_name(e)),
+            _ => return None,
+        },
+        E::Array(_) => "array",
+        E::AtTimeZone { .. } => "timezone",
+        E::Ceil { .. } => "ceil",
+        E::Exists { negated: false, .. } => "exists",
+        E::Extract { .. } => "extract",
+        E::Floor { .. } => "floor",
+        E::Overlay { .. } => "overlay",
+        E::Position { .. } => "position",
+        E::Substring { shorthand: true, .. } => "substr",
+        E::Substring { .. } => "substring",
+        E::Trim { trim_where: Some(ast::TrimWhereField::Leading), .. } => "ltrim",
+        E::Trim { trim_where: Some(ast::TrimWhereField::Trailing), .. } => "rtrim",
+        E::Trim { .. } => "btrim",
+        _ => return None,
+    };
+    Some(name.to_owned())
+}
+
+fn kind_name(e: &E) -> Option<String> {
+    let ty = match unnested(e) {
+        E::Case { .. } => return Some("case".to_owned()),
+        E::Interval(_) => return Some("interval".to_owned()),
+        E::Cast { data_type, .. } => data_type,
+        E::TypedString(typed) => &typed.data_type,
+        _ => return None,
+    };
+    let written = ty.to_string().to_ascii_lowercase();
+    let name = match written.split(['(', '[']).next()? {
+        _ if written.contains("with time zone") => "timestamptz",
+        "smallint" => "int2",
+        "int" | "integer" => "int4",
+        "bigint" => "int8",
+        "real" => "float4",
+        "float" | "double precision" => "float8",
+        "decimal" => "numeric",
+        "boolean" => "bool",
+        "character varying" => "varchar",
+        other => other.split(' ').next()?,
+    };
+    Some(name.to_owned())
+}

@@ -1,0 +1,196 @@
+//! The calls of the dialect `postgres` that stand for other syntax: aggregates that are made of
+//! others, set-returning functions, `ARRAY(query)`, and named arguments.
+
+use super::Binder;
+use super::from::Input;
+use super::naming::function_name;
+use super::scope::{Binding, Visibility};
+use crate::syntax::{arguments_of, name_position};
+use crate::typing::{self, Typed, postgres};
+use crate::{Position, aggregate};
+use sqlparser::ast::{self, Expr as E, FunctionArg, FunctionArgExpr, FunctionArguments};
+use sqlparser::parser::Parser;
+use std::ops::ControlFlow;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::text::grammar;
+
+/// Each aggregate in a definition has the clauses of the call.
+const COMPOSITE_AGGREGATES: [(&[&str], usize, &str); 3] = [
+    (&["avg", "mean"], 1, "sum(_exact($1)) / count($1)"),
+    (&["json_agg", "jsonb_agg"], 1, "to_jsonb(array_agg(to_jsonb($1)))"),
+    (
+        &["json_object_agg", "jsonb_object_agg"],
+        2,
+        "_pairs_to_jsonb(array_agg(ARRAY[to_jsonb($1), to_jsonb($2)]))",
+    ),
+];
+
+/// DataFusion's functions that have PostgreSQL's meaning. No other is used.
+#[rustfmt::skip]
+pub(super) const FOREIGN: [&str; 9] = [
+    "random", "uuid", "range", "corr", "covar_pop", "covar_samp", "regr_slope", "regr_intercept",
+    "regr_r2",
+];
+
+const INTERVAL_FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
+
+impl Binder<'_> {
+    /// None for a plain call.
+    pub fn postgres_function(&mut self, f: &ast::Function) -> Result<Option<Typed>> {
+        let (name, position) = (function_name(f), name_position(&f.name));
+        if let Some((_, count, text)) = COMPOSITE_AGGREGATES.iter().find(|a| a.0.contains(&&*name))
+        {
+            let args = arguments_of(f)?;
+            if args.len() != *count {
+                return Err(Error::invalid_arg(format!("{name} takes {count} argument(s)")));
+            }
+            return self.expr(&instantiate(text, f, &args)).map(Some);
+        }
+
+        Ok(Some(match (name.as_str(), &f.args) {
+            ("array", FunctionArguments::Subquery(query)) => self.array_of_rows(f, query)?,
+            ("make_interval", FunctionArguments::List(list)) => self.make_interval(&list.args)?,
+            // A statement computes these once for each row that it writes.
+            ("random" | "gen_random_uuid", _)
+                if self.writes_rows && arguments_of(f)?.is_empty() =>
+            {
+                typing::call(
+                    if name == "random" { "_pg_random" } else { "_pg_random_uuid" },
+                    Vec::new(),
+                )?
+            }
+            ("gen_random_uuid", _) if self.is_foreign("uuid") => self.call("uuid", Vec::new())?,
+            _ if returns_set(&name) => self.unnest_call(&[&as_list(f)], position)?,
+            _ => return Ok(None),
+        }))
+    }
+
+    /// A set-returning function in FROM. None for any other name.
+    pub fn set_function(
+        &mut self,
+        factor: &ast::TableFactor,
+        at: Position,
+    ) -> Result<Option<Input>> {
+        let (name, args, ordinality, alias) = match factor {
+            ast::TableFactor::Table { name, args: Some(args), with_ordinality, alias, .. } => {
+                (name, &args.args, *with_ordinality, alias)
+            }
+            ast::TableFactor::Function { name, args, with_ordinality, alias, .. } => {
+                (name, args, *with_ordinality, alias)
+            }
+            _ => return Ok(None),
+        };
+        let list = ast::FunctionArgumentList {
+            duplicate_treatment: None,
+            args: args.clone(),
+            clauses: Vec::new(),
+        };
+        let E::Function(blank) = parse("f()") else { unreachable!("it is a call") };
+        let call =
+            ast::Function { name: name.clone(), args: FunctionArguments::List(list), ..blank };
+        let function = function_name(&call);
+        if !returns_set(&function) {
+            return Ok(None);
+        }
+
+        self.count_relation()?;
+        let mut input =
+            self.unnest_as(&function, &[&as_list(&call)], ordinality, alias.as_ref(), at)?;
+        // Its column is called `value`, and the alias stands for that too.
+        if function.contains("array_elements")
+            && alias.as_ref().is_none_or(|a| a.columns.is_empty())
+        {
+            let synonym = Binding { visibility: Visibility::Unlisted, ..input.bindings[0].clone() };
+            "value".clone_into(&mut input.bindings[0].name);
+            input.bindings.push(synonym);
+        }
+        if let Some(alias) = alias {
+            self.apply_alias(&mut input, alias)?;
+        }
+        Ok(Some(input))
+    }
+
+    fn array_of_rows(&mut self, f: &ast::Function, query: &ast::Query) -> Result<Typed> {
+        let mut e =
+            instantiate("coalesce((SELECT array_agg(x) FROM (SELECT 1) AS a (x)), '{}')", f, &[]);
+        let _ = ast::visit_expressions_mut(&mut e, |part| {
+            if let E::Subquery(outer) = part
+                && let ast::SetExpr::Select(select) = &mut *outer.body
+                && let ast::TableFactor::Derived { subquery, lateral, .. } =
+                    &mut select.from[0].relation
+            {
+                (**subquery, *lateral) = (query.clone(), true);
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        self.expr(&e)
+    }
+
+    fn make_interval(&mut self, written: &[FunctionArg]) -> Result<Typed> {
+        let mut args = vec![typing::literal(0.into()); INTERVAL_FIELDS.len()];
+        for (nth, arg) in written.iter().enumerate() {
+            let field = |name: &ast::Ident| {
+                INTERVAL_FIELDS.iter().position(|f| f.eq_ignore_ascii_case(&name.value))
+            };
+            let (at, value) = match arg {
+                FunctionArg::Unnamed(value) => (Some(nth), value),
+                FunctionArg::Named { name, arg, .. } => (field(name), arg),
+                FunctionArg::ExprNamed { arg, .. } => (None, arg),
+            };
+            let (Some(slot), FunctionArgExpr::Expr(e)) =
+                (at.and_then(|at| args.get_mut(at)), value)
+            else {
+                let known = INTERVAL_FIELDS.join(", ");
+                return Err(Error::invalid_arg(format!("make_interval takes {known}")));
+            };
+            *slot = self.expr(e)?;
+        }
+        self.call("make_interval", args)
+    }
+}
+
+/// `typing::postgres` defines its list under the same name after an underscore.
+fn returns_set(name: &str) -> bool {
+    let is_helper = ["exact", "json_delete", "pairs_to_jsonb"].contains(&name);
+    !is_helper && postgres::is_function(&format!("_{name}"))
+}
+
+fn as_list(f: &ast::Function) -> E {
+    let mut list = f.clone();
+    if let Some(ast::ObjectNamePart::Identifier(name)) = list.name.0.last_mut() {
+        name.value.insert(0, '_');
+    }
+    E::Function(list)
+}
+
+/// The result has no positions, so errors get that of the call.
+fn parse(text: &str) -> E {
+    let tokens = wellhead_expr::expr::text::tokenize(text).expect("a definition is valid");
+    let tokens = tokens.into_iter().map(|token| token.token).collect();
+    Parser::new(grammar(true)).with_tokens(tokens).parse_expr().expect("a definition is valid")
+}
+
+/// Replaces the placeholders of a definition, and gives its aggregates the clauses of `call`.
+fn instantiate(text: &str, call: &ast::Function, args: &[&E]) -> E {
+    let mut e = parse(text);
+    // A node is visited after its parts, so the arguments are not visited.
+    let _ = ast::visit_expressions_mut(&mut e, |part| {
+        match part {
+            E::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) => {
+                *part = args[usize::from(name == "$2")].clone();
+            }
+            E::Function(f) if aggregate::is_known(&function_name(f)) && !args.is_empty() => {
+                let mut with_clauses = ast::Function { name: f.name.clone(), ..call.clone() };
+                if let (FunctionArguments::List(own), FunctionArguments::List(list)) =
+                    (&f.args, &mut with_clauses.args)
+                {
+                    list.args.clone_from(&own.args);
+                }
+                *f = with_clauses;
+            }
+            _ => {}
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    e
+}

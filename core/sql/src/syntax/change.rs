@@ -1,0 +1,78 @@
+//! The statements of the dialect `postgres` that write rows, and the rules of a table's columns.
+
+use super::{Annotations, Query};
+use crate::typing::postgres::Target;
+use sqlparser::ast;
+
+/// An expression, or with None the keyword DEFAULT.
+pub type Value = Option<ast::Expr>;
+
+/// INSERT, UPDATE, DELETE or CREATE TABLE ... AS. A connection runs it, once.
+#[derive(Clone, Debug)]
+pub struct Change {
+    pub table: String,
+    /// The name by which its expressions qualify the table's columns.
+    pub alias: String,
+    pub action: Action,
+    pub returning: Vec<ast::SelectItem>,
+    pub text: Annotations,
+}
+
+#[derive(Clone, Debug)]
+pub enum Action {
+    Insert {
+        columns: Option<Vec<String>>,
+        rows: NewRows,
+        on_conflict: Option<OnConflict>,
+    },
+    /// Without assignments, it is DELETE.
+    Update(Box<Update>),
+    Create {
+        if_not_exists: bool,
+        rows: Query,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub enum NewRows {
+    Values(Vec<Vec<Value>>),
+    Query(Box<Query>),
+}
+
+#[derive(Clone, Debug)]
+pub struct OnConflict {
+    /// Empty for any conflict.
+    pub columns: Vec<String>,
+    /// Empty for DO NOTHING.
+    pub assignments: Vec<(String, Value)>,
+    pub filter: Option<ast::Expr>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Update {
+    pub assignments: Vec<(String, Value)>,
+    /// WHERE, unless it may read the other tables of FROM or USING.
+    pub filter: Option<ast::Expr>,
+    /// The table's columns of the rows that match, and then the value of each assignment.
+    pub rows: Query,
+    /// The same without the values.
+    pub old_rows: Query,
+    pub reads_others: bool,
+}
+
+/// What the column list of CREATE says about the rows that a statement writes.
+#[derive(Clone, Debug, Default)]
+pub struct Constraints {
+    pub text: Annotations,
+    pub columns: Vec<ColumnRules>,
+    /// Each with its text.
+    pub checks: Vec<(String, ast::Expr)>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ColumnRules {
+    pub name: String,
+    pub target: Target,
+    pub default: Value,
+    pub is_required: bool,
+}

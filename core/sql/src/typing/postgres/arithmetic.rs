@@ -1,0 +1,143 @@
+//! Arithmetic, and the functions of numbers.
+
+use super::super::literals::int;
+use super::super::{self as classic, Typed, decimals, physical};
+use super::coercion::{is_untyped, read_number};
+use super::functions::Definition;
+use super::functions::Parameter::{Any, Exact, Float, Int, More, Numeric, Text};
+use super::time::is_temporal;
+use super::types::WHOLE_NUMERIC;
+use super::{constant_int, kernel, null};
+use crate::Postgres;
+use wellhead_base::Result;
+use wellhead_expr::decimal::DIGITS_MAX;
+use wellhead_expr::expr::{call, lit};
+use wellhead_expr::logical::SqlType;
+
+/// The scale of a quotient that has at most 18 digits before the point, and of any other.
+const QUOTIENT_SCALES: (u8, u8) = (20, 16);
+
+pub(super) const DEFINITIONS: &[Definition] = &[
+    (&["round"], &[Numeric], |_, a| physical::call("round", a)),
+    (&["round"], &[Float], |_, mut a| Ok(kernel("_pg_round", [a.remove(0).expr], SqlType::Float))),
+    (&["round"], &[Exact, Int], |_, a| with_scale("round", a)),
+    (&["round"], &[Float, Int], |_, a| physical::call("round", a)),
+    (&["trunc"], &[Exact, Int], |_, a| with_scale("trunc", a)),
+    (&["trunc"], &[Float, Int], |_, a| physical::call("trunc", a)),
+    (&["trunc"], &[Numeric], |_, a| physical::call("trunc", a)),
+    (&["trunc"], &[Float], |_, a| physical::call("trunc", a)),
+    (&["floor"], &[Numeric], |_, a| physical::call("floor", a)),
+    (&["floor"], &[Float], |_, a| physical::call("floor", a)),
+    (&["ceil", "ceiling"], &[Numeric], |_, a| physical::call("ceil", a)),
+    (&["ceil", "ceiling"], &[Float], |_, a| physical::call("ceil", a)),
+    (&["sign"], &[Numeric], |pg, a| pg.convert(physical::call("sign", a)?, &WHOLE_NUMERIC)),
+    (&["sign"], &[Float], |pg, a| pg.convert(physical::call("sign", a)?, &SqlType::Float)),
+    (&["div"], &[Exact, Exact], |_, mut a| {
+        a.push(int(scale_of(&a[0]).into()));
+        physical::call("trunc", vec![physical::call("_divide", a)?])
+    }),
+    (&["mod"], &[Any, Any], |pg, mut a| pg.arithmetic("%", a.remove(0), a.remove(0))),
+    (&["^", "power", "pow"], &[Float, Float], |_, a| physical::call("_pg_power", a)),
+    (&["log"], &[Float], |_, a| physical::call("log10", a)),
+    (&["log"], &[Float, Float], |_, a| physical::call("log", a)),
+    (&["num_nulls"], &[Any, More], |_, a| count_where("is_null", a)),
+    (&["num_nonnulls"], &[Any, More], |_, a| count_where("is_not_null", a)),
+    (&["width_bucket"], &[Float, Float, Float, Int], |_, a| physical::call("_pg_width_bucket", a)),
+    (&["to_hex"], &[Int], |_, a| physical::call("_pg_to_hex", a)),
+    (&["to_char"], &[Exact, Text], number_text),
+    (&["to_char"], &[Float, Text], number_text),
+    (&["&"], &[Int, Int], |_, a| bits("&", a)),
+    (&["|"], &[Int, Int], |_, a| bits("|", a)),
+    (&["#"], &[Int, Int], |_, a| bits("#", a)),
+    (&["<<"], &[Int, Int], |_, a| bits("<<", a)),
+    (&[">>"], &[Int, Int], |_, a| bits(">>", a)),
+    (&["~"], &[Int], |_, mut a| Ok(kernel("-", [lit(-1), a.remove(0).expr], SqlType::Int))),
+    // The mean of integers is a numeric.
+    (&["_exact"], &[Exact], |_, mut a| Ok(a.remove(0))),
+    (&["_exact"], &[Any], |_, mut a| Ok(a.remove(0))),
+];
+
+impl Postgres {
+    /// Types `+`, `-`, `*`, `/` or `%`.
+    pub(super) fn arithmetic(&self, operator: &str, a: Typed, b: Typed) -> Result<Typed> {
+        if is_temporal(&a.ty) || is_temporal(&b.ty) {
+            return self.time_arithmetic(operator, a, b);
+        }
+        if a.ty == SqlType::Json && operator == "-" && b.ty != SqlType::Json {
+            return self.call("_json_delete", vec![a, b]);
+        }
+
+        let types = [a.ty.clone(), b.ty.clone()];
+        let beside = |value: Typed, other: &SqlType| match value.ty {
+            _ if *other == SqlType::Float && (is_untyped(&value) || value.ty.is_numeric()) => {
+                self.convert(value, other)
+            }
+            SqlType::Null => Ok(null(if other.is_numeric() { other } else { &SqlType::Int })),
+            _ => read_number(value),
+        };
+        let args = vec![beside(a, &types[1])?, beside(b, &types[0])?];
+        let is_exact = |value: &Typed| value.ty.is_numeric() && value.ty != SqlType::Float;
+        match operator {
+            "/" if args.iter().all(|value| value.ty == SqlType::Int) => physical::call("div", args),
+            "/" if args.iter().all(is_exact) => quotient(args),
+            "*" if args.iter().all(is_exact) => decimals::multiplicative(operator, args),
+            _ => physical::call(operator, args),
+        }
+    }
+}
+
+pub(super) fn negate(value: Typed) -> Result<Typed> {
+    match value.ty {
+        SqlType::PgInterval => Ok(super::of_packed(call("neg", [super::packed(value)]))),
+        _ => classic::call("neg", vec![read_number(value)?]),
+    }
+}
+
+fn count_where(test: &str, values: Vec<Typed>) -> Result<Typed> {
+    values.into_iter().try_fold(int(0), |sum, value| {
+        let one = classic::cast(classic::call(test, vec![value])?, &SqlType::Int)?;
+        physical::call("+", vec![sum, one])
+    })
+}
+
+fn scale_of(value: &Typed) -> u8 {
+    if let SqlType::Decimal { scale, .. } = value.ty { scale } else { 0 }
+}
+
+fn quotient(mut args: Vec<Typed>) -> Result<Typed> {
+    let digits = match (&args[0].ty, constant_int(&args[0].expr)) {
+        (SqlType::Decimal { precision, scale }, _) => precision - scale,
+        (_, Some(n)) => n.unsigned_abs().to_string().len() as u8,
+        _ => 19,
+    };
+    let (longer, shorter) = QUOTIENT_SCALES;
+    let scale = if digits + scale_of(&args[1]) <= DIGITS_MAX - longer { longer } else { shorter };
+    args.push(int(scale.max(scale_of(&args[0])).into()));
+    physical::call("_quotient", args)
+}
+
+/// `round` or `trunc` to a constant number of places gives that many, also if it adds zeros.
+fn with_scale(function: &str, args: Vec<Typed>) -> Result<Typed> {
+    let places = constant_int(&args[1].expr).and_then(|n| u8::try_from(n).ok());
+    let result = physical::call(function, args)?;
+    match places.filter(|places| (scale_of(&result) + 1..=QUOTIENT_SCALES.0).contains(places)) {
+        Some(scale) => classic::cast(result, &SqlType::Decimal { precision: DIGITS_MAX, scale }),
+        None => Ok(result),
+    }
+}
+
+fn number_text(_: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
+    let (number, template) = (args.remove(0), args.remove(0).expr);
+    if super::evaluate(&call("_pg_to_char", [lit("0"), template.clone()])) == Some(None) {
+        return Err(wellhead_base::Error::invalid_arg(format!(
+            "the template {template} is not supported: use FM, 9, 0, a comma and a point"
+        )));
+    }
+    let text = classic::cast(number, &SqlType::String)?.expr;
+    Ok(kernel("_pg_to_char", [text, template], SqlType::String))
+}
+
+fn bits(operator: &str, mut args: Vec<Typed>) -> Result<Typed> {
+    args.insert(0, classic::literal(operator.into()));
+    physical::call("_pg_bits", args)
+}

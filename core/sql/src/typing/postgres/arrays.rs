@@ -1,0 +1,183 @@
+//! Arrays, which count from 1 and have one dimension.
+
+use super::super::literals::int;
+use super::super::{Typed, physical};
+use super::coercion::is_untyped;
+use super::functions::Definition;
+use super::functions::Parameter::{Any, Array, Int, Text};
+use super::{constant_int, each, kernel, list_of, mismatch};
+use crate::Postgres;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::logical::SqlType;
+
+pub(super) const DEFINITIONS: &[Definition] = &[
+    (&["_generate_series"], &[Int, Int], |_, a| physical::call("generate_series", a)),
+    (&["_generate_series"], &[Int, Int, Int], |_, a| physical::call("generate_series", a)),
+    (&["array_length", "array_upper"], &[Array, Int], |_, a| length(a)),
+    (&["array_length", "cardinality"], &[Array], |_, a| physical::call("cardinality", a)),
+    (&["cardinality"], &[Any], |_, a| super::super::call("cardinality", a)),
+    (&["array_lower"], &[Array, Int], |_, a| {
+        let length = length(a)?.expr;
+        Ok(kernel("div", [length.clone(), length], SqlType::Int))
+    }),
+    (&["array_append"], &[Any, Any], |pg, a| physical::call("array_append", with_element(pg, a)?)),
+    (&["array_prepend"], &[Any, Any], |pg, mut a| {
+        a.reverse();
+        physical::call("array_prepend", with_element(pg, a)?.into_iter().rev().collect())
+    }),
+    (&["array_position"], &[Array, Any], |pg, a| position(pg, with_element(pg, a)?)),
+    (&["array_remove"], &[Array, Any], |pg, a| {
+        let [list, value] = pair(with_element(pg, a)?);
+        let kept =
+            each(list.clone(), &|element| pg.compare("is_distinct", vec![element, value.clone()]))?;
+        Ok(Typed::new(with_lambda("array_filter", kept.expr), list.ty))
+    }),
+    (&["array_replace"], &[Array, Any, Any], |pg, mut a| {
+        let (new, [list, old]) = (a.remove(2), pair(with_element(pg, a)?));
+        each(list, &|element| {
+            let differs = pg.compare("is_distinct", vec![element.clone(), old.clone()])?;
+            pg.case(vec![(differs, element)], Some(new.clone()))
+        })
+    }),
+    (&["array_cat"], &[Any, Any], |pg, a| physical::call("array_concat", alike(pg, a)?)),
+    (&["array_to_string"], &[Array, Text], join),
+    (&["array_to_string"], &[Array, Text, Text], join),
+    (&["@>"], &[Array, Any], contains),
+    (&["@>"], &[Any, Array], contains),
+    (&["&&"], &[Any, Any], |pg, a| {
+        let [a, b] = pair(alike(pg, a)?);
+        unless_null(a.clone(), Typed::new(with_lambda("any_match", found_in(a, b)?), SqlType::Bool))
+    }),
+];
+
+fn pair(mut args: Vec<Typed>) -> [Typed; 2] {
+    [args.remove(0), args.remove(0)]
+}
+
+/// An empty array has no dimensions, and so no length.
+fn length(mut args: Vec<Typed>) -> Result<Typed> {
+    if constant_int(&args.remove(1).expr) != Some(1) {
+        return Err(Error::invalid_arg("the dimension of an array must be the constant 1"));
+    }
+    physical::call("nullif", vec![physical::call("array_length", args)?, int(0)])
+}
+
+/// Gives two arrays one type.
+fn alike(pg: &Postgres, args: Vec<Typed>) -> Result<Vec<Typed>> {
+    let ty = pg.common_type(&args)?;
+    if !matches!(ty, SqlType::List(_)) {
+        return Err(mismatch(&args[0], "an array"));
+    }
+    args.into_iter().map(|list| pg.convert(list, &ty)).collect()
+}
+
+/// Gives an array and a value one element type.
+fn with_element(pg: &Postgres, args: Vec<Typed>) -> Result<Vec<Typed>> {
+    let [list, value] = pair(args);
+    let ty = match &list.ty {
+        SqlType::List(of) => pg.common_type(&[
+            Typed::new(wellhead_expr::expr::col("element"), (**of).clone()),
+            value.clone(),
+        ])?,
+        _ if is_untyped(&list) => value.ty.clone(),
+        _ => return Err(mismatch(&list, "an array")),
+    };
+    Ok(vec![pg.convert(list, &list_of(ty.clone()))?, pg.convert(value, &ty)?])
+}
+
+/// Applies the lambda of a result of [`each`] with another function.
+fn with_lambda(function: &str, transform: Expr) -> Expr {
+    let Expr::Call { args, .. } = transform else {
+        unreachable!("a predicate changes each element")
+    };
+    call(function, args)
+}
+
+/// A null element is found too.
+fn position(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    let [list, value] = pair(args);
+    let differs = each(list, &|element| pg.compare("is_distinct", vec![element, value.clone()]))?;
+    Ok(kernel("array_position", [differs.expr, lit(false)], SqlType::Int))
+}
+
+/// For each element of `wanted`, whether `list` has it.
+fn found_in(list: Typed, wanted: Typed) -> Result<Expr> {
+    let has = |element: Typed| {
+        let found = call("list_contains", [list.expr.clone(), element.expr]);
+        Ok(kernel("coalesce", [found, lit(false)], SqlType::Bool))
+    };
+    Ok(each(wanted, &has)?.expr)
+}
+
+fn unless_null(list: Typed, result: Typed) -> Result<Typed> {
+    super::super::case(vec![(physical::call("is_not_null", vec![list])?, result)], None)
+}
+
+fn contains(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    let [list, wanted] = pair(alike(pg, args)?);
+    let all = with_lambda("all_match", found_in(list.clone(), wanted)?);
+    unless_null(list, Typed::new(all, SqlType::Bool))
+}
+
+fn join(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
+    args[0] = each(args[0].clone(), &|element| pg.output(element))?;
+    physical::call("array_to_string", args)
+}
+
+impl Postgres {
+    /// `a || b`, of texts, arrays, JSON or bytes.
+    pub(super) fn concatenate(&self, a: Typed, b: Typed) -> Result<Typed> {
+        let is_array = |value: &Typed| matches!(value.ty, SqlType::List(_));
+        let both = |ty: SqlType| {
+            [&a, &b].iter().all(|v| v.ty == ty || is_untyped(v))
+                && [&a, &b].iter().any(|v| v.ty == ty)
+        };
+        let function = match (is_array(&a), is_array(&b)) {
+            (true, false) if !is_untyped(&b) => "array_append",
+            (false, true) if !is_untyped(&a) => "array_prepend",
+            (true, _) | (_, true) => "array_cat",
+            _ if both(SqlType::Json) => "jsonb_concat",
+            _ if both(SqlType::Bytes) => {
+                let hex = |bytes| Ok(call("hex", [self.convert(bytes, &SqlType::Bytes)?.expr]));
+                let digits: Result<Vec<_>> = [a, b].into_iter().map(hex).collect();
+                return Ok(kernel("unhex", [call("||", digits?)], SqlType::Bytes));
+            }
+            _ => {
+                return Ok(kernel("||", [self.text(a)?.expr, self.text(b)?.expr], SqlType::String));
+            }
+        };
+        self.call(function, vec![a, b])
+    }
+
+    /// `value[index]`.
+    pub fn subscript(&self, value: Typed, index: Typed) -> Result<Typed> {
+        match (&value.ty, index.text()) {
+            (SqlType::List(_), _) => {
+                let index =
+                    kernel("_pg_index", [self.convert(index, &SqlType::Int)?.expr], SqlType::Int);
+                physical::call("list_get", vec![value, index])
+            }
+            (SqlType::Json, _) => {
+                let path = kernel("make_array", [self.text(index)?.expr], list_of(SqlType::String));
+                self.call("#>", vec![value, path])
+            }
+            (SqlType::Struct(_), Some(member)) => {
+                let path = format!("$[\"{}\"]", member.replace('"', "\"\""));
+                physical::call("json_get", vec![value, super::super::literal(path.into())])
+            }
+            (SqlType::Map(..), _) => physical::call("list_get", vec![value, index]),
+            _ => Err(mismatch(&value, "an array")),
+        }
+    }
+
+    /// `list[first:last]`.
+    pub fn slice(&self, list: Typed, first: Option<Typed>, last: Option<Typed>) -> Result<Typed> {
+        let mut args = vec![list];
+        for (bound, default, least) in [(first, 1, 1), (last, i64::from(i32::MAX), 0)] {
+            let bound = self.convert(bound.unwrap_or(int(default)), &SqlType::Int)?;
+            args.push(kernel("_pg_at_least", [bound.expr, lit(least)], SqlType::Int));
+        }
+        physical::call("array_slice", args)
+    }
+}

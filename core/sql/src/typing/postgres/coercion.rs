@@ -1,0 +1,147 @@
+//! Implicit conversions: of arguments, and of values that are compared or chosen among.
+
+use super::super::{self as classic, Typed, decimals, literal, physical};
+use super::time::{interval_length, is_timestamp, micros};
+use super::{constant_int, kernel, list_of, mismatch, number, type_name};
+use crate::Postgres;
+use SqlType::{
+    Date, Float, Int, Json, List, Null, PgInterval, PgTimestamp, PgTimestampTz, Timestamp,
+};
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, Scalar, call};
+use wellhead_expr::logical::SqlType;
+
+/// Whether it takes the type that its place needs.
+pub(super) fn is_untyped(value: &Typed) -> bool {
+    value.ty == Null || value.text().is_some()
+}
+
+impl Postgres {
+    /// Converts an argument to the type of its parameter.
+    pub(super) fn coerce(&self, value: Typed, to: &SqlType) -> Result<Typed> {
+        let widens = match (&value.ty, to) {
+            (Int, SqlType::Decimal { .. }) | (Int | SqlType::Decimal { .. }, Float) => true,
+            (Date, PgTimestamp) | (Date | PgTimestamp | Timestamp, PgTimestampTz) => true,
+            (List(of), List(_)) if **of == Null => true,
+            // A loaded column is JSON if its values have several types.
+            (Json, SqlType::String | Int | Float) => return classic::cast(value, to),
+            (from, _) => from == to,
+        };
+        if widens || is_untyped(&value) {
+            return self.convert(value, to);
+        }
+        Err(mismatch(&value, &type_name(to)))
+    }
+
+    /// Gives the values one type, as far as the engine does not.
+    fn align(&self, values: Vec<Typed>) -> Result<Vec<Typed>> {
+        let typed: Vec<&SqlType> =
+            values.iter().filter(|v| !is_untyped(v)).map(|v| &v.ty).collect();
+        let (has, all) =
+            (|ty| typed.contains(&ty), |is: fn(&SqlType) -> bool| typed.iter().all(|ty| is(ty)));
+        let has_literal = values.iter().any(|value| value.text().is_some());
+
+        let common = match typed.first() {
+            None => return Ok(values),
+            Some(_) if all(SqlType::is_numeric) && has(&Float) => Float,
+            Some(_) if all(SqlType::is_numeric) => {
+                return values.into_iter().map(read_number).collect();
+            }
+            Some(Timestamp) if has_literal => PgTimestampTz,
+            Some(Json) if !values.iter().filter_map(Typed::text).all(is_json) => return Ok(values),
+            Some(&first) if typed.iter().all(|ty| *ty == first) => first.clone(),
+            Some(_) if all(|ty| matches!(ty, Date | PgTimestamp)) => PgTimestamp,
+            Some(_) if all(is_timestamp) => PgTimestampTz,
+            Some(_) if all(|ty| matches!(ty, List(_))) => {
+                let element = |ty: &&SqlType| match ty {
+                    List(of) => Typed::new(wellhead_expr::expr::col("element"), (**of).clone()),
+                    _ => unreachable!("all are lists"),
+                };
+                list_of(self.common_type(&typed.iter().map(element).collect::<Vec<_>>())?)
+            }
+            Some(first) => match typed.iter().find(|ty| !ty.is_physical()) {
+                Some(time) => {
+                    let other = typed.iter().find(|ty| ty != &time).unwrap_or(first);
+                    let (a, b) = (type_name(time), type_name(other));
+                    let why = format!("{a} and {b} have no type in common: cast one of them");
+                    return Err(Error::invalid_arg(why));
+                }
+                None => return Ok(values),
+            },
+        };
+        values.into_iter().map(|value| self.convert(value, &common)).collect()
+    }
+
+    /// The type of a column with these values.
+    pub fn common_type(&self, values: &[Typed]) -> Result<SqlType> {
+        classic::common_type(&self.align(values.to_vec())?)
+    }
+
+    /// Types a function that returns one of its arguments, or a list of them.
+    pub(super) fn choose(&self, function: &str, values: Vec<Typed>) -> Result<Typed> {
+        let values = self.align(values)?;
+        match (function, values.first().map(|value| &value.ty)) {
+            ("greatest" | "least", Some(PgInterval)) => {
+                Ok(super::of_packed(call(function, values.into_iter().map(super::packed))))
+            }
+            ("nullif", Some(PgInterval | Json)) if values.len() == 2 => {
+                let first = values[0].clone();
+                self.case(vec![(self.compare("=", values)?, literal(Scalar::Null))], Some(first))
+            }
+            _ => classic::call(function, values),
+        }
+    }
+
+    pub fn case(&self, when: Vec<(Typed, Typed)>, otherwise: Option<Typed>) -> Result<Typed> {
+        let (conditions, mut values): (Vec<_>, Vec<_>) = when.into_iter().unzip();
+        values.extend(otherwise);
+        let mut values = self.align(values)?.into_iter();
+        classic::case(conditions.into_iter().zip(&mut values).collect(), values.next())
+    }
+
+    pub(super) fn compare(&self, function: &str, values: Vec<Typed>) -> Result<Typed> {
+        let has_millis = values.iter().any(|value| value.ty == Timestamp);
+        let (written, values) = (values.clone(), self.align(values)?);
+        let is_equality = matches!(function, "=" | "!=" | "is_distinct" | "in");
+        let key = |value: Typed| match value.ty {
+            PgTimestamp | PgTimestampTz => Typed::new(micros(value), Int),
+            PgInterval => interval_length(value),
+            Json if is_equality => kernel("_pg_json_key", [value.expr], SqlType::String),
+            _ => value,
+        };
+
+        if has_millis
+            && let Some(all) = written.into_iter().zip(&values).map(|v| self.in_millis(v)).collect()
+        {
+            return physical::call(function, all);
+        }
+        if values.iter().all(|value| value.ty == values[0].ty) {
+            return physical::call(function, values.into_iter().map(key).collect());
+        }
+        physical::call(function, decimals::comparable(values)?)
+    }
+
+    /// A time in the type of event times, if it evidently has whole milliseconds.
+    fn in_millis(&self, (written, aligned): (Typed, &Typed)) -> Option<Typed> {
+        match written.ty {
+            Timestamp => Some(written),
+            Date if self.is_utc() => Some(written.with_type(Timestamp)),
+            _ if aligned.ty != PgTimestampTz => None,
+            _ => {
+                let time =
+                    constant_int(&micros(aligned.clone())).filter(|time| time % 1000 == 0)?;
+                Some(Typed::new(Expr::Lit(Scalar::Timestamp(time / 1000)), Timestamp))
+            }
+        }
+    }
+}
+
+/// Reads a string literal that stands beside a number.
+pub(super) fn read_number(value: Typed) -> Result<Typed> {
+    let Some(text) = value.text() else { return Ok(value) };
+    number(text.trim()).map_err(|_| Error::invalid_arg(format!("'{text}' is not a number")))
+}
+
+fn is_json(text: &str) -> bool {
+    super::evaluate(&call("_pg_json", [text.into()])).is_some_and(|value| value.is_some())
+}

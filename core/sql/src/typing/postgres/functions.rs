@@ -1,0 +1,198 @@
+//! Selects the rule for a call. A name of PostgreSQL's never reaches a classic function, unless
+//! both have the same meaning.
+
+use super::super::{self as classic, Typed};
+use super::coercion::is_untyped;
+use super::time::{from_classic, of_micros, to_classic};
+use super::types::WHOLE_NUMERIC;
+use super::{arithmetic, arrays, json, list_of, strings, time_functions, type_name};
+use crate::Postgres;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, functions, lambda};
+use wellhead_expr::logical::SqlType;
+
+/// The names of a function, its parameters, and its definition over converted arguments. Of those
+/// with one name, the first that fits applies.
+pub(super) type Definition =
+    (&'static [&'static str], &'static [Parameter], fn(&Postgres, Vec<Typed>) -> Result<Typed>);
+
+const TABLES: [&[Definition]; 5] = [
+    time_functions::DEFINITIONS,
+    arithmetic::DEFINITIONS,
+    strings::DEFINITIONS,
+    json::DEFINITIONS,
+    arrays::DEFINITIONS,
+];
+
+/// The classic functions that PostgreSQL has with the same meaning.
+#[rustfmt::skip]
+const SHARED: &[&str] = &[
+    "abs", "acos", "ascii", "asin", "atan", "atan2", "bit_length", "btrim", "cbrt", "char_length",
+    "character_length", "chr", "cos", "cosh", "cot", "degrees", "exp", "factorial", "gcd",
+    "initcap", "lcm", "left", "length", "like", "ln", "log10", "lower", "lpad", "ltrim", "md5",
+    "octet_length", "pi", "radians", "repeat", "replace", "reverse", "right", "rpad", "rtrim",
+    "sin", "sinh", "split_part", "sqrt", "starts_with", "strpos", "tan", "tanh", "translate",
+    "trim", "upper",
+];
+
+/// Those that it has with another one, and which have no definition here.
+const CONFLICTING: [&str; 4] = ["current_time", "position", "strip", "timestamp"];
+
+/// The classic functions that read a field of a local time.
+#[rustfmt::skip]
+const LOCAL_FIELDS: &[&str] = &[
+    "year", "quarter", "month", "week", "day", "dayofweek", "dayofyear", "weekday", "isodow",
+    "hour", "minute", "second", "dayname", "monthname", "last_day", "strftime",
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Parameter {
+    Any,
+    /// Any number of further arguments.
+    More,
+    Bool,
+    Int,
+    Float,
+    /// A numeric, but not an integer.
+    Numeric,
+    /// A numeric, or an integer that is converted to one.
+    Exact,
+    Text,
+    Texts,
+    Bytes,
+    Json,
+    Array,
+    Date,
+    /// A timestamp without time zone, but neither a date nor a literal.
+    Local,
+    LocalOrDate,
+    /// Any time that converts to a `timestamptz`.
+    Instant,
+    Interval,
+}
+
+impl Postgres {
+    /// Types a call of a function or an operator.
+    pub fn call(&self, name: &str, mut args: Vec<Typed>) -> Result<Typed> {
+        let spelled = with_jsonb(name);
+        let mut candidates = definitions(&spelled).peekable();
+        if candidates.peek().is_some() {
+            let mut first_error = None;
+            for (_, parameters, define) in candidates {
+                match self.arguments(parameters, &args) {
+                    Some(Ok(converted)) => return define(self, converted),
+                    Some(Err(invalid)) => first_error = first_error.or(Some(invalid)),
+                    None => {}
+                }
+            }
+            return Err(first_error.unwrap_or_else(|| no_signature(name, &args)));
+        }
+
+        match (functions::canonical(name), args.len()) {
+            ("+" | "-" | "*" | "/" | "%", 2) => {
+                self.arithmetic(functions::canonical(name), args.remove(0), args.remove(0))
+            }
+            ("neg", 1) => arithmetic::negate(args.remove(0)),
+            ("||", 2) => self.concatenate(args.remove(0), args.remove(0)),
+            (
+                name @ ("=" | "!=" | "<" | "<=" | ">" | ">=" | "is_distinct" | "in" | "between"),
+                2..,
+            ) => self.compare(name, args),
+            (name @ ("coalesce" | "nullif" | "greatest" | "least" | "make_array"), _) => {
+                self.choose(name, args)
+            }
+            ("if", 3) => self.case(vec![(args.remove(0), args.remove(0))], args.pop()),
+            _ if CONFLICTING.contains(&name) => Err(no_signature(name, &args)),
+            _ if SHARED.contains(&name) => match args.iter().find(|arg| !arg.ty.is_physical()) {
+                Some(_) => Err(no_signature(name, &args)),
+                None => classic::call(name, args),
+            },
+            _ => self.classic_call(name, args),
+        }
+    }
+
+    fn classic_call(&self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        const GENERIC: [&str; 7] =
+            ["is_null", "is_not_null", "named_struct", "map_of", "typeof", "try", "nvl2"];
+        let is_nested = |arg: &Typed| {
+            arg.ty.physical().is_nested()
+                || matches!(&arg.expr, Expr::Call { name, .. } if name == lambda::LAMBDA)
+        };
+        if GENERIC.contains(&functions::canonical(name)) || args.iter().any(is_nested) {
+            return classic::call(name, args);
+        }
+
+        let is_local = LOCAL_FIELDS.contains(&functions::canonical(name));
+        let convert = |arg: Typed| match arg.ty {
+            SqlType::Timestamp | SqlType::PgTimestampTz if is_local && !self.is_utc() => {
+                of_micros(self.local(arg), &SqlType::Timestamp)
+            }
+            _ => to_classic(arg),
+        };
+        classic::call(name, args.into_iter().map(convert).collect()).map(from_classic)
+    }
+
+    /// None if the arguments do not fit, and an error if only a literal's text does not.
+    fn arguments(&self, parameters: &[Parameter], args: &[Typed]) -> Option<Result<Vec<Typed>>> {
+        let fixed = parameters.strip_suffix(&[Parameter::More]);
+        if fixed.map_or(args.len() != parameters.len(), |fixed| args.len() < fixed.len()) {
+            return None;
+        }
+        let parameters = parameters.iter().chain(std::iter::repeat(&Parameter::More));
+        let all =
+            parameters.zip(args).map(|(parameter, arg)| self.argument(*parameter, arg.clone()));
+        Some(all.collect::<Option<Vec<_>>>()?.into_iter().collect())
+    }
+
+    fn argument(&self, parameter: Parameter, arg: Typed) -> Option<Result<Typed>> {
+        use {Parameter as P, SqlType as T};
+        let to = match (parameter, &arg.ty) {
+            (P::Any | P::More, _)
+            | (P::Numeric | P::Exact, T::Decimal { .. })
+            | (P::Array, T::List(_))
+            | (P::Date, T::Date)
+            | (P::Local, T::PgTimestamp)
+            | (P::Instant, T::Timestamp) => return Some(Ok(arg)),
+            (P::Exact, T::Int | T::Null) => WHOLE_NUMERIC,
+            (P::Numeric | P::Exact | P::Array | P::Date | P::Local, _) => return None,
+            (P::Interval, T::Time) => return Some(self.convert(arg, &T::PgInterval)),
+            (P::Json, T::Struct(_) | T::Map(..)) => return Some(self.to_json(arg)),
+            (P::Bool, _) => T::Bool,
+            (P::Int, _) => T::Int,
+            (P::Float, _) => T::Float,
+            (P::Text, _) => T::String,
+            (P::Texts, _) => list_of(T::String),
+            (P::Bytes, _) => T::Bytes,
+            (P::Json, _) => T::Json,
+            (P::LocalOrDate, _) => T::PgTimestamp,
+            (P::Instant, _) => T::PgTimestampTz,
+            (P::Interval, _) => T::PgInterval,
+        };
+        let is_literal = is_untyped(&arg);
+        Some(self.coerce(arg, &to)).filter(|converted| converted.is_ok() || is_literal)
+    }
+}
+
+/// `json_typeof` is `jsonb_typeof`. The classic functions that begin with `json_` stay as they are.
+fn with_jsonb(name: &str) -> String {
+    let twin = name.replacen("json", "jsonb", 1);
+    if definitions(&twin).next().is_some() { twin } else { name.to_owned() }
+}
+
+fn definitions(name: &str) -> impl Iterator<Item = &'static Definition> {
+    TABLES.into_iter().flatten().filter(move |(names, ..)| names.contains(&name))
+}
+
+pub fn is_function(name: &str) -> bool {
+    definitions(&with_jsonb(name)).next().is_some()
+}
+
+fn no_signature(name: &str, args: &[Typed]) -> Error {
+    let types: Vec<_> = args.iter().map(|arg| type_name(&arg.ty)).collect();
+    Error::invalid_arg(match &types[..] {
+        [a, b] if !name.contains(char::is_alphabetic) => {
+            format!("there is no operator {a} {name} {b}")
+        }
+        _ => format!("there is no function {}({})", name.trim_start_matches('_'), types.join(", ")),
+    })
+}

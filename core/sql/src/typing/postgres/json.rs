@@ -1,0 +1,146 @@
+//! The operators and functions of `jsonb`, which `json` is another name for.
+
+use super::super::{self as classic, Typed, physical};
+use super::functions::Definition;
+use super::functions::Parameter::{Any, Bool, Int, Json, More, Text, Texts};
+use super::time::is_timestamp;
+use super::{each, kernel, list_of};
+use crate::Postgres;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::logical::SqlType;
+
+const JSON: SqlType = SqlType::Json;
+
+/// The name of a function stands for that with `jsonb` and that with `json`.
+pub(super) const DEFINITIONS: &[Definition] = &[
+    (&["->"], &[Json, Text], |_, a| physical::call("_pg_json_member", a)),
+    (&["->"], &[Json, Int], |_, a| physical::call("_pg_json_element", a)),
+    (&["->>"], &[Json, Any], |pg, a| Ok(as_text(pg.call("->", a)?))),
+    (&["#>"], &[Json, Texts], |_, a| physical::call("_pg_json_path", a)),
+    (&["#>>"], &[Json, Texts], |pg, a| Ok(as_text(pg.call("#>", a)?))),
+    (&["jsonb_extract_path"], &[Json, Text, More], |pg, a| pg.call("#>", with_path(pg, a)?)),
+    (&["jsonb_extract_path_text"], &[Json, Text, More], |pg, a| pg.call("#>>", with_path(pg, a)?)),
+    (&["@>"], &[Json, Json], |_, a| physical::call("_pg_json_contains", a)),
+    (&["<@"], &[Any, Any], |pg, a| pg.call("@>", a.into_iter().rev().collect())),
+    (&["?", "jsonb_exists"], &[Json, Text], |pg, mut a| {
+        let is_given = physical::call("is_not_null", vec![a[1].clone()])?;
+        a = with_path(pg, a)?;
+        classic::case(vec![(is_given, has(a, true)?)], None)
+    }),
+    (&["?|", "jsonb_exists_any"], &[Json, Texts], |_, a| has(a, false)),
+    (&["?&", "jsonb_exists_all"], &[Json, Texts], |_, a| has(a, true)),
+    (&["jsonb_concat"], &[Json, Json], |_, a| physical::call("_pg_json_concat", a)),
+    (&["_json_delete"], &[Json, Text], |pg, a| {
+        physical::call("_pg_json_remove", with_path(pg, a)?)
+    }),
+    (&["_json_delete"], &[Json, Texts], |_, a| physical::call("_pg_json_remove", a)),
+    (&["_json_delete"], &[Json, Int], |pg, a| pg.call("#-", with_path(pg, a)?)),
+    (&["#-"], &[Json, Texts], |_, a| physical::call("_pg_json_remove_path", a)),
+    (&["jsonb_set"], &[Json, Texts, Json], |pg, mut a| {
+        a.push(classic::literal(true.into()));
+        pg.call("jsonb_set", a)
+    }),
+    (&["jsonb_set"], &[Json, Texts, Json, Bool], |_, a| physical::call("_pg_json_set", a)),
+    (&["jsonb_strip_nulls"], &[Json], |_, a| physical::call("_pg_json_strip_nulls", a)),
+    (&["jsonb_pretty"], &[Json], |_, a| physical::call("_pg_json_pretty", a)),
+    (&["jsonb_typeof"], &[Json], |_, a| physical::call("_pg_json_typeof", a)),
+    (&["jsonb_array_length"], &[Json], |_, a| {
+        physical::call("cardinality", vec![physical::call("_pg_json_elements", a)?])
+    }),
+    (&["to_jsonb", "row_to_jsonb", "array_to_jsonb"], &[Any], |pg, mut a| pg.to_json(a.remove(0))),
+    (&["jsonb_build_array"], &[More], |pg, a| {
+        Ok(kernel("_pg_json_array", [json_list(pg, a)?], JSON))
+    }),
+    (&["jsonb_build_object"], &[More], |pg, a| {
+        if a.len() % 2 == 1 {
+            return Err(Error::invalid_arg("an object needs a value for each key"));
+        }
+        Ok(kernel("_pg_json_object", [json_list(pg, a)?], JSON))
+    }),
+    (&["row"], &[More], |_, a| {
+        let named = |(value, n): (Typed, u32)| [classic::literal(format!("f{n}").into()), value];
+        classic::call("named_struct", a.into_iter().zip(1..).flat_map(named).collect())
+    }),
+    (&["_pairs_to_jsonb"], &[Any], |_, a| {
+        physical::call("_pg_json_object", vec![physical::call("flatten", a)?])
+    }),
+    // These return the rows of a set-returning function as a list.
+    (&["_jsonb_object_keys"], &[Json], |_, a| physical::call("_pg_json_keys", a)),
+    (&["_jsonb_array_elements"], &[Json], |_, a| physical::call("_pg_json_elements", a)),
+    (&["_jsonb_array_elements_text"], &[Json], |_, a| {
+        each(physical::call("_pg_json_elements", a)?, &|element| Ok(as_text(element)))
+    }),
+    (&["_jsonb_each"], &[Json], |pg, a| members(pg, "->", a)),
+    (&["_jsonb_each_text"], &[Json], |pg, a| members(pg, "->>", a)),
+];
+
+fn as_text(json: Typed) -> Typed {
+    kernel("_pg_json_text", [json.expr], SqlType::String)
+}
+
+/// A JSON value, and the other arguments as one array of text.
+fn with_path(pg: &Postgres, mut args: Vec<Typed>) -> Result<Vec<Typed>> {
+    let steps = args.split_off(1).into_iter().map(|step| Ok(pg.text(step)?.expr));
+    let path = call("make_array", steps.collect::<Result<Vec<_>>>()?);
+    args.push(Typed::new(path, list_of(SqlType::String)));
+    Ok(args)
+}
+
+fn has(mut args: Vec<Typed>, needs_all: bool) -> Result<Typed> {
+    args.push(classic::literal(needs_all.into()));
+    physical::call("_pg_json_has", args)
+}
+
+fn json_list(pg: &Postgres, values: Vec<Typed>) -> Result<Expr> {
+    let values = values.into_iter().map(|value| Ok(pg.to_json(value)?.expr));
+    Ok(call("make_array", values.collect::<Result<Vec<_>>>()?))
+}
+
+fn members(pg: &Postgres, operator: &str, args: Vec<Typed>) -> Result<Typed> {
+    each(physical::call("_pg_json_keys", args.clone())?, &|key| {
+        let value = pg.call(operator, vec![args[0].clone(), key.clone()])?;
+        let ty = SqlType::Struct(vec![("key".into(), key.ty), ("value".into(), value.ty)]);
+        Ok(kernel("named_struct", [lit("key"), key.expr, lit("value"), value.expr], ty))
+    })
+}
+
+impl Postgres {
+    pub(super) fn to_json(&self, value: Typed) -> Result<Typed> {
+        let quoted = |text: Typed| kernel("_pg_json_string", [text.expr], JSON);
+        Ok(match &value.ty {
+            SqlType::Json => value,
+            SqlType::Null => super::null(&JSON),
+            SqlType::Float => {
+                // NaN and the infinities become strings.
+                let text = self.text(value)?;
+                let number =
+                    classic::casts::uncounted(kernel("_pg_json", [text.expr.clone()], JSON));
+                kernel("coalesce", [number.expr, quoted(text).expr], JSON)
+            }
+            &super::types::NUMERIC => kernel("_pg_json", [self.text(value)?.expr], JSON),
+            SqlType::Bool | SqlType::Int | SqlType::Decimal { .. } | SqlType::Map(..) => {
+                Typed::new(value.expr.cast(JSON.physical()), JSON)
+            }
+            SqlType::List(_) => kernel(
+                "_pg_json_array",
+                [each(value, &|element| self.to_json(element))?.expr],
+                JSON,
+            ),
+            SqlType::Struct(members) => {
+                value.check_copies("to_jsonb", members.len() + 1)?;
+                let mut pairs = Vec::new();
+                for (name, _) in members {
+                    let name = classic::literal(name.as_str().into());
+                    pairs.extend([name.clone(), self.subscript(value.clone(), name)?]);
+                }
+                let is_given = physical::call("is_not_null", vec![value.clone()])?;
+                classic::case(vec![(is_given, self.call("jsonb_build_object", pairs)?)], None)?
+            }
+            ty if is_timestamp(ty) && *ty != SqlType::Date => {
+                quoted(self.print_timestamp(value, true))
+            }
+            _ => quoted(self.text(value)?),
+        })
+    }
+}

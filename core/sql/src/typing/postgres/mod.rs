@@ -1,0 +1,82 @@
+//! The typing of the dialect `postgres`: an expression has PostgreSQL's value, or is refused.
+//!
+//! A string literal takes the type that its place needs. A name that PostgreSQL lacks is a classic
+//! function, whose times are converted on the way in and out.
+//!
+//! `SqlType::Timestamp`, the type of event times and of classic tables, is a `timestamptz(3)` here.
+//! Comparisons and fixed shifts keep it, because windows, interval joins and scans recognize those.
+
+mod arithmetic;
+mod arrays;
+mod casts;
+mod coercion;
+mod functions;
+mod json;
+mod strings;
+mod time;
+mod time_functions;
+mod types;
+
+pub use functions::is_function;
+pub(super) use time::{elapsed, interval_length, of_micros, of_packed, packed};
+pub use time::{fixed_micros, from_classic, micros, to_classic};
+pub use types::{Target, number, type_name};
+
+use super::{Typed, physical};
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use wellhead_base::{Error, Result};
+use wellhead_expr::Schema;
+use wellhead_expr::expr::{Bound, Expr, Scalar, call, lambda, lit};
+use wellhead_expr::logical::SqlType;
+
+/// A call whose arguments have the types of its parameters.
+fn kernel<const N: usize>(name: &str, args: [Expr; N], ty: SqlType) -> Typed {
+    Typed::new(call(name, args), ty)
+}
+
+fn null(ty: &SqlType) -> Typed {
+    Typed::new(lit(Scalar::Null).cast(ty.physical()), ty.clone())
+}
+
+fn list_of(element: SqlType) -> SqlType {
+    SqlType::List(Box::new(element))
+}
+
+/// Applies `convert` to each element of a list.
+fn each(list: Typed, convert: &dyn Fn(Typed) -> Result<Typed>) -> Result<Typed> {
+    const ELEMENT: &str = "_each";
+    let SqlType::List(of) = &list.ty else { return Err(mismatch(&list, "an array")) };
+    let element = Typed::new(call(lambda::PARAMETER, [lit(ELEMENT)]), (**of).clone());
+    let body = convert(element.clone())?;
+    if body.expr == element.expr {
+        return Ok(list.with_type(list_of(body.ty)));
+    }
+    let function = call(lambda::LAMBDA, [lit(ELEMENT), body.expr]);
+    Ok(kernel("array_transform", [list.expr, function], list_of(body.ty)))
+}
+
+fn mismatch(value: &Typed, wanted: &str) -> Error {
+    let found = type_name(&value.ty);
+    Error::invalid_arg(format!("expected {wanted}, but this value is {found}: add a cast"))
+}
+
+/// The value of a constant. Inside, None is null.
+#[allow(clippy::option_option)]
+fn evaluate(e: &Expr) -> Option<Option<Scalar>> {
+    if !physical::is_constant(e) {
+        return None;
+    }
+    let bound = Bound::new(e, &*Schema::new(Vec::new(), 0).ok()?).ok()?;
+    let value = bound.constant()?;
+    if value.is_null(0) {
+        return Some(None);
+    }
+    let int = value.as_primitive_opt::<arrow_array::types::Int64Type>().map(|n| n.value(0).into());
+    let text = || value.as_string_opt::<i32>().map(|text| text.value(0).into());
+    int.or_else(text).map(Some)
+}
+
+fn constant_int(e: &Expr) -> Option<i64> {
+    if let Scalar::Int(n) = evaluate(e)?? { Some(n) } else { None }
+}

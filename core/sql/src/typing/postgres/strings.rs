@@ -1,0 +1,157 @@
+//! The functions of strings, regular expressions and bytes.
+
+use super::super::literals::{int, string};
+use super::super::{self as classic, Typed, physical};
+use super::functions::Definition;
+use super::functions::Parameter::{Any, Bytes, Int, More, Text};
+use super::{each, evaluate, kernel, list_of};
+use crate::Postgres;
+use wellhead_base::{Error, Result};
+use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::logical::SqlType;
+
+const TEXT: SqlType = SqlType::String;
+
+pub(super) const DEFINITIONS: &[Definition] = &[
+    (&["substring"], &[Text, Text], |_, a| {
+        Ok(kernel("list_get", [first_match(a)?.expr, lit(0)], TEXT))
+    }),
+    (&["substr", "substring"], &[Text, Int], |_, mut a| {
+        let start = call("_pg_at_least", [a.remove(1).expr, lit(1)]);
+        Ok(kernel("substr", [a.remove(0).expr, start], TEXT))
+    }),
+    (&["substr", "substring"], &[Text, Int, Int], |_, a| physical::call("_pg_substring", a)),
+    (&["overlay"], &[Text, Text, Int], |pg, mut a| {
+        a.push(physical::call("length", vec![a[1].clone()])?);
+        pg.call("overlay", a)
+    }),
+    (&["overlay"], &[Text, Text, Int, Int], |pg, a| {
+        let [before, after] = [("-", int(1)), ("+", a[3].clone())]
+            .map(|(operator, n)| physical::call(operator, vec![a[2].clone(), n]));
+        let head = pg.call("substr", vec![a[0].clone(), int(1), before?])?;
+        physical::call(
+            "||",
+            vec![head, a[1].clone(), pg.call("substr", vec![a[0].clone(), after?])?],
+        )
+    }),
+    (&["^@"], &[Text, Text], |_, a| physical::call("starts_with", a)),
+    (&["concat"], &[Any, More], |pg, a| physical::call("concat", outputs(pg, a)?)),
+    (&["concat_ws"], &[Text, Any, More], |pg, a| physical::call("concat_ws", outputs(pg, a)?)),
+    (&["format"], &[Text, More], |pg, mut a| {
+        let values = outputs(pg, a.split_off(1))?.into_iter().map(|value| value.expr);
+        Ok(kernel("_pg_format", [a.remove(0).expr, call("make_array", values)], TEXT))
+    }),
+    (&["quote_nullable"], &[Any], |pg, mut a| {
+        pg.call("format", vec![string("%L"), pg.text(a.remove(0))?])
+    }),
+    (&["quote_literal"], &[Any], |pg, a| {
+        physical::call("nullif", vec![pg.call("quote_nullable", a)?, string("NULL")])
+    }),
+    (&["string_to_array", "_string_to_table"], &[Text, Text], |_, a| split(a)),
+    (&["~", "regexp_like"], &[Text, Text], |_, a| matches(a, "")),
+    (&["~*"], &[Text, Text], |_, a| matches(a, "i")),
+    (&["!~"], &[Text, Text], |_, a| physical::call("not", vec![matches(a, "")?])),
+    (&["!~*"], &[Text, Text], |_, a| physical::call("not", vec![matches(a, "i")?])),
+    (&["regexp_like"], &[Text, Text, Text], |_, a| matches(a, "")),
+    (&["similar"], &[Text, Text], |_, mut a| {
+        a[1].expr = call("_pg_similar", [a[1].expr.clone()]);
+        matches(a, "")
+    }),
+    (&["regexp_match"], &[Text, Text], |_, a| first_match(a)),
+    (&["regexp_match"], &[Text, Text, Text], |_, a| first_match(a)),
+    (&["_regexp_matches"], &[Text, Text], |_, a| all_matches(a)),
+    (&["_regexp_matches"], &[Text, Text, Text], |_, a| all_matches(a)),
+    (&["regexp_count"], &[Text, Text], |_, a| {
+        physical::call(
+            "cardinality",
+            vec![physical::call("_pg_regexp_matches", translated(a, "")?)?],
+        )
+    }),
+    (&["regexp_substr"], &[Text, Text], |_, a| physical::call("regexp_substr", translated(a, "")?)),
+    (&["regexp_split_to_array", "_regexp_split_to_table"], &[Text, Text], |_, a| regexp_split(a)),
+    (&["regexp_split_to_array", "_regexp_split_to_table"], &[Text, Text, Text], |_, a| {
+        regexp_split(a)
+    }),
+    (&["regexp_replace"], &[Text, Text, Text], |_, a| replace(a)),
+    (&["regexp_replace"], &[Text, Text, Text, Text], |_, a| replace(a)),
+    (&["encode"], &[Bytes, Text], |_, a| by_encoding(a, ["hex", "_pg_base64"])),
+    (&["decode"], &[Text, Text], |_, mut a| {
+        a[0].expr = call("replace", [a[0].expr.clone(), lit("\n"), lit("")]);
+        by_encoding(a, ["unhex", "unbase64"])
+    }),
+    (&["convert_to"], &[Text, Text], |_, a| recode(a, &SqlType::Bytes)),
+    (&["convert_from"], &[Bytes, Text], |_, a| recode(a, &TEXT)),
+    (&["sha256"], &[Bytes], |_, a| classic::call("sha256", a)),
+    (&["sha512"], &[Bytes], |_, a| classic::call("sha512", a)),
+];
+
+fn outputs(pg: &Postgres, values: Vec<Typed>) -> Result<Vec<Typed>> {
+    values.into_iter().map(|value| pg.output(value)).collect()
+}
+
+/// A null separator splits a text into its characters.
+fn split(args: Vec<Typed>) -> Result<Typed> {
+    let characters = physical::call("split", vec![args[0].clone(), string("")])?;
+    let has_none = physical::call("is_null", vec![args[1].clone()])?;
+    classic::case(vec![(has_none, characters)], Some(physical::call("_pg_split", args)?))
+}
+
+/// A text and its pattern in the engine's syntax. A third argument replaces `flags`.
+fn translated(mut args: Vec<Typed>, flags: &str) -> Result<Vec<Typed>> {
+    let flags = args.split_off(2).pop().map_or(lit(flags), |flags| flags.expr);
+    let written = args[1].expr.clone();
+    args[1].expr = call("_pg_pattern", [written.clone(), flags.clone()]);
+    let is_given = |e: &Expr| evaluate(e).is_some_and(|value| value.is_some());
+    if is_given(&written) && is_given(&flags) && !is_given(&args[1].expr) {
+        return Err(Error::invalid_arg(
+            "the regular expression is invalid, or has a back reference, a lookaround or a flag \
+             other than g, i, n and s",
+        ));
+    }
+    Ok(args)
+}
+
+fn matches(args: Vec<Typed>, flags: &str) -> Result<Typed> {
+    physical::call("regexp_matches", translated(args, flags)?)
+}
+
+fn first_match(args: Vec<Typed>) -> Result<Typed> {
+    physical::call("_pg_regexp_match", translated(args, "")?)
+}
+
+fn regexp_split(args: Vec<Typed>) -> Result<Typed> {
+    physical::call("regexp_split_to_array", translated(args, "")?)
+}
+
+fn is_global(flags: Option<&Typed>) -> Expr {
+    flags.map_or(lit(false), |flags| call("contains", [flags.expr.clone(), lit("g")]))
+}
+
+fn all_matches(args: Vec<Typed>) -> Result<Typed> {
+    let count = call("if", [is_global(args.get(2)), lit(i64::from(i32::MAX)), lit(1)]);
+    let all = physical::call("_pg_regexp_matches", translated(args, "")?)?;
+    let taken = kernel("array_slice", [all.expr, lit(1), count], list_of(TEXT));
+    each(taken, &|text| Ok(kernel("_pg_array", [text.expr], list_of(TEXT))))
+}
+
+fn replace(mut args: Vec<Typed>) -> Result<Typed> {
+    let (is_global, replacement) = (is_global(args.get(3)), args.remove(2));
+    let mut args = translated(args, "")?;
+    args.extend([replacement, Typed::new(is_global, SqlType::Bool)]);
+    physical::call("_pg_regexp_replace", args)
+}
+
+/// `functions` are those for `hex` and for `base64`.
+fn by_encoding(mut args: Vec<Typed>, functions: [&str; 2]) -> Result<Typed> {
+    let name = args.remove(1).text().map(str::to_ascii_lowercase);
+    let at = ["hex", "base64"].iter().position(|known| name.as_deref() == Some(known));
+    let at = at.ok_or_else(|| Error::invalid_arg("the encoding must be 'hex' or 'base64'"))?;
+    physical::call(functions[at], args)
+}
+
+fn recode(mut args: Vec<Typed>, to: &SqlType) -> Result<Typed> {
+    if !args[1].text().is_some_and(|name| name.replace('-', "").eq_ignore_ascii_case("utf8")) {
+        return Err(Error::invalid_arg("the encoding must be 'UTF8'"));
+    }
+    classic::cast(args.remove(0), to)
+}

@@ -1,0 +1,197 @@
+//! The functions of dates, times and intervals.
+
+use super::super::{self as classic, Typed, dates, literal, physical};
+use super::functions::Definition;
+use super::functions::Parameter::{
+    Any, Date, Float, Instant, Int, Interval, Local, LocalOrDate, Text,
+};
+use super::time::{self, interval, micros, of_micros, of_packed, packed};
+use super::types::WHOLE_NUMERIC;
+use super::{evaluate, kernel, list_of, type_name};
+use crate::Postgres;
+use SqlType::{PgTimestamp, PgTimestampTz};
+use wellhead_base::{Error, Result};
+use wellhead_expr::Decimal;
+use wellhead_expr::expr::{Expr, Scalar, call, lit};
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::postgres::timestamp::{self, HOUR, MINUTE};
+use wellhead_expr::postgres::zone::Zone;
+
+pub(super) const DEFINITIONS: &[Definition] = &[
+    (&["now", "current_timestamp", "transaction_timestamp", "statement_timestamp"], &[], |_, _| {
+        Ok(dates::now())
+    }),
+    (&["current_date"], &[], |pg, _| pg.convert(dates::now(), &SqlType::Date)),
+    (&["localtimestamp"], &[], |pg, _| pg.convert(dates::now(), &PgTimestamp)),
+    (&["localtime"], &[], |pg, _| pg.convert(dates::now(), &SqlType::Time)),
+    (&["date"], &[Any], |pg, mut a| pg.convert(a.remove(0), &SqlType::Date)),
+    (&["extract"], &[Text, Any], |pg, a| extract(pg, a)),
+    (&["date_part"], &[Text, Any], |pg, a| pg.convert(extract(pg, a)?, &SqlType::Float)),
+    (&["date_trunc"], &[Text, Local], |_, a| truncate(a, lit(""), &PgTimestamp)),
+    (&["date_trunc"], &[Text, Instant], truncate_instant),
+    (&["date_trunc"], &[Text, Instant, Text], |_, mut a| {
+        let zone = checked_zone(a.remove(2))?;
+        truncate(a, zone, &PgTimestampTz)
+    }),
+    (&["date_trunc"], &[Text, Interval], |_, mut a| {
+        Ok(of_packed(call("_pg_interval_trunc", [lit(unit(&a[0])?), packed(a.remove(1))])))
+    }),
+    (&["date_bin"], &[Interval, Local, LocalOrDate], |_, a| Ok(bin(a, &PgTimestamp))),
+    (&["date_bin"], &[Interval, Instant, Instant], |_, a| Ok(bin(a, &PgTimestampTz))),
+    (&["timezone"], &[Text, Local], |_, mut a| {
+        let zone = checked_zone(a.remove(0))?;
+        Ok(of_micros(call("_pg_to_instant", [micros(a.remove(0)), zone]), &PgTimestampTz))
+    }),
+    (&["timezone"], &[Text, Instant], |_, mut a| {
+        let zone = checked_zone(a.remove(0))?;
+        Ok(of_micros(call("_pg_to_local", [micros(a.remove(0)), zone]), &PgTimestamp))
+    }),
+    (&["age"], &[Any], |pg, mut a| {
+        pg.call("age", vec![pg.call("current_date", Vec::new())?, a.remove(0)])
+    }),
+    (&["age"], &[LocalOrDate, LocalOrDate], age),
+    (&["age"], &[Instant, Instant], age),
+    (&["_generate_series"], &[Local, LocalOrDate, Interval], |_, a| Ok(series(a, "", PgTimestamp))),
+    (&["_generate_series"], &[Date, Local, Interval], |_, a| Ok(series(a, "", PgTimestamp))),
+    (&["_generate_series"], &[Instant, Instant, Interval], |pg, a| {
+        Ok(series(a, pg.zone(), PgTimestampTz))
+    }),
+    (&["make_date"], &[Int, Int, Int], |_, a| Ok(of_micros(midnight(&a), &SqlType::Date))),
+    (&["make_time"], &[Int, Int, Float], |_, a| Ok(Typed::of_micros(clock(&a)))),
+    (&["make_timestamp"], &[Int, Int, Int, Int, Int, Float], |_, a| Ok(make_timestamp(&a))),
+    (&["make_timestamptz"], &[Int, Int, Int, Int, Int, Float], |pg, a| {
+        pg.convert(make_timestamp(&a), &PgTimestampTz)
+    }),
+    (&["make_interval"], &[Int, Int, Int, Int, Int, Int, Float], |_, a| {
+        let sum = |at: usize, unit: i64, rest| {
+            call("+", [call("*", [a[at].expr.clone(), lit(unit)]), rest])
+        };
+        let seconds = call("_pg_seconds", [a[6].expr.clone()]);
+        let (months, days) = (sum(0, 12, a[1].expr.clone()), sum(2, 7, a[3].expr.clone()));
+        Ok(interval(months, days, sum(4, HOUR, sum(5, MINUTE, seconds))))
+    }),
+    (&["justify_hours"], &[Interval], |_, a| Ok(justify(a, true, false))),
+    (&["justify_days"], &[Interval], |_, a| Ok(justify(a, false, true))),
+    (&["justify_interval"], &[Interval], |_, a| Ok(justify(a, true, true))),
+    (&["to_timestamp"], &[Float], |_, mut a| {
+        Ok(of_micros(call("_pg_seconds", [a.remove(0).expr]), &PgTimestampTz))
+    }),
+    (&["to_timestamp"], &[Text, Text], |pg, a| pg.convert(parse(a)?, &PgTimestampTz)),
+    (&["to_date"], &[Text, Text], |pg, a| pg.convert(parse(a)?, &SqlType::Date)),
+    (&["to_char"], &[Local, Text], |pg, a| format(pg, a)),
+    (&["to_char"], &[Instant, Text], |pg, a| format(pg, a)),
+    (&["to_char"], &[Interval, Text], |_, mut a| {
+        Ok(kernel("_pg_format_interval", [packed(a.remove(0)), a.remove(0).expr], SqlType::String))
+    }),
+];
+
+fn unit(written: &Typed) -> Result<&'static str> {
+    let text = written.text().ok_or_else(|| Error::invalid_arg("the unit must be a constant"))?;
+    timestamp::unit(text).ok_or_else(|| Error::invalid_arg(format!("there is no unit '{text}'")))
+}
+
+fn checked_zone(zone: Typed) -> Result<Expr> {
+    match zone.text().filter(|name| Zone::parse(name).is_none()) {
+        Some(name) => Err(Error::invalid_arg(format!(
+            "'{name}' is not a known time zone: use a name such as 'Europe/Oslo'"
+        ))),
+        None => Ok(zone.expr),
+    }
+}
+
+/// Refuses a constant unit or template for which a kernel has no result.
+fn probe(sample: Expr, why: impl FnOnce() -> String) -> Result<()> {
+    if evaluate(&sample) == Some(None) { Err(Error::invalid_arg(why())) } else { Ok(()) }
+}
+
+fn extract(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
+    let (unit, value) = (unit(&args[0])?, args.remove(1));
+    let lacks = |ty: &SqlType| format!("a value of type {} has no field '{unit}'", type_name(ty));
+    let whole = match &value.ty {
+        SqlType::Time => {
+            return extract(pg, vec![args.remove(0), pg.convert(value, &SqlType::PgInterval)?]);
+        }
+        SqlType::PgInterval => {
+            let zero = interval(lit(0), lit(0), lit(0));
+            probe(time::field(unit, zero), || lacks(&value.ty))?;
+            time::field(unit, value)
+        }
+        ty if time::is_timestamp(ty) => {
+            let zone = lit(pg.zone_of(ty));
+            call("_pg_extract", [lit(unit), micros(value), zone])
+        }
+        other => return Err(Error::invalid_arg(lacks(other))),
+    };
+
+    let whole = Typed::new(whole.cast(WHOLE_NUMERIC.physical()), WHOLE_NUMERIC);
+    let scale = match unit {
+        "epoch" | "second" => 6,
+        "millisecond" => 3,
+        _ => return Ok(whole),
+    };
+    let step = Decimal::new(1, scale).expect("it has one digit");
+    physical::call("*", vec![whole, literal(Scalar::Decimal(step))])
+}
+
+fn truncate(mut args: Vec<Typed>, zone: Expr, ty: &SqlType) -> Result<Typed> {
+    let unit = unit(&args[0])?;
+    let apply = |time, zone| call("_pg_date_trunc", [lit(unit), time, zone]);
+    probe(apply(lit(0), lit("")), || format!("a time cannot be truncated to '{unit}'"))?;
+    Ok(of_micros(apply(micros(args.remove(1)), zone), ty))
+}
+
+/// Event times keep their type, which is cheaper to group by.
+fn truncate_instant(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    if pg.is_utc() && args[1].ty == SqlType::Timestamp {
+        let unit = literal(unit(&args[0])?.into());
+        if let Ok(truncated) = classic::call("date_trunc", vec![unit, args[1].clone()]) {
+            return Ok(truncated);
+        }
+    }
+    truncate(args, lit(pg.zone()), &PgTimestampTz)
+}
+
+fn bin(mut args: Vec<Typed>, ty: &SqlType) -> Typed {
+    let (stride, time, origin) =
+        (packed(args.remove(0)), micros(args.remove(0)), micros(args.remove(0)));
+    of_micros(call("_pg_date_bin", [stride, time, origin]), ty)
+}
+
+fn age(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    Ok(of_packed(call("_pg_age", args.into_iter().map(|time| pg.local(time)))))
+}
+
+fn series(mut args: Vec<Typed>, zone: &str, ty: SqlType) -> Typed {
+    let (first, last, step) =
+        (micros(args.remove(0)), micros(args.remove(0)), packed(args.remove(0)));
+    kernel("_pg_series", [first, last, step, lit(zone)], list_of(ty))
+}
+
+fn midnight(fields: &[Typed]) -> Expr {
+    call("_pg_make_date", fields.iter().map(|field| field.expr.clone()))
+}
+
+fn clock(fields: &[Typed]) -> Expr {
+    call("_pg_make_time", fields.iter().map(|field| field.expr.clone()))
+}
+
+fn make_timestamp(fields: &[Typed]) -> Typed {
+    of_micros(call("+", [midnight(&fields[..3]), clock(&fields[3..])]), &PgTimestamp)
+}
+
+fn justify(mut args: Vec<Typed>, hours: bool, days: bool) -> Typed {
+    of_packed(call("_pg_justify", [packed(args.remove(0)), lit(hours), lit(days)]))
+}
+
+fn parse(args: Vec<Typed>) -> Result<Typed> {
+    Ok(of_micros(physical::call("_pg_to_timestamp", args)?.expr, &PgTimestamp))
+}
+
+fn format(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
+    let (zone, template) = (lit(pg.zone_of(&args[0].ty)), args.remove(1).expr);
+    if template != lit(Scalar::Null).cast(wellhead_expr::Type::String) {
+        let sample = call("_pg_format_time", [lit(0), template.clone(), lit("UTC")]);
+        probe(sample, || format!("the template {template} has a field that is not supported"))?;
+    }
+    Ok(kernel("_pg_format_time", [micros(args.remove(0)), template, zone], SqlType::String))
+}

@@ -1,0 +1,116 @@
+//! The names of types, and numeric literals.
+
+use super::super::{Typed, literal};
+use super::list_of;
+use sqlparser::ast::{self, ArrayElemTypeDef};
+use wellhead_base::{Error, Result};
+use wellhead_expr::Decimal;
+use wellhead_expr::decimal::DIGITS_MAX;
+use wellhead_expr::expr::Scalar;
+use wellhead_expr::logical::SqlType;
+
+/// A `numeric` without a scale, unless the value has one.
+pub(super) const NUMERIC: SqlType = SqlType::Decimal { precision: DIGITS_MAX, scale: 16 };
+/// Holds every integer.
+pub(super) const WHOLE_NUMERIC: SqlType = SqlType::Decimal { precision: 20, scale: 0 };
+
+/// A type as it is written in a cast or a column definition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Target {
+    pub ty: SqlType,
+    /// Of a list, that of its elements.
+    pub(super) modifier: Modifier,
+}
+
+/// What a name says beyond its [`SqlType`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Modifier {
+    None,
+    Bits(i64),
+    Length(i64),
+    /// The digits of a fraction of a second.
+    Precision(u32),
+    AnyScale,
+    Uuid,
+}
+
+impl From<SqlType> for Target {
+    fn from(ty: SqlType) -> Target {
+        Target { ty, modifier: Modifier::None }
+    }
+}
+
+impl Target {
+    pub fn of(written: &ast::DataType) -> Result<Target> {
+        if let ast::DataType::Array(ArrayElemTypeDef::SquareBracket(element, _)) = written {
+            let Target { ty, modifier } = Target::of(element)?;
+            return Ok(Target { ty: list_of(ty), modifier });
+        }
+
+        let text = written.to_string().to_ascii_lowercase();
+        let words = text.split([' ', '(', ')']).filter(|word| !word.is_empty());
+        let size = words.clone().find_map(|word| word.parse::<u32>().ok());
+        let words: Vec<_> = words.filter(|word| word.parse::<u32>().is_err()).collect();
+        let precision =
+            size.filter(|digits| *digits < 6).map_or(Modifier::None, Modifier::Precision);
+        let refuse = |advice: &str| {
+            Err(Error::invalid_arg(format!("the type {text} is not supported: use {advice}")))
+        };
+
+        let (ty, modifier) = match words[..] {
+            ["smallint" | "int2"] => (SqlType::Int, Modifier::Bits(16)),
+            ["int" | "integer" | "int4"] => (SqlType::Int, Modifier::Bits(32)),
+            ["numeric" | "decimal" | "dec"] if size.is_none() => (NUMERIC, Modifier::AnyScale),
+            ["varchar"] | ["character" | "char", "varying"] => {
+                (SqlType::String, size.map_or(Modifier::None, |n| Modifier::Length(n.into())))
+            }
+            ["uuid"] => (SqlType::String, Modifier::Uuid),
+            ["timestamp"] | ["timestamp", "without", "time", "zone"] => {
+                (SqlType::PgTimestamp, precision)
+            }
+            ["timestamptz"] | ["timestamp", "with", "time", "zone"] => match size {
+                Some(3) => (SqlType::Timestamp, Modifier::None),
+                _ => (SqlType::PgTimestampTz, precision),
+            },
+            ["time"] | ["time", "without", "time", "zone"] => (SqlType::Time, precision),
+            ["interval"] if size.is_none() => (SqlType::PgInterval, Modifier::None),
+            ["interval", ..] => return refuse("interval without fields"),
+            ["timetz"] | ["time", ..] => return refuse("time or timestamptz"),
+            ["char" | "character" | "bpchar"] => return refuse("text or varchar(n)"),
+            ["serial" | "bigserial" | "smallserial"] => {
+                return refuse("uuid DEFAULT gen_random_uuid(), or bigint with your own numbers");
+            }
+            _ => (SqlType::from_ast(written)?, Modifier::None),
+        };
+        Ok(Target { ty, modifier })
+    }
+}
+
+/// The name that `information_schema` has.
+pub fn type_name(ty: &SqlType) -> String {
+    let name = match ty {
+        SqlType::Bool => "boolean",
+        SqlType::Int => "bigint",
+        SqlType::Float => "double precision",
+        SqlType::Decimal { .. } => "numeric",
+        SqlType::String => "text",
+        SqlType::Bytes => "bytea",
+        SqlType::Json => "jsonb",
+        SqlType::Time => "time without time zone",
+        SqlType::PgTimestamp => "timestamp without time zone",
+        SqlType::PgTimestampTz | SqlType::Timestamp => "timestamp with time zone",
+        SqlType::PgInterval | SqlType::Duration | SqlType::FractionalDuration => "interval",
+        SqlType::List(of) => return format!("{}[]", type_name(of)),
+        other => return other.to_string(),
+    };
+    name.to_owned()
+}
+
+/// An integer, or else a numeric. Beyond 38 digits it is a float.
+pub fn number(text: &str) -> Result<Typed> {
+    let digits = text.replace('_', "");
+    match Decimal::parse(&digits).filter(|_| digits.parse::<i64>().is_err()) {
+        Some(exact) => Ok(literal(Scalar::Decimal(exact))),
+        None => super::super::number(text),
+    }
+}

@@ -1,0 +1,152 @@
+"""What PostgreSQL cannot judge of the dialect `postgres`: topics, restarts, the other dialect."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date, datetime, timedelta, timezone
+
+import pytest
+from test_streams_app import until
+
+import wellhead
+from wellhead import dbapi
+
+COUNTERS = "CREATE TABLE counters (name text PRIMARY KEY, n bigint) WITH (partitions = 2)"
+
+
+@pytest.fixture
+def db(tmp_path):
+    with wellhead.connect(tmp_path) as connection:
+        yield connection
+
+
+def concurrently(tmp_path, work):
+    def run(number):
+        with wellhead.connect(tmp_path) as db:
+            return work(db, number)
+
+    with ThreadPoolExecutor(3) as pool:
+        return list(pool.map(run, range(3)))
+
+
+def test_no_concurrent_update_is_lost(db, tmp_path):
+    db.execute(f"{COUNTERS}; INSERT INTO counters VALUES ('a', 0)")
+    increments = [
+        "UPDATE counters SET n = n + 1 WHERE name = 'a'",
+        "UPDATE counters SET n = n + 1 WHERE n >= 0",
+        "INSERT INTO counters VALUES ('a', 1) ON CONFLICT (name) DO UPDATE SET n = counters.n + 1",
+    ]
+
+    def increment(db, number):
+        return [db.execute(f"{increments[number]} RETURNING n").fetchone()[0] for _ in range(8)]
+
+    assert sorted(sum(concurrently(tmp_path, increment), [])) == list(range(1, 25))
+    assert db.execute("SELECT * FROM counters").fetchall() == [("a", 24)]
+
+
+def test_one_of_concurrent_inserts_gets_the_key(db, tmp_path):
+    db.execute(COUNTERS)
+
+    def claim(db, number):
+        insert = "INSERT INTO counters VALUES (?, ?) ON CONFLICT DO NOTHING RETURNING *"
+        return [row for name in "abcdef" for row in db.execute(insert, [name, number])]
+
+    claimed = sorted(sum(concurrently(tmp_path, claim), []))
+    assert [name for name, _ in claimed] == list("abcdef")
+    assert sorted(db.execute("SELECT * FROM counters")) == claimed
+
+
+def test_a_producers_record_is_a_row(db):
+    db.execute(COUNTERS)
+    with wellhead.Producer({"bootstrap.servers": db.bootstrap_servers}) as producer:
+        for name in "abcd":
+            producer.produce("counters", json.dumps({"n": 1}), key=name)
+    with pytest.raises(dbapi.IntegrityError, match=r"two rows with the key \(d\)"):
+        db.execute("INSERT INTO counters VALUES ('d', 0)")
+    assert db.executemany("UPDATE counters SET n = n + 1 WHERE name = ?", [["a"], ["b"]]).rowcount
+    assert db.execute("SELECT sum(n), count(*) FROM counters").fetchone() == (6, 4)
+
+
+def test_a_view_keeps_its_zone_and_a_table_its_constraints(tmp_path):
+    with wellhead.connect(tmp_path) as db:
+        db.execute("""
+            CREATE TABLE visits (id int PRIMARY KEY, at timestamptz NOT NULL DEFAULT now());
+            SET TIME ZONE 'America/New_York';
+            CREATE MATERIALIZED VIEW days AS SELECT at::date, count(*) FROM visits GROUP BY 1;
+            CREATE VIEW hours AS SELECT id, extract(hour FROM at) AS hour FROM visits""")
+
+    with wellhead.connect(tmp_path) as db:
+        assert db.execute("SHOW timezone").fetchone() == ("UTC",)
+        db.execute("INSERT INTO visits VALUES (1, '2024-03-01 02:10')")
+        assert db.execute("SELECT * FROM days").fetchall() == [(date(2024, 2, 29), 1)]
+        assert db.execute("SELECT hour FROM hours").fetchall() == [(21,)]
+        for statement, why in [("(1, now())", "two rows"), ("(2, NULL)", "cannot be null")]:
+            with pytest.raises(dbapi.IntegrityError, match=why):
+                db.execute(f"INSERT INTO visits VALUES {statement}")
+
+
+def test_either_dialect_reads_the_others_tables(db):
+    moment = datetime(2024, 1, 2, 3, 4, 5, 678901, timezone.utc)
+    in_ms = moment - timedelta(microseconds=901)
+    db.execute("CREATE TABLE new (id int PRIMARY KEY, at timestamptz, tags text[])")
+    db.execute("INSERT INTO new VALUES (1, ?, ?)", [moment, ["a", "b"]])
+    with wellhead.QueryClient(db) as classic:
+        classic.execute("""
+            CREATE TABLE old (id int KEY, at timestamp) WITH (partitions = 1);
+            INSERT INTO old VALUES (1, '2024-01-02 03:04:05.678');
+            CREATE TABLE copied AS SELECT id, at, tags[0] AS tag, 7 / 2 AS half FROM new""")
+
+    assert db.execute("SELECT * FROM copied").fetchall() == [(1, in_ms, "a", 3.5)]
+    gap = "SELECT new.at - old.at, tags[1] FROM new JOIN old USING (id)"
+    assert db.execute(gap).fetchall() == [(moment - in_ms, "a")]
+    assert db.execute("SET dialect = classic; SELECT 7 / 2").fetchone() == (3.5,)
+    assert db.execute("SET dialect = postgres; SELECT 7 / 2").fetchone() == (3,)
+
+
+def test_drop_deletes_only_a_topic_that_the_table_has_created(db):
+    db.load([{"n": 1}], "loaded")
+    for _ in range(2):
+        db.execute("""
+            CREATE TABLE loaded (n int);
+            CREATE TABLE own (n int);
+            CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM own;
+            INSERT INTO own SELECT * FROM loaded""")
+        assert db.execute("SELECT * FROM total").fetchall() == [(1,)]
+        db.execute("DROP TABLE own CASCADE; DROP TABLE loaded")
+
+
+def test_a_loaded_topic_is_not_dropped_silently(db):
+    db.load([{"n": 1}], "loaded")
+    with pytest.warns(dbapi.Warning, match="the topic loaded keeps its rows"):
+        db.execute("DROP TABLE IF EXISTS loaded")
+    assert db.execute("SELECT n FROM loaded WHERE n <> ALL (?)", [[]]).fetchall() == [(1,)]
+
+
+def test_a_view_counts_what_its_topic_cannot_store(db):
+    db.execute("""
+        CREATE TABLE t (id int PRIMARY KEY, j jsonb, s text);
+        INSERT INTO t VALUES (1, '{"y": null}', '1'), (2, '{"y": 2}', 'NaN');
+        CREATE MATERIALIZED VIEW v AS SELECT id, j->'y' AS y, s::float8 AS f FROM t""")
+    assert db.execute("SELECT * FROM v ORDER BY id").fetchall() == [(1, None, 1), (2, 2, None)]
+    until(lambda: "invalid argument in 2 values" in str(db.execute("SHOW QUERIES").fetchall()))
+
+
+REFUSALS = [
+    ("UPDATE counters SET name = 'b'", "part of the key"),
+    ("UPDATE total SET n = 1", "computed by a query"),
+    ("DELETE FROM log", "no primary key"),
+    ("CREATE TABLE u (a int UNIQUE)", "UNIQUE is not supported"),
+    ("CREATE MATERIALIZED VIEW v AS SELECT name, now() FROM counters", "clock"),
+    ("CREATE MATERIALIZED VIEW v (a) AS\n  SELECT nme FROM counters", "nme.*line 2, column 10"),
+    ("SELECT 1 / (n - 1) FROM counters", "division by zero"),
+    ("UPDATE counters SET n = " + "(n + " * 500 + "1" + ")" * 500, "nested"),
+    ("BEGIN", "transaction"),
+]
+
+
+def test_a_refusal_names_its_reason(db):
+    db.execute(f"""{COUNTERS}; CREATE TABLE log (n int); INSERT INTO counters VALUES ('a', 1);
+        CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM counters""")
+    for statement, why in REFUSALS:
+        with pytest.raises(dbapi.ProgrammingError, match=why):
+            db.execute(statement)
+    assert db.execute("SELECT * FROM counters").fetchall() == [("a", 1)]
