@@ -1,0 +1,71 @@
+"""Runs a statement in PostgreSQL and through a connection, and compares the outcomes."""
+
+import math
+import re
+from datetime import datetime
+from decimal import Decimal
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import psycopg
+
+from wellhead import dbapi
+
+SCRIPTS = Path(__file__).parent / "dialect"
+
+
+class Outcome(NamedTuple):
+    names: list[str] = []
+    rows: list[tuple[Any, ...]] = []
+    count: int = -1
+    error: Exception | None = None
+
+
+def statements(file: str) -> list[str]:
+    text = re.sub(r"(?m)^--.*$", "", (SCRIPTS / file).read_text())
+    return [" ".join(part.split("\n")).strip() for part in text.split(";\n") if part.strip()]
+
+
+def run(connection: Any, statement: str) -> Outcome:
+    try:
+        cursor = connection.execute(statement)
+    except (psycopg.DataError, psycopg.ProgrammingError, psycopg.IntegrityError) as e:
+        return Outcome(error=e)
+    except (psycopg.NotSupportedError, psycopg.InternalError) as e:
+        return Outcome(error=e)
+    except (dbapi.ProgrammingError, dbapi.IntegrityError) as e:
+        return Outcome(error=e)
+    if cursor.description is None:
+        return Outcome(count=cursor.rowcount)
+    names = [column.name for column in cursor.description]
+    return Outcome(names, cursor.fetchall(), cursor.rowcount)
+
+
+def is_ordered(query: str) -> bool:
+    return re.search(r"ORDER BY [^()]*$", query) is not None
+
+
+def same_rows(expected: list[Any], found: list[Any], in_order: bool = False) -> bool:
+    if in_order or len(expected) != len(found):
+        return same(expected, found)
+    unmatched = list(found)
+    for row in expected:
+        at = next((at for at, other in enumerate(unmatched) if same(row, other)), None)
+        if at is None:
+            return False
+        del unmatched[at]
+    return True
+
+
+def same(expected: Any, found: Any) -> bool:
+    """Numbers may differ in their type, and quotients and floats in their last digits."""
+    if isinstance(expected, (list, tuple)) and isinstance(found, (list, tuple)):
+        return len(expected) == len(found) and all(map(same, expected, found))
+    if type(expected) in (int, float, Decimal) and type(found) in (int, float, Decimal):
+        if float not in (type(expected), type(found)) and expected == round(expected, 6):
+            return abs(expected - found) < Decimal("1e-11")
+        return math.isclose(expected, found, rel_tol=1e-11, abs_tol=1e-13)
+    if type(expected) is type(found) is datetime and expected.tzinfo and found.tzinfo:
+        # In an hour that repeats, times of different zones are never equal.
+        return expected.astimezone(found.tzinfo) == found
+    return type(expected) is type(found) and expected == found
