@@ -44,7 +44,7 @@ def test_the_first_example_prints_the_same_on_every_run(tmp_path: Path) -> None:
 
 def test_sql_prints_what_the_page_shows(command: Path, tmp_path: Path) -> None:
     lines = "".join(blocks(README, "sh")).splitlines()
-    (prompt,) = [line for line in lines if line.startswith("wellhead sql")]
+    (prompt,) = [line for line in lines if line.startswith("wellhead shell")]
     (script,) = blocks(README, "sql")
     (shown,) = blocks(README, "text")
     assert run([command, *prompt.split()[1:]], cwd=tmp_path, given=script) == shown
