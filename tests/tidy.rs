@@ -98,7 +98,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("core/query", &["sys", "base", "client", "expr", "sql", "streams", "files"]),
     ("core/datafusion", &["base", "client", "streams", "files", "query", "session"]),
     ("core/sinks", &["base", "client", "net", "bucket", "expr", "formats"]),
-    ("core/session", &["base", "client", "sql", "streams", "streams-sql"]),
+    ("core/session", &["base", "client", "expr", "sql", "streams", "streams-sql"]),
     (
         "core/pipelines",
         &[
