@@ -2,19 +2,25 @@
 
 use crate::frame::Frame;
 use crate::query_engine;
-use crate::session::{STACK_BYTES, parameters};
+use crate::session::{STACK_BYTES, Script, parameters};
 use crate::streams::raise;
 use crate::wait::{self, ForkGuard, lock, seconds};
+use arrow_array::cast::AsArray;
+use arrow_array::types::{DurationMicrosecondType, IntervalMonthDayNanoType};
 use arrow_array::{ArrayRef, RecordBatch};
 use pyo3::prelude::*;
 use serde_json::{Map, Value, json};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use wellhead::streams::Chunk;
 use wellhead::streams::chunk::{Op, kernel};
 use wellhead::streams::logical::SqlType;
 use wellhead_base::Result;
 use wellhead_session::{Output, Parameters, PushQuery};
+
+/// How long a call may wait on the caller's thread, where Ctrl-C cannot end it.
+const UNINTERRUPTED_MAX: Duration = Duration::from_secs(1);
 
 #[pyfunction]
 pub fn _bootstrap_servers(address: &str) -> PyResult<String> {
@@ -32,6 +38,7 @@ struct Shared {
     /// Closes the client without the lock, which a running statement holds.
     admin: wellhead::Admin,
     is_closed: AtomicBool,
+    timeout: Duration,
 }
 
 impl Connection {
@@ -62,17 +69,27 @@ impl Connection {
         crate::log::install_subscriber();
         query_engine::register();
         let open = move || {
-            let connection =
-                wellhead_session::Connection::new(&properties, seconds(Some(timeout)))?;
+            let timeout = seconds(Some(timeout));
+            let connection = wellhead_session::Connection::new(&properties, timeout)?;
             let admin = connection.admin().clone();
-            admin.describe_cluster(seconds(Some(timeout)))?;
-            Ok(Shared { connection: connection.into(), admin, is_closed: false.into() })
+            admin.describe_cluster(timeout)?;
+            Ok(Shared { connection: connection.into(), admin, is_closed: false.into(), timeout })
         };
         let shared: Result<Shared> = wait::run(py, open)?;
         Ok(Connection(ForkGuard::new(Arc::new(shared.map_err(|e| raise(&e))?))))
     }
 
     fn execute(&self, py: Python<'_>, script: String, params: String) -> PyResult<Executed> {
+        self.0.check("connection")?;
+        // A thread of its own would take longer than the lookup.
+        let repeated = py.detach(|| {
+            let connection = self.0.get().connection.try_lock().ok()?;
+            let timeout = self.0.get().timeout.min(UNINTERRUPTED_MAX);
+            connection.repeat_lookup(&script, &parameters(&params).ok()?, timeout)
+        });
+        if let Some(output) = repeated {
+            return executed(output).map_err(|e| raise(&e));
+        }
         self.run(py, move |connection, keep_waiting| {
             executed(connection.execute(&script, &parameters(&params)?, keep_waiting)?)
         })
@@ -89,6 +106,18 @@ impl Connection {
             let sets = sets.collect::<Result<Vec<Parameters>>>()?;
             executed(connection.execute_many(&insert, &sets, keep_waiting)?)
         })
+    }
+
+    fn parse(&self, py: Python<'_>, script: String, params: String) -> PyResult<Script> {
+        self.run(py, move |connection, _| Script::of_connection(connection, &script, &params))
+    }
+
+    fn is_in_utc(&self, py: Python<'_>) -> PyResult<bool> {
+        self.run(py, |connection, _| Ok(connection.is_in_utc()))
+    }
+
+    fn check_load_target(&self, py: Python<'_>, name: String) -> PyResult<()> {
+        self.run(py, move |connection, _| connection.check_load_target(&name))
     }
 
     fn subscribe(&self, py: Python<'_>, query: String, params: String) -> PyResult<Subscription> {
@@ -143,10 +172,27 @@ impl Rows {
         self.frame(SqlType::export).map_err(|e| raise(&e))
     }
 
+    /// Likewise, with durations for the intervals, which pandas and Polars lack.
+    fn with_durations(&self) -> PyResult<Frame> {
+        self.frame(|ty, column| Ok(as_durations(ty.export(column)?))).map_err(|e| raise(&e))
+    }
+
     /// The name of each column's type, and its structure as JSON.
     fn types(&self) -> Vec<(String, String)> {
         self.types.iter().map(|ty| (ty.to_string(), structure(ty).to_string())).collect()
     }
+}
+
+/// As in a row, a month has 30 days and a year 365.
+fn as_durations(column: ArrayRef) -> ArrayRef {
+    let Some(intervals) = column.as_primitive_opt::<IntervalMonthDayNanoType>() else {
+        return column;
+    };
+    Arc::new(intervals.unary::<_, DurationMicrosecondType>(|interval| {
+        let months = i64::from(interval.months);
+        let days = months / 12 * 365 + months % 12 * 30 + i64::from(interval.days);
+        days.saturating_mul(86_400_000_000).saturating_add(interval.nanoseconds / 1000)
+    }))
 }
 
 /// A list of a type's kind and its parts.

@@ -183,7 +183,10 @@ pub fn _load<'py>(
     settings.sample_all_rows();
     settings.time.clone_from(&shape.1);
     for (name, value) in options {
-        settings.set(&name, &value).map_err(|e| raise(&e))?;
+        match name.as_str() {
+            "microseconds" => settings.keep_microseconds(),
+            _ => settings.set(&name, &value).map_err(|e| raise(&e))?,
+        }
     }
     let interruption =
         Arc::new(Interruption { raised: Mutex::default(), last_check: Instant::now().into() });

@@ -15,8 +15,8 @@ use wellhead::streams::sql::Catalog;
 use wellhead::streams::topic_schema::TopicSchema;
 use wellhead_base::{Error, Result};
 use wellhead_session::{
-    BoundScript, Namespace, Output, Parameters, Relation, Scope, Session, SessionOptions, is_file,
-    parse_script,
+    BoundScript, Connection, Namespace, Output, Parameters, Relation, Scope, Session,
+    SessionOptions, is_file, parse_script,
 };
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
@@ -63,6 +63,15 @@ struct Executed {
     message: String,
     rows: Option<Frame>,
     query: Option<PushQuery>,
+}
+
+impl Script {
+    /// In the connection's dialect and time zone.
+    pub fn of_connection(connection: &Connection, text: &str, params: &str) -> Result<Script> {
+        let bound = parameters(params)?.for_connection().bind(text)?;
+        let statements = connection.parse(&bound.text).map_err(|e| bound.relocate(e))?;
+        Ok(Script { bound, statements: statements.into() })
+    }
 }
 
 #[pymethods]

@@ -294,6 +294,22 @@ def test_the_shell_runs_the_same_statements(db, tmp_path):
     assert "RESUME totals" in done.stderr
 
 
+def test_a_script_for_the_server_can_choose_the_dialect(db):
+    def sql(script):
+        command = [sys.executable, "-m", "wellhead", "sql", "--server", "-b", db.bootstrap_servers]
+        return json.loads(subprocess.check_output([*command, "-e", script]))
+
+    assert sql("SELECT 7 / 2 AS n") == {"n": 3.5}
+    assert sql("-- first\nset dialect = 'postgres'; SELECT 7 / 2 AS n") == {"n": 3}
+
+
+def test_pandas_gets_the_values_of_json(db):
+    db.load([{"cart": {"total": 31}}, {"cart": {"total": 4}}, {"cart": {}}], "carts")
+    frame = db.execute("SELECT cart->'total' AS total, cart FROM carts ORDER BY 1").df()
+    assert list(frame["total"]) == [4, 31, None]
+    assert frame["cart"][0] == {"total": 4}
+
+
 def test_cells_run_on_a_connection(db, monkeypatch):
     # IPython sets the prompt, which would make later tests look like an interactive session.
     monkeypatch.setattr(sys, "ps1", "", raising=False)
@@ -304,7 +320,13 @@ def test_cells_run_on_a_connection(db, monkeypatch):
         shell.run_line_magic("wellhead", "db")
         shell.run_cell_magic("wellhead", "", f"{TOTALS}; INSERT INTO sales VALUES ($city, 2)")
         result = shell.run_cell_magic("wellhead", "", "SELECT * FROM totals")
+        shell.run_cell_magic("wellhead", "", """SET TIME ZONE 'Asia/Tokyo';
+            CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL, at timestamptz);
+            INSERT INTO t VALUES (1, 6, '2024-01-01 00:00Z'); UPDATE t SET n = 7""")
+        query = "SELECT n / 2 AS half, extract(hour FROM at)::int AS hour FROM t EMIT CHANGES"
+        live = shell.run_cell_magic("wellhead", "--rows 1", query)
     finally:
         shell.run_line_magic("unload_ext", "wellhead")
+    assert live.to_pylist() == [{"half": 3, "hour": 9}]
     assert result.to_pylist() == [{"city": "Oslo", "total": 2}]
     assert not db.closed

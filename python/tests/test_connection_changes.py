@@ -126,7 +126,8 @@ def test_a_view_counts_what_its_topic_cannot_store(db):
         CREATE TABLE t (id int PRIMARY KEY, j jsonb, s text);
         INSERT INTO t VALUES (1, '{"y": null}', '1'), (2, '{"y": 2}', 'NaN');
         CREATE MATERIALIZED VIEW v AS SELECT id, j->'y' AS y, s::float8 AS f FROM t""")
-    assert db.execute("SELECT * FROM v ORDER BY id").fetchall() == [(1, None, 1), (2, 2, None)]
+    with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+        assert db.execute("SELECT * FROM v ORDER BY id").fetchall() == [(1, None, 1), (2, 2, None)]
     until(lambda: "invalid argument in 2 values" in str(db.execute("SHOW QUERIES").fetchall()))
 
 
@@ -150,3 +151,63 @@ def test_a_refusal_names_its_reason(db):
         with pytest.raises(dbapi.ProgrammingError, match=why):
             db.execute(statement)
     assert db.execute("SELECT * FROM counters").fetchall() == [("a", 1)]
+
+
+@pytest.mark.parametrize("added", ["excluded.trail", "$2"])
+def test_many_upserts_apply_the_rows_of_a_key_in_order(db, added):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, trail text); INSERT INTO t VALUES (1, '-')")
+    upsert = f"""INSERT INTO t VALUES ($1, $2)
+        ON CONFLICT (id) DO UPDATE SET trail = t.trail || {added}"""
+    sets = [(1, "a"), (2, "b"), (2, "b"), (1, "c"), (3, "d"), (2, "e"), (1, "a")]
+
+    assert db.executemany(upsert, sets).rowcount == len(sets)
+    assert sorted(db.execute("SELECT * FROM t")) == [(1, "-aca"), (2, "bbe"), (3, "d")]
+
+
+def test_a_uuid_is_the_same_in_any_spelling(db):
+    upper = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"
+    lower, bare = upper.lower(), upper.replace("-", "")
+    db.execute("""
+        CREATE TABLE t (id uuid PRIMARY KEY, n int);
+        CREATE MATERIALIZED VIEW v AS SELECT id AS owner, sum(n) AS n FROM t GROUP BY id""")
+    db.execute("INSERT INTO t VALUES (?, 1)", [upper])
+    db.load([{"owner": upper}], "loaded")
+
+    assert db.execute("UPDATE t SET n = 2 WHERE id = ?", [bare]).rowcount == 1
+    for query in [
+        "SELECT * FROM t WHERE id = ?",
+        "SELECT * FROM v WHERE owner = ?",
+        "SELECT * FROM t WHERE id IN (?)",
+        "SELECT * FROM t WHERE id = ANY(ARRAY[?])",
+        "SELECT id, n FROM t JOIN loaded ON id = owner WHERE id = ?",
+        "SELECT min(id), max(n) FROM t WHERE coalesce(id, id) >= ?",
+    ]:
+        for spelling in (lower, upper, bare):
+            assert db.execute(query, [spelling]).fetchall() == [(lower, 2)], query
+    texts = "SELECT id || '!', left(id::text, 2), to_jsonb(id), ARRAY[id] FROM t"
+    assert db.execute(texts).fetchall() == [(lower + "!", "a0", lower, [lower])]
+    assert db.execute("SELECT id FROM t").pl()["id"][0] == lower
+    with pytest.raises(dbapi.ProgrammingError, match="'junk' is not a valid uuid"):
+        db.execute("SELECT * FROM t WHERE id = 'junk'")
+
+    classic = db.execute("SET dialect = classic; SELECT upper(id) FROM t WHERE id = ?", [lower])
+    assert classic.fetchall() == [(upper,)]
+
+
+def test_an_upsert_can_assign_the_key_to_itself(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+    upsert = "INSERT INTO t VALUES (1, 2) ON CONFLICT (id) DO UPDATE SET id = {} RETURNING n"
+    assert db.execute(upsert.format("excluded.id")).fetchall() == [(1,)]
+    with pytest.raises(dbapi.ProgrammingError, match="id is part of the key"):
+        db.execute(upsert.format("excluded.n"))
+
+
+def test_no_insert_bypasses_a_constraint(db):
+    db.execute("CREATE TABLE t (n int CHECK (n > 0)); CREATE TABLE source (n int)")
+    for insert in [
+        "INSERT INTO t SELECT n FROM source EMIT CHANGES",
+        "SET dialect = classic; INSERT INTO t VALUES (-1)",
+    ]:
+        with pytest.raises(dbapi.ProgrammingError, match="would bypass the defaults and"):
+            db.execute(insert)
+    assert db.execute("SELECT * FROM t").fetchall() == []

@@ -100,8 +100,9 @@ def test_a_stored_query_reports_its_pitfall_and_keeps_time_zones(node):
     assert node.rows("package", "SELECT h FROM hours") == [["21"], ["22"], ["7"]]
 
     recent = "SELECT count(*) FROM orders WHERE placed > now() - INTERVAL '1 hour'"
-    result = node.queries.execute(f"CREATE MATERIALIZED VIEW recent AS {recent}", 120)
+    result = node.queries.execute(f"CREATE TABLE sampled AS {recent}", 120)
     assert "Warning: a comparison with now() is made once" in result
+    assert "Warning" not in node.queries.execute(f"CREATE MATERIALIZED VIEW v AS {recent}", 120)
 
 
 def test_a_frame_keeps_microseconds_in_expressions():

@@ -71,8 +71,8 @@ def test_an_upgrade_can_be_rolled_back_until_it_is_finalized(tmp_path: Path) -> 
             c.nodes[0].end()
             c.nodes[0].start(binary)
             c.settle()
-        assert "from 0 to 4" in run(WELLHEAD, "cluster", "finalize", "-b", c.address)
-        assert level(c.address) == 4
+        assert "from 0 to 5" in run(WELLHEAD, "cluster", "finalize", "-b", c.address)
+        assert level(c.address) == 5
         abort_and_commit(c.address)
         files = [node.data / "meta.properties" for node in c.nodes]
         until("all have format 4", lambda: all("format=4" in f.read_text() for f in files))

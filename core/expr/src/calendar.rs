@@ -48,10 +48,19 @@ pub fn days_in(year: i64, month: i64) -> i64 {
 /// Whether the text has a time of day that is no whole millisecond, such as `10:00:00.000123`.
 #[doc(hidden)]
 pub fn has_sub_millisecond_digits(text: &[u8]) -> bool {
-    text.windows(5).enumerate().any(|(at, seconds)| {
-        let fraction = || text[at + 5..].iter().take_while(|b| b.is_ascii_digit());
-        matches!(seconds, [b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9', b'.' | b','])
-            && fraction().skip(3).any(|digit| *digit != b'0')
+    sub_millisecond_digits(text).is_some()
+}
+
+/// Those digits, unless they are all zero.
+#[doc(hidden)]
+pub fn sub_millisecond_digits(text: &[u8]) -> Option<&[u8]> {
+    text.windows(5).enumerate().find_map(|(at, seconds)| {
+        let [b'0'..=b'9', b':', b'0'..=b'9', b'0'..=b'9', b'.' | b','] = seconds else {
+            return None;
+        };
+        let fraction = &text[at + 5..];
+        let digits = fraction.get(3..fraction.iter().take_while(|b| b.is_ascii_digit()).count())?;
+        digits.iter().any(|digit| *digit != b'0').then_some(digits)
     })
 }
 

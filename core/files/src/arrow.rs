@@ -4,7 +4,7 @@
 use crate::batch::{BATCH_BYTES, decoded_bytes};
 use crate::findings::{Finding, UnreadableRows, short};
 use crate::options::{DeclaredType, Options};
-use crate::rows::{Column, OpenedSource, RowSource, column};
+use crate::rows::{Column, Misfit, OpenedSource, RowSource, column};
 use crate::truncation::TruncatedColumns;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
@@ -308,6 +308,7 @@ struct BatchSource {
     /// The remainder of a batch that exceeded the requested size.
     rest: Option<RecordBatch>,
     truncated: TruncatedColumns,
+    precise_values: Vec<Misfit>,
 }
 
 pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSource> {
@@ -319,6 +320,7 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
         columns: columns.clone(),
         rest: None,
         truncated: TruncatedColumns::default(),
+        precise_values: Vec::new(),
     };
     Ok(OpenedSource { found: precision_warnings(schema, &columns), columns, rows: Box::new(rows) })
 }
@@ -329,6 +331,12 @@ impl RowSource for BatchSource {
     }
     fn findings(&self) -> Vec<Finding> {
         self.truncated.findings()
+    }
+    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+        Some(&mut self.truncated)
+    }
+    fn misfits(&self) -> &[Misfit] {
+        &self.precise_values
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -359,6 +367,10 @@ impl RowSource for BatchSource {
         if n < batch.num_rows() {
             self.rest = Some(batch.slice(n, batch.num_rows() - n));
         }
+        let part = |i: &usize| (&self.columns[*i].field, batch.column(*i).slice(0, n));
+        let parts: Vec<_> = self.wanted.iter().map(part).collect();
+        self.precise_values = self.truncated.precise_values(&parts);
+
         let schema = batch.schema_ref();
         let converted = self.wanted.iter().map(|i| {
             convert(&batch.column(*i).slice(0, n), schema.field(*i), &self.columns[*i].field.ty)

@@ -11,7 +11,7 @@ use crate::batch::{BATCH_BYTES, batch_rows};
 use crate::findings::{Finding, UnreadableRows};
 use crate::options::Options;
 use crate::progress::Progress;
-use crate::rows::{Column, OpenedSource, RowSource};
+use crate::rows::{Column, Misfit, OpenedSource, RowSource};
 use crate::source::{Source, describe_io_error};
 use crate::truncation::TruncatedColumns;
 use arrow_array::{ArrayRef, RecordBatch};
@@ -41,6 +41,7 @@ struct ParquetSource {
     progress: Progress,
     read: u64,
     truncated: TruncatedColumns,
+    precise_values: Vec<Misfit>,
 }
 
 fn corrupt(e: impl std::fmt::Display) -> Error {
@@ -143,6 +144,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         progress,
         read: 0,
         truncated: TruncatedColumns::default(),
+        precise_values: Vec::new(),
     };
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
@@ -195,6 +197,12 @@ impl RowSource for ParquetSource {
     fn findings(&self) -> Vec<Finding> {
         self.truncated.findings()
     }
+    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+        Some(&mut self.truncated)
+    }
+    fn misfits(&self) -> &[Misfit] {
+        &self.precise_values
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
@@ -219,10 +227,14 @@ impl RowSource for ParquetSource {
             let field = &self.columns[*i].field;
             self.truncated.observe(&field.name, &field.ty, values);
         }
-        let made = self.wanted.iter().map(|i| {
+        let part = |i: &usize| {
             let at = order.binary_search(i).expect("every wanted column was asked for");
-            convert(batch.column(at), self.schema.field(*i), &self.columns[*i].field.ty)
-        });
+            (&self.columns[*i].field, batch.column(at).clone())
+        };
+        let parts: Vec<_> = self.wanted.iter().map(part).collect();
+        self.precise_values = self.truncated.precise_values(&parts);
+        let made = self.wanted.iter().zip(&parts);
+        let made = made.map(|(i, (to, values))| convert(values, self.schema.field(*i), &to.ty));
         let columns = made.collect::<Result<_>>()?;
         self.read += batch.num_rows() as u64;
 

@@ -21,6 +21,7 @@ pub struct ReadOptions {
     /// A workbook's sheet, by name or by position from 1.
     pub sheet: Option<String>,
     pub(crate) sampling: Sampling,
+    pub(crate) keeps_microseconds: bool,
     /// The timestamp columns of `base.types` that were declared as dates.
     pub(crate) date_columns: Vec<String>,
 }
@@ -59,6 +60,12 @@ impl ReadOptions {
     #[doc(hidden)]
     pub fn sample_all_rows(&mut self) {
         self.sampling.is_unbounded = true;
+    }
+
+    /// The caller takes the times that have microseconds from the reader's texts or misfits.
+    #[doc(hidden)]
+    pub fn keep_microseconds(&mut self) {
+        self.keeps_microseconds = true;
     }
 
     /// Makes opening a file fail once `is_stopped`, which is polled during inference, is true.

@@ -161,13 +161,19 @@ impl Reader {
     fn new(
         name: String,
         format: Option<Format>,
-        opened: OpenedSource,
+        mut opened: OpenedSource,
         progress: Progress,
         late_encoding: Arc<OnceLock<&'static Encoding>>,
         options: &ReadOptions,
     ) -> Result<Reader> {
         check_applicable(options, format, &opened.columns)
             .map_err(|why| Error::invalid_arg(format!("{name}: {why}")))?;
+        if let Some(truncated) = opened.rows.truncated().filter(|_| options.keeps_microseconds) {
+            truncated.keeps_microseconds = true;
+            let cuts = opened.columns.iter().map(|c| Finding::to_the_millisecond(&c.field.name));
+            let cuts: Vec<_> = cuts.collect();
+            opened.found.retain(|finding| !cuts.contains(finding));
+        }
         let fields: Vec<_> = opened
             .columns
             .iter()
@@ -297,6 +303,11 @@ impl Reader {
     #[doc(hidden)]
     pub fn misfits(&self) -> &[Misfit] {
         self.rows.misfits()
+    }
+    /// Whether a column has had a time whose microseconds are in the texts or misfits.
+    #[doc(hidden)]
+    pub fn has_microseconds(&mut self, column: &str) -> bool {
+        self.rows.truncated().is_some_and(|truncated| truncated.kept.contains(column))
     }
     /// Reads and discards all rows. In strict mode it fails at the first unreadable row.
     pub fn check(mut self) -> Result<()> {

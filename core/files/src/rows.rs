@@ -1,6 +1,7 @@
 //! The interface that every file format implements: columns, and rows in batches.
 
 use crate::findings::{Finding, UnreadableRows};
+use crate::truncation::TruncatedColumns;
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
@@ -66,6 +67,10 @@ pub trait RowSource: Send {
     /// The values that the policy has kept in the last batch, by row, unless `texts` has them.
     fn misfits(&self) -> &[Misfit] {
         &[]
+    }
+    /// None if it cannot keep microseconds.
+    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+        None
     }
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {
@@ -148,8 +153,8 @@ impl MisfitPolicy {
     }
 }
 
-/// A CSV value that is null in its batch, because it does not fit the type of its column, or
-/// because that type would change its spelling.
+/// A value that its batch lacks, because it does not fit the type of its column, or because that
+/// type would change its spelling or drop its microseconds.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Misfit {

@@ -5,14 +5,18 @@
 //! lookup by key waits only if this process has changed something since that table's last lookup.
 //! Otherwise each lookup beside a busy producer would force a commit.
 
-use crate::change::{Execution, KeyedStores};
+use crate::change::{Execution, KeyedStores, without_repeated_keys};
 use crate::compat::server_text::{staleness_of, warning_of};
-use crate::namespace::Namespace;
-use crate::parameters::Parameters;
+use crate::guard::RowBudget;
+use crate::information_schema;
+use crate::lookups::PreparedLookups;
+use crate::namespace::{Namespace, is_file};
+use crate::parameters::{Parameters, Template};
 use crate::push::PushQuery;
 use crate::session::{Session, SessionOptions};
 use crate::sink::{Output, RowSink};
 use crate::stored::StatementResult;
+use crate::stored::protocol::{Lookup, is_incomplete};
 use crate::stored::pull::key_lookup;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -20,11 +24,15 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, EventStore};
 use wellhead_sql::parse::{self, Grammar};
-use wellhead_sql::syntax::{Action, NewRows, Parsed, Statement};
+use wellhead_sql::syntax::{Action, NewRows, Parsed, Show, Statement};
 use wellhead_sql::{Postgres, clause_of};
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Schema, Type};
+use wellhead_streams_sql::inputs;
+
+const FILE_TIMES: &str = "a file's times without a zone are read as UTC, and not in the \
+                          connection's zone: to keep their wall time, write t AT TIME ZONE 'UTC'";
 
 /// Counts the changes of the whole process, because a pool may read on another connection than it
 /// has written on.
@@ -39,6 +47,7 @@ pub struct Connection {
     session: Session,
     /// By table: the count of changes that its rows were last known to include.
     current_tables: HashMap<String, u64>,
+    lookups: PreparedLookups,
     /// None after `SET dialect = classic`.
     dialect: Option<Postgres>,
     stores: KeyedStores,
@@ -54,7 +63,8 @@ impl Connection {
 
     pub fn with_session(session: Session) -> Connection {
         let (dialect, stores) = (Some(Postgres::default()), KeyedStores::default());
-        Connection { session, current_tables: HashMap::new(), dialect, stores }
+        let (current_tables, lookups) = Default::default();
+        Connection { session, current_tables, lookups, dialect, stores }
     }
 
     pub fn parse(&self, script: &str) -> Result<Vec<Parsed>> {
@@ -75,8 +85,11 @@ impl Connection {
         parameters: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        parameters.for_connection().apply(script, |script| {
-            let statements = self.parse(script)?;
+        if let Some(found) = self.repeat_lookup(script, parameters, self.names().topics.timeout) {
+            return Ok(found);
+        }
+        parameters.for_connection().apply(script, |bound| {
+            let statements = self.parse(bound)?;
             if let Some(live) = statements.iter().find(|s| is_continuous(s)) {
                 let why = "a query with EMIT does not end: remove EMIT, or subscribe to the query";
                 return Err(live.position.annotate(&Error::invalid_arg(why)));
@@ -86,12 +99,42 @@ impl Connection {
             for at in 0..statements.len() {
                 result = followed_by(result, self.statement(&statements, at, keep_waiting)?);
             }
+            if matches!(&statements[..], [one] if key_lookup(one).is_some()) {
+                self.lookups.add(script, parameters);
+            }
             Ok(result)
         })
     }
 
-    /// Runs a statement for each set of values. The rows of a plain INSERT ... VALUES are all
-    /// checked before the first is written, and they travel together.
+    /// Answers a lookup that has run before, if it need not wait for a view. It parses nothing, so
+    /// it needs no large stack. None leaves the statement to [`Connection::execute`].
+    #[doc(hidden)]
+    pub fn repeat_lookup(
+        &self,
+        script: &str,
+        parameters: &Parameters,
+        timeout: Duration,
+    ) -> Option<Output> {
+        let found = self.current_lookup(&self.lookups.bind(script, parameters)?, timeout)?;
+        let mut keep_waiting = || true;
+        let mut collector = Collector::new(&self.session, &mut keep_waiting);
+        self.session.deliver(found, &mut collector).ok()?;
+        with_physical_rows(collector.output).ok()
+    }
+
+    fn current_lookup(&self, lookup: &Lookup, timeout: Duration) -> Option<StatementResult> {
+        let is_current = self.current_tables.get(&lookup.table) == Some(&CHANGES.load(SeqCst));
+        is_current.then(|| self.session.names.client.try_lookup(lookup, false, timeout))?
+    }
+
+    /// Fails if `load` would write rows to this name that INSERT would have checked or completed.
+    #[doc(hidden)]
+    pub fn check_load_target(&self, name: &str) -> Result<()> {
+        crate::change::check_load_target(self.names(), name)
+    }
+
+    /// Runs a statement for each set of values. The rows of INSERT ... VALUES travel together,
+    /// unless DO UPDATE has parameters.
     pub fn execute_many(
         &mut self,
         statement: &str,
@@ -101,19 +144,22 @@ impl Connection {
         let in_row = |number: usize, e: Error| {
             e.reworded(format!("with the parameters of row {number}: {}", e.message()))
         };
-        let mut statements: Vec<Parsed> = Vec::new();
+        let (template, mut statements) = (Template::new(statement, true)?, Vec::<Parsed>::new());
         for (parameters, number) in sets.iter().zip(1..) {
-            let parsed =
-                parameters.for_connection().apply(statement, |text| one_change(self.parse(text)?));
+            let parsed = template.apply(parameters, |text| one_change(self.parse(text)?));
             let parsed = parsed.map_err(|e| in_row(number, e))?;
-            let apart = match statements.first_mut() {
-                Some(first) => merge_rows(first, parsed),
+            let apart = match statements.last_mut() {
+                Some(last) => merge_rows(last, parsed),
                 None => Some(parsed),
             };
             statements.extend(apart);
         }
 
         let (mut total, is_merged) = (Output::default(), statements.len() < sets.len());
+        if is_merged {
+            let split = statements.into_iter().map(|s| without_repeated_keys(self.names(), s));
+            statements = split.collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
+        }
         let mut count = 0;
         for at in 0..statements.len() {
             let output = self.statement(&statements[at..=at], 0, keep_waiting);
@@ -142,6 +188,7 @@ impl Connection {
             let opened = self.session.open(select, &scope.catalog);
             let mut opened = opened.map_err(|e| parsed.position.annotate(&e))?;
             opened.add_warnings(scope.warnings);
+            opened.require_sources();
             Ok(opened)
         })
     }
@@ -150,27 +197,46 @@ impl Connection {
     pub fn read(&mut self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
         let (client, timeout) = (&self.session.names.client, self.session.names.topics.timeout);
         let (lookup, changes) = (key_lookup(parsed), CHANGES.load(SeqCst));
-        if let Some(lookup) = &lookup
-            && self.current_tables.get(&lookup.table) == Some(&changes)
-            && let Some(found) = client.try_lookup(lookup, false, timeout)
-        {
+        if let Some(found) = lookup.as_ref().and_then(|l| self.current_lookup(l, timeout)) {
             return self.session.deliver(found, sink);
+        } else if self.dialect.is_some()
+            && matches!(parsed.statement, Statement::Show(Show::Tables))
+        {
+            return sink.listing(["name", "what"], information_schema::tables(self.names())?);
         }
 
         let mut await_writers = |topics: &BTreeSet<String>| {
             client.await_current(topics, timeout, &mut || sink.wants_more())
         };
-        let scope = self.session.resolve_with(parsed, &mut await_writers)?;
+        let mut scope = self.session.resolve_with(parsed, &mut await_writers)?;
 
         // A topic of the same name may hide the cluster's table.
         let is_stored = scope.relations.iter().all(|relation| relation.schema.is_none());
-        if let Some(lookup) = lookup.filter(|_| is_stored && scope.warnings.is_empty())
+        let is_current = scope.warnings.iter().all(|text| is_incomplete(text));
+        if let Some(lookup) = lookup.filter(|_| is_stored && is_current)
             && let Some(found) = client.try_lookup(&lookup, true, timeout)
         {
             self.current_tables.insert(lookup.table, changes);
             return self.session.deliver(found, sink);
         }
+        if let (Some(_), Statement::Describe(name)) = (&self.dialect, &parsed.statement) {
+            sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
+            // The types of an undeclared topic depend on the dialect of the query that reads it.
+            let select = self.parse(&format!("DESCRIBE SELECT * FROM {}", parse::quoted(name)))?;
+            let catalog = self.session.resolve(&select[0])?.catalog;
+            let columns = information_schema::describe(&catalog, name);
+            return sink
+                .listing(["column", "type"], columns.map_err(|e| parsed.position.annotate(&e))?);
+        }
+        if !self.is_in_utc() && inputs(&parsed.statement).iter().any(|(name, _)| is_file(name)) {
+            scope.warnings.push(FILE_TIMES.to_owned());
+        }
         self.session.read(parsed, &scope, sink)
+    }
+
+    #[doc(hidden)]
+    pub fn is_in_utc(&self) -> bool {
+        self.dialect.as_ref().is_none_or(Postgres::is_utc)
     }
 
     pub fn admin(&self) -> &Admin {
@@ -219,7 +285,7 @@ impl Connection {
         parsed: &Parsed,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        let mut collector = Collector { output: Output::default(), keep_waiting, is_cut: false };
+        let mut collector = Collector::new(&self.session, keep_waiting);
         self.read(parsed, &mut collector)?;
         let Collector { mut output, is_cut: false, .. } = collector else {
             return Err(interrupted());
@@ -251,7 +317,8 @@ fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
     }
 }
 
-/// Adds the rows of a plain INSERT ... VALUES to those of the first. Returns any other statement.
+/// Adds the rows of INSERT ... VALUES to those of the first. Returns a statement that differs
+/// in more than its rows.
 fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
     match (&mut first.statement, &mut next.statement) {
         (Statement::Values { rows, .. }, Statement::Values { rows: more, .. }) => rows.append(more),
@@ -259,10 +326,8 @@ fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
             match (&mut first.action, &mut change.action) {
                 (
                     Action::Insert { rows: NewRows::Values(rows), on_conflict, .. },
-                    Action::Insert { rows: NewRows::Values(more), .. },
-                ) if on_conflict.as_ref().is_none_or(|clause| clause.assignments.is_empty()) => {
-                    rows.append(more);
-                }
+                    Action::Insert { rows: NewRows::Values(more), on_conflict: other, .. },
+                ) if on_conflict == other => rows.append(more),
                 _ => return Some(next),
             }
         }
@@ -326,10 +391,19 @@ struct Collector<'a> {
     output: Output,
     keep_waiting: &'a mut dyn FnMut() -> bool,
     is_cut: bool,
+    budget: RowBudget,
+}
+
+impl<'a> Collector<'a> {
+    fn new(session: &Session, keep_waiting: &'a mut dyn FnMut() -> bool) -> Collector<'a> {
+        let budget = RowBudget::new(session.options.memory_limit);
+        Collector { output: Output::default(), keep_waiting, is_cut: false, budget }
+    }
 }
 
 impl RowSink for Collector<'_> {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
+        self.budget.charge(chunk)?;
         self.output.rows(chunk)
     }
 

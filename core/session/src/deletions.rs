@@ -21,6 +21,8 @@ pub(crate) struct DeletionMonitor {
     clock: SystemClock,
     checked_ms: i64,
     pub warnings: Vec<String>,
+    /// A source that no longer exists.
+    pub missing: Option<String>,
 }
 
 impl DeletionMonitor {
@@ -33,6 +35,7 @@ impl DeletionMonitor {
             checked_ms: clock.mono_ms(),
             clock,
             warnings: Vec::new(),
+            missing: None,
         }
     }
 
@@ -41,7 +44,11 @@ impl DeletionMonitor {
             return;
         }
         self.sources.retain(|name, initial| {
-            let Ok(Some((id, offsets))) = log_start(&self.topics, name) else { return true };
+            let found = log_start(&self.topics, name);
+            if initial.is_some() && matches!(found, Ok(None)) {
+                self.missing = Some(name.clone());
+            }
+            let Ok(Some((id, offsets))) = found else { return true };
             let (initial_id, initial_offsets) = *initial.get_or_insert((id, offsets));
             let is_intact = id == initial_id && offsets <= initial_offsets;
             if !is_intact {

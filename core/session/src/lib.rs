@@ -8,6 +8,7 @@
 //! | `topics`, `sample`, `origin` | the schema of a topic without a declaration |
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `connection`, `address` | the session that changes the cluster, and reads its own writes |
+//! | `guard` | restrictions for the SQL of other users |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `table_retention` | the retention of the tables that a script declares |
@@ -24,8 +25,10 @@ pub mod compat;
 mod connection;
 mod deletions;
 mod engine;
+mod guard;
 pub mod identity;
 mod information_schema;
+mod lookups;
 mod namespace;
 mod origin;
 mod parameters;
@@ -42,6 +45,7 @@ mod topics;
 pub use address::bootstrap_servers;
 pub use connection::{Connection, note_change};
 pub use engine::{Engine, EngineFactory, ResultStream, set_engine_factory};
+pub use guard::QueryGuard;
 pub use namespace::{Namespace, is_file};
 pub use origin::Origin;
 pub use parameters::{BoundScript, Parameter, Parameters};

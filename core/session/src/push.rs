@@ -4,7 +4,7 @@ use crate::deletions::DeletionMonitor;
 use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::Result;
+use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::{self, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::{DroppedRecords, Query, Until};
@@ -22,6 +22,7 @@ pub struct PushQuery {
     /// The rows that LIMIT still allows.
     remaining: usize,
     deletions: DeletionMonitor,
+    requires_sources: bool,
 }
 
 impl PushQuery {
@@ -55,7 +56,16 @@ impl PushQuery {
             Some(names) => self::projection(schema, &names)?.1,
             None => (0..schema.len()).collect(),
         };
-        Ok(PushQuery { query, until, types, projection, select_list, remaining, deletions })
+        Ok(PushQuery {
+            query,
+            until,
+            types,
+            projection,
+            select_list,
+            remaining,
+            deletions,
+            requires_sources: false,
+        })
     }
 
     /// The indexes of the columns to display.
@@ -88,6 +98,10 @@ impl PushQuery {
     pub(crate) fn add_warnings(&mut self, warnings: Vec<String>) {
         self.deletions.warnings.extend(warnings);
     }
+    /// Makes it fail once a source is deleted, instead of waiting for a new one.
+    pub(crate) fn require_sources(&mut self) {
+        self.requires_sources = true;
+    }
     /// Ends the query after at most this many further rows.
     pub fn limit(&mut self, rows: usize) {
         self.remaining = self.remaining.min(rows);
@@ -107,6 +121,10 @@ impl PushQuery {
             return Ok(rows.map(|rows| vec![self.project(rows)]));
         }
         self.deletions.poll();
+        if let Some(topic) = self.deletions.missing.as_ref().filter(|_| self.requires_sources) {
+            let why = format!("{topic} was dropped while this subscription read it");
+            return Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, why));
+        }
         let mut chunks = self.query.next(wait)?;
         for chunk in chunks.iter_mut().flatten() {
             *chunk = self.project(chunk.slice(0, chunk.len().min(self.remaining)));

@@ -7,8 +7,8 @@ use std::collections::{BTreeSet, VecDeque};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
-use wellhead_sql::parse_query;
 use wellhead_sql::syntax::Statement;
+use wellhead_sql::{is_postgres, parse_query};
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Position, names};
 use wellhead_streams::topic_schema::TopicSchema;
@@ -70,6 +70,8 @@ impl<'a> Resolver<'a> {
 
     pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
         self.usage.is_continuous = !matches!(statement, Statement::OneOff { .. });
+        self.usage.is_postgres =
+            statement.query().is_some_and(|q| q.annotations.postgres.is_some());
         let mut pending = VecDeque::from(match statement {
             Statement::Describe(name) => vec![(name.clone(), Position::default())],
             _ => inputs(statement),
@@ -91,6 +93,7 @@ impl<'a> Resolver<'a> {
             } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
             {
                 self.usage.add(view.text);
+                self.usage.is_postgres |= is_postgres(view.text);
                 for input in parse_query(view.text)?.relations.into_iter().map(|r| r.name) {
                     self.check_not_hidden(&name, &input).map_err(|e| position.annotate(&e))?;
                     pending.push_back((input, position));
@@ -190,6 +193,7 @@ impl<'a> Resolver<'a> {
         let mut found = self.topics.discover(&topic, scope.catalog.registry.as_deref())?;
         found.narrow(&name, self.running);
         found.apply_inferred_names(&self.usage);
+        found.use_microseconds(&self.usage);
         scope.catalog.add_topic(
             &name,
             found.source(&name, &self.usage),

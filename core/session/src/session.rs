@@ -2,6 +2,7 @@
 
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine};
+use crate::guard::QueryGuard;
 use crate::namespace::{AwaitWriters, Namespace, is_file};
 use crate::parameters::Parameters;
 use crate::push::PushQuery;
@@ -43,6 +44,8 @@ pub struct SessionOptions {
     /// Whether a declaration replaces the session's earlier one, as in a notebook's cell.
     #[doc(hidden)]
     pub replaces_declarations: bool,
+    #[doc(hidden)]
+    pub guard: Option<QueryGuard>,
 }
 
 impl Session {
@@ -112,7 +115,8 @@ impl Session {
         Ok(last)
     }
 
-    /// Resolves the names of a statement for a caller who may read this machine's files.
+    /// Resolves the names of a statement for a caller who may read this machine's files, unless
+    /// the session has a guard.
     pub fn resolve(&self, parsed: &Parsed) -> Result<Scope> {
         self.resolve_with(parsed, &mut |topics| self.names.prepare_read(topics))
     }
@@ -125,9 +129,14 @@ impl Session {
         if parsed.statement.needs_server() {
             return Ok(Scope::default());
         }
-        let reads_files = matches!(parsed.statement, Statement::OneOff { .. });
+        let reads_files =
+            self.options.guard.is_none() && matches!(parsed.statement, Statement::OneOff { .. });
         let is_external = |name: &str| reads_files && is_file(name);
         let mut scope = self.names.resolve_with(&parsed.statement, &is_external, await_writers)?;
+        if let Some(guard) = self.options.guard {
+            guard(&self.names, &parsed.statement, &scope)
+                .map_err(|e| parsed.position.annotate(&e))?;
+        }
         // The engine reports a missing file.
         scope.missing.retain(|(name, _)| !(reads_files && name.contains('.')));
         scope.complete().map_err(|e| parsed.position.annotate(&e))

@@ -41,7 +41,7 @@ impl Postgres {
         &self.zone
     }
 
-    pub(crate) fn is_utc(&self) -> bool {
+    pub fn is_utc(&self) -> bool {
         self.zone() == UTC
     }
 
@@ -82,4 +82,10 @@ impl Postgres {
 /// The clause of a dialect. The classic one has none.
 pub fn clause_of(dialect: Option<&Postgres>) -> String {
     dialect.map(Postgres::clause).unwrap_or_default()
+}
+
+/// Whether a text ends with the clause of this dialect.
+pub fn is_postgres(text: &str) -> bool {
+    let tokens = wellhead_expr::expr::text::tokenize(text);
+    tokens.is_ok_and(|mut tokens| Postgres::take(&mut tokens).is_ok_and(|found| found.is_some()))
 }

@@ -20,7 +20,7 @@ pub use bind::{
     Mode, RowScope, SYNONYMS, bind, bind_expression, clauses, column_name, in_definition,
 };
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
-pub use dialect::{Postgres, clause_of};
+pub use dialect::{Postgres, clause_of, is_postgres};
 pub use parse::parse_query;
 pub use stack::with_large_stack;
 pub use wellhead_expr::logical::SqlType;

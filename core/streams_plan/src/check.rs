@@ -147,6 +147,7 @@ impl Checker<'_> {
             NodeOp::UnboundedJoin(join) => {
                 self.unbounded_join(id, [input, self.input(node, 1)?], join)?
             }
+            NodeOp::ClockFilter(filter) => self.clock_filter(id, input, filter)?,
             NodeOp::AssignWindows { window } => {
                 span(Some(*window), 0)?;
                 window.grid().ok_or_else(|| {

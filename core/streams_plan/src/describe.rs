@@ -66,6 +66,9 @@ impl Checked {
                 (Some(Lifetime::Ttl { ttl_ms: ms }), _) | (_, Some(ms)) => {
                     format!("expires after {}", format_duration(ms))
                 }
+                _ if self.nodes[at].forgets_with_time() => {
+                    "keeps each row until the clock has passed it".to_owned()
+                }
                 _ => format!("unbounded, {}", self.growth(at)),
             };
             let _ =
@@ -80,6 +83,7 @@ impl Checked {
             NodeKind::Plan(NodeOp::Rank(rank)) if !appends || rank.limit.is_none() => {
                 "keeps every row of its input"
             }
+            NodeKind::Plan(NodeOp::ClockFilter(_)) => "keeps every row of its input",
             NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_)) => {
                 "grows with the number of partitions; a state TTL would bound it"
             }
@@ -96,6 +100,7 @@ impl Checked {
                 NodeOp::Source(s) => format!("{} {}", op.word(), s.topic),
                 NodeOp::Sink(s) => format!("sink {}", s.topic),
                 NodeOp::Filter { when } => format!("filter {when}"),
+                NodeOp::ClockFilter(filter) => format!("clock_filter {filter}"),
                 NodeOp::Aggregate(a) => format!(
                     "aggregate by {} {}",
                     a.by.join(", "),

@@ -7,6 +7,7 @@
 pub mod agg;
 mod check;
 mod checked;
+mod clock_filter;
 mod compat;
 mod compose;
 mod decode;
@@ -29,6 +30,7 @@ pub use check::{dead_letter_fields, sink_columns, sink_key_format};
 pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
 };
+pub use clock_filter::{ClockFilter, Comparison};
 pub use compat::{JsonText, released};
 pub use decode::{BadRecords, RecordDecoder};
 pub use describe::{Diff, format_duration};

@@ -53,6 +53,7 @@ impl StoreNames {
                     format!("{}({};{};{})", node.op.word(), by.join(","), order.join(","), of(0))
                 }
                 NodeOp::UnboundedJoin(_) => format!("unbounded_join({})", all()),
+                NodeOp::ClockFilter(filter) => format!("clock_filter({filter};{})", of(0)),
                 NodeOp::Merge => format!("merge({})", all()),
                 NodeOp::ToTable | NodeOp::Repartition { .. } => {
                     format!("{}({})", node.op.word(), of(0))

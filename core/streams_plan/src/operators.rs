@@ -13,6 +13,7 @@
 //! of arrival. The engine's `ops/mod.rs` lists the defaults that apply at run time.
 
 use crate::agg::Agg;
+use crate::clock_filter::ClockFilter;
 use crate::expr::Expr;
 use crate::format::Format;
 use crate::relational::{Over, Rank, UnboundedJoin, Unnest};
@@ -98,6 +99,7 @@ pub enum NodeOp {
         #[serde(default)]
         column: Option<String>,
     },
+    ClockFilter(ClockFilter),
     /// Passes its input on, and gives its readers [`crate::Rules::Standard`]. It has no physical
     /// node. It takes the node id in which the released form stores its reader's options.
     #[serde(skip)]
@@ -161,6 +163,7 @@ impl NodeOp {
             NodeOp::UnboundedJoin(_) => "unbounded_join",
             NodeOp::AssignWindows { .. } => "assign_windows",
             NodeOp::ProcessingTime { .. } => "processing_time",
+            NodeOp::ClockFilter(_) => "clock_filter",
         }
     }
 }

@@ -44,6 +44,10 @@ impl CheckedNode {
         if let NodeKind::Plan(op) = &self.kind { Some(op) } else { None }
     }
 
+    pub(crate) fn forgets_with_time(&self) -> bool {
+        matches!(self.op(), Some(NodeOp::ClockFilter(filter)) if filter.setback_ms.is_some())
+    }
+
     /// Whether it forwards rows of its first input at once, with their time and change type.
     fn forwards_rows(&self) -> bool {
         match &self.kind {

@@ -4,6 +4,7 @@
 //! source node when a query first reads it, and an identical existing source is reused.
 
 mod bounded;
+mod clock;
 mod columns;
 mod declare;
 mod functions;
@@ -98,6 +99,7 @@ pub struct Catalog {
     pub(super) rule_version: RuleVersion,
     /// That of the current statement.
     pub(super) optimizer: backend::OptimizerVersion,
+    allows_clock_filters: bool,
     pub(super) plans_once: bool,
     /// The options of a query that the front end has taken from its statement.
     query_options: &'static [&'static str],

@@ -16,6 +16,8 @@ mod backend;
 pub mod build;
 mod catalog;
 #[cfg(test)]
+mod clock_tests;
+#[cfg(test)]
 mod column_tests;
 pub mod compat;
 #[cfg(test)]

@@ -9,20 +9,12 @@ use wellhead_sql::syntax::{Query, Statement, option};
 
 /// The streams, tables, views and files that its query names, as they are written.
 pub fn inputs(statement: &Statement) -> Vec<(String, Position)> {
-    match statement.body() {
-        Statement::CreateAs { query, .. }
-        | Statement::Insert { query, .. }
-        | Statement::Select(query)
-        | Statement::Explain(query)
-        | Statement::OneOff { query, .. } => {
-            query.relations.iter().map(|r| (r.name.clone(), r.position)).collect()
-        }
-        Statement::Create { with, .. } => {
-            let names = view_text(with).map(names_in).unwrap_or_default();
-            names.into_iter().map(|name| (name, Position::default())).collect()
-        }
-        _ => Vec::new(),
+    if let Statement::Create { with, .. } = statement.body() {
+        let names = view_text(with).map(names_in).unwrap_or_default();
+        return names.into_iter().map(|name| (name, Position::default())).collect();
     }
+    let relations = statement.query().into_iter().flat_map(|query| &query.relations);
+    relations.map(|r| (r.name.clone(), r.position)).collect()
 }
 
 /// The option `history` of a valid declaration. That of a query is in its plan.
@@ -55,7 +47,8 @@ pub(crate) fn reject_limit(q: &Query) -> Result<()> {
         None => Ok(()),
         Some(_) => Err(Error::invalid_arg(
             "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
-             runs until it is stopped. A stored result needs ORDER BY before its LIMIT",
+             runs until it is stopped. A stored result needs ORDER BY before its LIMIT, unless it \
+             is a materialized view",
         )),
     }
 }

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ._broker import Broker, give_back
-from ._cursor import Cursor
+from ._cursor import Cursor, warn
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
 from ._parameters import Parameters, encode_for_connection
 from ._subscription import Subscription
@@ -81,8 +81,8 @@ class Connection:
     def executemany(self, statement: str, parameters: Iterable[Parameters]) -> Cursor:
         """Runs one INSERT, UPDATE or DELETE for each set of values.
 
-        Without DO UPDATE, the rows of INSERT ... VALUES travel together, and none is written if
-        one is invalid.
+        The rows of INSERT ... VALUES travel together, and none is written if one is invalid. For
+        that, DO UPDATE must take its values from `excluded`, and not from parameters.
         """
         return self.cursor().executemany(statement, parameters)
 
@@ -103,12 +103,25 @@ class Connection:
         return subscription
 
     def load(self, source: Any, topic: str | None = None, **options: Any) -> "Loaded":
-        """Loads files or a table into a topic. It has the options and errors of `wellhead.load`."""
+        """Loads files or a table into a topic. It has the options and errors of `wellhead.load`.
+
+        Times keep their microseconds. A table with a key, a default or a constraint is refused,
+        because only INSERT applies those.
+        """
         from ._load import load
 
-        self._open()
+        native = self._open()
+
+        def check(target: str) -> None:
+            with translated():
+                native.check_load_target(target)
+
+        options |= {"_keeps_microseconds": True, "_check_topic": check}
         client = {k: v for k, v in self._config.items() if not k.startswith("schema.registry.")}
-        return load(source, topic, self.bootstrap_servers, client, **options)
+        loaded = load(source, topic, self.bootstrap_servers, client, **options)
+        if "timestamp" in (loaded.sql or "") and not native.is_in_utc():
+            warn("times without a zone are loaded as UTC, and not in the connection's zone")
+        return loaded
 
     def cursor(self) -> Cursor:
         """A cursor without a result."""

@@ -1,5 +1,6 @@
 """`Cursor`: the result of a connection's statement."""
 
+import json
 import sys
 import warnings
 from collections.abc import Iterable, Iterator
@@ -94,15 +95,22 @@ class Cursor:
 
     def df(self) -> Any:
         """The remaining rows as a `pandas.DataFrame`. Requires pandas and pyarrow."""
-        return self._remaining(Frame.to_pandas)
+        frame = self._remaining(Frame.to_pandas, _Rows.with_durations)
+        for at, sql_type in enumerate(self._result().types):
+            if sql_type in ("json", "jsonb"):
+                frame.isetitem(at, _parsed(frame.iloc[:, at]))
+        return frame
 
     def pl(self) -> Any:
         """The remaining rows as a `polars.DataFrame`."""
-        return self._remaining(Frame.to_polars)
+        for name, sql_type in zip(self._result().names, self._result().types, strict=True):
+            if "interval>" in sql_type or "interval," in sql_type:
+                raise ProgrammingError(f"Polars cannot hold the intervals in {name}: cast them")
+        return self._remaining(Frame.to_polars, _Rows.with_durations)
 
     def arrow(self) -> Any:
         """The remaining rows as a `pyarrow.Table`."""
-        return self._remaining(Frame.to_pyarrow)
+        return self._remaining(Frame.to_pyarrow, _Rows.exported)
 
     def close(self) -> None:
         """Frees the rows."""
@@ -149,13 +157,19 @@ class Cursor:
             raise ProgrammingError(f"the last statement has no rows{text}")
         return self._rows
 
-    def _remaining(self, convert: Any) -> Any:
+    def _remaining(self, convert: Any, export: Any) -> Any:
         rows = self._result()
         with translated():
-            frame = Frame(rows.native.exported()).slice(self._position)
+            frame = Frame(export(rows.native)).slice(self._position)
         table = convert(frame)
         self._position = len(rows)
         return table
+
+
+def _parsed(texts: Any) -> Any:
+    """The values of a `pandas.Series` of JSON. As objects, long integers stay exact."""
+    values = [json.loads(text) if isinstance(text, str) else None for text in texts]
+    return type(texts)(values, index=texts.index, dtype=object)
 
 
 def warn(text: str) -> None:

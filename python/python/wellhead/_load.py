@@ -186,8 +186,11 @@ def load(
         }.items()
         if value is not None
     ]  # fmt: skip
+    if properties.pop("_keeps_microseconds", False) and format in (None, "json"):
+        options.append(("microseconds", ""))
     options += [("null", text) for text in ([null] if isinstance(null, str) else null or [])]
     options += [("type", f"{column}={_type(type_)}") for column, type_ in (types or {}).items()]
+    check_topic = properties.pop("_check_topic", None)
     given: Dict[str, Any] = dict(config or {})
     given.update({k if "." in k else k.replace("_", "."): v for k, v in properties.items()})
     pairs = [(str(k), _text(v)) for k, v in given.items() if v is not None]
@@ -197,6 +200,8 @@ def load(
         topic = _topic(sources[0][0]) if sources else None
         if topic is None:
             raise TypeError("load() needs a topic: the source has no name")
+    if check_topic and not dry_run:
+        check_topic(topic)
     shape = (key, time, format, partitions, again, replace)
     counter, lent = Counter(_row_count(source)), None
     with nullcontext() if progress else running("the load"):

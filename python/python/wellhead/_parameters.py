@@ -17,6 +17,8 @@ Parameters = Sequence[Any] | Mapping[str, Any] | None
 #: A datetime (UTC if naive), a date, ISO 8601 text, or epoch milliseconds.
 AsOf = datetime.date | str | int | None
 
+_to_json = json.JSONEncoder(check_circular=False).encode
+
 
 def as_of_ms(as_of: AsOf) -> int | None:
     if as_of is None:
@@ -53,15 +55,22 @@ def encode_for_connection(params: Parameters) -> str:
 
 
 def _encode(params: Parameters, convert: Callable[[Any], Any]) -> str:
-    if isinstance(params, Mapping):
-        return json.dumps({name: convert(value) for name, value in params.items()})
     if params is None or isinstance(params, (list, tuple)):
-        return json.dumps([convert(value) for value in params or ()])
+        return _to_json(list(map(convert, params or ())))
+    if isinstance(params, Mapping):
+        return _to_json({name: convert(value) for name, value in params.items()})
     raise TypeError(f"params must be a list, a tuple or a dict, not {type(params).__name__}")
 
 
 def _value_for_connection(value: Any) -> Any:
     """A naive datetime has no time zone, and the days of a timedelta are calendar days."""
+    # The commonest types skip the slower tests below.
+    kind = type(value)
+    if kind is str or kind is int and value.bit_length() < 64:
+        return value
+    if kind is float:
+        return {"float": repr(value)}
+
     if isinstance(value, datetime.datetime) and moment_ms(value) is not None:
         return {"timestamp": datetime.datetime.isoformat(value)}
     if isinstance(value, datetime.timedelta):

@@ -27,7 +27,7 @@ class Rows:
         self._frame: _Frame = native.physical()
         self.names = self._frame.names()
         types, structures = zip(*native.types())
-        self.types = [name.replace("[us]", "") for name in types]
+        self.types = [name.replace("[us]", "").replace("pg_uuid", "uuid") for name in types]
         self._converters = list(map(_converter_of, structures))
 
     def __len__(self) -> int:

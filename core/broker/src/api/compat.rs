@@ -14,6 +14,9 @@ use wellhead_wire::messages::{
     IncrementalAlterConfigsResponse, incremental_alter_configs_response as incremental,
 };
 
+/// The level of `wellhead.version` whose controllers check the ACLs of group configs.
+const GROUP_ACLS_LEVEL: i16 = 4;
+
 /// The controllers of Apache Kafka and of release 0.3 do not check the ACLs of group configs. A
 /// request that may go to one is checked before it is forwarded, and refused as a whole.
 pub(super) fn refuse_forwarding(
@@ -22,7 +25,7 @@ pub(super) fn refuse_forwarding(
     body: RequestBody,
 ) -> Option<ServiceReply> {
     let (image, key) = (node.metadata.image(), ApiKey::from_i16(context.header.api_key)?);
-    let is_upgraded = image.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, WELLHEAD_VERSION.1));
+    let is_upgraded = image.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, GROUP_ACLS_LEVEL));
     if is_upgraded && node.config.kafka_controllers.is_empty() {
         return None;
     }

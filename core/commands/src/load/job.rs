@@ -452,6 +452,12 @@ impl RunningLoad<'_> {
             let _ = sending.await_acknowledgements();
         }
 
+        for column in &mut schema.value {
+            column.has_microseconds = reader.has_microseconds(&column.name);
+        }
+        if schema.value.iter().any(|column| column.has_microseconds) {
+            announce(&schema, &mut outcome.notices);
+        }
         if let Some(inference) = &sending.inference {
             let widened = schema::of_pipe(&schema, inference);
             announce(&widened, &mut outcome.notices);

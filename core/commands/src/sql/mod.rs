@@ -93,8 +93,12 @@ pub fn run(global: &Global, args: &Sql, reads: Reads) -> CommandResult {
 
     let state_dir = args.state_dir.clone();
     let mut session = Session::new(cluster, sql_session(), json, signals.clone(), state_dir);
-    session.connection =
-        (reads == Reads::Connection).then(|| Connection::with_session(sql_session()));
+    let connection = args.server.then(|| Connection::with_session(sql_session()));
+    if reads == Reads::Connection {
+        session.connection = connection;
+    } else {
+        session.spare_connection = connection;
+    }
     drop(names);
     session.uses_server = args.server;
     session.is_dry_run = args.dry_run;

@@ -23,7 +23,7 @@ use wellhead_base::props::nearest;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_session::identity::local::QueryRequest;
 use wellhead_session::{Connection, Output, Parameters, RowSink, Scope};
-use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::parse::{Grammar, begins_with_dialect, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::{declared_history_ms, execute, inputs, recorded};
 
@@ -36,6 +36,8 @@ pub struct Session {
     sql: wellhead_session::Session,
     /// Runs the reads of `wellhead shell`.
     pub connection: Option<Connection>,
+    /// With `--server`: it becomes the connection when a script begins with SET dialect.
+    pub spare_connection: Option<Connection>,
     pub queries: ContinuousQueries,
     /// With it, the session runs only reads itself.
     pub uses_server: bool,
@@ -64,6 +66,7 @@ impl Session {
             cluster,
             sql,
             connection: None,
+            spare_connection: None,
             json,
             uses_server: false,
             is_dry_run: false,
@@ -119,6 +122,9 @@ impl Session {
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
+        if self.spare_connection.is_some() && begins_with_dialect(text) {
+            self.connection = self.spare_connection.take();
+        }
         let for_connection = self.connection.as_ref().map(|_| self.parameters.for_connection());
         let bound = for_connection.as_ref().unwrap_or(&self.parameters).bind(text)?;
         self.run_script(&bound.text).map_err(|f| f.map_message(|m| bound.relocate_message(m)))

@@ -151,6 +151,7 @@ fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
         SqlType::Date => Arc::new(millis(array)?.try_unary::<_, Date32Type, _>(|ms| {
             i32::try_from(ms.div_euclid(DAY_MS)).map_err(|_| invalid(&ms.to_string()))
         })?),
+        SqlType::PgUuid => array.clone(),
         SqlType::Duration => cast(array, &DURATION)?,
         SqlType::FractionalDuration => {
             let ms = cast(array, &DataType::Float64)?;

@@ -47,6 +47,8 @@ pub enum SqlType {
     PgTimestampTz,
     /// Its `interval`: a string of [`crate::postgres::interval`].
     PgInterval,
+    /// Its `uuid`: a string in lower case, with hyphens.
+    PgUuid,
     List(Box<SqlType>),
     Struct(Vec<(String, SqlType)>),
     Map(Box<SqlType>, Box<SqlType>),
@@ -81,7 +83,7 @@ impl SqlType {
             &SqlType::Decimal { precision, scale } => Type::Decimal { precision, scale },
             SqlType::String | SqlType::Time | SqlType::Interval => Type::String,
             SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => Type::String,
-            SqlType::Null | SqlType::Opaque(_) => Type::String,
+            SqlType::PgUuid | SqlType::Null | SqlType::Opaque(_) => Type::String,
             SqlType::Bytes => Type::Bytes,
             SqlType::Timestamp | SqlType::Date => Type::Timestamp,
             SqlType::Json => Type::Json,
@@ -113,11 +115,11 @@ impl SqlType {
         })
     }
 
-    /// Whether the type has no date, time or interval at any depth.
+    /// Whether the type has no date, time, interval or UUID at any depth.
     pub fn is_physical(&self) -> bool {
         match self {
             SqlType::Date | SqlType::Time | SqlType::Interval => false,
-            SqlType::Duration | SqlType::FractionalDuration => false,
+            SqlType::Duration | SqlType::FractionalDuration | SqlType::PgUuid => false,
             SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => false,
             SqlType::List(of) => of.is_physical(),
             SqlType::Map(key, value) => key.is_physical() && value.is_physical(),

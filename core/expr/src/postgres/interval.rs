@@ -51,9 +51,11 @@ impl Interval {
     /// Parses `1 year 2.5 days 04:05 ago`, `1-2`, a number of seconds, or ISO 8601.
     pub fn parse(text: &str) -> Option<Interval> {
         let text = text.trim().to_ascii_lowercase();
-        let spelled = text.strip_prefix('p').map(|fields| {
+        // A load writes a negative duration as `-PT1S`.
+        let (unsigned, ago) = text.strip_prefix('-').map_or((&*text, ""), |rest| (rest, " ago"));
+        let spelled = unsigned.strip_prefix('p').map(|fields| {
             let (date, time) = fields.split_once('t').unwrap_or((fields, ""));
-            format!("{} {time}", date.replace('m', "mon"))
+            format!("{} {time}{ago}", date.replace('m', "mon"))
         });
         let text = spelled.as_deref().unwrap_or(&text).trim_start_matches('@').trim();
         let (mut rest, sign) = text.strip_suffix(" ago").map_or((text, 1), |rest| (rest, -1));

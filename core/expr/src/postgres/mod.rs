@@ -12,5 +12,7 @@ pub(crate) mod time_template;
 pub mod timestamp;
 pub mod zone;
 
+pub use text::is_canonical_uuid;
+
 #[cfg(test)]
 mod tests;

@@ -82,6 +82,11 @@ pub fn parse_uuid(text: &str) -> Option<u128> {
     is_valid.then(|| u128::from_str_radix(&digits, 16).ok())?
 }
 
+/// Whether it is a UUID as a table stores it.
+pub fn is_canonical_uuid(text: &str) -> bool {
+    parse_uuid(text).is_some_and(|uuid| of_uuid(uuid) == text)
+}
+
 pub fn of_uuid(uuid: u128) -> String {
     let hex = format!("{uuid:032x}");
     [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")

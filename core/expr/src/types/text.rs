@@ -81,6 +81,7 @@ impl SqlType {
             ["timestamp[us]"] => SqlType::PgTimestamp,
             ["timestamptz[us]"] => SqlType::PgTimestampTz,
             ["interval[us]"] => SqlType::PgInterval,
+            ["pg_uuid"] => SqlType::PgUuid,
             ["date"] => SqlType::Date,
             ["time"] | ["time", "without", "time", "zone"] => SqlType::Time,
             ["timestamptz" | "timestamp_ntz"]
@@ -143,6 +144,7 @@ impl fmt::Display for SqlType {
             SqlType::PgTimestamp => f.write_str("timestamp[us]"),
             SqlType::PgTimestampTz => f.write_str("timestamptz[us]"),
             SqlType::PgInterval => f.write_str("interval[us]"),
+            SqlType::PgUuid => f.write_str("pg_uuid"),
             SqlType::List(of) => write!(f, "list<{of}>"),
             SqlType::Struct(members) => write_struct(members, f),
             SqlType::Map(key, value) => write!(f, "map<{key}, {value}>"),

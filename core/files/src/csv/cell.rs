@@ -100,6 +100,23 @@ impl CellParser {
         }
     }
 
+    /// A field of a timestamp column, in microseconds since the epoch.
+    pub fn microseconds(self, field: &[u8]) -> Option<i64> {
+        let CellParser::Time(order, unit) = self else { return None };
+        let value = trimmed(str::from_utf8(field).ok()?);
+        if let Some(digits) = calendar::sub_millisecond_digits(field) {
+            let digits = digits.iter().chain(b"00").take(3);
+            let us = digits.fold(0, |n, digit| 10 * n + i64::from(digit - b'0'));
+            return Some(time::parse(value, order)?.ms.checked_mul(1000)? + us);
+        }
+        let n: i64 = value.parse().ok()?;
+        match unit.unwrap_or(TimeUnit::guess(n)) {
+            TimeUnit::Microseconds => Some(n),
+            TimeUnit::Nanoseconds => Some(n.div_euclid(1000)),
+            _ => None,
+        }
+    }
+
     /// Appends a value, or returns why it does not fit the column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
         let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };

@@ -15,7 +15,7 @@ use crate::options::Options;
 use crate::rows::{Misfit, MisfitPolicy, RowSource, Text};
 use crate::sample;
 use crate::source::describe_io_error;
-use crate::truncation::TruncatedColumns;
+use crate::truncation::{TruncatedColumns, precise_value};
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
 use late_text::LateText;
@@ -307,11 +307,20 @@ impl CsvSource {
         self.misfits.push(misfit);
     }
 
-    /// Records the columns in which the current row loses digits.
-    fn observe_truncation(&mut self) {
-        for i in &self.wanted {
-            if self.cells[*i].truncates(self.record.get(*i).unwrap_or_default()) {
-                self.truncated.add(&self.fields[*i].name);
+    /// Keeps the digits that the current row would lose, or records their columns.
+    fn observe_truncation(&mut self, row: usize) {
+        for (at, i) in self.wanted.iter().enumerate() {
+            let (cell, field) = (self.cells[*i], self.record.get(*i).unwrap_or_default());
+            if !cell.truncates(field) {
+                continue;
+            }
+            let name = &self.fields[*i].name;
+            match self.truncated.keeps_microseconds.then(|| cell.microseconds(field)).flatten() {
+                Some(us) => {
+                    self.truncated.keep(name);
+                    self.misfits.push(precise_value(row, at, us));
+                }
+                None => self.truncated.add(name),
             }
         }
     }
@@ -362,6 +371,9 @@ impl RowSource for CsvSource {
     fn findings(&self) -> Vec<Finding> {
         self.first_misfit.iter().cloned().chain(self.truncated.findings()).collect()
     }
+    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+        Some(&mut self.truncated)
+    }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
         Ok(())
@@ -391,7 +403,7 @@ impl RowSource for CsvSource {
             match self.values(line, n, &mut columns) {
                 Ok(misfits) => {
                     self.rows_read += 1;
-                    self.observe_truncation();
+                    self.observe_truncation(n);
                     for misfit in misfits {
                         self.keep(line, misfit);
                     }

@@ -307,6 +307,9 @@ impl RowSource for JsonSource {
         let envelope = self.envelope.as_ref().and_then(Envelope::finding);
         envelope.into_iter().chain(self.truncated.findings()).collect()
     }
+    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+        Some(&mut self.truncated)
+    }
     fn texts(&self) -> Option<&Texts> {
         Some(&self.texts)
     }
@@ -433,7 +436,7 @@ impl JsonSource {
             let _ = json::children(text, |name, value| {
                 let index = self.time_columns.iter().position(|column| column == name);
                 if let Some(index) = index.filter(|_| has_sub_millisecond_digits(value)) {
-                    self.truncated.add(&self.time_columns.swap_remove(index));
+                    self.truncated.keep(&self.time_columns.swap_remove(index));
                 }
                 Ok(())
             });

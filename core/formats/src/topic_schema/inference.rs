@@ -133,11 +133,13 @@ impl Inference {
 }
 
 fn new_column(field: &JsonField) -> Column {
-    Column { usual_type: field.usual_type(), ..Column::new(&field.name, field.ty()) }
+    let (usual_type, has_microseconds) = (field.usual_type(), field.has_microseconds(false));
+    Column { usual_type, has_microseconds, ..Column::new(&field.name, field.ty()) }
 }
 
 fn widen_column(column: &mut Column, field: &JsonField) {
     let sampled = field.ty();
+    column.has_microseconds = field.has_microseconds(column.has_microseconds);
     match std::mem::replace(&mut column.usual_type, field.usual_type()) {
         None if column.ty == SqlType::Null && field.has_only_nulls() => column.ty = SqlType::String,
         None => column.ty = sampled,

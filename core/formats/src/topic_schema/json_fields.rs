@@ -46,6 +46,8 @@ pub struct JsonField {
     /// The beginning of the first string that is no ISO 8601 time.
     pub first_text: Option<String>,
     pub has_fraction: bool,
+    has_microseconds: bool,
+    has_int: bool,
     /// An integer that a float would round.
     has_wide_int: bool,
     observed: SqlType,
@@ -120,6 +122,8 @@ impl JsonField {
             first_mixed: None,
             first_text: None,
             has_fraction: false,
+            has_microseconds: false,
+            has_int: false,
             has_wide_int: false,
             observed: SqlType::Null,
             fits_stored: stored != SqlType::Null,
@@ -196,6 +200,11 @@ impl JsonField {
             SqlType::List(of) => SqlType::List(Box::new(exact(*of))),
             ty => exact(ty),
         }
+    }
+
+    /// See [`Column::has_microseconds`]. `is_known`: a writer has stored that.
+    pub(super) fn has_microseconds(&self, is_known: bool) -> bool {
+        (is_known || self.has_microseconds) && !self.has_int && self.usual_type().is_none()
     }
 
     pub fn has_only_nulls(&self) -> bool {
@@ -276,6 +285,7 @@ impl JsonField {
             b'"' => self.string_type(&value[1..value.len() - 1]),
             _ if value[1..].iter().all(u8::is_ascii_digit) => {
                 let Some(n) = json::int(value) else { return SqlType::Json };
+                self.has_int = true;
                 self.has_wide_int |= n.unsigned_abs() > EXACT_INT_MAX;
                 SqlType::Int
             }
@@ -296,6 +306,8 @@ impl JsonField {
         if text.get(4) == Some(&b'-')
             && str::from_utf8(text).ok().and_then(calendar::parse).is_some()
         {
+            self.has_microseconds =
+                self.has_microseconds || calendar::has_sub_millisecond_digits(text);
             let is_date = text.trim_ascii().len() == "2024-01-31".len();
             return if is_date { SqlType::Date } else { SqlType::Timestamp };
         }

@@ -22,11 +22,15 @@ pub struct Column {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usual_type: Option<SqlType>,
+    /// Its timestamps are text, and some have digits below a millisecond.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_microseconds: bool,
 }
 
 impl Column {
     pub fn new(name: &str, ty: SqlType) -> Column {
-        Column { name: name.to_owned(), ty, zone: None, usual_type: None }
+        Column { name: name.to_owned(), ty, zone: None, usual_type: None, has_microseconds: false }
     }
 
     /// The column with its physical type.
@@ -74,6 +78,20 @@ impl TopicSchema {
     pub fn columns(&self) -> Vec<Column> {
         let key = self.key.iter().filter(|c| find(&self.value, &c.name).is_none());
         key.chain(&self.value).cloned().collect()
+    }
+
+    /// Gives the columns with microseconds the type of the dialect `postgres`. An event time keeps
+    /// its milliseconds.
+    #[doc(hidden)]
+    pub fn use_microseconds(&mut self, is_event_time: &dyn Fn(&str) -> bool) {
+        for column in self.value.iter_mut().filter(|_| self.format == Format::Json) {
+            let is_timed = self.time.as_ref() == Some(&column.name) || is_event_time(&column.name);
+            if column.has_microseconds && column.ty == SqlType::Timestamp && !is_timed {
+                column.ty = SqlType::PgTimestampTz;
+            } else if column.ty == SqlType::Interval {
+                column.ty = SqlType::PgInterval;
+            }
+        }
     }
 
     /// The key and value columns of a source, with no name twice.

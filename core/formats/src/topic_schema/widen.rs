@@ -119,6 +119,7 @@ fn widen_columns(
         }
         column.usual_type = common_usual_type(column, new).filter(|_| *format == Format::Json);
         column.ty = ty;
+        column.has_microseconds |= new.has_microseconds;
         column.zone.take_if(|zone| new.zone.as_ref() != Some(zone));
     }
     Ok(changes)

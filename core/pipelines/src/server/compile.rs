@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
 use wellhead_session::identity::stored::is_same_definition;
+use wellhead_sql::is_postgres;
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
@@ -55,6 +56,13 @@ pub fn compile(
     let mut statement = &parsed.statement;
     if let Statement::DryRun(inner) = statement {
         (statement, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
+    }
+    if is_postgres(text) && !session.node.host.postgres_dialect_enabled()? {
+        return Err(Error::new(
+            Code::UNSUPPORTED_VERSION,
+            "the dialect postgres needs wellhead.version 5: upgrade all nodes and run `wellhead \
+             cluster finalize`, or SET dialect = classic",
+        ));
     }
     let compiler = Compiler {
         session,
@@ -294,6 +302,9 @@ impl Compiler<'_> {
         // A later rule version may give the result of a repeated statement another key.
         if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
             self.catalog.plan_once();
+        }
+        if self.session.node.host.postgres_dialect_enabled()? {
+            self.catalog.allow_clock_filters();
         }
         self.catalog.set_query_options(QUERY_OPTIONS);
         let version = self.optimizer_version(object);

@@ -7,13 +7,14 @@ use super::node::{Node, Synced};
 use super::session::Session;
 use super::shadowing;
 use crate::catalog::{DesiredState, Object};
-use crate::protocol::{Lookup, NodeRequest, QueryState, ReadWarnings, out_of_date};
+use crate::protocol::{Lookup, NodeRequest, QueryState, ReadWarnings, incomplete, out_of_date};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::Code;
 use wellhead_base::lock::Mutex;
 use wellhead_broker::extension::{Identity, Kind, Operation};
+use wellhead_sql::is_postgres;
 
 /// Lookups that are not fresh share the statuses for this long.
 const STATUS_TTL_MS: i64 = 1_000;
@@ -36,6 +37,7 @@ pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Read
     topics.retain(|topic| host.permits(session.caller, Operation::Describe, Kind::Topic, topic));
 
     let mut warnings = writer_warnings(session, &topics);
+    warnings.lines.extend(writer_losses(session, &topics));
     warnings.lines.extend(topics.iter().filter_map(|topic| shadowing::warning(session, topic)));
     warnings
 }
@@ -69,7 +71,7 @@ impl LookupFreshness {
         };
 
         let (session, topics) = (Session::new(node, caller, synced), [topic.to_owned()].into());
-        let warnings = writer_warnings(&session, &topics);
+        let mut warnings = writer_warnings(&session, &topics);
         let is_starting = lookup.has_waited || node.now_ms() - self.started_ms < STARTUP_MS;
         if warnings.lines.is_empty()
             && lookup.fresh
@@ -80,6 +82,7 @@ impl LookupFreshness {
             let lines = vec![warning(&session, query, BEHIND)];
             return ReadWarnings { lines, is_transient: true };
         }
+        warnings.lines.extend(writer_losses(&session, &topics));
         warnings
     }
 
@@ -125,6 +128,25 @@ fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarn
     // The others may only be waiting for the stopped ones.
     let causes = if is_transient { slow } else { stopped };
     ReadWarnings { lines: causes.into_iter().map(|d| d.warning).collect(), is_transient }
+}
+
+fn writer_losses(session: &Session<'_>, topics: &BTreeSet<String>) -> Vec<String> {
+    let writers = session.catalog.upstream(topics).into_iter();
+    writers.filter_map(|(query, _)| losses(session, query)).collect()
+}
+
+fn losses(session: &Session<'_>, query: &Object) -> Option<String> {
+    let status = session.status(query);
+    // PostgreSQL would fail where such a view has a null or lacks a row.
+    let what = if status.dropped > 0 && is_postgres(&query.statement) {
+        "has had failed values or dropped rows"
+    } else if status.has_missed_lookups {
+        "has found no match for rows that are older than their table rows"
+    } else {
+        return None;
+    };
+    let why = format!("the query {} {what}; see SHOW QUERIES", query.name);
+    session.is_visible(query).then(|| incomplete(&why))
 }
 
 struct Delay {

@@ -100,6 +100,15 @@ impl JobThread {
     pub fn status(&self) -> Status {
         self.shared.status.lock().clone()
     }
+    /// The status, with the losses that the query has had since its thread last looked.
+    pub fn current_status(&self) -> Status {
+        let mut status = self.status();
+        if let Some(app) = self.app() {
+            status.dropped = status.dropped.max(app.dead_letter_counts().dropped);
+            status.has_missed_lookups = app.has_missed_lookups();
+        }
+        status
+    }
     pub fn app(&self) -> Option<Arc<App>> {
         self.shared.app.lock().clone()
     }

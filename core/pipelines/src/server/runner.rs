@@ -43,14 +43,29 @@ pub struct Runner {
     node: Arc<Node>,
     views: Arc<Views>,
     jobs: Mutex<BTreeMap<ObjectId, JobThread>>,
+    /// As of the last heartbeat that the leader has answered.
+    reported_losses: Mutex<BTreeMap<ObjectId, Losses>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     is_stopping: AtomicBool,
 }
 
+/// Why reads of a query's result get a warning.
+#[derive(Clone, Copy, Default, PartialEq)]
+struct Losses {
+    has_dropped: bool,
+    has_missed_lookups: bool,
+}
+
+impl Losses {
+    fn of(status: &Status) -> Losses {
+        Losses { has_dropped: status.dropped > 0, has_missed_lookups: status.has_missed_lookups }
+    }
+}
+
 impl Runner {
     pub fn new(node: Arc<Node>, views: Arc<Views>) -> Runner {
-        let (jobs, thread, is_stopping) = Default::default();
-        Runner { node, views, jobs, thread, is_stopping }
+        let (jobs, reported_losses, thread, is_stopping) = Default::default();
+        Runner { node, views, jobs, reported_losses, thread, is_stopping }
     }
 
     /// Sends a heartbeat soon. The first call starts the thread.
@@ -78,7 +93,16 @@ impl Runner {
     pub fn catch_up(&self, id: ObjectId) -> Result<()> {
         let is_single = self.node.cached_catalog().siblings(id).is_none();
         let timeout = if is_single { CATCH_UP_TIMEOUT } else { INSTANCES_CATCH_UP_TIMEOUT };
-        self.await_query(id, HeldResults::Await, timeout)
+        self.await_query(id, HeldResults::Await, timeout)?;
+
+        // The reader takes its warnings from the leader next.
+        let losses = self.jobs.lock().get(&id).map(|job| Losses::of(&job.current_status()));
+        let is_unreported = |losses| self.reported_losses.lock().get(&id) != Some(&losses);
+        if losses.filter(|losses| *losses != Losses::default()).is_some_and(is_unreported) {
+            self.node.heartbeat.set();
+            return Err(try_again("its status is not reported yet"));
+        }
+        Ok(())
     }
 
     pub fn await_input(&self, id: ObjectId, timeout: Duration) -> Result<()> {
@@ -135,7 +159,7 @@ impl Runner {
     }
 
     fn statuses(&self) -> BTreeMap<ObjectId, Status> {
-        self.jobs.lock().iter().map(|(id, job)| (*id, job.status())).collect()
+        self.jobs.lock().iter().map(|(id, job)| (*id, job.current_status())).collect()
     }
 
     fn run(&self) {
@@ -149,11 +173,13 @@ impl Runner {
             let awake = self.jobs.lock().values().filter(|job| !job.poll_dormant(node)).count();
             let capacity_bytes = node.capacity_bytes();
             let report = Report { capacity_bytes, statuses: self.statuses() };
+            let losses = report.statuses.iter().map(|(id, s)| (*id, Losses::of(s))).collect();
             let sent_ms = node.now_ms();
             let Ok(synced) = node.sync(Some(report)).inspect_err(|e| tracing::debug!("{e}")) else {
                 node.heartbeat.wait(HEARTBEAT_RETRY);
                 continue;
             };
+            *self.reported_losses.lock() = losses;
             if node.capacity_bytes() > capacity_bytes.saturating_add(node.query_memory_bytes / 2) {
                 node.heartbeat.set();
             }

@@ -10,13 +10,15 @@ mod store;
 mod table;
 
 pub(crate) use store::KeyedStores;
+pub(crate) use table::check_load_target;
 
 use crate::Connection;
 use crate::connection::interrupted;
+use crate::namespace::Namespace;
 use crate::sink::Output;
 use columns::Columns;
 use rows::Evaluator;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use store::{Current, Written};
 use table::Table;
 use wellhead_base::env::{Clock, SystemClock};
@@ -24,7 +26,9 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_sql::clause_of;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::plan::{arguments, conjuncts};
-use wellhead_sql::syntax::{Action, Change, NewRows, OnConflict, Parsed, Query, Statement, Update};
+use wellhead_sql::syntax::{
+    Action, Change, NewRows, OnConflict, Parsed, Query, Statement, Update, Value,
+};
 use wellhead_streams::Expr;
 
 /// The rows that a statement writes, or those that it deletes.
@@ -290,6 +294,45 @@ impl Execution<'_> {
         let output = self.output(&evaluator, &planned)?;
         self.write(&table, planned).map(|_| output)
     }
+}
+
+/// Splits an INSERT ... VALUES with DO UPDATE into statements that have no key twice. The rows of
+/// each key keep their order.
+pub(crate) fn without_repeated_keys(names: &Namespace, mut parsed: Parsed) -> Result<Vec<Parsed>> {
+    let Statement::Change(change) = &parsed.statement else { return Ok(vec![parsed]) };
+    let keys = match &change.action {
+        Action::Insert { columns, rows: NewRows::Values(rows), on_conflict: Some(clause) }
+            if rows.len() > 1 && !clause.assignments.is_empty() =>
+        {
+            let table = Table::open(names, &change.table)?;
+            table.check_conflict_clause(Some(clause))?;
+            let evaluator = Evaluator::new(&table, change);
+            let new = evaluator.of_values(columns.as_deref(), rows)?;
+            evaluator.check(&new)?;
+            table.keys(&new)?
+        }
+        _ => return Ok(vec![parsed]),
+    };
+
+    let (mut statements, mut occurrences) = (Vec::new(), HashMap::new());
+    for (row, key) in std::mem::take(values_of(&mut parsed)).into_iter().zip(keys) {
+        let nth: &mut usize = occurrences.entry(key).or_default();
+        if *nth == statements.len() {
+            statements.push(parsed.clone());
+        }
+        values_of(&mut statements[*nth]).push(row);
+        *nth += 1;
+    }
+    Ok(statements)
+}
+
+fn values_of(insert: &mut Parsed) -> &mut Vec<Vec<Value>> {
+    if let Statement::Change(change) = &mut insert.statement
+        && let Action::Insert { rows: NewRows::Values(rows), .. } = &mut change.action
+    {
+        return rows;
+    }
+    unreachable!("the statement is an INSERT ... VALUES")
 }
 
 /// A join may match a row more than once.

@@ -4,13 +4,16 @@ use super::columns::Columns;
 use super::table::{Table, violation};
 use crate::sink::Output;
 use sqlparser::ast::{self, SelectItem};
+use std::sync::Arc;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{arguments, rewrite};
 use wellhead_sql::syntax::{Annotations, Change, OnConflict, Value};
 use wellhead_sql::typing::{self, Typed};
 use wellhead_sql::{Postgres, RowScope, column_name, with_large_stack};
-use wellhead_streams::arrow::arrow_array::{Array, ArrayRef, new_empty_array};
+use wellhead_streams::arrow::arrow_array::{
+    Array, ArrayRef, Float64Array, Int64Array, StringArray, new_empty_array,
+};
 use wellhead_streams::arrow::arrow_select::concat::concat;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::expr::PROCTIME;
@@ -151,10 +154,10 @@ impl<'a> Evaluator<'a> {
         for run in cells.chunk_by(|a, b| a.as_ref().map(|a| &a.ty) == b.as_ref().map(|b| &b.ty)) {
             let (input, value) = match &run[0] {
                 Some(first) if run.len() > 1 && first.ty != SqlType::Null => {
-                    let values = run
-                        .iter()
-                        .flatten()
-                        .map(|value| self.compute(&one, &(column, value.expr.clone())));
+                    let values = run.iter().flatten().map(|value| {
+                        plain_literal(&value.expr)
+                            .map_or_else(|| self.compute(&one, &(column, value.expr.clone())), Ok)
+                    });
                     let values = concatenated(&values.collect::<Result<Vec<_>>>()?)?;
                     let input = Columns::new(
                         vec![(String::new(), first.ty.clone())],
@@ -310,6 +313,16 @@ impl<'a> Evaluator<'a> {
         let types = values.into_iter().map(|(_, value)| value.ty).collect();
         Ok(Output { chunks: vec![chunk], types, ..Output::default() })
     }
+}
+
+/// The commonest values need no evaluation.
+fn plain_literal(e: &Expr) -> Option<ArrayRef> {
+    Some(match e {
+        Expr::Lit(Scalar::Int(n)) => Arc::new(Int64Array::from(vec![*n])),
+        Expr::Lit(Scalar::Float(x)) => Arc::new(Float64Array::from(vec![*x])),
+        Expr::Lit(Scalar::String(text)) => Arc::new(StringArray::from(vec![text.as_str()])),
+        _ => return None,
+    })
 }
 
 fn concatenated(parts: &[ArrayRef]) -> Result<ArrayRef> {

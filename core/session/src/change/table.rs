@@ -3,6 +3,7 @@
 use super::columns::Columns;
 use super::store::Current;
 use crate::namespace::Namespace;
+use sqlparser::ast;
 use std::collections::HashMap;
 use wellhead_base::{Error, Result};
 use wellhead_client::TopicPartition;
@@ -108,7 +109,18 @@ impl Table {
                 "the columns after ON CONFLICT must be the primary key",
             ));
         }
-        self.check_update(assignments)
+
+        // The proposed row has the same key, so this changes nothing.
+        let keeps_key = |(column, value): &(String, Value)| {
+            let is_same = |e: &ast::Expr| {
+                matches!(e, ast::Expr::CompoundIdentifier(parts) if matches!(&parts[..], [of, name]
+                    if of.value.eq_ignore_ascii_case("excluded") && name.value == *column))
+            };
+            value.as_ref().is_some_and(is_same)
+                && self.index(column).is_ok_and(|index| self.key().contains(&index))
+        };
+        let changing: Vec<_> = assignments.iter().filter(|a| !keeps_key(a)).cloned().collect();
+        self.check_update(&changing)
     }
 
     pub fn duplicate(&self, rows: &Columns, row: u32) -> Error {
@@ -156,6 +168,22 @@ impl Table {
         let found = names.topics.admin.list_offsets(&specs, true, names.topics.timeout)?;
         found.into_iter().map(|(of, end)| Ok((of.partition, end?.offset))).collect()
     }
+}
+
+/// Fails for a query's result, and for a table with a key, a default or a constraint.
+pub fn check_load_target(names: &Namespace, name: &str) -> Result<()> {
+    if names.cluster_catalog()?.name_of(name).is_none() {
+        return Ok(());
+    }
+    let table = Table::open(names, name)?;
+    if table.is_guarded() || table.constraints.as_ref().is_some_and(Constraints::has_rules) {
+        return Err(Error::invalid_arg(format!(
+            "a load would bypass the key, defaults and constraints of {0}: load the rows under \
+             another name, and run INSERT INTO {0} SELECT * FROM that name",
+            table.name
+        )));
+    }
+    Ok(())
 }
 
 /// The error of a row that breaks a constraint.

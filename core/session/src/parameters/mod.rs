@@ -71,8 +71,16 @@ impl Parameters {
     /// Passes the script with these values to any call that takes SQL, as in
     /// `parameters.apply(script, |sql| builder.sql(sql))`. An error has its position in `script`.
     pub fn apply<T>(&self, script: &str, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
-        let bound = self.bind(script)?;
-        run(&bound.text).map_err(|e| bound.relocate(e))
+        Template::new(script, self.is_for_connection)?.apply(self, run)
+    }
+
+    pub(crate) fn positional(&self) -> usize {
+        self.positional
+    }
+
+    /// The value as a lookup compares it. None unless it needs no literal.
+    pub(crate) fn key_value(&self, name: &str) -> Option<Value> {
+        self.values.get(name)?.key_value()
     }
 
     /// The same values for a connection's script.
@@ -85,31 +93,18 @@ impl Parameters {
     /// Fails if a placeholder has no value, or a positional value has no placeholder.
     #[doc(hidden)]
     pub fn bind(&self, script: &str) -> Result<BoundScript> {
-        let mut bound = BoundScript { original: script.to_owned(), ..BoundScript::default() };
-        let (mut copied, mut used) = (0, BTreeSet::new());
-        for found in placeholders::find(script, self.is_for_connection)? {
-            let literal = self.literal(&found).map_err(|e| found.position.annotate(&e))?;
-            bound.text.push_str(&script[copied..found.bytes.start]);
-            let start = bound.text.len();
-            bound.text.push_str(&literal);
-            copied = found.bytes.end;
-            bound.replacements.push((found.bytes, start..bound.text.len()));
-            used.insert(found.name);
-        }
-        bound.text.push_str(&script[copied..]);
-        match (1..=self.positional).find(|n| !used.contains(&n.to_string())) {
-            Some(n) => Err(Error::invalid_arg(format!(
-                "the parameter ${n} has a value, but no placeholder: write ? or ${n}"
-            ))),
-            None => Ok(bound),
-        }
+        Template::new(script, self.is_for_connection)?.bind(self)
     }
 
-    fn literal(&self, Placeholder { name, context, .. }: &Placeholder) -> Result<String> {
+    fn literal(
+        &self,
+        Placeholder { name, context, .. }: &Placeholder,
+        is_portable: bool,
+    ) -> Result<String> {
         let refused = |why| Err(Error::invalid_arg(format!("the parameter ${name} {why}")));
         let Some(value) = self.values.get(name) else { return refused("has no value") };
-        let literal = value.literal(self.is_for_connection);
-        Ok(match (context, value.elements(self.is_for_connection)) {
+        let literal = value.literal(is_portable);
+        Ok(match (context, value.elements(is_portable)) {
             (Context::Name, _) => return refused("is a value, and cannot be a name or a file"),
             (Context::InList, Some(elements)) => format!("({elements})"),
             (Context::Ordinal, _) if literal.parse::<i64>().is_ok() => {
@@ -119,6 +114,48 @@ impl Parameters {
             (Context::Literal, _) if !literal.starts_with('-') => literal,
             _ => format!("({literal})"),
         })
+    }
+}
+
+/// A script and its placeholders, for any number of sets of values.
+pub(crate) struct Template<'a> {
+    script: &'a str,
+    placeholders: Vec<Placeholder>,
+    is_for_connection: bool,
+}
+
+impl<'a> Template<'a> {
+    pub fn new(script: &'a str, is_for_connection: bool) -> Result<Template<'a>> {
+        let placeholders = placeholders::find(script, is_for_connection)?;
+        Ok(Template { script, placeholders, is_for_connection })
+    }
+
+    pub fn apply<T>(&self, values: &Parameters, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
+        let bound = self.bind(values)?;
+        run(&bound.text).map_err(|e| bound.relocate(e))
+    }
+
+    fn bind(&self, values: &Parameters) -> Result<BoundScript> {
+        let script = self.script;
+        let mut bound = BoundScript { original: script.to_owned(), ..BoundScript::default() };
+        let (mut copied, mut used) = (0, BTreeSet::new());
+        for found in &self.placeholders {
+            let literal = values.literal(found, self.is_for_connection);
+            bound.text.push_str(&script[copied..found.bytes.start]);
+            let start = bound.text.len();
+            bound.text.push_str(&literal.map_err(|e| found.position.annotate(&e))?);
+            copied = found.bytes.end;
+            bound.replacements.push((found.bytes.clone(), start..bound.text.len()));
+            used.insert(&found.name);
+        }
+        bound.text.push_str(&script[copied..]);
+
+        match (1..=values.positional).find(|n| !used.contains(&n.to_string())) {
+            Some(n) => Err(Error::invalid_arg(format!(
+                "the parameter ${n} has a value, but no placeholder: write ? or ${n}"
+            ))),
+            None => Ok(bound),
+        }
     }
 }
 

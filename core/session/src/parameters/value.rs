@@ -102,6 +102,15 @@ impl Parameter {
         }
     }
 
+    pub(super) fn key_value(&self) -> Option<Value> {
+        match &self.0 {
+            Kind::Scalar(Scalar::Int(n)) => Some((*n).into()),
+            Kind::Scalar(Scalar::String(text)) => Some(text.as_str().into()),
+            Kind::Scalar(Scalar::Bool(flag)) => Some((*flag).into()),
+            _ => None,
+        }
+    }
+
     /// The literals of a list, separated by commas.
     pub(super) fn elements(&self, is_portable: bool) -> Option<String> {
         let Kind::List(elements) = &self.0 else { return None };

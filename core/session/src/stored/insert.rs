@@ -86,6 +86,7 @@ impl Client {
 /// Adds a topic whose rows are written as `load` writes them: whole in the value, as JSON.
 fn add_stream(catalog: &mut Catalog, topic: &str, mut schema: TopicSchema) -> Result<()> {
     schema.narrow();
+    schema.use_microseconds(&|_| false);
     let (key_only, columns) = schema.source_columns();
     if schema.is_table || !key_only.is_empty() || schema.format != Format::Json {
         return Err(Error::invalid_arg(format!(

@@ -243,6 +243,17 @@ pub struct ReadWarnings {
     pub is_transient: bool,
 }
 
+const INCOMPLETE: &str = "the result may be incomplete: ";
+
+pub fn incomplete(why: &str) -> String {
+    format!("{INCOMPLETE}{why}")
+}
+
+/// Whether [`incomplete`] has worded this warning.
+pub fn is_incomplete(warning: &str) -> bool {
+    warning.starts_with(INCOMPLETE)
+}
+
 pub fn out_of_date(why: &str) -> String {
     format!("the result may be out of date: {why}")
 }
@@ -259,6 +270,8 @@ pub struct Status {
     pub is_behind: bool,
     pub restarts: u32,
     pub dropped: u64,
+    /// Rows of a stream have come before the table rows that they look up.
+    pub has_missed_lookups: bool,
     /// Those that are stored for a replay. None while that is not known.
     pub dead_letters: Option<u64>,
     /// About records that are readable, but do not match their declaration.

@@ -5,6 +5,7 @@
 
 use super::protocol::{Condition, FoundRows, Lookup};
 use serde_json::Value;
+use wellhead_expr::postgres::is_canonical_uuid;
 use wellhead_sql::parse::SimpleSelect;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::logical::SqlType;
@@ -38,6 +39,7 @@ pub fn needs_no_conversion(lookup: &Lookup, found: &FoundRows) -> bool {
         match (at.and_then(|at| found.types.get(at)), value) {
             (Some(SqlType::Int), Value::Number(n)) => n.is_i64(),
             (Some(SqlType::Date), Value::String(text)) => text.len() == "2024-01-31".len(),
+            (Some(SqlType::PgUuid), Value::String(text)) => is_canonical_uuid(text),
             (Some(SqlType::String), Value::String(_)) | (Some(SqlType::Bool), Value::Bool(_)) => {
                 true
             }

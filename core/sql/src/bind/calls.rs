@@ -3,6 +3,7 @@
 use super::expression::size;
 use super::naming::{NATIVE, function_name};
 use super::pitfalls::calls;
+use super::postgres_calls::statistic;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
@@ -44,7 +45,11 @@ impl Binder<'_> {
             }
             return self.columns.type_of(&e).map(|ty| Typed::new(e, ty.into()));
         }
+        if let Some(definition) = statistic(&name).filter(|_| self.foreign_kind(&name).is_none()) {
+            return self.statistic(&definition, f);
+        }
         let is_scalar = ["unnest", "grouping"].contains(&name.as_str())
+            || postgres::is_borrowed(&name)
             || typing::is_function(&name)
             || (self.postgres().is_some() && postgres::is_function(&name))
             || (!aggregate::is_known(&name) && self.is_foreign(&name));
@@ -105,6 +110,15 @@ impl Binder<'_> {
             return self
                 .count_nodes(size(&value).saturating_sub(before))
                 .map(|()| value.with_instant(true));
+        }
+
+        if !self.is_foreign(name) && postgres::is_borrowed(name) && !typing::is_function(name) {
+            return postgres::borrowed_call(name, args);
+        } else if name == "generate_series"
+            && !self.is_foreign(name)
+            && matches!(args.first().map(|arg| &arg.ty), Some(SqlType::Date | SqlType::Timestamp))
+        {
+            return postgres::borrowed_call("_generate_series", args);
         }
 
         let name =

@@ -181,7 +181,9 @@ impl Binder<'_> {
             }
             _ => match comparison(op) {
                 Some(name) => (name, false),
-                None if self.is_foreign(&symbol) => (symbol.as_str(), false),
+                None if self.is_foreign(&symbol) || typing::postgres::is_borrowed(&symbol) => {
+                    (symbol.as_str(), false)
+                }
                 None => return self.desugared(e),
             },
         };

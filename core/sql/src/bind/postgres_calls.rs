@@ -110,6 +110,17 @@ impl Binder<'_> {
         Ok(Some(input))
     }
 
+    /// Binds a call of a [`statistic`].
+    pub fn statistic(&mut self, definition: &str, f: &ast::Function) -> Result<Typed> {
+        let (name, args) = (function_name(f), arguments_of(f)?);
+        let is_distinct = matches!(&f.args, FunctionArguments::List(list)
+            if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct));
+        if args.len() != 2 || is_distinct {
+            return Err(Error::invalid_arg(format!("{name} takes 2 arguments, without DISTINCT")));
+        }
+        self.expr(&instantiate(definition, f, &args))
+    }
+
     fn array_of_rows(&mut self, f: &ast::Function, query: &ast::Query) -> Result<Typed> {
         let mut e =
             instantiate("coalesce((SELECT array_agg(x) FROM (SELECT 1) AS a (x)), '{}')", f, &[]);
@@ -147,6 +158,34 @@ impl Binder<'_> {
         }
         self.call("make_interval", args)
     }
+}
+
+/// The definition of an aggregate of two variables, in both dialects. Variances can be retracted,
+/// and unlike sums of products they keep their precision when the means are large.
+pub(super) fn statistic(name: &str) -> Option<String> {
+    if !["corr", "covar_", "regr_"].iter().any(|family| name.starts_with(family)) {
+        return None;
+    }
+    let paired =
+        |own, other| format!("CASE WHEN {other} IS NOT NULL THEN CAST({own} AS float) END");
+    let (y, x) = (paired("$1", "$2"), paired("$2", "$1"));
+    let covariance = |of: &str| format!("(({of}({x} + {y}) - {of}({x} - {y})) / 4)");
+    let (var_x, var_y) = (format!("var_pop({x})"), format!("var_pop({y})"));
+    let slope = format!("{} / nullif({var_x}, 0)", covariance("var_pop"));
+    let ratio = format!("{} / sqrt({var_x} * {var_y})", covariance("var_pop"));
+    let corr = format!("greatest(-1, least(1, {ratio}))");
+
+    Some(match name {
+        "covar_pop" => covariance("var_pop"),
+        "covar_samp" => covariance("var_samp"),
+        "corr" => format!("CASE WHEN {var_x} > 0 AND {var_y} > 0 THEN {corr} END"),
+        "regr_slope" => slope,
+        "regr_intercept" => format!("avg({y}) - avg({x}) * {slope}"),
+        "regr_r2" => format!(
+            "CASE WHEN {var_x} > 0 THEN CASE WHEN {var_y} > 0 THEN power({corr}, 2) ELSE 1 END END"
+        ),
+        _ => return None,
+    })
 }
 
 /// `typing::postgres` defines its list under the same name after an underscore.

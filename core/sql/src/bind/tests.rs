@@ -38,7 +38,7 @@ impl Catalog for Shop {
     fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
         match (self.0, name) {
             (Mode::OneOff, "random" | "range" | "&") => Some(FunctionKind::Scalar),
-            (Mode::OneOff, "corr") => Some(FunctionKind::Aggregate),
+            (Mode::OneOff, "kendall") => Some(FunctionKind::Aggregate),
             _ => None,
         }
     }

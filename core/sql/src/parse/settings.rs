@@ -1,10 +1,11 @@
 //! Parses a connection's script, in which SET changes the dialect of the statements after it.
 
-use super::cursor::TokenCursor;
+use super::cursor::{TokenCursor, is_word};
 use super::statement::Grammar;
 use crate::Postgres;
 use crate::syntax::{Parsed, Statement};
-use sqlparser::tokenizer::Token;
+use sqlparser::dialect::PostgreSqlDialect;
+use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Scalar;
 
@@ -22,6 +23,13 @@ pub fn parse_connection_script(script: &str, dialect: Option<&Postgres>) -> Resu
         dialect.clone_from(next);
         rest = t.rest_of_script();
     }
+}
+
+/// Whether the first statement is SET dialect.
+pub fn begins_with_dialect(script: &str) -> bool {
+    let words = Tokenizer::new(&PostgreSqlDialect {}, script).tokenize().unwrap_or_default();
+    let mut words = words.iter().filter(|token| !matches!(token, Token::Whitespace(_)));
+    ["SET", "dialect"].iter().all(|word| words.next().is_some_and(|token| is_word(token, word)))
 }
 
 impl TokenCursor<'_> {

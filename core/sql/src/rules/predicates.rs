@@ -50,11 +50,12 @@ fn is_same(a: &Expr, b: &Expr) -> bool {
     a == b || matches!(operands, (Some([p, q]), Some([r, s])) if p == s && q == r)
 }
 
-/// Whether its value is the same wherever its columns are available. That excludes the clock, the
-/// metadata of a joined row, and foreign functions, which may be volatile.
+/// Whether its value is the same wherever its columns are available. That excludes the metadata of
+/// a joined row, foreign functions, which may be volatile, and the time at which a row arrives. A
+/// call of the clock with an argument is the time of the whole result.
 pub fn is_movable(e: &Expr) -> bool {
     let mut movable = e.columns().iter().all(|name| ColumnId::parse(name).is_some());
-    e.walk(&mut |e| movable &= arguments(e, PROCTIME).is_none() && ForeignCall::of(e).is_none());
+    e.walk(&mut |e| movable &= arguments(e, PROCTIME) != Some(&[]) && ForeignCall::of(e).is_none());
     movable
 }
 

@@ -39,7 +39,7 @@ pub enum NewRows {
     Query(Box<Query>),
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct OnConflict {
     /// Empty for any conflict.
     pub columns: Vec<String>,
@@ -67,6 +67,16 @@ pub struct Constraints {
     pub columns: Vec<ColumnRules>,
     /// Each with its text.
     pub checks: Vec<(String, ast::Expr)>,
+}
+
+impl Constraints {
+    /// Whether a row must be checked or completed before it is written.
+    pub fn has_rules(&self) -> bool {
+        let has_rule = |column: &ColumnRules| {
+            column.is_required || column.default.is_some() || column.target.is_restrictive()
+        };
+        !self.checks.is_empty() || self.columns.iter().any(has_rule)
+    }
 }
 
 #[derive(Clone, Debug)]

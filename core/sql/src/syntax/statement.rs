@@ -120,6 +120,18 @@ impl Statement {
         }
     }
 
+    /// The query that it runs, stores or explains.
+    pub fn query(&self) -> Option<&Query> {
+        match self.body() {
+            Statement::CreateAs { query, .. }
+            | Statement::Insert { query, .. }
+            | Statement::Select(query)
+            | Statement::Explain(query)
+            | Statement::OneOff { query, .. } => Some(query),
+            _ => None,
+        }
+    }
+
     /// The stream, table or view that it creates.
     pub fn created_name(&self) -> Option<&str> {
         match self.body() {

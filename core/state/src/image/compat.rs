@@ -6,7 +6,7 @@ use super::{FeatureRange, MetadataImage, api_error};
 use wellhead_base::{Code, Error};
 
 /// Our own feature and its newest level.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 4);
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 5);
 
 /// The level of `wellhead.version` that has transactions. Finalizing `transaction.version` would
 /// not keep earlier releases out, because they accept all its levels.
@@ -26,6 +26,9 @@ pub(super) const KEY_INDEX_LEVEL: i16 = 4;
 
 /// The level of `wellhead.version` whose nodes know that a log may continue in a bucket.
 pub(super) const TIER_LEVEL: i16 = 4;
+
+/// The level of `wellhead.version` whose nodes know the dialect `postgres` and clock filters.
+const POSTGRES_LEVEL: i16 = 5;
 
 /// Tells clients that they may use protocol v2 (KIP-890).
 pub(super) const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
@@ -101,5 +104,10 @@ impl MetadataImage {
     /// Whether a stored query may get a plan that release 0.3 cannot run.
     pub fn standard_sql_enabled(&self) -> bool {
         self.feature_level() >= STANDARD_SQL_LEVEL || self.nodes().len() <= 1
+    }
+
+    /// Whether the catalog may get a statement or a plan that release 0.4 cannot read.
+    pub fn postgres_dialect_enabled(&self) -> bool {
+        self.feature_level() >= POSTGRES_LEVEL || self.nodes().len() <= 1
     }
 }

@@ -44,7 +44,7 @@ impl MetadataImage {
         if !before.enables_features_on_use() {
             None
         } else if self.nodes().len() > before.nodes().len() || before.has_kraft_registrations() {
-            self.raise_feature_level().or_else(|| self.raise_to(CATALOG_LEVEL))
+            (CATALOG_LEVEL..=WELLHEAD_VERSION.1).rev().find_map(|level| self.raise_to(level))
         } else {
             self.raise_to(CATALOG_LEVEL).filter(|_| self.uses_level_3_features())
         }

@@ -561,6 +561,12 @@ impl App {
     pub fn timing_warnings(&self) -> Vec<String> {
         self.status.timing_warnings.lock().lines()
     }
+
+    /// Whether stream rows have come before the table rows that they look up, since the start.
+    #[doc(hidden)]
+    pub fn has_missed_lookups(&self) -> bool {
+        self.status.timing_warnings.lock().has_missed_lookups()
+    }
     /// Which upstream query or application delays the results, if one is paused or stuck.
     pub fn awaited_writer(&self) -> Option<String> {
         self.status.awaited_writer.lock().clone().filter(|_| self.state() == State::Running)

@@ -168,6 +168,7 @@ fn groups_nulls(plan: &Checked, at: usize) -> bool {
         | NodeOp::Unnest(_)
         | NodeOp::AssignWindows { .. }
         | NodeOp::ProcessingTime { .. }
+        | NodeOp::ClockFilter(_)
         | NodeOp::Marker
         | NodeOp::Unsupported { .. } => is_null_safe,
     }

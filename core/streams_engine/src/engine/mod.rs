@@ -69,8 +69,8 @@ pub use chunk_codec::reencode_chunk;
 pub use distribution::timing_dependence;
 pub use event_time::timing::upstream_subtopologies;
 pub use event_time::{
-    Checkpoint, LookupTopics, NO_HOLD, ReadRecords, SinkWatermark, SourceDemand, Warnings,
-    WriterProgress, joined_tables,
+    Checkpoint, LookupTopics, MISSED_LOOKUPS, NO_HOLD, ReadRecords, SinkWatermark, SourceDemand,
+    Warnings, WriterProgress, joined_tables,
 };
 #[cfg(any(test, feature = "test-util"))]
 pub use fork_join::SPAWNED;

@@ -94,7 +94,11 @@ fn has_timers(plan: &Checked, subtopology: &Subtopology) -> bool {
     subtopology.nodes.iter().any(|at| {
         matches!(
             op(plan, *at),
-            Some(NodeOp::Process { .. } | NodeOp::ProcessingTime { column: None })
+            Some(
+                NodeOp::Process { .. }
+                    | NodeOp::ProcessingTime { column: None }
+                    | NodeOp::ClockFilter(_)
+            )
         )
     })
 }

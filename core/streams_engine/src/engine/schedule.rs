@@ -11,6 +11,7 @@ use super::event_time::timing::Component;
 use super::inbox::{DequeueMode, ProcessingBound, QueueId, UNBOUNDED};
 use super::task::TaskContext;
 use super::{Engine, RepartitionMode, Task, TaskId};
+use crate::plan::NodeOp;
 use crate::search_steps::record;
 use std::collections::BTreeMap;
 use wellhead_base::Result;
@@ -164,7 +165,7 @@ impl Engine {
     pub fn flush(&mut self) -> Result<()> {
         let choose = |engine: &mut Engine, s: usize| {
             let ids = engine.tasks.take_unflushed(s);
-            // A processor may have set a timer that is due already.
+            // A processor may have set a timer that is due already. A clock filter advances here.
             if engine.shared.has_timers[s] { engine.tasks.ids_in(s) } else { ids }
         };
         let flush = |task: &mut Task, env: &mut TaskContext<'_>| {
@@ -209,7 +210,9 @@ impl Engine {
         self.fire_timers(now_ms)?;
         let idle = self.has_idle_partitions(now_ms);
         self.advance_idle(now_ms)?;
-        if idle { self.flush() } else { Ok(()) }
+        let follows_clock =
+            self.plan().plan.nodes.iter().any(|n| matches!(n.op, NodeOp::ClockFilter(_)));
+        if idle || follows_clock { self.flush() } else { Ok(()) }
     }
 
     /// Raises the watermark of idle partitions to that of the others. With `idle_after` it then

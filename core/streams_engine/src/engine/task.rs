@@ -161,6 +161,7 @@ impl Task {
         };
 
         let mut operator = build()?;
+        operator.set_partition(self.id.partition);
         if let Some(budget) = &shared.budget
             && operator.store().is_some_and(|own| !own.set_budget(budget, store))
         {
@@ -413,6 +414,7 @@ impl Task {
             told: &mut self.dropped_records,
             at: (&env.shared.plan, node),
         };
+        op.set_wall_clock(env.now_ms);
         let policy = env.shared.failure_policies[node];
         let failures = policy.begin();
         let acted = act(&mut **op, &mut cx);

@@ -135,11 +135,14 @@ impl StoreLayout {
                     _ => StoreKind::Aggregate { window: spec.window },
                 }
             }
-            NodeKind::Plan(NodeOp::Rank(_) | NodeOp::Over(_) | NodeOp::UnboundedJoin(_)) => {
-                StoreKind::Relational {
-                    expires: lifetime(&plan.nodes, at) != Some(Lifetime::Unbounded),
-                }
-            }
+            NodeKind::Plan(
+                NodeOp::Rank(_)
+                | NodeOp::Over(_)
+                | NodeOp::UnboundedJoin(_)
+                | NodeOp::ClockFilter(_),
+            ) => StoreKind::Relational {
+                expires: lifetime(&plan.nodes, at) != Some(Lifetime::Unbounded),
+            },
             other => unreachable!("the store of {other:?} needs a layout"),
         };
 
@@ -215,6 +218,7 @@ fn fixed_parts(plan: &Checked, at: usize, lineage: &[Lineage]) -> Vec<String> {
         NodeKind::Plan(NodeOp::Rank(_)) if plan.declared_input(at).located.is_none() => {
             hashed.collect()
         }
+        NodeKind::Plan(NodeOp::ClockFilter(_)) => hashed.collect(),
         // The TTL decides which of the stored rows have matched.
         NodeKind::Plan(NodeOp::UnboundedJoin(join)) if node.shape == Kind::Table => {
             let mut parts: Vec<String> = hashed.collect();

@@ -220,6 +220,14 @@ impl Lineage {
                 self.unbounded_join(node, join, &inputs[0], &inputs[1]);
                 self.join_rules(plan.plan.nodes[node.origin].join_rules.clone(), inputs);
             }
+            NodeOp::ClockFilter(filter) => {
+                let exempt = filter.exempt.as_ref().map_or(String::new(), |e| inputs[0].expr(e));
+                let (value, symbol) = (inputs[0].expr(&filter.value), filter.comparison.symbol());
+                self.rows = format!(
+                    "clock_filter({}; {value} {symbol} {}; {exempt})",
+                    self.rows, filter.bound
+                );
+            }
 
             NodeOp::AssignWindows { window } => {
                 self.rows = format!("windows({}; {})", self.rows, json(window));

@@ -1,7 +1,7 @@
 //! Operators, one file per kind, and the API for user-defined functions.
 //!
 //! An operator belongs to one task. It receives chunks on numbered input ports and emits through
-//! its context, which also holds the task's tables. It has no access to topics, clocks or threads.
+//! its context, which also holds the task's tables. It reads no topic or clock, and has no thread.
 //!
 //! A new operator compiles without an arm in the following functions. They then assume that:
 //! - `waits`, `restamps`, `discards_rows` (`event_time/timing.rs`): it emits each row at once, with
@@ -274,6 +274,10 @@ pub trait Operator: Send {
     }
     /// Keeps rows from advancing event time beyond `time`. The task calls `advance` when it rises.
     fn set_hold(&mut self, _time: i64) {}
+    /// Sets the partition of its task.
+    fn set_partition(&mut self, _partition: i32) {}
+    /// Sets the time of the next call.
+    fn set_wall_clock(&mut self, _now_ms: i64) {}
     /// Sets whose remedies its errors name.
     fn set_front_end(&mut self, _front_end: &FrontEnd) {}
     /// Shows a lookup join the rows of its table that are still queued.
@@ -375,6 +379,9 @@ pub(crate) fn build_operator(
         }
         NodeKind::Plan(NodeOp::Over(over)) => {
             Ok(Box::new(relational::OverWindow::new(plan, at, over)?))
+        }
+        NodeKind::Plan(NodeOp::ClockFilter(filter)) => {
+            Ok(Box::new(relational::ClockFilter::new(plan, at, filter)?))
         }
         NodeKind::Plan(NodeOp::UnboundedJoin(join)) => {
             match plan.plan.nodes[node.origin].join_rules.matches.clone() {

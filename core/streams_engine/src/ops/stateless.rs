@@ -115,32 +115,32 @@ struct Filter {
 }
 impl Operator for Filter {
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
-        let keep = self.when.filter(&chunk)?;
-        let Some(ops) = &chunk.ops else {
-            cx.emit(chunk.filter(&keep)?);
-            return Ok(());
-        };
-        // If only one half of an update passes, it becomes an insert or a delete.
-        let passes = |i: usize| keep.is_valid(i) && keep.value(i);
-        let mut out: Vec<Op> = ops.to_vec();
-        for i in 0..chunk.len() {
-            match ops[i] {
-                Op::Before if i + 1 < chunk.len() && passes(i) && !passes(i + 1) => {
-                    out[i] = Op::Delete;
-                }
-                Op::After if i > 0 && ops[i - 1] == Op::Before && passes(i) && !passes(i - 1) => {
-                    out[i] = Op::Insert;
-                }
-                _ => {}
-            }
-        }
-        let mut c = chunk.clone();
-        c.ops = Some(out.into());
-        let c = c.filter(&keep)?;
-        let ops = c.ops.clone();
-        cx.emit(c.with_ops(ops));
+        cx.emit(filter_changes(&chunk, &self.when.filter(&chunk)?)?);
         Ok(())
     }
+}
+
+/// If only one half of an update is kept, it becomes an insert or a delete.
+pub(super) fn filter_changes(chunk: &Chunk, keep: &BooleanArray) -> Result<Chunk> {
+    let Some(ops) = &chunk.ops else { return chunk.filter(keep) };
+    let passes = |i: usize| keep.is_valid(i) && keep.value(i);
+    let mut out: Vec<Op> = ops.to_vec();
+    for i in 0..chunk.len() {
+        match ops[i] {
+            Op::Before if i + 1 < chunk.len() && passes(i) && !passes(i + 1) => {
+                out[i] = Op::Delete;
+            }
+            Op::After if i > 0 && ops[i - 1] == Op::Before && passes(i) && !passes(i - 1) => {
+                out[i] = Op::Insert;
+            }
+            _ => {}
+        }
+    }
+    let mut c = chunk.clone();
+    c.ops = Some(out.into());
+    let c = c.filter(keep)?;
+    let ops = c.ops.clone();
+    Ok(c.with_ops(ops))
 }
 
 enum ColumnSource {

@@ -1,4 +1,5 @@
-//! Validates rankings, OVER windows and unbounded joins, and derives their output schemas.
+//! Validates rankings, OVER windows, unbounded joins and clock filters, and derives their output
+//! schemas.
 
 use super::Checker;
 use super::joins::{check_key_types, joined_schema};
@@ -8,8 +9,8 @@ use crate::limits::WINDOW_MS_MAX;
 use crate::properties::{Lifetime, is_append_only, is_final, lifetime, time_attribute};
 use crate::types::{Field, Schema, Type};
 use crate::{
-    CheckedNode, Edge, Frame, How, Kind, Matches, NodeId, NodeKind, NodeOp, OrderBy, Over,
-    OverFunction, POSITION, ROW_ID, Rank, Rules, TimeAttribute, UnboundedJoin,
+    CheckedNode, ClockFilter, Edge, Frame, How, Kind, Matches, NodeId, NodeKind, NodeOp, OrderBy,
+    Over, OverFunction, POSITION, ROW_ID, Rank, Rules, TimeAttribute, UnboundedJoin,
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
@@ -163,6 +164,32 @@ impl Checker<'_> {
         let mut fields = schema.fields().to_vec();
         fields.insert(by, Field::new(unused_name(ROW_ID, &schema), Type::String));
         Ok(self.add_relational(id, &sides, Schema::new(fields, by + 1)?, Kind::Table))
+    }
+
+    /// Its rows stay in their tasks, because a row's result depends on no other row.
+    pub(super) fn clock_filter(
+        &mut self,
+        id: NodeId,
+        input: usize,
+        filter: &ClockFilter,
+    ) -> Result<usize> {
+        let (schema, shape) = (self.nodes[input].schema.clone(), self.nodes[input].shape);
+        check_duration("the setback of a bound", filter.setback_ms.unwrap_or(0), 0)?;
+        let value = OrderBy { expr: filter.value.clone(), descending: false, nulls_first: true };
+        check_order(&[value], &schema, shape == Kind::Stream)?;
+        let exempt = filter.exempt.as_ref().map(|e| e.ty(&schema)).transpose()?;
+        if filter.value.ty(&schema)? != filter.bound.ty(&ClockFilter::clock_schema())?
+            || exempt.is_some_and(|ty| ty != Type::Bool)
+        {
+            return Err(Error::invalid_arg(format!("the types of \"{filter}\" do not match")));
+        }
+
+        let (mut fields, mut key_len) = (schema.fields().to_vec(), schema.key_len());
+        if shape == Kind::Stream {
+            fields.insert(key_len, Field::new(unused_name(ROW_ID, &schema), Type::String));
+            key_len += 1;
+        }
+        Ok(self.add_relational(id, &[input], Schema::new(fields, key_len)?, Kind::Table))
     }
 
     /// Makes `by` the key and repartitions by it. The columns of the old key become values.

@@ -4,7 +4,7 @@ use super::block::{Block, Results};
 use super::relation::{unique, upstream};
 use super::scope::{Scope, rename, try_rewrite};
 use super::window_functions::agg_of;
-use super::{Items, Relation, output, window};
+use super::{Items, Relation, clock, output, window};
 use crate::Position;
 use crate::expr::{Expr, call, col};
 use crate::plan::agg::{self, aggregate_in};
@@ -91,7 +91,7 @@ pub(super) fn aggregate(
     };
     window::after_aggregate(plan, block, window, &mut at, &mut results.items)?;
     if let Some((when, clause)) = having.zip(block.select.having.as_ref()) {
-        at.push(plan, NodeOp::Filter { when }).map_err(|e| clause.position.annotate(&e))?;
+        clock::filter(plan, &mut at, when).map_err(|e| clause.position.annotate(&e))?;
     }
     Ok(at)
 }

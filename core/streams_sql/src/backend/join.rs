@@ -4,7 +4,7 @@ use super::join_strategy::{JoinClause, JoinPlanner, Side, Strategy, key_of};
 use super::relation::{unchanged, unique};
 use super::scope::{Binding, Column, Scope, Step, try_rewrite, without_coalesce};
 use super::source::{self, ORIGIN_COLUMNS};
-use super::{Relation, output};
+use super::{Relation, clock, output};
 use crate::expr::{Expr, call, col};
 use crate::plan::{HAS_SIDE, How, Join, JoinRules, Matches, NodeId, NodeOp, Plan, UnboundedJoin};
 use crate::types::Schema;
@@ -79,7 +79,8 @@ pub(super) fn join(
     let mut filter = conjunction(residual).map(|e| joined.resolve(&e)).transpose()?;
     let mut values = unchanged(schema.value_fields());
     if let NodeOp::UnboundedJoin(op) = &mut plan.nodes[at.node].op {
-        op.condition = filter.take();
+        // The condition of an inner join may as well follow it.
+        op.condition = filter.take_if(|e| how != How::Inner || !clock::is_followed(e));
         output(plan, at.node)?;
     } else if let Some(condition) = filter.take_if(|_| how == How::Left) {
         // A lookup has at most one match. If that fails the condition, the row is unmatched.
@@ -99,7 +100,7 @@ pub(super) fn join(
         at.push(plan, NodeOp::Select { columns: values, keep: false })?;
     }
     if let Some(when) = filter {
-        at.push(plan, NodeOp::Filter { when })?;
+        clock::filter(plan, &mut at, when)?;
     }
     if name.starts_with(SUBQUERY) {
         scope.columns[right.columns].iter_mut().for_each(|column| column.unlisted = true);

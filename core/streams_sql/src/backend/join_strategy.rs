@@ -1,9 +1,9 @@
 //! Chooses the operator of a join, and splits its condition into keys, time bounds and a residual.
 
-use super::Relation;
 use super::block::Block;
 use super::relation::checked;
 use super::scope::{Demand, Scope, without_coalesce};
+use super::{Relation, clock};
 use crate::expr::{Expr, PROCTIME, call, case, col, lit};
 use crate::plan::{How, Matches, NodeOp, Plan, TimeAttribute};
 use crate::types::Schema;
@@ -98,6 +98,7 @@ impl JoinPlanner<'_> {
         }
         let must_store = join.nearest.is_some()
             || (join.kind == JoinKind::Semi && !temporal)
+            || (!is_timed && join.on.iter().any(clock::is_followed))
             || self.keys.iter().any(|k| k.null_safe);
         if must_store && is_timed {
             return Err(Error::invalid_arg(
@@ -185,7 +186,9 @@ impl JoinPlanner<'_> {
             return Vec::new();
         }
         let all = filter.into_iter().flat_map(|filter| conjuncts(&filter.expr));
-        all.filter(|e| is_movable(e) && scope.reads_only(e, &scope.all())).cloned().collect()
+        // A second clock filter would store the rows again.
+        let repeatable = all.filter(|e| is_movable(e) && !clock::is_followed(e));
+        repeatable.filter(|e| scope.reads_only(e, &scope.all())).cloned().collect()
     }
 
     fn split_condition(&mut self, filters: &[Expr], scope: &Scope<'_>) -> Result<()> {
@@ -226,6 +229,9 @@ impl JoinPlanner<'_> {
             (false, true) => (b, a),
             _ => return Ok(None),
         };
+        if clock::is_followed(l) || clock::is_followed(r) {
+            return Ok(None);
+        }
         let type_of = |e| scope.declared.type_of(e).ok();
         if self.clause.block.cx.has_all_rules() && type_of(l) != type_of(r) {
             return Ok(None);

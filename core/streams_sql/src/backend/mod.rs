@@ -4,6 +4,7 @@
 
 mod aggregate;
 mod block;
+pub(super) mod clock;
 mod join;
 mod join_strategy;
 mod naming;
@@ -24,7 +25,7 @@ mod window_functions;
 
 pub(super) use optimizer::query;
 pub(super) use over::without_ranking_key;
-pub(super) use relation::{Relation, output};
+pub(super) use relation::{Relation, output, upstream};
 
 use super::Kind;
 use crate::expr::Expr;

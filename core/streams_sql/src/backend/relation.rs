@@ -153,7 +153,7 @@ impl Relation {
 
 /// Extracts a node and its ancestors as a separate plan, and returns the node's new id. This keeps
 /// the cost of checking one query independent of the others.
-pub(super) fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
+pub fn upstream(plan: &Plan, node: NodeId) -> (Plan, NodeId) {
     let (mut wanted, mut open) = (BTreeSet::new(), vec![node]);
     while let Some(n) = open.pop() {
         if wanted.insert(n) {

@@ -5,8 +5,8 @@
 //! widens stores and repartition topics. Reading a dropped column records a [`Demand`] and fails,
 //! and the query is planned again with that copy in place.
 
-use super::Relation;
 use super::relation::{unchanged, unique};
+use super::{Relation, clock};
 use crate::expr::{Expr, PROCTIME, Scalar, call, col};
 use crate::plan::{NodeOp, Plan};
 use crate::types::Schema;
@@ -136,7 +136,8 @@ impl<'a> Scope<'a> {
                 let key = self.merged_key(a, b).map(|c| self.read(c)).transpose()?;
                 return Ok(key.map(|key| call("coalesce", [key.clone(), key])));
             }
-            Ok(arguments(e, PROCTIME).and(self.proctime.as_ref()).map(col))
+            let is_sampled = arguments(e, PROCTIME).is_some_and(<[Expr]>::is_empty);
+            Ok(self.proctime.as_ref().filter(|_| is_sampled).map(col))
         })
     }
 
@@ -176,7 +177,7 @@ impl<'a> Scope<'a> {
         let Some(own) = conjunction(conditions.extract_if(.., applies).collect()) else {
             return Ok(());
         };
-        rows.push(plan, NodeOp::Filter { when: self.resolve(&own)? })
+        clock::filter(plan, rows, self.resolve(&own)?)
     }
 
     fn is_live(&self, column: usize) -> bool {

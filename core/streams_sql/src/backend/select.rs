@@ -5,13 +5,12 @@ use super::block::{Block, Input, Results};
 use super::join_strategy::JoinClause;
 use super::scope::{Demand, Scope};
 use super::window_functions;
-use super::{Relation, aggregate, join, naming, over, project, source, unnest};
-use crate::expr::{Expr, PROCTIME};
+use super::{Relation, aggregate, clock, join, naming, over, project, source, unnest};
 use crate::plan::{NodeOp, Plan};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
-use wellhead_sql::plan::{ColumnId, Located, Select, arguments, conjunction, conjuncts};
+use wellhead_sql::plan::{ColumnId, Join, Located, Select, conjunction, conjuncts};
 
 impl Block<'_> {
     pub fn plan(&self, plan: &mut Plan) -> Result<Relation> {
@@ -36,7 +35,11 @@ impl Block<'_> {
         self.read_clock(plan, &mut at, &mut scope)?;
         if let Some(Located { expr, position }) = &filter {
             let when = scope.resolve(expr)?;
-            at.push(plan, NodeOp::Filter { when }).map_err(|e| position.annotate(&e))?;
+            if clock::is_followed(&when) {
+                scope.live = self.live_columns(select.joins.len(), None);
+                scope.prune(plan, &mut at, &scope.all(), std::slice::from_ref(&when))?;
+            }
+            clock::filter(plan, &mut at, when).map_err(|e| position.annotate(&e))?;
         }
         aggregate::define(self, &mut scope)?;
         let windows = window_functions::define(select, &mut scope)?;
@@ -84,9 +87,14 @@ impl Block<'_> {
                 && !self.pads_left_side(nth)
                 && let Some(Located { expr, position }) = filter.take()
             {
-                let mut rest = conjuncts(&expr).into_iter().cloned().collect();
+                let mut rest: Vec<_> = conjuncts(&expr).into_iter().cloned().collect();
+                // A lookup or an interval join needs a stream, which a clock filter does not emit.
+                let needs_stream = self.select.joins[nth..].iter().any(is_timed);
+                let later: Vec<_> =
+                    rest.extract_if(.., |e| needs_stream && clock::is_followed(e)).collect();
                 scope.filter(plan, &mut at, &scope.all(), &mut rest)?;
-                *filter = conjunction(rest).map(|expr| Located { expr, position });
+                *filter =
+                    conjunction([rest, later].concat()).map(|expr| Located { expr, position });
             }
             scope.live = self.live_columns(nth + 1, filter.as_ref());
             let clause = JoinClause { block: self, nth, join, filter: filter.as_ref() };
@@ -113,14 +121,14 @@ impl Block<'_> {
     fn read_clock(&self, plan: &mut Plan, at: &mut Relation, scope: &mut Scope<'_>) -> Result<()> {
         let mut rest = Select { joins: Vec::new(), ..self.select.clone() };
         rest.group_by.iter_mut().for_each(|group_by| group_by.window = None);
-        if !rest.expressions_mut().into_iter().any(|e| reads_clock(e)) {
+        if !rest.expressions_mut().into_iter().any(|e| clock::is_sampled(e)) {
             return Ok(());
         }
         at.stream_if_finalized(plan)?;
         if at.table {
             let why = "the current time is not supported over a table, because an update could not \
                        retract the earlier row: read it in a query of a stream";
-            let item = rest.items.iter().find(|item| reads_clock(&item.expr));
+            let item = rest.items.iter().find(|item| clock::is_sampled(&item.expr));
             let position = item.map(|item| item.position).or(rest.filter.map(|e| e.position));
             return Err(position.unwrap_or(rest.position).annotate(&Error::invalid_arg(why)));
         }
@@ -129,8 +137,6 @@ impl Block<'_> {
     }
 }
 
-fn reads_clock(e: &Expr) -> bool {
-    let mut found = false;
-    e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
-    found
+fn is_timed(join: &Join) -> bool {
+    join.as_of.is_some() || join.within.is_some() || join.grace_ms.is_some()
 }

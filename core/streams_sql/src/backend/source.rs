@@ -99,6 +99,7 @@ pub(super) fn has_origin(plan: &Plan, node: NodeId) -> Result<bool> {
                 NodeOp::Join(_)
                 | NodeOp::Aggregate(_)
                 | NodeOp::UnboundedJoin(_)
+                | NodeOp::ClockFilter(_)
                 | NodeOp::Rank(_)
                 | NodeOp::Over(_),
             )

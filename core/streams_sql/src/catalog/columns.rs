@@ -62,6 +62,7 @@ impl Catalog {
         rows: &[Vec<Expr>],
     ) -> Result<Vec<EncodedRecord>> {
         let o = &self.objects[self.object(into)?];
+        self.check_has_no_rules(into)?;
         values::encode(&o.entry, &o.schema, &o.types, columns.or(o.listed.as_deref()), rows)
     }
 

@@ -37,6 +37,7 @@ impl Catalog {
                 article(o.kind)
             )));
         }
+        self.check_has_no_rules(into)?;
         self.refuse_earlier_readers(&sink.topic, query)?;
         let cx = backend::Context { target: Some(Kind::Stream), ..backend::Context::default() };
         let PlannedQuery { rows: mut r, types, .. } = self.plan_query(plan, query, cx)?;

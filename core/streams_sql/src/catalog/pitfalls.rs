@@ -10,16 +10,27 @@ use wellhead_sql::rules;
 use wellhead_sql::syntax::Query;
 
 /// The binder's warnings, and those about the clock and the order of rows.
-pub(super) fn of_query(bound: &BoundQuery, rows: &Relation, cx: Context) -> Vec<String> {
+pub(super) fn of_query(
+    bound: &BoundQuery,
+    plan: &Plan,
+    rows: &Relation,
+    cx: Context,
+) -> Vec<String> {
     let (mut warnings, mut copy) = (bound.warnings.clone(), bound.clone());
     let is_maintained = rows.table && !rows.windowed || cx.target == Some(Kind::Table);
 
     let mut compares_clock = false;
     copy.query.visit_expressions(&mut |e| e.walk(&mut |part| compares_clock |= compares_now(part)));
-    if compares_clock && is_maintained && cx.target != Some(Kind::Stream) {
+    let samples_clock = backend::upstream(plan, rows.node)
+        .0
+        .nodes
+        .iter()
+        .any(|node| matches!(node.op, NodeOp::ProcessingTime { .. }));
+    if compares_clock && samples_clock && is_maintained && cx.target != Some(Kind::Stream) {
         warnings.push(
             "a comparison with now() is made once, when a row arrives, so no row leaves the result \
-             as time passes. Group by a window, and compare with now() where the result is read"
+             as time passes. Create a materialized view through a connection, or compare with \
+             now() where the result is read"
                 .to_owned(),
         );
     }
@@ -53,7 +64,8 @@ fn compares_now(e: &Expr) -> bool {
 
 /// For a materialized view, whose nodes begin at `first_node`.
 pub(super) fn implicit_lookup(plan: &Plan, first_node: usize, query: &Query) -> Option<String> {
-    if !query.annotations.versions.is_empty() {
+    // The dialect `postgres` looks up only where the statement asks for it.
+    if !query.annotations.versions.is_empty() || query.annotations.postgres.is_some() {
         return None;
     }
     let is_table = |node| backend::output(plan, node).is_ok_and(|(_, is_table)| is_table);

@@ -34,7 +34,6 @@ impl Catalog {
         with: &Options,
         q: &Query,
     ) -> Result<CatalogObject> {
-        reject_limit(q)?;
         let registry = self.registry.clone();
         let mut o = OptionReader::new(with, registry.as_deref());
         let topic = o.text("topic")?.unwrap_or_else(|| name.to_owned());
@@ -46,6 +45,9 @@ impl Catalog {
         let history_ms = o.history_ms(kind)?;
         o.suggest(self.query_options);
         o.finish()?;
+        if !is_view {
+            reject_limit(q)?;
+        }
 
         let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
         let first_node = plan.nodes.len();
@@ -96,29 +98,35 @@ impl Catalog {
         q: &Query,
         cx: Context,
     ) -> Result<PlannedQuery> {
-        let bound = self.bind(q)?;
+        let is_view = cx.is_new;
+        let mut bound = self.bind(q)?;
+        // The reader of any other query applies its LIMIT.
+        if q.written_row_limit().is_some() && !is_view {
+            bound.query.limit = None;
+        }
         let inputs = self.with_view_inputs(q.relations.iter().map(|r| &r.name));
         let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
         let is_postgres = q.annotations.postgres.is_some();
-        if is_postgres && bound.reads_clock && cx.target == Some(Kind::Table) {
-            return Err(q.position.annotate(&Error::invalid_arg(
-                "a materialized view cannot read the clock, since its rows would not change as \
-                 time passes: compare with now() where it is read, for example in a plain view",
-            )));
-        }
         let cx = Context { is_new: is_new || is_postgres, avoids_lookups: is_postgres, ..cx };
-        let mut rows = with_large_stack(|| backend::query(plan, self, &bound, cx))
+        let is_postgres_view = |name: &String| {
+            self.definition_of(name).is_some_and(|view| wellhead_sql::is_postgres(view.text))
+        };
+        // Each reader of a plain view decides what the clock means.
+        if cx.describes && inputs.iter().any(is_postgres_view) {
+            bound = backend::clock::freeze(&bound);
+        }
+        let clock = self.clock_use(&bound, cx, is_postgres, is_view);
+        let mut rows = with_large_stack(|| self.plan_with_clock(plan, &bound, cx, clock))
             .map_err(|e| locate(q, bound.columns.name_in_error(&e)))?;
         if is_postgres && cx.target.is_some() {
             count_unstorable(plan, &mut rows)?;
         }
-        self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, &rows, cx)))?);
+        self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, plan, &rows, cx)))?);
         let (types, instants) =
             (columns::result_types(&bound, &rows), columns::result_instants(&bound, &rows));
         Ok(PlannedQuery { rows, types, instants })
     }
 
-    /// Binds a continuous query, without the LIMIT that its reader applies.
     fn bind(&self, q: &Query) -> Result<BoundQuery> {
         let bind = || {
             let mut bound = wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous)?;
@@ -128,10 +136,7 @@ impl Catalog {
             }
             Ok(bound)
         };
-        let mut bound = with_large_stack(bind).map_err(|e| locate(q, e))?;
-        if q.written_row_limit().is_some() {
-            bound.query.limit = None;
-        }
+        let bound = with_large_stack(bind).map_err(|e| locate(q, e))?;
         Ok(BoundQuery { is_basic: is_basic(q), ..bound })
     }
 

@@ -8,6 +8,7 @@ use crate::statement::{inputs, names_in, reject_limit, select_all};
 use crate::types::Schema;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
+use wellhead_sql::parse::parse_constraints;
 use wellhead_sql::parse_query;
 use wellhead_sql::syntax::Statement;
 
@@ -54,6 +55,18 @@ impl Catalog {
     #[doc(hidden)]
     pub fn declaration(&self, name: &str) -> Option<&str> {
         self.objects[self.index_of(name)?].declaration.as_deref()
+    }
+
+    /// Only the dialect `postgres` applies defaults and constraints, and only to rows that end.
+    pub(super) fn check_has_no_rules(&self, table: &str) -> Result<()> {
+        let declared = self.declaration(table).map(parse_constraints).transpose()?;
+        if declared.is_some_and(|constraints| constraints.has_rules()) {
+            return Err(Error::invalid_arg(format!(
+                "this INSERT would bypass the defaults and constraints of {table}: run it on a \
+                 connection, in the dialect postgres and without EMIT"
+            )));
+        }
+        Ok(())
     }
 
     /// Adds a view whose query is known to be valid.

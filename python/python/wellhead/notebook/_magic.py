@@ -21,7 +21,7 @@ from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cl
 from .._connection import Connection
 from .._dbapi_errors import Error
 from .._large import pyarrow as pa
-from .._parameters import encode
+from .._parameters import encode, encode_for_connection
 from .._queries import QueryClient
 from .._session import Session
 from .._topic_table import _Cluster
@@ -163,7 +163,10 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         connection = self._at if isinstance(self._at, Connection) else None
         cluster = _Cluster(self._at, {} if connection is None else connection._config)
         session = Session(cluster, variable=self._variable, logs=False, declared=self._declared)
-        script = _Script(text, encode(self._parameters(text)))
+        if connection is None:
+            script = _Script(text, encode(self._parameters(text)))
+        else:
+            script = connection._open().parse(text, encode_for_connection(self._parameters(text)))
         answer: Optional[QueryResult]
         picture = _plot(given)
         if script.is_continuous():

@@ -7,8 +7,9 @@ const INTRODUCTION: &str = "# SQL functions
 <!-- Generated from core/expr/src/expr/functions by
      WELLHEAD_REGENERATE=1 cargo test -p wellhead-expr --lib reference -->
 
-These scalar functions and operators are available in continuous queries, one-off queries and the
-expressions of the streams APIs. See also [aggregates](aggregates.md) and [casts](types.md#casts).
+These scalar functions and operators belong to the streams APIs and the classic dialect. A
+connection has them too, unless [PostgreSQL](postgres.md) has one of that name.
+See also [aggregates](aggregates.md) and [casts](types.md#casts).
 SQL statements have [further functions](#functions-of-sql-statements), and one-off queries also have
 those of DataFusion, such as `random()`.
 
@@ -22,7 +23,8 @@ those of DataFusion, such as `random()`.
   [dates, times and intervals](types.md#dates-times-and-intervals). In the streams APIs, a date is a
   timestamp, and `INTERVAL '10' SECOND` is an int of milliseconds.
 - `now()`, `current_timestamp` and `current_date` use the start of a one-off query, and the
-  processing time of a row in a continuous query.
+  processing time of a row in a continuous query. A materialized view
+  [follows the clock](postgres.md#views-of-the-current-time) in its comparisons.
 - A lambda is `x -> expression` or `x => expression`, and can use the row's columns. Over a map it
   takes the key and the value: `(k, v) -> v > 0`. Lambdas nest at most 6 deep.
 - A function that produces more than 256 MiB for one batch of rows fails the query. A

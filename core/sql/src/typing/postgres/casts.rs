@@ -5,7 +5,7 @@ use super::time::{self, is_timestamp, micros, of_micros};
 use super::types::{Modifier, WHOLE_NUMERIC};
 use super::{Target, each, evaluate, kernel, list_of, null, type_name};
 use crate::Postgres;
-use SqlType::{Bool, Bytes, Date, Float, Int, Json, List, Null, PgInterval, Time};
+use SqlType::{Bool, Bytes, Date, Float, Int, Json, List, Null, PgInterval, PgUuid, Time};
 use wellhead_base::{Error, Result};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
@@ -73,7 +73,6 @@ impl Postgres {
             },
             Modifier::Length(n) if is_assignment => kernel("_pg_varchar", [expr, lit(n)], ty),
             Modifier::Length(n) => kernel("left", [expr, lit(n)], ty),
-            Modifier::Uuid => kernel("_pg_uuid", [expr], ty),
             Modifier::Precision(digits) if ty == Time => {
                 let half = call("div", [unit(digits), lit(2)]);
                 let units =
@@ -121,11 +120,15 @@ impl Postgres {
                 let minutes = call("+", [call("*", [hours, lit(60)]), minutes]);
                 Ok(Typed::of_micros(call("+", [call("*", [minutes, lit(60_000_000)]), rest])))
             }
-            (Json, _) if is_timestamp(to) || *to == PgInterval => {
+            (Json, _) if is_timestamp(to) || matches!(to, PgInterval | PgUuid) => {
                 self.parse(kernel("_pg_json_text", [value.expr], TEXT), to)
             }
             (_, Json) => self.to_json(value),
-            (from, _) if [from, to].iter().any(|ty| is_timestamp(ty) || **ty == PgInterval) => {
+            (from, _)
+                if [from, to]
+                    .iter()
+                    .any(|ty| is_timestamp(ty) || matches!(ty, PgInterval | PgUuid)) =>
+            {
                 let (from, to) = (type_name(from), type_name(to));
                 Err(Error::invalid_arg(format!("there is no cast from {from} to {to}")))
             }
@@ -147,6 +150,7 @@ impl Postgres {
             Bool => kernel("_pg_bool", [e], Bool),
             Bytes => kernel("_pg_bytes", [e], Bytes),
             Json => kernel("_pg_json", [e], Json),
+            PgUuid => kernel("_pg_uuid", [e], PgUuid),
             Time => Typed::of_micros(call("_pg_parse_time", [e])),
             PgInterval => time::of_packed(call("_pg_interval", [e])),
             List(of) if matches!(**of, List(_)) => {
@@ -204,7 +208,7 @@ impl Postgres {
         let text = |name, value: Typed| Ok(kernel(name, [value.expr], TEXT));
         match &value.ty {
             Null => Ok(null(&TEXT)),
-            &TEXT | Time | PgInterval => Ok(value.with_type(TEXT)),
+            &TEXT | Time | PgInterval | PgUuid => Ok(value.with_type(TEXT)),
             Float => text("_pg_float_text", value),
             Json => text("_pg_json_print", value),
             // Its zeros are those of the type, and not of the value.

@@ -5,7 +5,7 @@ use super::time::{interval_length, is_timestamp, micros};
 use super::{constant_int, kernel, list_of, mismatch, number, type_name};
 use crate::Postgres;
 use SqlType::{
-    Date, Float, Int, Json, List, Null, PgInterval, PgTimestamp, PgTimestampTz, Timestamp,
+    Date, Float, Int, Json, List, Null, PgInterval, PgTimestamp, PgTimestampTz, PgUuid, Timestamp,
 };
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, Scalar, call};
@@ -23,6 +23,7 @@ impl Postgres {
             (Int, SqlType::Decimal { .. }) | (Int | SqlType::Decimal { .. }, Float) => true,
             (Date, PgTimestamp) | (Date | PgTimestamp | Timestamp, PgTimestampTz) => true,
             (List(of), List(_)) if **of == Null => true,
+            (PgUuid, SqlType::String) => true,
             // A loaded column is JSON if its values have several types.
             (Json, SqlType::String | Int | Float) => return classic::cast(value, to),
             (from, _) => from == to,
@@ -52,6 +53,8 @@ impl Postgres {
             Some(&first) if typed.iter().all(|ty| *ty == first) => first.clone(),
             Some(_) if all(|ty| matches!(ty, Date | PgTimestamp)) => PgTimestamp,
             Some(_) if all(is_timestamp) => PgTimestampTz,
+            // A loaded column of UUIDs is text, and so is a list of parameters.
+            Some(_) if all(|ty| matches!(ty, PgUuid | SqlType::String)) => PgUuid,
             Some(_) if all(|ty| matches!(ty, List(_))) => {
                 let element = |ty: &&SqlType| match ty {
                     List(of) => Typed::new(wellhead_expr::expr::col("element"), (**of).clone()),

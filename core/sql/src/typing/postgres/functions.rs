@@ -5,7 +5,7 @@ use super::super::{self as classic, Typed};
 use super::coercion::is_untyped;
 use super::time::{from_classic, of_micros, to_classic};
 use super::types::WHOLE_NUMERIC;
-use super::{arithmetic, arrays, json, list_of, strings, time_functions, type_name};
+use super::{arithmetic, arrays, each, json, list_of, strings, time_functions, type_name};
 use crate::Postgres;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, functions, lambda};
@@ -170,6 +170,21 @@ impl Postgres {
         };
         let is_literal = is_untyped(&arg);
         Some(self.coerce(arg, &to)).filter(|converted| converted.is_ok() || is_literal)
+    }
+}
+
+/// The operators and functions that DataFusion has with PostgreSQL's meaning, and the classic
+/// library lacks. A classic query gets these where it cannot have DataFusion's.
+pub fn is_borrowed(name: &str) -> bool {
+    ["~*", "!~*", "&", "|", "<<", ">>", "@>", "<@", "&&", "regexp_match"].contains(&name)
+}
+
+/// Types such a call. The same applies to a series of times.
+pub fn borrowed_call(name: &str, args: Vec<Typed>) -> Result<Typed> {
+    let value = Postgres::default().call(name, args.into_iter().map(from_classic).collect())?;
+    match value.ty {
+        SqlType::List(_) => each(value, &|element| Ok(to_classic(element))),
+        _ => Ok(to_classic(value)),
     }
 }
 

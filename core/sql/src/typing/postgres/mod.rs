@@ -17,7 +17,7 @@ mod time;
 mod time_functions;
 mod types;
 
-pub use functions::is_function;
+pub use functions::{borrowed_call, is_borrowed, is_function};
 pub(super) use time::{elapsed, interval_length, of_micros, of_packed, packed};
 pub use time::{fixed_micros, from_classic, micros, to_classic};
 pub use types::{Target, number, type_name};

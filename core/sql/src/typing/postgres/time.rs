@@ -4,6 +4,7 @@ use super::super::{self as classic, Typed};
 use super::coercion::{is_untyped, read_number};
 use super::{constant_int, evaluate, kernel, null, type_name};
 use crate::Postgres;
+use crate::plan::arguments;
 use SqlType::{Date, Float, Int, PgInterval, PgTimestamp, PgTimestampTz, Time, Timestamp};
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
@@ -65,7 +66,17 @@ pub(super) fn field(unit: &str, interval: Typed) -> Expr {
 
 /// The microseconds by which intervals compare.
 pub fn interval_length(interval: Typed) -> Typed {
-    Typed::new(field("length", interval), Int)
+    let length = elapsed_micros(&interval.expr).cloned();
+    Typed::new(length.unwrap_or_else(|| field("length", interval)), Int)
+}
+
+/// The argument of [`elapsed`]. A view can follow the clock only if it sees that difference.
+fn elapsed_micros(mut e: &Expr) -> Option<&Expr> {
+    for wrapper in ["_pg_interval_text", "_pg_justify", "_pg_interval", "_pg_interval_text"] {
+        e = arguments(e, wrapper)?.first()?;
+    }
+    let [months, days, micros] = arguments(e, "_pg_make_interval")? else { return None };
+    (*months == lit(0) && *days == lit(0)).then_some(micros)
 }
 
 pub(super) fn constant_interval(value: &Typed) -> Option<Interval> {
@@ -144,8 +155,12 @@ impl Postgres {
             }
             (Date, "+" | "-", Int) => classic::call(operator, vec![a, b])?,
             (Date, "-", Date) => {
-                let ms = apply(a.expr, b.expr);
-                kernel("div", [ms, lit(wellhead_expr::calendar::DAY_MS)], Int)
+                // A difference of day numbers lets a view compare an age with the clock.
+                let days = |date: Typed| {
+                    let ms = date.expr.cast(Type::Int);
+                    call("div", [ms, lit(wellhead_expr::calendar::DAY_MS)])
+                };
+                Typed::new(apply(days(a), days(b)), Int)
             }
             (Date, "+" | "-", Time) => of_micros(apply(micros(a), b.micros()), &PgTimestamp),
             (Date | PgTimestamp, "-", Date | PgTimestamp) => elapsed(apply(micros(a), micros(b))),

@@ -31,7 +31,6 @@ pub(super) enum Modifier {
     /// The digits of a fraction of a second.
     Precision(u32),
     AnyScale,
-    Uuid,
 }
 
 impl From<SqlType> for Target {
@@ -64,7 +63,7 @@ impl Target {
             ["varchar"] | ["character" | "char", "varying"] => {
                 (SqlType::String, size.map_or(Modifier::None, |n| Modifier::Length(n.into())))
             }
-            ["uuid"] => (SqlType::String, Modifier::Uuid),
+            ["uuid"] => (SqlType::PgUuid, Modifier::None),
             ["timestamp"] | ["timestamp", "without", "time", "zone"] => {
                 (SqlType::PgTimestamp, precision)
             }
@@ -84,6 +83,22 @@ impl Target {
         };
         Ok(Target { ty, modifier })
     }
+
+    /// Its name in `information_schema`, if that says more than its [`SqlType`].
+    pub fn narrow_name(&self) -> Option<&'static str> {
+        match (&self.ty, self.modifier) {
+            (SqlType::Int, Modifier::Bits(16)) => Some("smallint"),
+            (SqlType::Int, Modifier::Bits(_)) => Some("integer"),
+            (SqlType::String, Modifier::Length(_)) => Some("character varying"),
+            _ => None,
+        }
+    }
+
+    /// Whether an assignment refuses everyday values that its column could store.
+    pub fn is_restrictive(&self) -> bool {
+        self.ty == SqlType::PgUuid
+            || matches!(self.modifier, Modifier::Bits(16) | Modifier::Length(_))
+    }
 }
 
 /// The name that `information_schema` has.
@@ -96,6 +111,7 @@ pub fn type_name(ty: &SqlType) -> String {
         SqlType::String => "text",
         SqlType::Bytes => "bytea",
         SqlType::Json => "jsonb",
+        SqlType::PgUuid => "uuid",
         SqlType::Time => "time without time zone",
         SqlType::PgTimestamp => "timestamp without time zone",
         SqlType::PgTimestampTz | SqlType::Timestamp => "timestamp with time zone",

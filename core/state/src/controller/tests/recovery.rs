@@ -154,8 +154,8 @@ fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
         (c.image.feature_level(), c.image.rules(c.image.topic("t").unwrap()))
     };
     assert_eq!(declare(1, rules(2, true, true)), (0, rules(1, false, false)));
-    assert_eq!(declare(2, rules(1, true, false)), (4, rules(2, true, false)));
-    assert_eq!(declare(2, rules(1, false, true)), (4, rules(2, false, true)));
+    assert_eq!(declare(2, rules(1, true, false)), (5, rules(2, true, false)));
+    assert_eq!(declare(2, rules(1, false, true)), (5, rules(2, false, true)));
     assert_eq!(c.register(3, 3, -1), Err(Code::UNSUPPORTED_VERSION));
 }
 

@@ -8,7 +8,7 @@ use crate::image::{
 
 pub(super) fn finalize(c: &mut Cluster) -> Result<(), Code> {
     let update =
-        FeatureUpdate { name: "wellhead.version".into(), level: 4, upgrade: UpgradeType::Upgrade };
+        FeatureUpdate { name: "wellhead.version".into(), level: 5, upgrade: UpgradeType::Upgrade };
     let result = c.run(|_, _, image| image.update_features(&[update], false));
     c.run(Controller::on_time);
     result.map_err(|e| e.code)
@@ -43,7 +43,7 @@ fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
     assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
     start(&mut c, 2);
     finalize(&mut c).unwrap();
-    assert_eq!(state(&mut c), (4, [true; 3]));
+    assert_eq!(state(&mut c), (5, [true; 3]));
     assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
 }
 
@@ -65,13 +65,31 @@ fn standard_sql_waits_until_release_3_cannot_return() {
 }
 
 #[test]
+fn the_dialect_postgres_waits_until_release_4_cannot_return() {
+    let mut release_4 = levels();
+    release_4.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 4);
+    let mut c = Cluster::of(0);
+    for id in 1..=3 {
+        start_with(&mut c, id, -1, release_4.clone()).unwrap();
+    }
+    (1..=3).for_each(|id| start(&mut c, id));
+    assert_eq!((state(&mut c), c.image.postgres_dialect_enabled()), ((4, [true; 3]), false));
+    start_with(&mut c, 2, -1, release_4.clone()).unwrap();
+    assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
+    start(&mut c, 2);
+    finalize(&mut c).unwrap();
+    assert!(c.image.postgres_dialect_enabled());
+    assert_eq!(start_with(&mut c, 2, -1, release_4), Err(Code::UNSUPPORTED_VERSION));
+}
+
+#[test]
 fn a_single_node_rises_by_use_by_request_or_by_forming_a_cluster() {
     let events: [fn(&mut Cluster); 3] = [
         |c| c.topic(TRANSACTIONS_TOPIC, &[1], &[]),
         |c| finalize(c).unwrap(),
         |c| start(c, if c.image.is_standalone() { 1 } else { 2 }),
     ];
-    let cases = events.into_iter().zip([3, 4, 4]);
+    let cases = events.into_iter().zip([3, 5, 5]);
     for (members, (event, level)) in cases.flat_map(|case| [(0, case), (1, case)]) {
         let mut c = Cluster::of(members);
         (1..=members).for_each(|id| start(&mut c, id));
@@ -98,6 +116,6 @@ fn a_takeover_from_kafka_keeps_the_features_enabled() {
             kafka.push(FeatureRange::apache_kafka_marker());
             start_with(&mut c, 3, -1, kafka).unwrap();
         }
-        assert_eq!((c.image.feature_level(), finalize(&mut c)), (4, Ok(())));
+        assert_eq!((c.image.feature_level(), finalize(&mut c)), (5, Ok(())));
     }
 }

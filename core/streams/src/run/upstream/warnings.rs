@@ -10,7 +10,7 @@
 
 use super::discovery::WriterGraph;
 use crate::run::topics::COMMITS_SUFFIX;
-use wellhead_streams_engine::engine::{Engine, Warnings};
+use wellhead_streams_engine::engine::{Engine, MISSED_LOOKUPS, Warnings};
 
 /// The current warnings. Each is logged when it appears.
 #[derive(Default)]
@@ -22,6 +22,10 @@ impl WarningLog {
             tracing::warn!("{prefix}{text}");
         }
         self.0 = current;
+    }
+
+    pub fn has_missed_lookups(&self) -> bool {
+        self.0.keys().any(|text| text.starts_with(MISSED_LOOKUPS))
     }
 
     pub fn lines(&self) -> Vec<String> {

@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 /// Each text with a figure that may change.
 pub type Warnings = BTreeMap<String, Option<String>>;
 
+/// Begins the warning about stream rows that came before their table rows.
+pub const MISSED_LOOKUPS: &str = "rows found no match";
+
 impl EventTime {
     pub(super) fn audited_lookups(&self, table: usize) -> impl Iterator<Item = &Lookup> {
         self.shared.lookups.iter().filter(move |l| l.is_sql && l.tables.contains(&table))
@@ -101,7 +104,7 @@ impl EventTime {
 
     /// About the joins that depend on timing, although their statements do not say so.
     pub fn join_warnings(&self) -> Warnings {
-        let (plan, mut warnings) = (&self.shared.plan, Warnings::new());
+        let (plan, mut warnings) = (&self.shared.plan, self.missed_lookups());
         for lookup in self.shared.lookups.iter().filter(|l| l.is_sql && !plan.is_proctime(l.join)) {
             let summary = lookup.lookahead.lock().audit.summary;
             let cause = if summary.reordered > 0 {
@@ -113,11 +116,10 @@ impl EventTime {
             } else {
                 continue;
             };
-            let topic = lookup.tables.first().and_then(|at| self.shared.topic_by_node.get(at));
             let text = format!(
                 "the lookup in {} may give other rows in another run, because {cause}. Use a \
                  temporal or regular join, or accept that with FOR SYSTEM_TIME AS OF PROCTIME()",
-                topic.map_or("a derived table", String::as_str)
+                self.table_name(lookup)
             );
             let records = summary.reordered;
             warnings.insert(text, (records > 0).then(|| format!("records: {records}")));
@@ -133,5 +135,24 @@ impl EventTime {
             }
         }
         warnings
+    }
+
+    fn missed_lookups(&self) -> Warnings {
+        let implicit = self.shared.lookups.iter().filter(|l| !self.shared.plan.is_proctime(l.join));
+        let missed = implicit.map(|lookup| (lookup, lookup.lookahead.lock().missed_rows));
+        let warnings = missed.filter(|(_, rows)| *rows > 0).map(|(lookup, rows)| {
+            let text = format!(
+                "{MISSED_LOOKUPS} in {}, because they are older than their table rows. Write the \
+                 table first, or use a regular join",
+                self.table_name(lookup)
+            );
+            (text, Some(format!("rows: {rows}")))
+        });
+        warnings.collect()
+    }
+
+    fn table_name(&self, lookup: &Lookup) -> &str {
+        let topic = lookup.tables.first().and_then(|at| self.shared.topic_by_node.get(at));
+        topic.map_or("a derived table", String::as_str)
     }
 }

@@ -71,7 +71,7 @@ pub use checkpoint::Checkpoint;
 pub(super) use future_timestamps::FutureBound;
 pub use hold::NO_HOLD;
 pub(super) use hold_plan::HoldPlan;
-pub use join_audit::Warnings;
+pub use join_audit::{MISSED_LOOKUPS, Warnings};
 pub use joined_table::joined_tables;
 pub(super) use lookups::Lookup;
 pub use lookups::LookupTopics;

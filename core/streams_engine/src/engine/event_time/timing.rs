@@ -213,6 +213,7 @@ fn depends_on_arrival(plan: &Checked, at: usize) -> bool {
         | NodeOp::Unnest(_)
         | NodeOp::AssignWindows { .. }
         | NodeOp::ProcessingTime { .. }
+        | NodeOp::ClockFilter(_)
         | NodeOp::Marker
         | NodeOp::Unsupported { .. } => false,
     }
@@ -261,6 +262,7 @@ fn discards_rows(plan: &Checked, at: usize) -> bool {
         Some(NodeOp::Over(over)) => over.limit.is_some(),
         Some(
             NodeOp::Filter { .. }
+            | NodeOp::ClockFilter(_)
             | NodeOp::Explode { .. }
             | NodeOp::Rank(_)
             | NodeOp::UnboundedJoin(_),

@@ -42,6 +42,8 @@ pub struct Lookahead {
     record_timestamps: BTreeMap<TopicPartition, VecDeque<(i64, i64)>>,
     /// Only SQL updates it.
     pub(crate) audit: LookupAudit,
+    /// Since the start: the stream rows that had no match, and whose key the table got later.
+    pub(crate) missed_rows: u64,
 }
 
 /// Why the merge by event time may not suffice.
@@ -78,6 +80,7 @@ impl Lookahead {
             inputs: LookupInputs::default(),
             record_timestamps: BTreeMap::new(),
             audit: LookupAudit::default(),
+            missed_rows: 0,
         }
     }
 

@@ -6,6 +6,7 @@
 
 use super::audit::{LATEST, Outcome, Probe, bucket_of};
 use super::lookahead::{Lookahead, SharedLookahead, Version};
+use super::misses::RecentMisses;
 use super::sides::{self, NullableRows};
 use crate::chunk::{Chunk, Op};
 use crate::expr::Bound;
@@ -25,6 +26,7 @@ pub struct LookupJoin {
     table: usize,
     global: bool,
     lookahead: Option<SharedLookahead>,
+    misses: RecentMisses,
 }
 
 impl LookupJoin {
@@ -49,6 +51,7 @@ impl LookupJoin {
             table: node.inputs[1].node,
             global,
             lookahead: None,
+            misses: RecentMisses::default(),
         })
     }
 
@@ -67,6 +70,16 @@ impl LookupJoin {
             deleted.for_each(|i| audit.add_change(keys.get(i), changes.times[i]));
         }
     }
+
+    fn count_misses(&mut self, changes: &Chunk) {
+        let Some(lookahead) = self.lookahead.as_ref().filter(|_| !self.misses.is_empty()) else {
+            return;
+        };
+        let keys = self.right.keys(changes.key_columns(), changes.len());
+        let written = (0..changes.len()).filter(|i| changes.op(*i) != Op::Delete);
+        let missed: u64 = written.map(|i| self.misses.take(keys.get(i))).sum();
+        lookahead.lock().missed_rows += missed;
+    }
 }
 
 impl Operator for LookupJoin {
@@ -84,6 +97,7 @@ impl Operator for LookupJoin {
         let mut used = chunk.len();
         if port == 1 {
             self.audit_changes(&chunk);
+            self.count_misses(&chunk);
             return Ok(used);
         }
 
@@ -137,6 +151,9 @@ impl Operator for LookupJoin {
                 Version::Deleted => None,
                 Version::Row(row) => Some(&row[..]),
             };
+            if row.is_none() && !null && !self.global {
+                self.misses.add(keys.get(i));
+            }
             if self.how.emits(true, row.is_some()) {
                 found.push(row);
                 kept.push(i as u32);

@@ -6,6 +6,7 @@ mod audit;
 mod foreign_key;
 mod lookahead;
 mod lookup;
+mod misses;
 mod sides;
 mod streams;
 mod tables;

@@ -10,7 +10,7 @@ use std::hash::Hasher;
 use wellhead_base::Result;
 use wellhead_base::fnv::{self, Fnv};
 
-/// A row of a ranking or an OVER window's buffer, or a join's left row.
+/// A row of a ranking, a clock filter or an OVER window's buffer, or a join's left row.
 pub(crate) const ROW: u8 = 0;
 pub(crate) const RIGHT_ROW: u8 = 1;
 /// A partition's latest time and its row count.
@@ -23,6 +23,8 @@ pub(super) const CLOSED: u8 = 5;
 /// Counters: the rows that have arrived, and those of closed windows.
 pub(super) const ARRIVALS: u8 = 6;
 pub(super) const CLOSED_ROWS: u8 = 7;
+/// The sort key with which a clock filter has last compared its rows.
+pub(super) const BOUND: u8 = 8;
 
 /// With this many equal rows, a search finds the last one sooner than a scan.
 const SCANNED_ROWS_MAX: u32 = 8;

@@ -1,0 +1,246 @@
+"""A connection's views of the clock, its loads and listings, and its repeated lookups."""
+
+import warnings
+from datetime import datetime, timedelta, timezone
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from test_connection_changes import db as db
+from test_streams_app import until
+
+import wellhead
+from wellhead import dbapi
+
+MOMENT = datetime(2024, 3, 5, 10, 0, 0, 123456, timezone.utc)
+
+
+def rows(db, query, parameters=None):
+    return sorted(db.execute(query, parameters))
+
+
+def test_rows_enter_and_leave_a_view_while_its_directory_is_closed(tmp_path):
+    with wellhead.connect(tmp_path) as db:
+        db.execute("""
+            CREATE TABLE leases (name text, ends timestamptz) WITH (partitions = 2);
+            CREATE MATERIALIZED VIEW active AS SELECT name FROM leases WHERE ends > now();
+            CREATE MATERIALIZED VIEW ended AS
+              SELECT name FROM leases GROUP BY name HAVING max(ends) <= now();
+            INSERT INTO leases VALUES ('old', now() - interval '1 day'),
+              ('long', now() + interval '1 day'), ('long', now() + interval '1 day'),
+              ('short', now() + interval '2 seconds')""")
+        assert rows(db, "SELECT * FROM active WHERE name <> 'short'") == [("long",), ("long",)]
+
+    with wellhead.connect(tmp_path) as db:
+        until(lambda: rows(db, "SELECT * FROM active") == [("long",), ("long",)])
+        until(lambda: rows(db, "SELECT * FROM ended") == [("old",), ("short",)])
+
+
+def test_a_subscription_follows_the_clock(db):
+    db.execute("CREATE TABLE jobs (id int PRIMARY KEY, due timestamptz)")
+    db.execute("INSERT INTO jobs VALUES (1, now() + interval '1 second'), (2, '9000-01-01')")
+    with db.subscribe("SELECT id FROM jobs WHERE due <= now()", timeout=60) as changes:
+        assert next(iter(changes)).row == {"id": 1}
+
+
+def test_an_edit_of_the_interval_brings_rows_back(db):
+    view = "CREATE OR REPLACE MATERIALIZED VIEW recent AS SELECT n FROM t WHERE at > now() - ?"
+    db.execute("CREATE TABLE t (n int, at timestamptz)")
+    db.execute("INSERT INTO t SELECT n, now() - n * interval '1 day' FROM generate_series(0, 3) n")
+    for days in (1.5, 2.5, 0.5):
+        db.execute(view, [timedelta(days)])
+        assert rows(db, "SELECT n FROM recent") == [(n,) for n in range(int(days) + 1)]
+
+
+def test_a_read_names_a_view_that_has_failed_values(db):
+    db.execute("""
+        CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);
+        CREATE MATERIALIZED VIEW v AS SELECT id, 10 / n AS part FROM t""")
+
+    with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+        assert rows(db, "SELECT * FROM v") == [(1, None)]
+    for _ in range(2):
+        with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+            assert rows(db, "SELECT * FROM v WHERE id = ?", [1]) == [(1, None)]
+
+
+@pytest.mark.parametrize("key", ["tea", "milk"])
+def test_a_read_names_a_lookup_whose_rows_came_before_their_table_rows(db, key):
+    db.execute("""SET dialect = classic;
+        CREATE STREAM orders (item string, n int) WITH (partitions = 1);
+        CREATE TABLE items (item string KEY, aisle int) WITH (partitions = 1);
+        CREATE STREAM found AS SELECT n, aisle FROM orders JOIN items USING (item);
+        CREATE STREAM confirmed AS SELECT n, aisle
+          FROM orders JOIN items FOR SYSTEM_TIME AS OF PROCTIME() ON orders.item = items.item;
+        INSERT INTO orders VALUES ('tea', 1), ('tea', 2)""")
+    assert rows(db, "SELECT * FROM found") == rows(db, "SELECT * FROM confirmed") == []
+
+    db.execute("INSERT INTO items VALUES (?, 1)", [key])
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        assert rows(db, "SELECT * FROM found") == rows(db, "SELECT * FROM confirmed") == []
+    named = ["query found has found no match" in str(warning.message) for warning in caught]
+    assert named == ([True] if key == "tea" else [])
+
+
+@pytest.mark.parametrize("kind", ["csv", "json", "parquet", "table"])
+def test_a_load_keeps_microseconds(db, tmp_path, kind):
+    times = [MOMENT, MOMENT.replace(microsecond=0), None, MOMENT.replace(year=1960)]
+    table = pa.table({"n": range(4), "at": times})
+    texts = [(n, at.isoformat() if at else "") for n, at in enumerate(times)]
+    path = tmp_path / f"times.{kind}"
+    if kind == "csv":
+        path.write_text("n,at\n" + "".join(f"{n},{at}\n" for n, at in texts))
+    elif kind == "parquet":
+        pq.write_table(table, path)
+    source = {"table": table, "json": [{"n": n, "at": at or None} for n, at in texts]}
+
+    assert db.load(source.get(kind, path), "times", strict=True).dropped == 0
+    assert ("at", "timestamp with time zone") in rows(db, "DESCRIBE times")
+    db.execute("INSERT INTO times VALUES (4, ?)", [MOMENT])
+    assert rows(db, "SELECT n, at FROM times") == list(enumerate([*times, MOMENT]))
+
+    db.execute("SET dialect = classic")
+    assert rows(db, "SELECT at FROM times WHERE n = 0") == [(MOMENT.replace(microsecond=123000),)]
+
+
+def test_a_window_reads_a_time_with_microseconds(db):
+    db.load([{"at": MOMENT.isoformat()}], "times")
+    query = "SELECT count(*) AS n FROM TUMBLE(times, at, INTERVAL '1 hour') GROUP BY window_start"
+    db.execute(f"CREATE MATERIALIZED VIEW hourly AS {query} EMIT CHANGES")
+    assert rows(db, "SELECT n FROM hourly") == rows(db, query) == [(1,)]
+
+
+@pytest.mark.parametrize(
+    "column",
+    ["n int PRIMARY KEY", "n int NOT NULL", "n int DEFAULT 1", "n int CHECK (n > 0)", "n smallint"],
+)
+def test_a_load_cannot_bypass_a_tables_rules(db, column):
+    db.execute(f"CREATE TABLE t ({column}, note text)")
+    with pytest.raises(dbapi.ProgrammingError, match="INSERT INTO t SELECT"):
+        db.load([{"n": 1}], "t")
+
+    db.load([{"n": 1}], "staged")
+    db.execute("INSERT INTO t SELECT * FROM staged")
+    assert rows(db, "SELECT n FROM t") == [(1,)]
+
+
+def test_listings_have_postgresqls_names(db):
+    db.load([{"n": 1}], "loaded")
+    db.execute("""
+        CREATE TABLE t (id int PRIMARY KEY, price numeric(8, 2) NOT NULL DEFAULT 0, note text);
+        CREATE VIEW plain AS SELECT id FROM t;
+        CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM t""")
+    assert db.execute("SHOW TABLES").fetchall() == [
+        ("counted", "materialized view"),
+        ("loaded", "topic"),
+        ("plain", "view"),
+        ("t", "table"),
+    ]
+    assert db.execute("DESCRIBE t").fetchall() == [
+        ("id", "integer PRIMARY KEY"),
+        ("price", "numeric(8, 2) NOT NULL DEFAULT 0"),
+        ("note", "text"),
+    ]
+
+
+def test_a_repeated_lookup_means_what_its_text_does(db):
+    db.execute("CREATE TABLE t (a text, b int, n int, PRIMARY KEY (a, b))")
+    db.executemany("INSERT INTO t VALUES (?, ?, ?)", [("x", 1, 10), ("it's", 2, 20)])
+    lookup = "SELECT n FROM t WHERE b = ? AND a = ?"
+    for parameters, found in [
+        ([1, "x"], [(10,)]),
+        ([2, "it's"], [(20,)]),
+        ([2, "x"], []),
+        (["1", "x"], [(10,)]),
+        ([1.5, "x"], []),
+        ([None, "x"], []),
+    ]:
+        assert rows(db, lookup, parameters) == found, parameters
+    with pytest.raises(dbapi.ProgrammingError, match="no placeholder"):
+        db.execute(lookup, [1, "x", 3])
+
+    db.execute("UPDATE t SET n = 11 WHERE b = 1")
+    assert rows(db, lookup, [1, "x"]) == [(11,)]
+    db.execute("DROP TABLE t")
+    with pytest.raises(dbapi.ProgrammingError, match="no stream or table t"):
+        db.execute(lookup, [1, "x"])
+
+
+def test_a_classic_view_has_the_everyday_operators(db):
+    db.execute("""SET dialect = classic;
+        CREATE TABLE t (id int KEY, n int, day date, name string, tags list<string>)
+          WITH (partitions = 1);
+        INSERT INTO t VALUES (1, 2, '2024-01-01', 'Tea', ['a']), (2, 4, '2024-01-03', 'jam', ['b']),
+          (3, NULL, NULL, NULL, NULL)""")
+    series = "generate_series(DATE '2024-01-01', DATE '2024-01-03', INTERVAL '1 day') g(d)"
+    for number, (query, wanted) in enumerate(
+        [
+            (
+                f"SELECT count(id) AS x, d FROM {series} LEFT JOIN t ON day = d GROUP BY d",
+                [0, 1, 1],
+            ),
+            ("SELECT corr(id, n) + regr_slope(n, id) + covar_samp(n, id) AS x FROM t", [4]),
+            ("SELECT id AS x FROM t WHERE name ~* '^tea' AND tags @> ARRAY['a']", [1]),
+            ("SELECT id AS x FROM t WHERE (n & 4) <> 0 AND name !~* 'TEA'", [2]),
+            ("SELECT sum(n) AS x FROM t LIMIT 100", [6]),
+        ]
+    ):
+        db.execute(f"CREATE MATERIALIZED VIEW v{number} AS {query}")
+        for source in (f"v{number}", f"({query}) q"):
+            assert [x for (x,) in rows(db, f"SELECT x FROM {source}")] == pytest.approx(wanted)
+
+
+def test_a_repeated_lookup_keeps_its_types(db):
+    db.execute("""
+        CREATE TABLE t (id int PRIMARY KEY, at timestamptz, day date, span interval, days date[]);
+        INSERT INTO t VALUES (1, '2024-03-05 10:00:00.123456Z', '2024-03-05', '1 day',
+          '{2024-03-05}')""")
+    for _ in range(3):
+        found = rows(db, "SELECT * FROM t WHERE id = ?", [1])
+        assert found == [(1, MOMENT, MOMENT.date(), timedelta(1), [MOMENT.date()])]
+
+
+def test_a_plain_view_reads_the_clock_of_its_reader(db):
+    db.execute("""
+        CREATE TABLE plans (id int PRIMARY KEY, began date, ends timestamptz);
+        INSERT INTO plans VALUES (1, '2020-01-01', '9000-01-01'), (2, '8000-01-01', '2020-01-01');
+        CREATE VIEW states AS SELECT id, ends > now() AS is_active FROM plans;
+        CREATE VIEW active AS SELECT id FROM plans WHERE ends > now();
+        CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS n FROM active;
+        CREATE MATERIALIZED VIEW young AS SELECT id FROM plans WHERE current_date - began < 30""")
+
+    assert rows(db, "SELECT * FROM states") == [(1, True), (2, False)]
+    assert rows(db, "SELECT * FROM active") == rows(db, "SELECT * FROM counted") == [(1,)]
+    assert rows(db, "SELECT * FROM young") == [(2,)]
+
+
+def test_a_subscription_fails_when_its_table_is_dropped(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY)")
+    with db.subscribe("SELECT * FROM t", timeout=60) as changes:
+        db.execute("DROP TABLE t")
+        with pytest.raises(dbapi.OperationalError, match="t was dropped"):
+            list(changes)
+
+
+def test_intervals_keep_their_microseconds_in_loads_and_frames(db):
+    spans = [timedelta(microseconds=1500), timedelta(days=-2, microseconds=400)]
+    db.load(pa.table({"span": spans}), "spans")
+    query = "SELECT span FROM spans UNION ALL SELECT interval '1 year 1 month' ORDER BY 1"
+
+    expected = [*sorted(spans), timedelta(395)]
+    assert [span for (span,) in db.execute(query)] == expected
+    assert list(db.execute(query).df()["span"]) == list(db.execute(query).pl()["span"]) == expected
+    with pytest.raises(dbapi.ProgrammingError, match="Polars cannot hold the intervals in spans"):
+        db.execute("SELECT array_agg(span) AS spans FROM spans").pl()
+
+
+def test_a_connection_in_another_zone_is_told_that_files_are_in_utc(db, tmp_path):
+    path = tmp_path / "times.csv"
+    path.write_text("n,at\n1,2024-07-01 12:00:00\n")
+    db.execute("SET TIME ZONE 'Europe/Oslo'")
+    with pytest.warns(dbapi.Warning, match="loaded as UTC"):
+        db.load(path, "times")
+    with pytest.warns(dbapi.Warning, match="read as UTC"):
+        found = rows(db, f"SELECT at AT TIME ZONE 'UTC' FROM '{path}'")
+    assert found == [(datetime(2024, 7, 1, 12),)]
