@@ -303,3 +303,18 @@ def test_the_owner_gets_in_whatever_clients_need(
             subprocess.run([WELLHEAD, *line.split(), "-b", node.address], check=True, timeout=60)
     finally:
         node.stop()
+
+
+def test_the_directory_of_a_stopped_node_does_not_apply_to_its_successor(tmp_path: Path) -> None:
+    stopped = Server(tmp_path / "wellhead-data", ["--sasl", "--tls"])
+    successor = Server(tmp_path / "other")
+    successor.stop()
+    stopped.stop()
+    successor.port = stopped.port
+    successor.start()
+    try:
+        for line in ("topic create orders", "acl list"):
+            command = [WELLHEAD, *line.split(), "-b", successor.address]
+            subprocess.run(command, cwd=tmp_path, check=True, timeout=120)
+    finally:
+        successor.stop()

@@ -1,8 +1,9 @@
 //! A command's connection settings, and the diagnosis of connection failures.
 
-use crate::address::{is_loopback, try_any};
+use crate::address::{is_loopback, try_any, try_connect};
 use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
+use std::fs::File;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -65,7 +66,18 @@ fn as_owner(dir: &Path, bootstrap: &str) -> Option<Vec<(String, String)>> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let access = Broker::owner_access_at(dir, port.parse().ok()?).ok()??;
     let here = is_loopback(host) || access.host.as_deref() == Some(host);
-    here.then_some(access.properties)
+    (here && !is_taken_over(dir, bootstrap)).then_some(access.properties)
+}
+
+/// Whether the node of a directory is stopped, and another server listens at its address. While
+/// none listens, the node may be starting, and a test of its lock could make that fail.
+fn is_taken_over(dir: &Path, address: &str) -> bool {
+    try_connect(address, PROBE_TIMEOUT).is_ok() && !is_in_use(dir)
+}
+
+/// Whether a node has the directory open.
+pub fn is_in_use(dir: &Path) -> bool {
+    File::open(dir.join(".lock")).is_ok_and(|lock| lock.try_lock().is_err())
 }
 
 /// The prefix of -X properties for the schema registry, which are not client properties.
@@ -153,6 +165,10 @@ impl Cluster {
         if self.may_be_owner
             && self.registry.iter().all(|(k, _)| k == REGISTRY)
             && let Ok(Some(owner)) = Broker::owner_registry_access(Path::new(DEFAULT_DATA_DIR), url)
+            && !is_taken_over(
+                Path::new(DEFAULT_DATA_DIR),
+                &format!("{}:{}", owner.host.as_deref().unwrap_or("127.0.0.1"), owner.port),
+            )
         {
             properties = owner.properties;
         }

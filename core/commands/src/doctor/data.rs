@@ -2,8 +2,9 @@
 
 use super::disk;
 use super::report::{Findings, Level};
+use crate::connect::is_in_use;
 use crate::serve::Plan;
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use wellhead::Broker;
 use wellhead::repair::{self, Finding, Severity};
@@ -50,10 +51,6 @@ pub fn check(found: &mut Findings, plan: &Plan, quick: bool) {
     for dir in &dirs {
         check_directory(found, dir, dirs.len() > 1);
     }
-}
-
-fn is_in_use(dir: &Path) -> bool {
-    File::open(dir.join(".lock")).is_ok_and(|lock| lock.try_lock().is_err())
 }
 
 /// Reports corruption, or the state the next start will find. `known` is already reported.
