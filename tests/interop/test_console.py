@@ -250,6 +250,7 @@ def test_sql_tables_charts_and_downloads(tab, node, flights):
     expect(tab.rows("Result")).to_have_text([f"{carrier}{n}" for carrier, n in counts])
     for label, read in {
         "CSV": lambda path: csv.DictReader(path.read_text().splitlines()),
+        "CSV (;)": lambda path: csv.DictReader(path.read_text().splitlines(), delimiter=";"),
         "JSON lines": lambda path: map(json.loads, path.read_text().splitlines()),
         "Parquet": lambda path: pyarrow.parquet.read_table(path).to_pylist(),
     }.items():
@@ -265,6 +266,101 @@ def test_sql_tables_charts_and_downloads(tab, node, flights):
     expect(tab.page.get_by_role("alert")).to_contain_text("carrier")
 
 
+def test_the_editor_is_a_connection(tab: Tab, node: Node) -> None:
+    def apply(sql: str) -> None:
+        tab.fill({"SQL": sql})
+        tab.press("Apply to cluster", "Apply")
+
+    tab.open(node.url, "sql")
+    expect(tab.field("Dialect")).to_have_value("postgres")
+    tab.run('CREATE TABLE "user" (name text PRIMARY KEY, seen timestamptz)')
+    expect(tab.page.get_by_role("alert")).to_contain_text('use "Apply to cluster"')
+    apply("""CREATE TABLE "user" (name text PRIMARY KEY, seen timestamptz);
+INSERT INTO "user" VALUES ('ann', '2024-01-31 12:00:00.25'), ('bob', '2024-02-01');
+SELECT * FROM "user" ORDER BY name""")
+    tab.sees("2 rows into user")
+    seen = ["ann2024-01-31 12:00:00.25+00", "bob2024-02-01 00:00:00+00"]
+    expect(tab.rows("Result")).to_have_text(seen)
+    expect(tab.main.get_by_role("button", name="Parquet")).to_have_count(0)
+    expect(tab.page.get_by_role("complementary", name="Catalog")).to_contain_text("user table")
+    tab.shot("applied")
+    apply("""DELETE FROM "user" WHERE name = 'bob' RETURNING name""")
+    expect(tab.rows("Result")).to_have_text(["bob"])
+
+    tab.open(node.url, "topic", name="user")
+    tab.follow("Query with SQL")
+    expect(tab.field("SQL")).to_have_value('SELECT * FROM "user" LIMIT 100;')
+    tab.press("Run")
+    expect(tab.rows("Result")).to_have_text(seen[:1])
+
+    tab.follow("Queries")
+    tab.press("Create query")
+    tab.fill({"Statements": 'CREATE MATERIALIZED VIEW names AS SELECT name FROM "user"'})
+    tab.press("Review", "Apply")
+    tab.follow("names")
+    tab.sees("Dialect postgres")
+    tab.press("Pause", "Pause")
+    expect(tab.stat("State")).to_have_text("Paused")
+    tab.follow("SQL")
+    apply('DROP TABLE "user" CASCADE')
+    tab.sees("stores no streams")
+
+    tab.run("SELECT ARRAY[10, 20][1]")
+    expect(tab.rows("Result")).to_have_text(["10"])
+    tab.field("Dialect").select_option("classic")
+    tab.follow("Topics", "SQL")
+    tab.press("Run")
+    expect(tab.rows("Result")).to_have_text(["20"])
+
+
+@pytest.mark.parametrize("kind", ["date", "timestamp", "timestamptz"])
+def test_a_chart_has_a_time_axis_and_keeps_null_apart(tab: Tab, node: Node, kind: str) -> None:
+    tab.open(node.url, "sql", show="chart")
+    rows = "('null', '2024-03-01', 1), (NULL, '2024-03-01', 2), (NULL, '2024-01-01', 4)"
+    tab.run(f"SELECT who, day::{kind} AS day, n FROM (VALUES {rows}) AS t (who, day, n)")
+    chart = tab.page.get_by_role("figure", name="n by day")
+    expect(chart.locator("th")).to_have_text(["UTC", '"null"', "null"])
+    chart.hover(position={"x": 70, "y": 50})
+    expect(chart.locator("td")).to_have_text(["2024-01-01 00:00:00", "–", "4"])
+    tab.field("X axis").select_option("who")
+    tab.field("Series").select_option("One")
+    chart = tab.page.get_by_role("figure", name="n by who")
+    chart.hover(position={"x": 70, "y": 50})
+    expect(chart.locator("td")).to_have_text(['"null"', "1"])
+
+
+def test_lists_keep_spaces(tab: Tab, node: Node) -> None:
+    produce(node, "spaced", [{"key": " a  b", "value": "c   d\ne", "headers": {"f": "g  h"}}])
+    tab.open(node.url, "topic", name="spaced")
+    expect(tab.rows("Records")).to_have_count(1)
+    assert tab.rows("Records").locator("td").all_inner_texts()[3:] == [" a  b", "c   d↵e"]
+    tab.rows("Records").click()
+    expect(tab.rows("Headers")).to_have_count(1)
+    assert tab.rows("Headers").locator("td").all_inner_texts() == ["f", "g  h"]
+
+
+def test_retention_is_chosen_and_listed(tab: Tab, node: Node) -> None:
+    for name, configs in {
+        "kept-default": [],
+        "kept-keys": [["cleanup.policy", "compact"]],
+        "kept-little": [["retention.ms", "3600000"], ["retention.bytes", "1048576"]],
+    }.items():
+        Api(node.url)("topic/create", name=name, configs=configs)
+    tab.open(node.url, "topics")
+    tab.press("Create topic")
+    tab.field("Retention").select_option("Forever")
+    tab.fill({"Name": "kept-all", "Configs, one per line": "retention.ms=1"})
+    tab.press("Create")
+    expect(tab.dialog.get_by_role("alert")).to_contain_text("Retention is set twice")
+    tab.fill({"Configs, one per line": ""})
+    tab.press("Create")
+    tab.sees("No records")
+    tab.open(node.url, "topics", q="kept-")
+    retentions = ["Forever", "7 d", "Compacted", "1 h, 1 MiB per partition"]
+    expect(tab.rows("Topics").locator("td:nth-child(5)")).to_have_text(retentions)
+    tab.shot("retention")
+
+
 def test_stored_queries(tab, node, flights):
     tab.open(node.url, "queries")
     tab.press("Create query")
@@ -273,6 +369,7 @@ def test_stored_queries(tab, node, flights):
 CREATE STREAM delayed AS SELECT * FROM departures WHERE dep_delay > 60;
 CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY origin, TUMBLE('1h')"""
     tab.fill({"Statements": script})
+    tab.field("Dialect").select_option("classic")
     tab.press("Review", "Apply")
     graph = tab.page.get_by_role("figure", name="Data flow")
     expect(graph.get_by_role("link")).to_have_count(5)
@@ -281,6 +378,7 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
     tab.follow("hourly")
     tab.press("Pause", "Pause")
     expect(tab.stat("State")).to_have_text("Paused")
+    tab.sees("Dialect classic")
     tab.shot("query")
     tab.press("Resume", "Resume")
     expect(tab.stat("State")).to_have_text("Running")
@@ -292,6 +390,7 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
 
     tab.open(node.url, "sql", show="chart")
     tab.page.reload()
+    tab.field("Dialect").select_option("classic")
     tab.run(
         "SELECT origin, count(*) AS flights\nFROM departures\nGROUP BY origin, TUMBLE('1 hour')\nEMIT CHANGES"
     )
@@ -350,6 +449,7 @@ def test_a_topic_from_creation_to_deletion(tab, node):
     tab.sees("Every config has its default value")
 
     tab.follow("SQL")
+    tab.field("Dialect").select_option("classic")
     tab.run(
         "CREATE STREAM constructor (item string); SELECT item, count(*) FROM constructor GROUP BY item EMIT CHANGES"
     )
@@ -541,6 +641,8 @@ def test_dead_letters_and_redrive(tab, node):
     expect(tab.stat("State")).to_have_text("No workers")
     tab.shot("queue")
     tab.follow("Dead letters")
+    expect(tab.rows("Records")).to_contain_text(["not an address"])
+    tab.shot("dead-letters")
     tab.rows("Records").filter(has_text="nobody").click()
     expect(tab.dialog).to_contain_text("not an address")
     tab.shot("dead-letter")
@@ -584,6 +686,7 @@ def test_a_user_without_permission(tab, tmp_path, request):
     expect(tab.rows("Cost of a failure")).to_contain_text(["No broker would remain"])
     tab.shot("unknown")
     tab.follow("SQL")
+    tab.field("Dialect").select_option("classic")
     tab.run("CREATE STREAM secret (line string) WITH (format = 'text'); SELECT * FROM secret")
     tab.sees("Permission denied")
     tab.follow("Users and ACLs")

@@ -11,7 +11,7 @@ from conftest import until
 from console import Api, Node, Refused, commit, produce, standalone
 
 WRITES = """topic/create topic/config topic/partitions topic/delete record/produce group/reset
-    queue/redrive sql/apply topic/empty record/resend group/delete""".split()
+    queue/redrive sql/apply sql/execute topic/empty record/resend group/delete""".split()
 DECLARE = "CREATE STREAM numbers (n int);"
 
 

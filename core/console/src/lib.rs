@@ -8,6 +8,7 @@
 //! | `session` | sign-in, and each user's clients |
 //! | `slots` | the limits on concurrent requests |
 //! | `output`, `download` | response bodies with backpressure and cancellation |
+//! | `csv` | the delimiters and escapes of CSV downloads |
 //! | `polling` | long responses in short requests, with leases |
 //! | `routes` | the route table |
 //! | `request`, `offsets`, `failure` | what the handlers share |
@@ -18,6 +19,7 @@
 //! The front end is in `ui/`. Its bundle is committed, so this crate builds without Node.
 
 mod api;
+mod csv;
 mod download;
 mod failure;
 mod guard;

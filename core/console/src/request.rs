@@ -10,6 +10,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, TopicMetadata};
+use wellhead_session::Topics;
 
 const WARNINGS_MAX: usize = 10;
 
@@ -100,17 +101,25 @@ impl<'a> Request<'a> {
     }
 
     pub fn topic(&self, name: &str) -> Result<TopicMetadata> {
-        let topic = self.admin().describe_topics(&[name], TIMEOUT)?.pop().ok_or_else(no_result)?;
-        match &topic.error {
-            Some(e) => Err(Error::new(e.code, format!("topic {name}: {}", e.message()))),
-            None => Ok(topic),
-        }
+        describe_topic(self.admin(), name)
     }
 
-    /// The broker would deny each fetch, but a consumer retries that forever.
     pub fn check_readable(&self, topic: &str) -> Result<()> {
-        self.topic(topic)?;
-        self.session.names.topics.check_readable(topic)
+        check_readable(&self.session.names.topics, topic)
+    }
+}
+
+/// The broker would deny each fetch, but a consumer retries that forever.
+pub fn check_readable(topics: &Topics, name: &str) -> Result<()> {
+    describe_topic(&topics.admin, name)?;
+    topics.check_readable(name)
+}
+
+fn describe_topic(admin: &Admin, name: &str) -> Result<TopicMetadata> {
+    let topic = admin.describe_topics(&[name], TIMEOUT)?.pop().ok_or_else(no_result)?;
+    match &topic.error {
+        Some(e) => Err(Error::new(e.code, format!("topic {name}: {}", e.message()))),
+        None => Ok(topic),
     }
 }
 

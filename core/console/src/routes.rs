@@ -8,7 +8,7 @@ use crate::output::Output;
 use crate::request::{self, Request};
 use crate::session::Sessions;
 use crate::{failure, records, sql};
-use Handler::{Download, Public, Read, Stream, Write};
+use Handler::{Download, Public, Read, Stream, Write, WriteStream};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 use wellhead_base::{Code, Error, Result};
@@ -22,6 +22,8 @@ enum Handler {
     Write(fn(&Request<'_>) -> Result<Value>),
     /// Sends JSON lines, of which the last may be an error.
     Stream(fn(&Request<'_>) -> Result<()>),
+    /// Both a `Write` and a `Stream`.
+    WriteStream(fn(&Request<'_>) -> Result<()>),
     Download(fn(&Request<'_>) -> Result<()>),
 }
 
@@ -35,6 +37,7 @@ const ROUTES: &[(&str, Handler)] = &[
     ("configs", Read(configs::describe)),
     ("topics", Read(topics::list)),
     ("topics/stats", Read(topics::stats)),
+    ("topics/retention", Read(topics::retention)),
     ("topic", Read(topics::describe)),
     ("topic/create", Write(topics::create)),
     ("topic/config", Write(configs::alter_topic)),
@@ -65,6 +68,7 @@ const ROUTES: &[(&str, Handler)] = &[
     ("sql/catalog", Read(sql::relations)),
     ("sql/run", Stream(sql::run)),
     ("sql/download", Download(sql::download)),
+    ("sql/execute", WriteStream(sql::execute)),
     ("sql/apply", Write(sql::apply)),
 ];
 
@@ -80,12 +84,12 @@ impl Route {
     }
 
     pub fn is_scan(self) -> bool {
-        matches!(self.handler, Stream(_) | Download(_))
+        matches!(self.handler, Stream(_) | WriteStream(_) | Download(_))
     }
 
     pub fn content_type(self) -> &'static str {
         match self.handler {
-            Stream(_) => "application/x-ndjson",
+            Stream(_) | WriteStream(_) => "application/x-ndjson",
             Download(_) => "application/octet-stream",
             _ => "application/json",
         }
@@ -93,27 +97,34 @@ impl Route {
 
     pub fn run(self, sessions: &Sessions, token: &str, body: &[u8], output: &Output) -> Result<()> {
         let request = || Request::new(sessions, token, body, output);
+        let send_error = |e: Error| output.json(&failure::to_json(&e));
         let outcome = match self.handler {
             Public(handler) => return output.json(&handler(sessions, token, body)?),
             Read(handler) => request()?.respond(handler),
-            Write(_) if !sessions.options.write => Err(Error::new(
+            Write(_) | WriteStream(_) if !sessions.options.write => Err(Error::new(
                 Code::POLICY_VIOLATION,
                 "this console is read-only: --console-write or `console --write` enables changes",
             )),
-            Write(handler) => {
-                let request = request()?;
-                let outcome = request.respond(handler);
-                let (user, route, succeeded) = (request.session.user(), self.name, outcome.is_ok());
-                tracing::info!(user, route, succeeded, "a change was requested in the console");
-                outcome
-            }
-            Stream(handler) => handler(&request()?).or_else(|e| output.json(&failure::to_json(&e))),
+            Write(handler) => self.logged(&request()?, |request| request.respond(handler)),
+            Stream(handler) => handler(&request()?).or_else(send_error),
+            WriteStream(handler) => self.logged(&request()?, handler).or_else(send_error),
             Download(handler) => handler(&request()?),
         };
         // The user was deleted, or has a new password.
         if outcome.as_ref().is_err_and(|e| failure::status(e) == StatusCode::UNAUTHORIZED) {
             sessions.sign_out(token);
         }
+        outcome
+    }
+
+    fn logged(
+        self,
+        request: &Request<'_>,
+        change: impl FnOnce(&Request<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let outcome = change(request);
+        let (user, route, succeeded) = (request.session.user(), self.name, outcome.is_ok());
+        tracing::info!(user, route, succeeded, "a change was requested in the console");
         outcome
     }
 }

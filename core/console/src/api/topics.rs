@@ -71,6 +71,21 @@ fn uncompacted(request: &Request<'_>, topics: &[&str]) -> HashSet<String> {
     policies.into_iter().map(|(topic, _)| topic).collect()
 }
 
+/// The configs that decide how long each topic keeps its records, if the user may describe them.
+pub fn retention(request: &Request<'_>) -> Result<Value> {
+    let metadata = request.admin().metadata(None, TIMEOUT)?;
+    let names: Vec<_> = metadata.topics.iter().map(|topic| &*topic.name).collect();
+    let mut topics: BTreeMap<String, BTreeMap<&str, String>> = BTreeMap::new();
+    for config in ["cleanup.policy", "retention.ms", "retention.bytes"] {
+        for (topic, value) in configs::of_topics(request, &names, config)? {
+            if let Ok(value) = value {
+                topics.entry(topic).or_default().insert(config, value);
+            }
+        }
+    }
+    Ok(json!({ "topics": topics }))
+}
+
 /// The size of each partition's largest replica.
 fn sizes(request: &Request<'_>) -> HashMap<TopicPartition, i64> {
     let described = request.optional("Sizes", request.admin().describe_log_dirs(TIMEOUT));

@@ -4,13 +4,13 @@ use super::decode::{Format, Payload};
 use super::matcher::Matcher;
 use super::scan::{Ranges, ScanSink, Scanner, Scope};
 use super::visibility::{Visibility, VisibilityReader};
+use crate::csv::{self, Delimiter};
 use crate::download;
 use crate::request::Request;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use wellhead_base::{Error, Result};
 use wellhead_client::RecordSet;
-use wellhead_query::formulas;
 
 const COLUMNS: [&str; 9] = [
     "partition",
@@ -28,6 +28,8 @@ const COLUMNS: [&str; 9] = [
 struct Args {
     #[serde(default)]
     file_format: FileFormat,
+    #[serde(default)]
+    delimiter: Delimiter,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -39,11 +41,12 @@ enum FileFormat {
 }
 
 pub fn download(request: &Request<'_>) -> Result<()> {
-    let Args { file_format } = request.args()?;
+    let Args { file_format, delimiter } = request.args()?;
     let scope: Scope = request.args()?;
     let mut export = Export {
         request,
         file_format,
+        delimiter,
         matcher: Matcher::new(request, &scope.topic)?,
         visibility: None,
         buffer: Vec::new(),
@@ -55,6 +58,7 @@ pub fn download(request: &Request<'_>) -> Result<()> {
 struct Export<'a> {
     request: &'a Request<'a>,
     file_format: FileFormat,
+    delimiter: Delimiter,
     matcher: Matcher,
     /// Of the current partition, in an uncommitted search.
     visibility: Option<VisibilityReader<'a>>,
@@ -80,7 +84,10 @@ impl Export<'_> {
 
     fn write(&mut self, cells: [Value; COLUMNS.len()]) {
         let line = match self.file_format {
-            FileFormat::Csv => formulas::escape(cells.map(csv_field).join(",").as_bytes(), ','),
+            FileFormat::Csv => {
+                let line = cells.map(csv_field).join(&self.delimiter.as_char().to_string());
+                csv::escape(line.as_bytes(), self.delimiter)
+            }
             FileFormat::Jsonl => {
                 COLUMNS.into_iter().zip(cells).collect::<Value>().to_string().into_bytes()
             }

@@ -4,6 +4,7 @@
 //! partitions, before or after the previous one. Windows grow, which also crosses compacted gaps.
 //! Partitions differ in rate, so a full page is final only when each has been read to its time.
 
+use super::decode::{Format, Payload};
 use super::matcher::Matcher;
 use super::page::{PAGE_RECORDS, Page};
 use super::scan::{Ranges, ScanSink, Scanner, Scope};
@@ -21,6 +22,8 @@ use wellhead_base::Result;
 use wellhead_client::RecordSet;
 
 const PREVIEW_CHARS: usize = 400;
+/// The header in which a dead letter has its reason (KIP-1191).
+const REASON_HEADER: &str = "__dlq.errors.message";
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 pub fn search(request: &Request<'_>) -> Result<()> {
@@ -69,6 +72,8 @@ struct Row {
     key: Value,
     value: Value,
     visibility: Visibility,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
     /// Whether it arrived after the start of a live search.
     #[serde(skip)]
     is_new: bool,
@@ -196,7 +201,11 @@ impl ScanSink for Search<'_> {
             self.page.add(partition, offset, rank, || {
                 let key = keys.display(record.key, PREVIEW_CHARS);
                 let value = values.display(record.value, PREVIEW_CHARS);
-                Row { partition, offset, timestamp, key, value, visibility, is_new }
+                let reason = record.headers().find(|(name, _)| *name == REASON_HEADER);
+                let reason = reason.and_then(|(_, text)| text).map(|text| {
+                    Payload::plain(text, Format::Auto).display(PREVIEW_CHARS).text.into_owned()
+                });
+                Row { partition, offset, timestamp, key, value, visibility, reason, is_new }
             });
         }
         Ok(())

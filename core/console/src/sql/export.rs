@@ -1,25 +1,37 @@
 //! Streams a query's whole result as CSV, JSON lines or Parquet.
 
+use super::script::Dialect;
+use crate::csv::{self, Delimiter};
 use crate::download;
 use crate::request::Request;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
+use serde::Deserialize;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_query::formulas;
 use wellhead_session::RowSink;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, StringArray};
+use wellhead_streams::arrow::arrow_schema::Schema;
 use wellhead_streams::chunk::kernel;
 use wellhead_streams::expr::{Bound, col};
+use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Field, Type};
 
 const ROW_GROUP_BYTES: usize = 16 << 20;
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Deserialize)]
+struct Args {
+    #[serde(default)]
+    format: Format,
+    #[serde(default)]
+    delimiter: Delimiter,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Format {
+enum Format {
     #[default]
     Csv,
     Jsonl,
@@ -29,6 +41,9 @@ pub enum Format {
 pub struct Export<'a> {
     request: &'a Request<'a>,
     format: Format,
+    delimiter: Delimiter,
+    dialect: Dialect,
+    types: Vec<SqlType>,
     has_columns: bool,
     parquet: Option<ArrowWriter<Vec<u8>>>,
     buffer: Vec<u8>,
@@ -36,15 +51,19 @@ pub struct Export<'a> {
 }
 
 impl<'a> Export<'a> {
-    pub fn new(request: &'a Request<'a>, format: Format) -> Self {
-        Export {
+    pub fn new(request: &'a Request<'a>, dialect: Dialect) -> Result<Self> {
+        let Args { format, delimiter } = request.args()?;
+        Ok(Export {
             request,
             format,
+            delimiter,
+            dialect,
+            types: Vec::new(),
             has_columns: false,
             parquet: None,
             buffer: Vec::new(),
             warnings: Vec::new(),
-        }
+        })
     }
 
     pub fn finish(mut self, outcome: Result<()>) -> Result<()> {
@@ -64,13 +83,18 @@ impl<'a> Export<'a> {
     }
 
     fn write_parquet(&mut self, chunk: &Chunk) -> Result<()> {
-        let schema = chunk.schema.arrow();
-        let batch = RecordBatch::try_new(schema.clone(), chunk.columns.clone()).map_err(kernel)?;
+        let batch = match self.dialect {
+            Dialect::Classic => {
+                RecordBatch::try_new(chunk.schema.arrow(), chunk.columns.clone()).map_err(kernel)?
+            }
+            Dialect::Postgres => with_time_types(chunk, &self.types)?,
+        };
         let writer = match &mut self.parquet {
             Some(writer) => writer,
             none => {
                 let options = WriterProperties::builder().set_compression(Compression::SNAPPY);
-                let writer = ArrowWriter::try_new(Vec::new(), schema, Some(options.build()));
+                let writer =
+                    ArrowWriter::try_new(Vec::new(), batch.schema(), Some(options.build()));
                 none.insert(writer.map_err(parquet_error)?)
             }
         };
@@ -104,13 +128,17 @@ impl<'a> Export<'a> {
 
     fn write_lines(&mut self, fields: &[Field], columns: &[ArrayRef]) -> Result<()> {
         use wellhead_streams::Format::{Csv, Json};
-        let format = if self.format == Format::Csv { Csv { delimiter: ',' } } else { Json };
+        let format = if self.format == Format::Csv {
+            Csv { delimiter: self.delimiter.as_char() }
+        } else {
+            Json
+        };
         let (mut bytes, mut ends, mut start) = (Vec::new(), Vec::new(), 0);
         format.encoder(fields)?.encode(columns, &mut bytes, &mut ends)?;
         for end in ends {
             let line = &bytes[std::mem::replace(&mut start, end)..end];
             match format {
-                Csv { delimiter } => self.buffer.extend(formulas::escape(line, delimiter)),
+                Csv { .. } => self.buffer.extend(csv::escape(line, self.delimiter)),
                 _ => self.buffer.extend(line),
             }
             self.buffer.push(b'\n');
@@ -140,6 +168,27 @@ impl RowSink for Export<'_> {
     fn wants_more(&mut self) -> bool {
         self.request.check_active().is_ok()
     }
+
+    fn set_types(&mut self, types: &[SqlType]) {
+        self.types = types.to_vec();
+    }
+}
+
+/// Converts the dates and timestamps that a chunk has as text to Arrow's types.
+fn with_time_types(chunk: &Chunk, types: &[SqlType]) -> Result<RecordBatch> {
+    let (mut fields, mut columns) = (chunk.schema.arrow().fields().to_vec(), chunk.columns.clone());
+    for (at, (field, ty)) in chunk.schema.fields().iter().zip(types).enumerate() {
+        let physical = match ty {
+            SqlType::PgTimestamp | SqlType::PgTimestampTz => columns[at].clone(),
+            SqlType::Date => {
+                Bound::new(&col(&field.name).cast(Type::Timestamp), &chunk.schema)?.eval(chunk)?
+            }
+            _ => continue,
+        };
+        columns[at] = ty.export(&physical)?;
+        fields[at] = Arc::new(fields[at].as_ref().clone().with_data_type(ty.arrow()));
+    }
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(kernel)
 }
 
 fn parquet_error(e: ParquetError) -> Error {

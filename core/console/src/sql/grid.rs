@@ -46,6 +46,8 @@ pub struct Grid<'a> {
     received: i64,
     truncated: bool,
     message: String,
+    /// The messages of the script's changes.
+    applied: Vec<String>,
     changed: bool,
     sent: Instant,
 }
@@ -63,6 +65,7 @@ impl<'a> Grid<'a> {
             received: 0,
             truncated: false,
             message: String::new(),
+            applied: Vec::new(),
             changed: false,
             sent: Instant::now(),
         }
@@ -75,9 +78,19 @@ impl<'a> Grid<'a> {
             "rows": self.rows.values().collect::<Vec<_>>(),
             "truncated": self.truncated,
             "message": self.message,
+            "applied": self.applied,
         }))?;
         (self.sent, self.changed) = (Instant::now(), false);
         Ok(())
+    }
+
+    pub fn applied(&self) -> &[String] {
+        &self.applied
+    }
+
+    pub fn add_applied(&mut self, message: String) {
+        self.applied.push(message);
+        self.changed = true;
     }
 
     fn is_complete(&self) -> bool {

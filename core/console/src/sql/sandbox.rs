@@ -1,15 +1,14 @@
 //! Keeps a visitor's SQL away from the files and the network of the console's machine.
 
-use crate::request::Request;
+use crate::request::check_readable;
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
 use wellhead_session::{Namespace, Scope, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
-/// Parses a script, and refuses options that name a file or a URL.
-pub fn parse(script: &str) -> Result<Vec<Parsed>> {
-    let statements = parse_script(script)?;
+/// Refuses options that name a file or a URL.
+pub fn check_script(statements: &[Parsed]) -> Result<()> {
     let explained = match statements.last().map(|last| &last.statement) {
         Some(Statement::ExplainScript(rest)) => parse_script(rest)?,
         _ => Vec::new(),
@@ -17,7 +16,7 @@ pub fn parse(script: &str) -> Result<Vec<Parsed>> {
     for Parsed { statement, position, .. } in statements.iter().chain(&explained) {
         check_options(statement).map_err(|e| position.annotate(&e))?;
     }
-    Ok(statements)
+    Ok(())
 }
 
 fn check_options(statement: &Statement) -> Result<()> {
@@ -28,25 +27,26 @@ fn check_options(statement: &Statement) -> Result<()> {
     }
 }
 
-/// Accepts only a statement whose inputs are all in the cluster. The engines take other names for
-/// files.
-pub fn resolve(request: &Request<'_>, names: &Namespace, statement: &Statement) -> Result<Scope> {
+/// The session's guard. It accepts only a query whose inputs are all in the cluster, because the
+/// engines take other names for files.
+pub fn check_query(names: &Namespace, statement: &Statement, scope: &Scope) -> Result<()> {
     if let Statement::OneOff { query, .. } = statement
         && let Some(feature) = query.file_reader().or((!is_select(&query.tree)).then_some("COPY"))
     {
         return Err(refused(feature));
     }
-    let scope = names.resolve(statement, &|_| false)?;
-    if let Some((name, _)) = scope.missing.first().filter(|(name, _)| name.contains(['.', '/'])) {
-        let written = inputs(statement).into_iter().find(|(input, _)| input == name);
-        let error = refused(&format!("{name}, which is not a stream, table or topic,"));
-        return Err(written.unwrap_or_default().1.annotate(&error));
+    match scope.missing.first() {
+        Some((name, _)) if name.contains(['.', '/']) => {
+            let written = inputs(statement).into_iter().find(|(input, _)| input == name);
+            let error = refused(&format!("{name}, which is not a stream, table or topic,"));
+            Err(written.unwrap_or_default().1.annotate(&error))
+        }
+        Some((_, unknown)) => Err(unknown.clone()),
+        None if matches!(statement, Statement::OneOff { .. } | Statement::Select(_)) => {
+            scope.topics().iter().try_for_each(|topic| check_readable(&names.topics, topic))
+        }
+        None => Ok(()),
     }
-    let scope = scope.complete()?;
-    if matches!(statement, Statement::OneOff { .. } | Statement::Select(_)) {
-        scope.topics().iter().try_for_each(|topic| request.check_readable(topic))?;
-    }
-    Ok(scope)
 }
 
 fn is_select(tree: &ast::Statement) -> bool {

@@ -3,11 +3,18 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { asApiError, fetchFile } from "../lib/api";
 import type { Resource } from "../lib/hooks";
 
-const LABELS = { csv: "CSV", jsonl: "JSON lines", parquet: "Parquet" };
+const CHOICES = {
+  csv: { label: "CSV", format: "csv" },
+  // Spreadsheets expect it where the decimal separator is a comma.
+  semicolons: { label: "CSV (;)", format: "csv", delimiter: ";" },
+  jsonl: { label: "JSON lines", format: "jsonl" },
+  parquet: { label: "Parquet", format: "parquet" },
+};
+type Choice = keyof typeof CHOICES;
 
 export function DownloadButtons(props: {
   label: string;
-  formats: (keyof typeof LABELS)[];
+  formats: Choice[];
   download: ReturnType<typeof useDownload>;
 }) {
   const { format: running, setFormat } = props.download;
@@ -15,13 +22,13 @@ export function DownloadButtons(props: {
     <>
       <span class="muted">{running ? "Downloading…" : props.label}</span>
       {running ? (
-        <button type="button" onClick={() => setFormat("")}>
+        <button type="button" onClick={() => setFormat(undefined)}>
           Cancel
         </button>
       ) : (
         props.formats.map((format) => (
           <button type="button" onClick={() => setFormat(format)}>
-            {LABELS[format]}
+            {CHOICES[format].label}
           </button>
         ))
       )}
@@ -31,22 +38,26 @@ export function DownloadButtons(props: {
 
 /** Runs the request while a format is set, and saves the file only if it is complete. */
 export function useDownload(route: string, name: string, args: (format: string) => object) {
-  const [format, setFormat] = useState("");
+  const [format, setFormat] = useState<Choice>();
   const [outcome, setOutcome] = useState<Resource<object>>({});
   useLayoutEffect(() => {
     if (!format) return;
+    const { label: _, format: extension, ...options } = CHOICES[format];
     const request = new AbortController();
     const save = ({ file, warnings }: { file: Blob; warnings: string[] }) => {
       setOutcome({ data: { warnings } });
       const href = URL.createObjectURL(file);
-      Object.assign(document.createElement("a"), { href, download: `${name}.${format}` }).click();
+      Object.assign(document.createElement("a"), {
+        href,
+        download: `${name}.${extension}`,
+      }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
     };
     setOutcome({});
-    fetchFile(route, args(format), request.signal)
+    fetchFile(route, { ...args(extension), ...options }, request.signal)
       .then(save)
       .catch((thrown) => request.signal.aborted || setOutcome({ error: asApiError(thrown) }))
-      .finally(() => setFormat(""));
+      .finally(() => setFormat(undefined));
     return () => request.abort();
   }, [format]);
   return { format, setFormat, ...outcome };

@@ -196,7 +196,7 @@ export function Action(props: Step & { label: string; title?: string; primary?: 
     if (typeof result !== "string")
       return setStep((open) => open && { ...result, title: open.title });
     close();
-    toast(result);
+    if (result) toast(result);
     refresh();
   };
   return (

@@ -90,8 +90,11 @@ export interface Streamed<T> extends Resource<T> {
   elapsedMs?: number;
 }
 
-/** Keeps the latest snapshot of a search or query. Leaving the view cancels it on the server. */
-export function useStream<T>(route: string) {
+/**
+ * Keeps the latest snapshot of a search or query. Leaving the view cancels it on the server. One
+ * that is not idempotent never restarts by itself.
+ */
+export function useStream<T>(route: string, { isIdempotent = true } = {}) {
   const [state, setState] = useState<Streamed<T>>({ phase: "idle" });
   const request = useRef<AbortController | null>(null);
   useLayoutEffect(() => () => request.current?.abort(), []);
@@ -112,7 +115,7 @@ export function useStream<T>(route: string) {
       const error = asApiError(thrown);
       // The scan's lease expired while the tab or the computer was asleep.
       const hasSlept = error.status === 410 && performance.now() - started > LEASE_MS;
-      if (hasSlept && !signal.aborted) start(args);
+      if (isIdempotent && hasSlept && !signal.aborted) start(args);
       else update({ phase: "stopped", error });
     }
   };

@@ -37,6 +37,8 @@ export interface KafkaRecord {
   key: Payload | null;
   value: Payload | null;
   visibility: "committed" | "aborted" | "pending" | "unknown";
+  /** Only a dead letter in a list has one. */
+  reason?: string;
 }
 
 export interface SqlColumn {
@@ -52,4 +54,6 @@ export interface SqlResult {
   rows: SqlRow[];
   truncated: boolean;
   message: string;
+  /** The messages of the script's changes. */
+  applied: string[];
 }

@@ -5,12 +5,12 @@ import { Graph, type GraphNode } from "../components/graph";
 import { Links, State, stateColumn } from "../components/kafka";
 import { Empty, Loaded, Notice, Page, Section, Stats } from "../components/layout";
 import { numeric, Table } from "../components/table";
-import { own } from "../lib/api";
+import { call, own } from "../lib/api";
 import { count, type Maybe, rate, time, UNKNOWN } from "../lib/format";
 import { type Counter, useApi, useRates } from "../lib/hooks";
 import { href } from "../lib/router";
-import { identifier } from "../lib/sql";
-import { applyScript, confirmScript } from "./sql";
+import { asDialect, dialectOf, identifier } from "../lib/sql";
+import { confirmScript, DialectSelect } from "./sql-apply";
 
 interface Definition {
   name: string;
@@ -65,15 +65,17 @@ function useQueries() {
 
 export function Queries() {
   const { queries, stored, applications, progress, topicRate } = useQueries();
-  const example = "CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item";
+  const example =
+    "CREATE MATERIALIZED VIEW totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item";
   const create = (
     <Action
       label="Create query"
       submit="Review"
       primary
-      run={async ({ sql = "" }) => confirmScript(sql)}
+      run={async ({ sql = "", dialect }) => confirmScript({ sql, dialect: asDialect(dialect) })}
     >
       <Field label="Statements" name="sql" rows={8} placeholder={example} required />
+      <DialectSelect />
     </Action>
   );
   return (
@@ -193,7 +195,11 @@ export function Query({ name, view }: { name: string; view: string }) {
               {query.statement && (
                 <Section
                   title="Statement"
-                  actions={<span class="muted">Owned by {query.owner}</span>}
+                  actions={
+                    <span class="muted">
+                      Dialect {dialectOf(query.statement)} · Owned by {query.owner}
+                    </span>
+                  }
                 >
                   <Code text={query.statement} language="sql" />
                 </Section>
@@ -214,7 +220,11 @@ export function Query({ name, view }: { name: string; view: string }) {
 }
 
 function Controls({ name, state }: Definition) {
-  const run = (verb: string) => () => applyScript(`${verb} ${identifier(name)}`);
+  const run = (verb: string) => async () => {
+    // Unlike sql/execute, this route works while queries take all slots.
+    const sql = `${verb} ${identifier(name)}`;
+    return (await call<{ messages: string[] }>("sql/apply", { sql })).messages.join("\n");
+  };
   return (
     <>
       {state !== "paused" && (

@@ -92,12 +92,12 @@ export function RecordDetail({ topic, id }: { topic: string; id: string }) {
                 rows={headers}
                 empty={<i class="muted">none</i>}
                 columns={[
-                  { title: "Name", cell: ([name]) => name, class: "mono" },
+                  { title: "Name", cell: ([name]) => name, class: "mono spaced" },
                   {
                     title: "Value",
                     cell: ([, v]) =>
                       v && `${v.format === "hex" ? "0x" : ""}${v.text}${v.truncated ? "…" : ""}`,
-                    class: "mono",
+                    class: "mono spaced",
                   },
                 ]}
               />

@@ -13,7 +13,8 @@ import {
   type Values,
 } from "../components/forms";
 import { Badge, Empty, Failure, Warnings } from "../components/layout";
-import { Table } from "../components/table";
+import { type Column, Table } from "../components/table";
+import { escapeBidi } from "../lib/bidi";
 import { count, duration, plural, time } from "../lib/format";
 import { type Streamed, useStream } from "../lib/hooks";
 import { hrefWith, navigate, route, setParams } from "../lib/router";
@@ -42,6 +43,15 @@ function decodeCursor(text: string): Cursor {
   const ranges = text.split("_").map((range) => range.split(".").map(Number));
   return Object.fromEntries(ranges.map(([id, start, end]) => [id, { start, end }]));
 }
+
+/** Keeps a row on one line. */
+const oneLine = (text: string) => text.replace(/\r\n?|\n/g, "↵");
+
+const reasonColumn: Column<KafkaRecord> = {
+  title: "Reason",
+  cell: ({ reason }) => reason && <span title={reason}>{escapeBidi(oneLine(reason))}</span>,
+  class: "key",
+};
 
 interface Props {
   topic: string;
@@ -123,7 +133,11 @@ export function Records({ topic, scope, onlinePartitions }: Props) {
             onChange={(on) => setParams({ uncommitted: on ? 1 : null, cursor: null })}
           />
           {!live && (
-            <DownloadButtons label="Export all" formats={["csv", "jsonl"]} download={download} />
+            <DownloadButtons
+              label="Export all"
+              formats={["csv", "semicolons", "jsonl"]}
+              download={download}
+            />
           )}
           {cursor && (
             <a class="button" href={hrefWith({ cursor: null })}>
@@ -180,11 +194,14 @@ export function Records({ topic, scope, onlinePartitions }: Props) {
             title: "Value",
             cell: (r) => (
               <>
-                <Visibility of={r} /> <Preview payload={r.value} missing="tombstone" />
+                <Visibility of={r} />
+                {r.visibility !== "committed" && " "}
+                <Preview payload={r.value} missing="tombstone" />
               </>
             ),
             class: "mono fill",
           },
+          ...(search.data?.records.some((r) => r.reason) ? [reasonColumn] : []),
         ]}
       />
       {record && <RecordDetail key={record} topic={topic} id={record} />}
@@ -307,7 +324,7 @@ function Preview({ payload, missing }: { payload: Payload | null; missing: strin
   return (
     <>
       {payload.format === "hex" && <span class="muted">0x</span>}
-      <Highlighted text={payload.text} language={payload.format} />
+      <Highlighted text={oneLine(payload.text)} language={payload.format} />
       {payload.truncated && "…"}
     </>
   );

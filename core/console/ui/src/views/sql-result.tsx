@@ -5,15 +5,31 @@ import { DownloadButtons, useDownload } from "../components/download";
 import { Select } from "../components/forms";
 import { Badge, Empty, Failure, Notice, Warnings } from "../components/layout";
 import { type Column, Table } from "../components/table";
-import { duration, plural, time } from "../lib/format";
+import { duration, plural } from "../lib/format";
 import type { Streamed } from "../lib/hooks";
 import { route, setParams } from "../lib/router";
-import { isNumeric } from "../lib/sql";
+import { cellText, epochMs, isNumeric, isTime, type Script } from "../lib/sql";
 import type { SqlColumn, SqlResult, SqlRow } from "../lib/types";
 
-export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string }) {
+export const STOPPED = "The script was stopped. What it had changed until then stays in effect.";
+
+/** What the changes of a script have done. An error lists that itself. */
+export function Applied({ query: { data, phase, error } }: { query: Streamed<SqlResult> }) {
+  if (error && error.status !== 0 && error.status !== 410) return null;
+  return (
+    <>
+      {!!data?.applied.length && <Notice tone="good">{data.applied.join("\n")}</Notice>}
+      {phase === "stopped" && (data?.mode ?? "finite") === "finite" && (
+        <Notice tone="warn">{STOPPED} </Notice>
+      )}
+    </>
+  );
+}
+
+/** A download runs `script` again, so the result of a change has none. */
+export function Result({ query, script }: { query: Streamed<SqlResult>; script?: Script }) {
   const { data, phase } = query;
-  const download = useDownload("sql/download", "result", (format) => ({ sql, format }));
+  const download = useDownload("sql/download", "result", (format) => ({ ...script, format }));
   if (!data?.columns.length) {
     if (phase === "running")
       return (
@@ -21,7 +37,12 @@ export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string
           Running…
         </div>
       );
-    return data?.message ? <Code text={data.message} /> : null;
+    return (
+      <>
+        <Warnings of={[{ data }]} />
+        {data?.message && <Code text={data.message} />}
+      </>
+    );
   }
   const isChart = route().params.show === "chart";
   return (
@@ -44,11 +65,13 @@ export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string
           {phase === "done" && ` in ${duration(query.elapsedMs)}`}
         </span>
         <div class="actions">
-          <DownloadButtons
-            label="Download"
-            formats={["csv", "jsonl", "parquet"]}
-            download={download}
-          />
+          {script && (
+            <DownloadButtons
+              label="Download"
+              formats={["csv", "semicolons", "jsonl", "parquet"]}
+              download={download}
+            />
+          )}
         </div>
       </div>
       <Failure error={download.error} />
@@ -56,8 +79,8 @@ export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string
       {data.message && <Notice tone="warn">{data.message}</Notice>}
       {data.truncated && (
         <Notice tone="plain">
-          Only the {data.mode === "stream" ? "latest" : "first"} rows are shown. A download has all
-          of them.
+          Only the {data.mode === "stream" ? "latest" : "first"} rows are shown.
+          {script && " A download has all of them."}
         </Notice>
       )}
       {isChart && data.rows.length ? (
@@ -75,20 +98,19 @@ export function Result({ query, sql }: { query: Streamed<SqlResult>; sql: string
 }
 
 function tableColumn(column: SqlColumn, index: number): Column<SqlRow> {
-  const isTime = column.type === "timestamp";
+  const isNumber = column.type === "timestamp" || isNumeric(column);
   return {
     title: column.name,
     class: isNumeric(column) ? "number" : "text",
-    value: ({ [index]: cell }) => (cell && (isTime || isNumeric(column)) ? Number(cell) : cell),
-    cell: ({ [index]: cell }) =>
-      (cell && isTime ? time(Number(cell)) : cell) ?? <i class="muted">null</i>,
+    value: ({ [index]: cell }) => (cell && isNumber ? Number(cell) : cell),
+    cell: ({ [index]: cell }) => (cell && cellText(column, cell)) ?? <i class="muted">null</i>,
   };
 }
 
 function ResultChart({ columns, rows }: SqlResult) {
   const { params } = route();
   const named = (name?: string) => columns.find((column) => column.name === name);
-  const x = named(params.x) ?? columns.find((c) => c.type === "timestamp") ?? columns[0];
+  const x = named(params.x) ?? columns.find(isTime) ?? columns[0];
   const numbers = columns.filter(isNumeric);
   const y =
     numbers.find((c) => c.name === params.y) ?? numbers.findLast((c) => c !== x) ?? numbers[0];
@@ -124,6 +146,11 @@ function ResultChart({ columns, rows }: SqlResult) {
   );
 }
 
+type Key = string | null;
+
+/** Quotes tell the text "null" from a missing value. */
+const keyLabel = (key: Key) => (key === "null" ? '"null"' : (key ?? "null"));
+
 /** Makes one series for each value of `split`, over the distinct values of `x`. */
 function pivot(
   rows: SqlRow[],
@@ -132,39 +159,38 @@ function pivot(
   y: SqlColumn,
   split?: SqlColumn,
 ) {
-  const cell = (row: SqlRow, column: SqlColumn) => row[columns.indexOf(column)] ?? "null";
-  const isTime = x.type === "timestamp";
-  const isLine = isTime || isNumeric(x);
+  const cell = (row: SqlRow, column: SqlColumn) => row[columns.indexOf(column)] ?? null;
+  const isLine = isTime(x) || isNumeric(x);
+  const position = (key: Key) => (key === null ? NaN : isTime(x) ? epochMs(x, key) : Number(key));
   let keys = [...new Set(rows.map((row) => cell(row, x)))];
   if (isLine)
-    keys = keys.filter((key) => Number.isFinite(Number(key))).sort((a, b) => Number(a) - Number(b));
-  const groups = new Map<string, Map<string, number>>();
+    keys = keys
+      .filter((key) => Number.isFinite(position(key)))
+      .sort((a, b) => position(a) - position(b));
+  const groups = new Map<Key, Map<Key, number>>();
   const notes = new Set<string>();
   for (const row of rows) {
-    const [label, key, value] = [
-      split ? cell(row, split) : y.name,
-      cell(row, x),
-      Number(cell(row, y)),
-    ];
+    const [group, key] = [split ? cell(row, split) : y.name, cell(row, x)];
+    const value = Number(cell(row, y) ?? NaN);
     if (!Number.isFinite(value)) continue;
-    const points = groups.get(label) ?? new Map<string, number>();
+    const points = groups.get(group) ?? new Map<Key, number>();
     if (points.has(key)) notes.add("Rows with the same X are summed.");
-    groups.set(label, points.set(key, (points.get(key) ?? 0) + value));
+    groups.set(group, points.set(key, (points.get(key) ?? 0) + value));
   }
   if (groups.size > COLORS.length) notes.add(`Showing ${COLORS.length} of ${groups.size} series.`);
   const series = [...groups.keys()]
     .sort()
     .slice(0, COLORS.length)
     .map(
-      (label): Series => ({
-        label,
-        values: keys.map((key) => groups.get(label)?.get(key) ?? null),
+      (group): Series => ({
+        label: keyLabel(group),
+        values: keys.map((key) => groups.get(group)?.get(key) ?? null),
       }),
     );
   return {
-    x: keys.map((key, index) => (isLine ? Number(key) : index)),
-    categories: isLine ? undefined : keys,
-    isTime,
+    x: keys.map((key, index) => (isLine ? position(key) : index)),
+    categories: isLine ? undefined : keys.map(keyLabel),
+    isTime: isTime(x),
     series,
     notes: [...notes].join(" "),
   };

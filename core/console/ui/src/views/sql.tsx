@@ -1,14 +1,14 @@
 // The SQL editor. A link fills it in, but never runs it.
-import { useLayoutEffect, useState } from "preact/hooks";
-import { Code, Highlighted } from "../components/code";
-import { Action, Select, type Step } from "../components/forms";
-import { Empty, Failure, Loaded, Notice, Page } from "../components/layout";
-import { call } from "../lib/api";
-import { useApi, useStream } from "../lib/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Highlighted } from "../components/code";
+import { Action, Select, toast } from "../components/forms";
+import { Empty, Failure, Loaded, Page } from "../components/layout";
+import { refresh, useApi, useStream } from "../lib/hooks";
 import { href, navigate, route, setParams } from "../lib/router";
-import { selectAll } from "../lib/sql";
+import { asDialect, type Dialect, type Script, selectAll } from "../lib/sql";
 import type { SqlColumn, SqlResult } from "../lib/types";
-import { Result } from "./sql-result";
+import { confirmScript, DialectSelect } from "./sql-apply";
+import { Applied, Result, STOPPED } from "./sql-result";
 import { isInternal } from "./topics";
 
 interface Relation {
@@ -18,33 +18,15 @@ interface Relation {
   columns: SqlColumn[];
 }
 
-export async function applyScript(sql: string): Promise<string> {
-  return (await call<{ messages: string[] }>("sql/apply", { sql })).messages.join("\n");
-}
-
-export function confirmScript(sql: string): Step {
-  const danger = /\b(drop|terminate|replace)\b/i.test(sql);
-  const children = (
-    <>
-      <p>The cluster will execute these statements, and keep their queries running.</p>
-      <Code text={sql} language="sql" />
-      {danger && (
-        <Notice tone="warn">
-          DROP, TERMINATE and REPLACE can delete state and records permanently.
-        </Notice>
-      )}
-    </>
-  );
-  return { submit: "Apply", danger, children, run: () => applyScript(sql) };
-}
-
 export function Sql() {
   const { sql, topic } = route().params;
   const [text, setText] = useState(sessionStorage.getItem("sql") ?? "");
   const [selection, setSelection] = useState("");
-  const [executed, setExecuted] = useState("");
+  const [executed, setExecuted] = useState<{ script: Script; isChange: boolean }>();
   const catalog = useApi<{ relations: Relation[] }>("sql/catalog", {}, 30_000);
-  const query = useStream<SqlResult>("sql/run");
+  const read = useStream<SqlResult>("sql/run");
+  const change = useStream<SqlResult>("sql/execute", { isIdempotent: false });
+  const query = executed?.isChange ? change : read;
   const edit = (value: string) => {
     setText(value);
     setSelection("");
@@ -59,11 +41,29 @@ export function Sql() {
     setParams({ topic: null, sql: selectAll(stored?.name ?? topic) });
   }, [topic, !catalog.data]);
 
-  const script = selection.trim() || text;
-  const run = () => {
+  const dialect = asDialect(route().params.dialect ?? sessionStorage.getItem("dialect") ?? "");
+  const choose = (chosen: Dialect) => {
+    sessionStorage.setItem("dialect", chosen);
+    setParams({ dialect: chosen });
+  };
+  const script = { sql: selection.trim() || text, dialect };
+  // Another script would cancel a change halfway, which only Stop should do.
+  const isChanging = change.phase === "running" && (change.data?.mode ?? "finite") === "finite";
+  const wasChanging = useRef(false);
+  wasChanging.current = isChanging;
+  useLayoutEffect(() => () => void (wasChanging.current && toast(STOPPED)), []);
+  const canStart = !!script.sql.trim() && !isChanging;
+  const start = (isChange: boolean) => {
+    query.stop();
+    choose(dialect);
     setParams({ sql: text });
-    setExecuted(script);
-    query.start({ sql: script });
+    setExecuted({ script, isChange });
+    return (isChange ? change : read).start(script);
+  };
+  const run = () => canStart && start(false);
+  const apply = async () => {
+    start(true).then(refresh);
+    return "";
   };
   const select = ({ currentTarget: area }: { currentTarget: HTMLTextAreaElement }) =>
     setSelection(area.value.slice(area.selectionStart, area.selectionEnd));
@@ -95,7 +95,7 @@ export function Sql() {
             </div>
           </div>
           <div class="toolbar">
-            <button type="button" class="primary" disabled={!script.trim()} onClick={run}>
+            <button type="button" class="primary" disabled={!canStart} onClick={run}>
               {selection.trim() ? "Run selection" : "Run"}
             </button>
             {query.phase === "running" && (
@@ -105,23 +105,29 @@ export function Sql() {
             )}
             <span class="muted">Ctrl+Enter</span>
             <div class="actions">
-              {script.trim() && <Action label="Apply to cluster" {...confirmScript(script)} />}
+              {canStart && <Action label="Apply to cluster" {...confirmScript(script, apply)} />}
             </div>
           </div>
         </div>
         <aside class="card catalog stack tight" aria-label="Catalog">
+          <DialectSelect value={dialect} onChange={choose} />
           <TopicPicker />
           <Loaded from={catalog}>{({ relations }) => <Relations relations={relations} />}</Loaded>
         </aside>
       </div>
       <Failure error={query.error} />
-      {query.phase === "idle" ? (
+      {executed?.isChange && <Applied query={query} />}
+      {!executed ? (
         <Empty title="Run a query to see its result">
           A SELECT reads what the topics hold now. With <code>EMIT CHANGES</code>, the result stays
           live.
         </Empty>
       ) : (
-        <Result key={executed} query={query} sql={executed} />
+        <Result
+          key={executed.script.sql}
+          query={query}
+          script={executed.isChange ? undefined : executed.script}
+        />
       )}
     </Page>
   );

@@ -9,17 +9,32 @@ import {
   type Values,
 } from "../components/forms";
 import { Notice } from "../components/layout";
-import { call } from "../lib/api";
+import { ApiError, call } from "../lib/api";
 import { href, navigate, setParams } from "../lib/router";
 import type { KafkaRecord } from "../lib/types";
 
+const HOUR_MS = 3_600_000;
+const RETENTIONS: [ms: string, label: string][] = [
+  ["", "Broker default (usually 7 days)"],
+  [`${HOUR_MS}`, "1 hour"],
+  [`${24 * HOUR_MS}`, "1 day"],
+  [`${7 * 24 * HOUR_MS}`, "7 days"],
+  [`${30 * 24 * HOUR_MS}`, "30 days"],
+  [`${365 * 24 * HOUR_MS}`, "1 year"],
+  ["-1", "Forever"],
+];
+
 export function CreateTopic() {
-  const create = async ({ name, partitions, replicas, configs }: Values) => {
+  const create = async ({ name, partitions, replicas, retention, configs }: Values) => {
+    const all = pairs(configs);
+    if (retention && all.some(([config]) => config === "retention.ms"))
+      throw new ApiError("Retention is set twice: remove retention.ms from the configs.", 400);
+    if (retention) all.push(["retention.ms", retention]);
     await call("topic/create", {
       name,
       partitions: optionalNumber(partitions),
       replicas: optionalNumber(replicas),
-      configs: pairs(configs),
+      configs: all,
     });
     navigate(href("topic", { name }));
     return `Created ${name}`;
@@ -43,6 +58,8 @@ export function CreateTopic() {
           placeholder="Broker default"
         />
       </div>
+      <Select label="Retention" name="retention" options={RETENTIONS} />
+      <p class="muted">Older records are deleted, even if no consumer has read them.</p>
       <Field
         label="Configs, one per line"
         name="configs"

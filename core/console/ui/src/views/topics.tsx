@@ -33,6 +33,8 @@ interface TopicStats {
   consumers: Record<string, Consumer[]>;
 }
 
+type Retention = Record<"cleanup.policy" | "retention.ms" | "retention.bytes", string>;
+
 interface PartitionDetail extends Partition {
   last_stable: number | null;
   offsets: { start: number; end: number } | null;
@@ -56,6 +58,17 @@ interface Detail {
 const recordCount = (offsets: Maybe<number>, topic?: { may_be_compacted: boolean }) =>
   `${offsets && topic?.may_be_compacted ? "at most " : ""}${count(offsets)}`;
 
+function retentionText(configs: Retention): string {
+  const [ms, size] = [Number(configs["retention.ms"]), Number(configs["retention.bytes"])];
+  const policy = configs["cleanup.policy"];
+  const limits = [ms >= 0 && duration(ms), size >= 0 && `${bytes(size)} per partition`];
+  const parts = [
+    policy.includes("compact") && "Compacted",
+    ...(policy.includes("delete") ? limits : []),
+  ];
+  return parts.filter(Boolean).join(", ") || "Forever";
+}
+
 export const isInternal = (topic: string) =>
   /^(_|wellhead-(query|sql)-)|-(changelog|repartition|streams-(plan|commits|endpoints))$/.test(
     topic,
@@ -64,6 +77,11 @@ export const isInternal = (topic: string) =>
 export function Topics() {
   const list = useApi<{ topics: Summary[] }>("topics");
   const stats = useApi<TopicStats>("topics/stats", list.data ? {} : null);
+  const retention = useApi<{ topics: Record<string, Retention> }>(
+    "topics/retention",
+    list.data ? {} : null,
+    30_000,
+  );
   const rateOf = useRates(stats.data?.topics);
   const { internal, q } = route().params;
   const complete = (topic: Summary) => {
@@ -109,6 +127,13 @@ export function Topics() {
               },
               numeric("Partitions", (t) => t.partitions),
               numeric("Replicas", (t) => t.replicas),
+              {
+                title: "Retention",
+                cell: (t) => {
+                  const configs = own(retention.data?.topics, t.name);
+                  return configs && retentionText(configs);
+                },
+              },
               {
                 ...numeric("Records", (t: Summary) => complete(t)?.records),
                 cell: (t) => recordCount(complete(t)?.records, complete(t)),
