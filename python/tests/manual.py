@@ -123,7 +123,7 @@ def write_script(block: Block, scratch: Path, addresses: dict[str, str]) -> Path
     path, module = shlex.quote(str(source)), shlex.quote(str(REPO / "go"))
     broker, _, registry = addresses.values()
     commands = {
-        "sql": f"wellhead sql -b {broker} -r http://{registry} -f {path}",
+        "sql": f"wellhead shell {broker} -r http://{registry} -f {path}",
         "go": f"go build -C {module} -o {path}.bin {path}; {path}.bin",
     }
     if block.language not in commands:

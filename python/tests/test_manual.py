@@ -5,7 +5,7 @@
 - Each page has its own network namespace, so no block can reach a real broker, not even through
   a default address.
 - Shell blocks share one `bash -eo pipefail`, and Python blocks share one interpreter. Each SQL
-  block is one run of `wellhead sql`. Each Go block is a whole program.
+  block is one run of `wellhead shell`. Each Go block is a whole program.
 - A block after the line `<!-- output -->` is the expected standard output of the block before it.
   In it, `...` matches any text.
 - A block after the line `<!-- not run: REASON -->` is not run.

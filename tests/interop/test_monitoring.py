@@ -26,7 +26,7 @@ EDITS = [
 #: Turns the page's queries into DuckDB views.
 TO_DUCKDB = [
     (r"CREATE OR REPLACE SINK.*|WITH \(.*?\)|PARTITION BY service|EMIT FINAL", ""),
-    (r"\b(STREAM|TABLE)\b", "VIEW"),
+    (r"\b(STREAM|MATERIALIZED VIEW)\b", "VIEW"),
     (r"AS ms\b", "AS ms, time // 60000 * 60000 AS window_start"),
     (r"TUMBLE.*", "window_start"),
 ]
@@ -131,13 +131,13 @@ class Services:
 def edit_and_kill(nodes, postgres, pager):
     services, script = Services(nodes), re.findall(r"```sql\n(.*?)```", PAGE, re.S)[0]
     services.run_for_a_minute()
-    nodes.run("sql", "--server", "-e", script)
+    nodes.run("shell", "-c", script)
     for node, (old, new) in zip(nodes.all, EDITS, strict=True):
         services.run_for_a_minute()
         eventually(lambda: (len(nodes.up()), nodes.status().get("behind")), (3, 0))
         assert script.count(old) == 1
         script = script.replace(old, new)
-        nodes.run("sql", "--server", "-e", script)
+        nodes.run("shell", "-c", script)
         node.kill()
         services.run_for_a_minute()
         services.load_oracle(script)

@@ -47,7 +47,7 @@ class Pipeline:
 
     def start(self) -> None:
         self.nodes.together()
-        self.nodes.run("sql", "--server", "-e", SQL)
+        self.nodes.run("shell", "-c", SQL)
         self.producer = until(lambda: self.post("/producers", ""))["producer"]
 
     def post(self, path: str, body: str) -> Row | None:
