@@ -305,7 +305,9 @@ SELECT * FROM "user" ORDER BY name""")
     apply('DROP TABLE "user" CASCADE')
     tab.sees("stores no streams")
 
-    tab.run("SELECT ARRAY[10, 20][1]")
+    # The catalog can change before the script ends. Unlike the shortcut, the button waits for that.
+    tab.fill({"SQL": "SELECT ARRAY[10, 20][1]"})
+    tab.press("Run")
     expect(tab.rows("Result")).to_have_text(["10"])
     tab.field("Dialect").select_option("classic")
     tab.follow("Topics", "SQL")

@@ -313,7 +313,7 @@ def test_the_directory_of_a_stopped_node_does_not_apply_to_its_successor(tmp_pat
     successor.port = stopped.port
     successor.start()
     try:
-        for line in ("topic create orders", "acl list"):
+        for line in ("topic create orders", "topic list"):
             command = [WELLHEAD, *line.split(), "-b", successor.address]
             subprocess.run(command, cwd=tmp_path, check=True, timeout=120)
     finally:
