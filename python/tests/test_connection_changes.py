@@ -211,3 +211,24 @@ def test_no_insert_bypasses_a_constraint(db):
         with pytest.raises(dbapi.ProgrammingError, match="would bypass the defaults and"):
             db.execute(insert)
     assert db.execute("SELECT * FROM t").fetchall() == []
+
+
+def test_many_upserts_say_how_many_rows_a_failure_leaves(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n > 0))")
+    upsert = "INSERT INTO t VALUES (?, ?) ON CONFLICT (id) DO UPDATE SET n = t.n - excluded.n"
+    with pytest.raises(dbapi.IntegrityError, match="2 of 3 rows were written before"):
+        db.executemany(upsert, [(1, 1), (1, 3), (2, 5)])
+    assert sorted(db.execute("SELECT * FROM t")) == [(1, 1), (2, 5)]
+
+
+def test_a_producer_may_spell_a_uuid_in_upper_case(db):
+    upper = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"
+    db.execute("""CREATE TABLE t (id uuid);
+        CREATE MATERIALIZED VIEW v AS SELECT id, count(*) AS n FROM t GROUP BY id""")
+    db.execute("INSERT INTO t VALUES (?)", [upper])
+    producer = wellhead.Producer({"bootstrap.servers": db.bootstrap_servers})
+    producer.produce("t", f'{{"id": "{upper}"}}')
+    producer.flush()
+
+    assert db.execute("SELECT count(*) FROM t WHERE id = ?", [upper]).fetchall() == [(2,)]
+    assert db.execute("SELECT * FROM v").fetchall() == [(upper.lower(), 2)]

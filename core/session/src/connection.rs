@@ -163,7 +163,15 @@ impl Connection {
         let mut count = 0;
         for at in 0..statements.len() {
             let output = self.statement(&statements[at..=at], 0, keep_waiting);
-            let output = output.map_err(|e| if is_merged { e } else { in_row(at + 1, e) })?;
+            let output = output.map_err(|e| match (is_merged, count) {
+                (false, _) => in_row(at + 1, e),
+                (true, 0) => e,
+                (true, _) => e.reworded(format!(
+                    "{}. {count} of {} rows were written before, and need not be the first ones",
+                    e.message(),
+                    sets.len()
+                )),
+            })?;
             count += output.row_count.unwrap_or(0);
             total.warnings.extend(output.warnings);
         }

@@ -81,8 +81,8 @@ class Connection:
     def executemany(self, statement: str, parameters: Iterable[Parameters]) -> Cursor:
         """Runs one INSERT, UPDATE or DELETE for each set of values.
 
-        The rows of INSERT ... VALUES travel together, and none is written if one is invalid. For
-        that, DO UPDATE must take its values from `excluded`, and not from parameters.
+        The rows of INSERT ... VALUES travel together, and none is written if one is invalid. If
+        DO UPDATE has parameters or meets a key twice, the error says how far the call has come.
         """
         return self.cursor().executemany(statement, parameters)
 

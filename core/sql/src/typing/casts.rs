@@ -79,12 +79,13 @@ pub(super) fn uncounted(value: Typed) -> Typed {
     }
 }
 
-/// Normalizes the text of a source's time or interval, so that equal values are equal strings.
+/// Normalizes the text of a source's time, interval or UUID, so that equal values are equal.
 pub fn scanned(column: Typed) -> Typed {
     match column.ty {
         SqlType::Time => Typed::of_micros(column.micros()),
         SqlType::Interval => Typed::of_packed(column.packed()),
         SqlType::PgInterval => postgres::of_packed(postgres::packed(column)),
+        SqlType::PgUuid => Typed::new(call("_pg_uuid", [column.expr]), SqlType::PgUuid),
         SqlType::PgTimestamp | SqlType::PgTimestampTz => {
             let ty = column.ty.clone();
             postgres::of_micros(postgres::micros(column), &ty)

@@ -272,14 +272,14 @@ mod tests {
 
         let (mut operator, mut size) = (ClockFilter::new(&plan, at, &filter).unwrap(), 0);
         let step = |(now_ms, op): &(i64, Option<Op>)| {
-            let (mut tables, globals, mut counters, mut told) = Default::default();
+            let (mut tables, globals, mut counters, mut dropped) = Default::default();
             let globals: HashMap<_, _> = globals;
             let mut cx = Cx {
                 tables: &mut tables,
                 globals: &globals,
                 out: Vec::new(),
                 counters: &mut counters,
-                told: &mut told,
+                told: &mut dropped,
                 at: (&plan, at),
             };
             let time = Arc::new(TimestampMillisecondArray::from_iter_values([10]));
