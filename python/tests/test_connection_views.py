@@ -244,3 +244,17 @@ def test_a_connection_in_another_zone_is_told_that_files_are_in_utc(db, tmp_path
     with pytest.warns(dbapi.Warning, match="read as UTC"):
         found = rows(db, f"SELECT at AT TIME ZONE 'UTC' FROM '{path}'")
     assert found == [(datetime(2024, 7, 1, 12),)]
+
+
+@pytest.mark.parametrize(
+    ("x_scale", "y_scale", "offset"), [(1e9, 1e-6, 0), (1e-6, 1e9, 0), (1, 1, 1e9), (1, -1, 0)]
+)
+def test_a_correlation_keeps_its_digits_at_any_scale(db, x_scale, y_scale, offset):
+    db.execute("""CREATE TABLE t (x float8, y float8);
+        CREATE MATERIALIZED VIEW v AS SELECT corr(y, x) AS r, covar_samp(y, x) AS c,
+          regr_r2(y, x) AS r2, regr_slope(y, x) AS slope FROM t""")
+    points = [(offset + n * x_scale, offset + n * y_scale) for n in (1, 2, 4)]
+    db.executemany("INSERT INTO t VALUES (?, ?)", points)
+
+    expected = (1 if y_scale > 0 else -1, 7 / 3 * x_scale * y_scale, 1, y_scale / x_scale)
+    assert rows(db, "SELECT * FROM v") == [pytest.approx(expected, rel=1e-9, abs=0)]

@@ -160,8 +160,10 @@ impl Binder<'_> {
     }
 }
 
-/// The definition of an aggregate of two variables, in both dialects. Variances can be retracted,
-/// and unlike sums of products they keep their precision when the means are large.
+/// The definition of an aggregate of two variables, in both dialects, by aggregates that retract.
+///
+/// A mean of products loses digits if both means are large, and a difference of variances if the
+/// scales differ. So the covariance is computed in the way that has the lower bound on its error.
 pub(super) fn statistic(name: &str) -> Option<String> {
     if !["corr", "covar_", "regr_"].iter().any(|family| name.starts_with(family)) {
         return None;
@@ -169,15 +171,20 @@ pub(super) fn statistic(name: &str) -> Option<String> {
     let paired =
         |own, other| format!("CASE WHEN {other} IS NOT NULL THEN CAST({own} AS float) END");
     let (y, x) = (paired("$1", "$2"), paired("$2", "$1"));
-    let covariance = |of: &str| format!("(({of}({x} + {y}) - {of}({x} - {y})) / 4)");
     let (var_x, var_y) = (format!("var_pop({x})"), format!("var_pop({y})"));
-    let slope = format!("{} / nullif({var_x}, 0)", covariance("var_pop"));
-    let ratio = format!("{} / sqrt({var_x} * {var_y})", covariance("var_pop"));
+    let [size_x, size_y] = [&x, &y].map(|v| format!("(abs(avg({v})) + sqrt(var_pop({v})))"));
+    let covariance = format!(
+        "CASE WHEN {size_x} * {size_y} < ({size_x} + {size_y}) * sqrt({var_x} + {var_y}) \
+         THEN avg({x} * {y}) - avg({x}) * avg({y}) \
+         ELSE (var_pop({x} + {y}) - var_pop({x} - {y})) / 4 END"
+    );
+    let slope = format!("{covariance} / nullif({var_x}, 0)");
+    let ratio = format!("{covariance} / sqrt({var_x} * {var_y})");
     let corr = format!("greatest(-1, least(1, {ratio}))");
 
     Some(match name {
-        "covar_pop" => covariance("var_pop"),
-        "covar_samp" => covariance("var_samp"),
+        "covar_pop" => covariance,
+        "covar_samp" => format!("{covariance} * count({x}) / nullif(count({x}) - 1, 0)"),
         "corr" => format!("CASE WHEN {var_x} > 0 AND {var_y} > 0 THEN {corr} END"),
         "regr_slope" => slope,
         "regr_intercept" => format!("avg({y}) - avg({x}) * {slope}"),
