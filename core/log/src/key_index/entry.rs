@@ -1,4 +1,15 @@
 //! Index entries, and how a segment's batches yield them.
+//!
+//! | Position | Bytes | Field |
+//! |---|---|---|
+//! | 0 | 5 | the top 40 bits of the key's XXH64 |
+//! | 5 | 3 | the record's position in its batch; 0 for the whole batch |
+//! | 8 | 4 | the record's offset; for a whole batch, that of the last record with the hash |
+//! | 12 | 4 | the batch's position in the segment |
+//! | 16 | 4 | the CRC-32C of the batch header, XOR that of the record if the entry names one |
+//!
+//! A hash gets one entry for the whole batch if the batch is compressed, has 16 MiB or more, or has
+//! at most 4 KiB per record with that hash.
 
 use crate::batch::BatchHeader;
 use twox_hash::XxHash64;

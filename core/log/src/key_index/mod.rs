@@ -4,7 +4,7 @@
 //! batches indexed by its memory table, and an unindexed tail, which searches scan. Losing any part
 //! of the index only lengthens the tail. Appends never touch the index.
 //!
-//! Each replica derives the index from its own log. docs/internals/format.md has the file format.
+//! Each replica derives the index from its own log. `run` has the file format.
 //!
 //! | Event | Effect on the index |
 //! |---|---|

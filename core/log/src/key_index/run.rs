@@ -2,6 +2,35 @@
 //!
 //! Hashes are uniform, so a hash determines its directory block without a search. That block has
 //! a partition of the Bloom filter and the entry range of each of its buckets.
+//!
+//! A `.keyindex` file is a sequence of runs. A block has 1,020 bytes of zero-padded payload and a
+//! 4-byte checksum. Integers are big-endian, and offsets are relative to the segment's base offset.
+//!
+//! A new run is appended, header last, and supersedes the runs whose range it covers. A run that
+//! starts at the beginning of the segment replaces the file through `BASE.keyindex.tmp`. Runs are
+//! not synced.
+//!
+//! **Header.** Its checksum is the CRC-32C of the payload.
+//!
+//! | Position | Bytes | Field |
+//! |---|---|---|
+//! | 0 | 4 | `WKI1` |
+//! | 4 | 8 | hash seed: the XXH64 of the topic id |
+//! | 12 | 16 | the previous run's end boundary, or zeros |
+//! | 28 | 16 | end boundary: the position and offset after the last batch, that batch's position, and the CRC-32C of its 61-byte header |
+//! | 44 | 4 | number of entries |
+//! | 48 | 4 | number of directory blocks |
+//! | 52 | 4 | number of distinct hashes |
+//!
+//! The checksum of any other block is the XOR of its payload's CRC-32C, the CRC-32C of the header's
+//! first 52 bytes, and its number in the run. So a block from another place or run does not verify.
+//!
+//! **Directory block.** The hash space is divided evenly into buckets, 32 per block. A block has 33
+//! entry numbers of 4 bytes, which delimit its buckets, and an 888-byte Bloom filter of their
+//! hashes (7 probes, at least 11 bits per hash on average).
+//!
+//! **Entry block.** It has 51 entries of 20 bytes, sorted by hash and offset. `entry` has their
+//! layout.
 
 use super::entry::{Boundary, Entry, HASH_BITS, word};
 use super::memory::KeyIndexMemory;
