@@ -1,10 +1,15 @@
 //! A segment's sparse indexes (Kafka's `OffsetIndex` and `TimeIndex`). `.index` entries have a
 //! 4-byte relative offset and a 4-byte position; `.timeindex` entries have an 8-byte timestamp and
-//! a 4-byte relative offset. Both columns are big-endian and increasing.
+//! a 4-byte relative offset. Both columns are big-endian and increasing, and there is no padding.
+//!
+//! The offset index has an entry for about every `index.interval.bytes` of log: a batch's last
+//! offset, minus the segment's first, and that batch's position. The time index gets an entry with
+//! it, and one more when the segment is sealed: the largest timestamp so far in milliseconds, and
+//! the last offset of the first batch that has it.
 //!
 //! Indexes are derived data. Callers check an entry against its batch, and rebuild the index on a
-//! mismatch. A truncated index only makes lookups slower, so entries are buffered, written with one
-//! pwrite and never synced.
+//! mismatch. A truncated index only makes lookups slower, so entries are buffered, written a few
+//! hundred at a time with one pwrite, and never synced.
 
 use crate::error::LogError;
 use crate::files::{FilePool, LogFile, is_permanent_open_error, replace};

@@ -4,6 +4,16 @@
 //! The entries are served from memory. The `.txnindex` file is never synced and has no checksum, so
 //! a lost one would look like "nothing aborted". Producer snapshots therefore record a
 //! [`TxnIndexChecksum`] of each, and a file that does not match is rebuilt from the log.
+//!
+//! The file has 34 big-endian bytes per abort marker that ended a transaction with records:
+//!
+//! | position | bytes | field |
+//! |---|---|---|
+//! | 0 | 2 | version, 0 |
+//! | 2 | 8 | producer id |
+//! | 10 | 8 | the transaction's first offset |
+//! | 18 | 8 | the marker's offset |
+//! | 26 | 8 | the last stable offset after the marker |
 
 use crate::error::LogError;
 use crate::files::{read_derived, remove_if_exists, replace};
