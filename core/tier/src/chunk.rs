@@ -1,4 +1,9 @@
 //! A chunk: unchanged record batches, an optional key table, and a footer that lists the blocks.
+//!
+//! The footer divides the batches into *blocks* of 256 KiB, each with its last offset, largest
+//! timestamp and a CRC-32C, since a batch's own CRC omits its offset. It also lists all aborted
+//! transactions that overlap the chunk (KAFKA-16780). The key table is there with
+//! `wellhead.key.index`.
 
 use crate::codec;
 use crate::key_table::KeyTableBuilder;

@@ -1,4 +1,5 @@
 //! The encoding of manifests, pages and footers: a line with the format and a CRC-32C, then JSON.
+//! The line is `wellhead-tier 1 CRC`.
 
 use bytes::Bytes;
 use serde::Serialize;

@@ -5,7 +5,12 @@
 //!
 //! A chunk has no table if it was uploaded before the index was enabled, or has over 4 million
 //! pairs. A page has none if one of its chunks has none, or if their tables exceed 16 MiB together.
-//! docs/internals/format.md has the format.
+//!
+//! A chunk has its table between its batches and its footer, and a page starts with the merged
+//! table of its chunks. A pair has the hash (4 bytes, big-endian) and the part (1 byte). A key is
+//! in the slice of its hash modulo their count. A slice has a checksum, the number of its pairs (4
+//! bytes each), and the pairs. The checksum is the CRC-32C of the rest, XOR the slice's number. If
+//! there are several slices, each is padded to 64 KiB.
 
 use crate::chunk::{Block, has_data};
 use crate::codec::damaged;

@@ -5,7 +5,7 @@
 //!
 //! Chunks are offset ranges and not segments, because replicas roll at different offsets, and a
 //! default segment stays open for 1 GiB or a week. A chunk fits one request, so there is no
-//! multipart upload. docs/internals/format.md describes the objects.
+//! multipart upload. docs/internals/format.md lists the objects.
 //!
 //! | module | purpose |
 //! |---|---|

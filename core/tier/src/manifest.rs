@@ -1,4 +1,7 @@
 //! The manifest of an archive, and the decisions that change it.
+//!
+//! A manifest has its writer, the topic's name and settings, the offsets, the leader epochs and the
+//! chunks. Each 128 chunks move into a *page*, except for the oldest and the newest.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
