@@ -1,5 +1,8 @@
 //! Declares a topic's purpose, as a private resource type of IncrementalAlterConfigs. Nodes of
-//! earlier releases thus forward it to the controller. docs/internals/format.md has the format.
+//! earlier releases thus forward it to the controller.
+//!
+//! A request has a single resource of type 0x58, named as the topic, whose only entry has the
+//! purpose as its value.
 
 use super::request::RequestContext;
 use crate::node::Node;

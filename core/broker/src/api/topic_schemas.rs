@@ -2,7 +2,10 @@
 //! Nodes of earlier releases thus forward a change to the controller.
 //!
 //! A schema describes records, so it has their ACLs: Write changes it, and Read or Write reads it.
-//! docs/internals/format.md has the wire format.
+//!
+//! A request has a single resource of type 0x57, named as the topic. Its entries are `version`,
+//! then each `chunk`. A change with another version than the current one fails with
+//! INVALID_UPDATE_VERSION, and the client merges again.
 
 use super::codes::default_message;
 use super::request::RequestContext;

@@ -1,4 +1,5 @@
-//! The transport of stored topic schemas (docs/internals/format.md). Not a stable interface.
+//! The transport of stored topic schemas, which the broker's `api::topic_schemas` describes. Not a
+//! stable interface.
 
 use super::Admin;
 use super::call::AdminCall;

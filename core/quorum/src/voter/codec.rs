@@ -1,6 +1,10 @@
 //! Big-endian encoding of openraft's types for messages, the Raft log and the state file. The
 //! decoder checks lengths before it allocates, and rejects values that would violate openraft's
 //! assertions.
+//!
+//! The Raft log, `__cluster_quorum-0`, has one record per batch. An entry's index is its offset,
+//! and its term is the leader epoch. The value is a type byte (0 blank, 1 metadata batch as
+//! proposed, 2 membership) and the payload. An entry id is a term and an index, both u64.
 
 use super::types::{LogId, Membership, StoredMembership, Vote, log_id};
 use crate::batch::MetadataBatch;

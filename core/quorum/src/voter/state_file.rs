@@ -2,6 +2,13 @@
 //! atomically and durably before any message depends on it.
 //!
 //! After a failed replacement either version may be on disk, so all further changes fail.
+//!
+//! The file has `WhQ1`, a CRC-32C (u32) of the rest, and three optional fields, each after a
+//! presence byte:
+//!
+//! 1. the vote: term u64, voter u64 and a committed flag;
+//! 2. the last purged entry;
+//! 3. the newest snapshot: last entry, membership, metadata end offset u64 and last epoch i32.
 
 use super::codec::{Malformed, Reader, Writer};
 use super::types::{LogId, StoredMembership, Vote};
