@@ -1,5 +1,10 @@
 //! Groups and offsets as the records of `__consumer_offsets`, in Kafka's own form: a key begins
 //! with its type and a value with its version, both 16 bits big-endian.
+//!
+//! A classic group is written when its assignment is complete and when it becomes empty. After a
+//! restart during a rebalance, members find the previous generation and rejoin. An offset with a
+//! topic id is valid only for that topic. Deletion writes the offsets' tombstones before the
+//! group's.
 
 use super::effects::KeyValue;
 use super::membership::GroupType;

@@ -1,5 +1,9 @@
 //! Records of the image as the metadata log keeps them: Kafka's metadata records in KRaft's frame,
 //! which is `frame version: uvarint (1) | record type: uvarint | record version: uvarint | body`.
+//!
+//! Kafka writes more record types. Type 5 changes a partition: null means no change, and a leader
+//! other than -2 starts a leader epoch. Types 23, 24 and 25 begin, end and abort a metadata
+//! transaction.
 
 use super::{
     Broker, Endpoint, FeatureRange, Partition, PartitionChange, Rate, Record, Resource, Token,

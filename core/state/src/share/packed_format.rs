@@ -2,6 +2,10 @@
 //!
 //! A range is one byte of the bits below, followed by the fields that they announce, in that order.
 //! Numbers are zigzag varints. An omitted value is that of the previous unfinished range.
+//!
+//! In `__share_group_state`, the batches beyond a record's first 896 KiB follow in update records,
+//! in `PackedBatches`. Their snapshot is marked `Continued` and is merged on replay, so a crash
+//! between the records loses nothing.
 
 use super::state_batch::{BatchFields, StateBatch, StateRange};
 use wellhead_base::{Code, Error, Result};
