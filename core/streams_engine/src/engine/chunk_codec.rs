@@ -1,8 +1,21 @@
-//! A chunk as bytes, column by column, for repartition topics and for rows that wait on disk. The
-//! layout is in docs/internals/state-format.md.
+//! A chunk as bytes, column by column, for repartition topics and for rows that wait on disk.
 //!
 //! Integers are stored as their distance from the least one, in as few bytes as the greatest needs
 //! (frame-of-reference encoding). Times and offsets then usually take two bytes each.
+//!
+//! After the number of rows come their times, packed; optional source offsets, packed; optional
+//! changes, a u8 each; optional headers, a length and bytes each; and the columns. A *length* is a
+//! base-128 varint.
+//!
+//! An optional part follows a u8 that is 1 if it is present. *Packed* integers are their minimum as
+//! an i64, a width u8 of 0, 1, 2, 4 or 8, and each one's distance from the minimum in that many
+//! little-endian bytes. A column is an optional Arrow validity bitmap, and then its values:
+//!
+//! | type | values |
+//! |---|---|
+//! | int, timestamp, the bits of a float | packed |
+//! | string, json, bytes | their lengths, packed, and then all their bytes |
+//! | others | a length and a row of that one column each |
 
 use crate::chunk::{Chunk, Op, Origin};
 use crate::headers::{Headers, is_well_formed};

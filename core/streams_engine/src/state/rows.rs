@@ -1,8 +1,22 @@
-//! The row encoding of stores, changelogs and repartition topics: docs/internals/state-format.md.
+//! The row encoding of stores, changelogs and repartition topics.
 //!
 //! Each column is a presence byte (0: null) followed by the value. `Ordered` preserves the sort
 //! order, for keys; `Plain` is shorter and faster, for values. The encoding is stable across
 //! releases.
+//!
+//! The elements of lists, structs and maps are encoded like columns. Integers are big-endian, and a
+//! *length* is a base-128 varint, least significant first.
+//!
+//! | type | encoding |
+//! |---|---|
+//! | bool | one byte |
+//! | int, timestamp | 8 bytes, sign bit inverted |
+//! | float | 8 bytes, sign bit inverted, or all bits if negative; in keys, minus zero and NaN are normalized |
+//! | decimal | 16 bytes, sign bit inverted |
+//! | text, JSON, bytes | in values, length-prefixed; in keys, terminated by `00 00` with zero escaped as `00 ff`, which preserves the sort order |
+//! | list | the count as a length, then the items |
+//! | struct | the fields in order |
+//! | map | the count, then keys and values sorted by key |
 
 use crate::chunk::kernel;
 use crate::types::{Type, nested};
