@@ -3,7 +3,8 @@
 //!
 //! Records are copied once, into the arena, with key, value and headers adjacent. A batch owns
 //! everything that its view points to. Integers are in host byte order, and arena offsets count
-//! from its first byte.
+//! from its first byte. Go receives slices of the arena, whereas Python receives Arrow through the
+//! C data interface.
 
 use crate::boundary::flags;
 use std::ptr;

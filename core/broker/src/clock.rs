@@ -2,6 +2,9 @@
 //!
 //! `cluster::clock_check` samples the voters' clocks. Their median is kept as an offset from the
 //! monotonic clock, so a step of the local clock shows at once, without another sample.
+//!
+//! Expiry reads `Clock::expiry_ms`, which has no value while the quorum does not confirm the node's
+//! clock.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;

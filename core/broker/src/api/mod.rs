@@ -5,6 +5,10 @@
 //! - A SASL listener serves only the handshake before authentication.
 //! - A malformed request, or an inter-broker request from a client, closes the connection and is
 //!   logged.
+//!
+//! Requests of one connection are pipelined. A request that changes topics, records, groups or
+//! settings delays the following ones. Transactional batches are verified concurrently and appended
+//! in order, so a client must await them before EndTxn.
 
 mod acls;
 mod add_offsets_to_txn;

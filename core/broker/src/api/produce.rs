@@ -1,5 +1,8 @@
 //! Produce. Batches are appended on arrival, without copying the frame. Only the wait for acks=all
 //! and the verification of a transaction are asynchronous.
+//!
+//! A request is read into one buffer and decoded as borrowed views. Its batches are validated and
+//! assigned offsets in place, then appended with one write.
 
 use super::request::{RequestBody, RequestContext};
 use super::txn_verification::{TxnProducer, TxnProtocol, append_when_verified, verify};

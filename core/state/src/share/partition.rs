@@ -3,6 +3,8 @@
 //! Only unfinished records have an entry, so the start offset is that of the first entry. A change
 //! takes effect at once and is never rolled back: the driver retries its write until it is durable,
 //! or drops the whole machine.
+//!
+//! It tracks ranges of offsets, and concurrent acknowledgements share one write and one fsync.
 
 pub(super) mod acknowledge;
 pub(super) mod acquire;

@@ -1,4 +1,8 @@
 //! Fetch: reads the partitions of a fetch session, and waits if there are too few records.
+//!
+//! A response is a list of buffers and file ranges, which are sent by `sendfile`. They are read and
+//! copied instead for TLS, on macOS, or where SIGPIPE would terminate the host process. In process
+//! they are shared buffers. Appends wake waiting fetches; there is no polling.
 
 mod follower;
 mod params;
