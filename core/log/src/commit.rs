@@ -5,10 +5,15 @@
 //!
 //! Appended data is synced only here and during recovery. A failed sync takes the directory offline
 //! and is never retried: the kernel may have dropped the pages, and would report the retry as a
-//! success.
+//! success. It also marks the unwritten pages clean, so a restarted process would still read them.
+//! The node therefore creates `.wellhead-sync-failed`, which makes the next recovery rewrite the
+//! data that it reads.
 //!
 //! `sync_group` chooses between the journal ([`crate::journal`]), for small writes to many files,
-//! and syncing the segments directly.
+//! and syncing the segments directly; `journal::cheaper` has the rule and its measurements. Up to
+//! eight partitions sync their segments at once, each on a thread, and none of them is acknowledged
+//! before all have succeeded. Segments are not preallocated, since recovery and Kafka's tools rely
+//! on their length.
 //!
 //! A partition looks synced once a commit has claimed its pending sync. So the journal frees space
 //! before that point. Afterwards it could overwrite the only durable copy of those records.

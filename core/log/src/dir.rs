@@ -3,6 +3,10 @@
 //! This module runs the commit thread and manages the clean-shutdown marker. The marker is durably
 //! removed before the first write, and is written again only if all data is durable and no
 //! partition has failed. See also [`crate::store`] and [`crate::shared`].
+//!
+//! A journal found next to the marker is stale and is removed. A shutdown during recovery continues
+//! for half a second, then leaves the rest to the next start and writes no marker. Recovered
+//! partitions have a new recovery point and are not scanned again.
 
 use crate::case_folding;
 use crate::checkpoint as files;

@@ -2,7 +2,8 @@
 //!
 //! A virtual machine has a quota of disk operations and CPU time per time window, and stalls until
 //! the window ends once it is used up. Back-to-back syncs reach it at a modest load, and the stall
-//! becomes the p99. Fewer, larger groups avoid that, at the price of a higher median.
+//! becomes the p99. Fewer, larger groups avoid that, at the price of a higher median. Paced commits
+//! start at least 0.6 ms apart.
 //!
 //! Commits are judged in rounds. Pacing starts after two rounds of rapid commits with stalls. It
 //! ends after a while, to find out whether it is still needed, and at once if it fails:

@@ -4,6 +4,16 @@
 //! file then takes back what is left, before the journal or another process uses it.
 //!
 //! With a reserve of 0, retention keeps its usual interval on a full disk.
+//!
+//! Each class of writes leaves a share of the reserve to the more urgent ones:
+//!
+//! | writes | leave |
+//! |---|---|
+//! | produced and replicated records | all of it |
+//! | offset commits and other coordinator records | three quarters |
+//! | transaction markers and the transaction log | half |
+//! | metadata, such as a deletion or a new `retention.ms` | a quarter |
+//! | checkpoints and producer snapshots, which replace older files; journal replay; the copy that frees a tiered partition's segment | nothing |
 
 use crate::error::LogError;
 use crate::files::BLOCK_BYTES;
