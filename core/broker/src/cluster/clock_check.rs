@@ -1,5 +1,6 @@
 //! Samples the voters' wall clocks for [`crate::clock`], and reports while expiry is suspended.
 //!
+//! A node asks at every tenth heartbeat. With fewer than three voters it asks all unfenced brokers.
 //! The request is a ping without a body. Release 0.3 responds without a time, and so abstains.
 
 use super::{Cluster, heartbeat};

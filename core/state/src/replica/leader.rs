@@ -5,6 +5,9 @@
 //! members, and only as far as all current and proposed members have acknowledged. So every
 //! electable replica has all committed records, even if an AlterPartition request is delayed or its
 //! response is lost.
+//!
+//! A proposed replica counts as in sync until the partition epoch changes, so a leader whose
+//! proposal is rejected or lost proposes again, if only the current ISR.
 
 use super::{EpochEnd, ReplicaEnds};
 use crate::bugs::{self, Bug};

@@ -7,6 +7,9 @@
 //! 2. the controller removes it from the ISR and the ELR, and begins a new leader epoch;
 //! 3. once this node has applied that change, the log is truncated and opened again;
 //! 4. it catches up like any follower.
+//!
+//! The replica also forgets its high watermark, because the files may be an older copy that ends in
+//! uncommitted records.
 mod report;
 
 use super::{Cluster, Membership, roles};
