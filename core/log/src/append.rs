@@ -2,7 +2,8 @@
 //!
 //! Every record of a producer's batch is checked, so acknowledged data is readable and matches its
 //! batch header. A valid batch is written unchanged. A wrong max timestamp is patched in place. A
-//! batch is rewritten if the topic uses another codec or some clients could not decode it.
+//! batch is rewritten if the topic uses another codec or some clients could not decode it, as when
+//! its offsets are out of order.
 
 use crate::batch::{BatchHeader, parse_marker};
 use crate::config::{Compression, KeyPlacement, LogConfig};

@@ -7,6 +7,9 @@
 //!
 //! Producers expire by the wall-clock time of their last append. Record timestamps would expire a
 //! producer that backfills old events. A producer with an open transaction never expires.
+//!
+//! After a restart or truncation, a marker above the high watermark may already count towards the
+//! last stable offset, as in Kafka. That is safe, since the coordinator's decision is final.
 
 use crate::batch::BatchHeader;
 use crate::error::AppendError;

@@ -2,6 +2,9 @@
 //!
 //! Position hints let sequential readers skip the index. Reads work on a snapshot and hold no lock
 //! during I/O. A position is only used with the file that it was found in.
+//!
+//! Between segments, a read checks that the offsets are contiguous, with one cached scan of the
+//! last headers. It stops before a gap that compaction does not explain.
 
 use crate::batch::{BatchHeader, HeaderScan};
 use crate::error::LogError;

@@ -2,6 +2,8 @@
 //!
 //! Appends are verified when written. Data from an earlier run is verified once, on its first read,
 //! so that bit rot does not reach consumers that skip CRC checks.
+//!
+//! A fetch of a corrupt batch fails. Retention, compaction and timestamp lookups skip it.
 
 use crate::batch::{CrcScan, ScanError};
 use parking_lot::Mutex;

@@ -5,6 +5,9 @@
 //! - No call terminates the process with SIGPIPE.
 //! - If a file is shorter than its range, the frame cannot be completed and the connection must
 //!   close.
+//!
+//! SIGPIPE is suppressed with MSG_NOSIGNAL, or blocked on the threads that call `sendfile`. macOS
+//! uses SO_NOSIGPIPE.
 
 use crate::Part;
 use bytes::{Buf, BufMut, BytesMut};
