@@ -1,4 +1,7 @@
 //! Reads a Parquet footer and corrects what some writers get wrong in it.
+//!
+//! Wrong row counts and dictionary offsets are corrected; such a file is read without filter
+//! pushdown.
 
 use arrow_schema::{DataType, FieldRef, Fields, Schema, TimeUnit};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
