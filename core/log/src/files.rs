@@ -3,9 +3,6 @@
 //! A [`LogFile`] opens on demand, and the pool closes the oldest idle files above its limit. Files
 //! with unsynced bytes are pinned, because closing one could lose a write-back error. A retired
 //! file cannot be reopened, since its path may have been reused; existing handles stay readable.
-//!
-//! The broker reads with `pread` and maps no files, because an I/O error would raise SIGBUS in the
-//! host process.
 
 use crate::error::{LogError, is_full, is_resource_exhausted};
 use parking_lot::Mutex;

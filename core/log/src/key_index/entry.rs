@@ -1,5 +1,7 @@
 //! Index entries, and how a segment's batches yield them.
 //!
+//! In a run, an entry has 20 big-endian bytes:
+//!
 //! | Position | Bytes | Field |
 //! |---|---|---|
 //! | 0 | 5 | the top 40 bits of the key's XXH64 |
