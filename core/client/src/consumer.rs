@@ -25,12 +25,15 @@ pub(crate) mod records;
 mod session;
 mod state;
 pub(crate) mod subscription;
+mod transaction_gate;
 pub(crate) mod transactional;
 
 pub use crate::types::GroupMetadata;
 pub use borrowed_batch::BorrowedBatch;
 pub use records::{RecordRef, RecordSet};
 pub use state::{Done, Ready};
+#[doc(hidden)]
+pub use transaction_gate::{AtomicWrite, Released, TransactionGate};
 
 use crate::admin::Admin;
 use crate::cluster::Cluster;
@@ -300,6 +303,12 @@ impl Consumer {
     /// application to apply them. By default the consumer applies them itself.
     pub fn set_rebalance_events(&self, wanted: bool) {
         lock(self.inner()).rebalance_events = wanted;
+    }
+    /// Makes `poll` return commit markers as records, for a [`TransactionGate`] that removes them.
+    /// Call it before the first assignment.
+    #[doc(hidden)]
+    pub fn deliver_markers(&self) {
+        lock(self.inner()).delivers_markers = true;
     }
     /// Applies an `Assign` or `Revoke` event, unless the application already has.
     pub(crate) fn apply_default_rebalance(&self, event: &Event) -> Result<()> {

@@ -35,6 +35,7 @@ pub(crate) fn write_markers(
             commit: requested.transaction_result,
             v2: requested.transaction_version >= 2,
             only_if_open_at: None,
+            decided_ms: Some(requested.timestamp).filter(|ms| *ms > 0),
         };
         for topic in &requested.topics {
             let write = |index: &i32| write_marker(local, groups, &topic.name, *index, marker);

@@ -274,6 +274,8 @@ pub struct TxnMarker {
     pub v2: bool,
     /// The marker is rejected unless the open transaction starts at this offset.
     pub only_if_open_at: Option<i64>,
+    /// The timestamp of all markers of the transaction, by which a reader matches its partitions.
+    pub decided_ms: Option<i64>,
 }
 
 impl TxnMarker {
@@ -281,7 +283,7 @@ impl TxnMarker {
         EndTxnMarker { commit: self.commit, coordinator_epoch: self.coordinator_epoch }.to_batch(
             self.producer_id,
             self.producer_epoch,
-            now_ms,
+            self.decided_ms.unwrap_or(now_ms),
         )
     }
     pub fn origin(self) -> AppendOrigin {

@@ -76,6 +76,7 @@ async fn abort(node: &Node, open: &OpenTransaction) {
         v2: false,
         // The transaction may have ended during the queries, and the producer begun its next one.
         only_if_open_at: Some(first_offset),
+        decided_ms: None,
     };
     let outcome = match write_marker(node, &node.coordinator, topic, partition, marker).await {
         Ok(()) => {

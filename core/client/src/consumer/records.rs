@@ -4,6 +4,7 @@
 //! The error of a corrupt batch stays in order behind the valid records. If it were stored
 //! separately, a partial poll would lose it, and the consumer would skip the corruption silently.
 
+use super::transaction_gate::{BatchBounds, BatchRole, TransactionId};
 use crate::types::TimestampType;
 use bytes::Bytes;
 use std::collections::HashSet;
@@ -39,6 +40,8 @@ pub(super) struct Rows {
     spans: Vec<Span>,
     /// Empty as long as no record has headers.
     headers: Vec<HeaderSpan>,
+    /// Empty unless the consumer delivers markers.
+    batches: Vec<BatchBounds>,
 }
 
 impl Rows {
@@ -57,6 +60,35 @@ impl Rows {
         self.offsets.push(offset);
         self.timestamps.push(timestamp);
         self.spans.push(span);
+    }
+    /// Notes the batch whose rows begin at `first`, if they are an append or in a transaction.
+    fn note_batch(&mut self, b: &BatchRef<'_>, first: usize, bytes: &[u8]) {
+        let key = |s: &Span| {
+            usize::try_from(s.key_len).ok().map(|len| &bytes[s.key_at as usize..][..len])
+        };
+        let role = match &self.spans[first..] {
+            [_, ..] if b.is_transactional() => BatchRole::Transactional(b.producer_id()),
+            [head, rest @ ..]
+                if !rest.is_empty()
+                    && key(head).is_some()
+                    && rest.iter().all(|span| key(span) == key(head)) =>
+            {
+                BatchRole::Append
+            }
+            _ => return,
+        };
+        let offsets = self.offsets[first]..self.offsets[self.offsets.len() - 1] + 1;
+        self.batches.push(BatchBounds { offsets, role });
+    }
+    fn push_marker(&mut self, b: &BatchRef<'_>) {
+        let null = Span { key_at: 0, key_len: -1, value_at: 0, value_len: -1 };
+        // The append time replaces the maximum, and the cleaner's horizon replaces the base.
+        let decided_ms =
+            if b.has_delete_horizon() { b.max_timestamp() } else { b.base_timestamp() };
+        let offset = b.base_offset();
+        self.push(offset, decided_ms, null, HeaderSpan::default());
+        let id = TransactionId { producer: b.producer_id(), epoch: b.producer_epoch(), decided_ms };
+        self.batches.push(BatchBounds { offsets: offset..offset + 1, role: BatchRole::Commit(id) });
     }
     /// The memory used.
     pub fn bytes(&self) -> usize {
@@ -218,6 +250,33 @@ impl RecordSet {
         }
         sets
     }
+    /// The appends, transactional batches and commit markers that begin in this set.
+    pub(super) fn batches(&self) -> &[BatchBounds] {
+        let all = &self.buffer.rows.batches;
+        let before = |offset: i64| all.partition_point(|batch| batch.offsets.start < offset);
+        &all[before(self.first_offset())..before(self.last_offset() + 1)]
+    }
+    /// The records alone. They still share the fetched bytes.
+    pub(super) fn without_markers(&self) -> RecordSet {
+        let markers = self.batches().iter().filter(|b| matches!(b.role, BatchRole::Commit(_)));
+        let mut markers = markers.map(|marker| marker.offsets.start).peekable();
+        if markers.peek().is_none_or(|first| *first == self.last_offset()) {
+            return self.slice(0..self.len() - markers.count());
+        }
+
+        let (Buffer { bytes, rows: all, timestamp_type }, mut rows) =
+            (&*self.buffer, Rows::default());
+        for at in
+            (self.first..self.end).filter(|at| markers.next_if_eq(&all.offsets[*at]).is_none())
+        {
+            let headers = all.headers.get(at).copied().unwrap_or_default();
+            rows.push(all.offsets[at], all.timestamps[at], all.spans[at], headers);
+        }
+        let end = rows.offsets.len();
+        let buffer =
+            Arc::new(Buffer { bytes: bytes.clone(), rows, timestamp_type: *timestamp_type });
+        RecordSet { buffer, first: 0, end, ..self.clone() }
+    }
     /// Cuts the first `n` records off into a set of their own.
     pub(crate) fn split_to(&mut self, n: usize) -> RecordSet {
         let mut head = self.clone();
@@ -284,6 +343,8 @@ pub(crate) struct TransactionState {
     aborted: HashSet<i64>,
     /// How many of the listed aborted transactions have started.
     begun: usize,
+    /// See `Consumer::deliver_markers`.
+    pub delivers_markers: bool,
 }
 
 /// The result of one decoding step.
@@ -474,13 +535,20 @@ impl Decoder<'_> {
             self.transactions.begun += 1;
         }
 
+        let notes_batches = self.transactions.delivers_markers;
+        let timestamp_type = convert_timestamp_type(Some(b.timestamp_type()));
         if b.is_control() {
             // A marker ends its producer's transaction, whether aborted or not.
+            let mut is_commit = false;
             for r in b.records(&mut self.scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
                 let r = r?;
-                if EndTxnMarker::parse(r.key, r.value)?.is_some() {
+                if let Some(marker) = EndTxnMarker::parse(r.key, r.value)? {
                     self.transactions.aborted.remove(&b.producer_id());
+                    is_commit = marker.commit;
                 }
+            }
+            if is_commit && notes_batches && b.base_offset() >= self.fetched.offset {
+                self.rows(timestamp_type, b.leader_epoch()).push_marker(b);
             }
             return Ok(());
         }
@@ -493,28 +561,25 @@ impl Decoder<'_> {
 
         if b.codec() == Codec::None {
             let (records, from) = (&self.fetched.records, self.fetched.offset);
-            collect(
-                b,
-                b.body(),
-                records,
-                from,
-                self.rows(convert_timestamp_type(Some(b.timestamp_type())), b.leader_epoch()),
-            )
+            let rows = self.rows(timestamp_type, b.leader_epoch());
+            let first = rows.offsets.len();
+            collect(b, b.body(), records, from, rows)?;
+            if notes_batches {
+                rows.note_batch(b, first, records);
+            }
         } else {
             self.end_run();
             let mut plain = std::mem::take(&mut self.scratch);
             let mut rows = Rows::default();
             let body = b.plain_body(&mut plain, DECOMPRESSED_BATCH_BYTES_MAX)?;
             collect(b, body, body, self.fetched.offset, &mut rows)?;
+            if notes_batches {
+                rows.note_batch(b, 0, body);
+            }
             self.decompressed += body.len() + rows.bytes();
-            self.push(
-                Bytes::from(plain),
-                rows,
-                convert_timestamp_type(Some(b.timestamp_type())),
-                b.leader_epoch(),
-            );
-            Ok(())
+            self.push(Bytes::from(plain), rows, timestamp_type, b.leader_epoch());
         }
+        Ok(())
     }
 
     /// The rows of the current run, or of a new run if the timestamp type or epoch differs.

@@ -98,6 +98,7 @@ pub(crate) struct ConsumerState {
     /// A rebalance waits for the application to assign or unassign.
     pub rebalance_pending: bool,
     pub rebalance_events: bool,
+    pub delivers_markers: bool,
     pub assignment_lost: bool,
     /// The member was removed from the group, and has had no assignment since.
     pub expelled: bool,

@@ -70,6 +70,8 @@ pub struct Markers {
     pub commit: bool,
     pub v2: bool,
     pub partitions: Vec<TopicPartition>,
+    /// When it was decided, on the wall clock.
+    pub decided_ms: i64,
     /// The number of the decision's record. Under v1, nothing else distinguishes two transactions.
     record: u64,
 }
@@ -365,6 +367,7 @@ impl<T> TransactionManager<T> {
             commit: metadata.state == TransactionState::PrepareCommit,
             v2: metadata.v2,
             partitions: metadata.partitions.iter().cloned().collect(),
+            decided_ms: metadata.updated_ms,
             record: *record,
         }));
     }

@@ -30,6 +30,7 @@ pub mod write_txn_markers_request {
         pub topics: Vec<WritableTxnMarkerTopic>,
         pub coordinator_epoch: i32,
         pub transaction_version: i8,
+        pub timestamp: i64,
     }
     impl Element for WritableTxnMarker {
         const MIN_SIZE: usize = 17;
@@ -43,7 +44,14 @@ pub mod write_txn_markers_request {
             if v == 2 {
                 x.transaction_version = r.i8()?;
             }
-            r.skip_tags()?;
+            let mut t = r.tags()?;
+            while let Some(tag) = r.next_tag(&mut t)? {
+                match tag {
+                    10000 => x.timestamp = r.i64()?,
+                    _ => r.skip_tag(),
+                }
+                r.end_tag(&t)?;
+            }
             Ok(x)
         }
         fn write(&self, w: &mut Writer, v: i16, f: bool) -> Result<(), EncodeError> {
@@ -55,7 +63,12 @@ pub mod write_txn_markers_request {
             if v == 2 {
                 w.i8(self.transaction_version);
             }
-            w.u8(0);
+            let t = w.tags();
+            if self.timestamp != 0 {
+                let at = w.tag(t, 10000);
+                w.i64(self.timestamp);
+                w.end_tag(at)?;
+            }
             Ok(())
         }
     }

@@ -255,6 +255,7 @@ impl Delivery {
             }),
             coordinator_epoch: *coordinator_epoch,
             transaction_version: if markers.v2 { 2 } else { 0 },
+            timestamp: markers.decided_ms,
         }
     }
 }

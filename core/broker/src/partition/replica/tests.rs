@@ -642,6 +642,7 @@ fn a_page_cache_transaction_is_synced_by_the_isr_and_survives_failover() {
         commit: false,
         v2: true,
         only_if_open_at: None,
+        decided_ms: None,
     };
     // The failover loses this marker, and the coordinator sends it again.
     leader.append_marker(&abort, &*c.clock).unwrap();
@@ -692,6 +693,7 @@ fn distrusted_after_compaction(has_marker: bool) -> [Option<i64>; 3] {
             commit: false,
             v2: true,
             only_if_open_at: None,
+            decided_ms: None,
         };
         c.leader().p().append_marker(&abort, &*c.clock).unwrap();
         assert!(c.fetch(2, 1) && c.fetch(3, 1));

@@ -52,10 +52,11 @@ impl ConsumerState {
         &mut self,
         tp: &TopicPartition,
         fetch_offset: i64,
-        answer: PartitionResponse,
+        mut answer: PartitionResponse,
         cfg: &ConsumerConfig,
         now_ms: i64,
     ) -> FetchActions {
+        answer.fetched.transactions.delivers_markers = self.delivers_markers;
         let mut actions = FetchActions::default();
         let stores = self.has(Fault::StoresWhatIsQueued);
         let Some(c) = self
