@@ -185,6 +185,7 @@ pub fn _load<'py>(
     for (name, value) in options {
         match name.as_str() {
             "microseconds" => settings.keep_microseconds(),
+            "local_zone" => settings.refuse_local_times(),
             _ => settings.set(&name, &value).map_err(|e| raise(&e))?,
         }
     }

@@ -28,6 +28,11 @@ pub fn restore(schema: &mut TopicSchema, source: &Schema, converted: &[Column]) 
     schema.index = pandas_index(source).unwrap_or_default();
 }
 
+pub fn has_zone(source: &Schema, column: usize) -> bool {
+    let field = source.fields().get(column);
+    field.is_some_and(|field| matches!(field.data_type(), DataType::Timestamp(_, Some(_))))
+}
+
 fn logical_type(field: &Field) -> SqlType {
     let member = |field: &Field| match logical_type(field) {
         SqlType::Null => SqlType::Json,

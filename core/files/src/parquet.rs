@@ -194,6 +194,9 @@ impl RowSource for ParquetSource {
     fn refine(&self, schema: &mut TopicSchema) {
         crate::logical::restore(schema, &self.schema, &self.columns);
     }
+    fn has_zone(&self, column: usize) -> bool {
+        crate::logical::has_zone(&self.schema, column)
+    }
     fn findings(&self) -> Vec<Finding> {
         self.truncated.findings()
     }

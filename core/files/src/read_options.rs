@@ -22,6 +22,7 @@ pub struct ReadOptions {
     pub sheet: Option<String>,
     pub(crate) sampling: Sampling,
     pub(crate) keeps_microseconds: bool,
+    pub(crate) has_local_zone: bool,
     /// The timestamp columns of `base.types` that were declared as dates.
     pub(crate) date_columns: Vec<String>,
 }
@@ -66,6 +67,12 @@ impl ReadOptions {
     #[doc(hidden)]
     pub fn keep_microseconds(&mut self) {
         self.keeps_microseconds = true;
+    }
+
+    /// The caller's time zone is not UTC, so a column that may have local times is refused.
+    #[doc(hidden)]
+    pub fn refuse_local_times(&mut self) {
+        self.has_local_zone = true;
     }
 
     /// Makes opening a file fail once `is_stopped`, which is polled during inference, is true.

@@ -22,6 +22,7 @@ use std::time::SystemTime;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
+use wellhead_expr::logical::SqlType;
 use wellhead_formats::topic_schema::{self, TopicSchema};
 
 /// The default number of rows per batch.
@@ -168,6 +169,19 @@ impl Reader {
     ) -> Result<Reader> {
         check_applicable(options, format, &opened.columns)
             .map_err(|why| Error::invalid_arg(format!("{name}: {why}")))?;
+        let is_local = |(at, column): &(usize, &Column)| {
+            options.has_local_zone
+                && column.sql_type() == SqlType::Timestamp
+                && !opened.rows.has_zone(*at)
+        };
+        if let Some((_, column)) = opened.columns.iter().enumerate().find(is_local) {
+            return Err(Error::invalid_arg(format!(
+                "{name}: times without a zone in {} would be read as UTC, and not in the \
+                 connection's zone: give the column the type string and cast it, or SET TIME ZONE \
+                 'UTC' for this file",
+                column.field.name
+            )));
+        }
         if let Some(truncated) = opened.rows.truncated().filter(|_| options.keeps_microseconds) {
             truncated.keeps_microseconds = true;
             let cuts = opened.columns.iter().map(|c| Finding::to_the_millisecond(&c.field.name));

@@ -62,6 +62,10 @@ pub trait RowSource: Send {
     }
     /// Adds what the source knows beyond the physical types of all its columns.
     fn refine(&self, _schema: &mut TopicSchema) {}
+    /// Whether the source's own type says that the times of a column are instants.
+    fn has_zone(&self, _column: usize) -> bool {
+        false
+    }
     /// Applies to the formats that infer their types from a sample.
     fn set_misfit_policy(&mut self, _policy: MisfitPolicy) {}
     /// The values that the policy has kept in the last batch, by row, unless `texts` has them.

@@ -60,7 +60,8 @@ impl Catalog for QueryCatalog<'_> {
             Some((_, table)) => table.clone(),
             None if self.is_file(name) => {
                 let open = self.resolved().get(&key).cloned();
-                open.map_or_else(|| Table::open(name, options, &self.warnings), Ok)?
+                let is_in_utc = self.request.query.is_in_utc();
+                open.map_or_else(|| Table::open(name, options, is_in_utc, &self.warnings), Ok)?
             }
             None => return self.declared(name, options),
         };

@@ -10,7 +10,7 @@ use crate::compat::server_text::{staleness_of, warning_of};
 use crate::guard::RowBudget;
 use crate::information_schema;
 use crate::lookups::PreparedLookups;
-use crate::namespace::{Namespace, is_file};
+use crate::namespace::Namespace;
 use crate::parameters::{Parameters, Template};
 use crate::push::PushQuery;
 use crate::session::{Session, SessionOptions};
@@ -29,10 +29,6 @@ use wellhead_sql::{Postgres, clause_of};
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Schema, Type};
-use wellhead_streams_sql::inputs;
-
-const FILE_TIMES: &str = "a file's times without a zone are read as UTC, and not in the \
-                          connection's zone: to keep their wall time, write t AT TIME ZONE 'UTC'";
 
 /// Counts the changes of the whole process, because a pool may read on another connection than it
 /// has written on.
@@ -216,7 +212,7 @@ impl Connection {
         let mut await_writers = |topics: &BTreeSet<String>| {
             client.await_current(topics, timeout, &mut || sink.wants_more())
         };
-        let mut scope = self.session.resolve_with(parsed, &mut await_writers)?;
+        let scope = self.session.resolve_with(parsed, &mut await_writers)?;
 
         // A topic of the same name may hide the cluster's table.
         let is_stored = scope.relations.iter().all(|relation| relation.schema.is_none());
@@ -235,9 +231,6 @@ impl Connection {
             let columns = information_schema::describe(&catalog, name);
             return sink
                 .listing(["column", "type"], columns.map_err(|e| parsed.position.annotate(&e))?);
-        }
-        if !self.is_in_utc() && inputs(&parsed.statement).iter().any(|(name, _)| is_file(name)) {
-            scope.warnings.push(FILE_TIMES.to_owned());
         }
         self.session.read(parsed, &scope, sink)
     }

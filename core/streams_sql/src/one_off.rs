@@ -80,6 +80,11 @@ impl OneOffQuery {
     pub fn file_reader(&self) -> Option<&'static str> {
         syntax::READERS.into_iter().find(|name| self.mentions(name) > 0)
     }
+    /// False if it was written on a connection with another time zone.
+    #[doc(hidden)]
+    pub fn is_in_utc(&self) -> bool {
+        self.annotations.postgres.as_ref().is_none_or(wellhead_sql::Postgres::is_utc)
+    }
     /// Whether the statement is an EXPLAIN.
     pub fn explains(&self) -> bool {
         matches!(*self.tree, ast::Statement::Explain { .. })

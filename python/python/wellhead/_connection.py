@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ._broker import Broker, give_back
-from ._cursor import Cursor, warn
+from ._cursor import Cursor
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
 from ._parameters import Parameters, encode_for_connection
 from ._subscription import Subscription
@@ -117,11 +117,9 @@ class Connection:
                 native.check_load_target(target)
 
         options |= {"_keeps_microseconds": True, "_check_topic": check}
+        options["_has_local_zone"] = not native.is_in_utc()
         client = {k: v for k, v in self._config.items() if not k.startswith("schema.registry.")}
-        loaded = load(source, topic, self.bootstrap_servers, client, **options)
-        if "timestamp" in (loaded.sql or "") and not native.is_in_utc():
-            warn("times without a zone are loaded as UTC, and not in the connection's zone")
-        return loaded
+        return load(source, topic, self.bootstrap_servers, client, **options)
 
     def cursor(self) -> Cursor:
         """A cursor without a result."""

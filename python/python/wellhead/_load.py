@@ -188,6 +188,8 @@ def load(
     ]  # fmt: skip
     if properties.pop("_keeps_microseconds", False) and format in (None, "json"):
         options.append(("microseconds", ""))
+    if properties.pop("_has_local_zone", False):
+        options.append(("local_zone", ""))
     options += [("null", text) for text in ([null] if isinstance(null, str) else null or [])]
     options += [("type", f"{column}={_type(type_)}") for column, type_ in (types or {}).items()]
     check_topic = properties.pop("_check_topic", None)

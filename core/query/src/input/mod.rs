@@ -83,11 +83,15 @@ impl Table {
     pub(crate) fn open(
         name: &str,
         given: &TableOptions,
+        is_in_utc: bool,
         warnings: &QueryWarnings,
     ) -> Result<Table> {
         let (paths, mut options) = (wellhead_files::paths(name)?, ReadOptions::default());
         for (option, value) in given {
             options.set(option, value)?;
+        }
+        if !is_in_utc {
+            options.refuse_local_times();
         }
         // DataFusion's Parquet reader cannot apply the option `type`.
         if options.base.types.is_empty() && paths.iter().all(|path| parquet::is_parquet(path)) {
