@@ -235,15 +235,29 @@ def test_intervals_keep_their_microseconds_in_loads_and_frames(db):
         db.execute("SELECT array_agg(span) AS spans FROM spans").pl()
 
 
-def test_a_connection_in_another_zone_is_told_that_files_are_in_utc(db, tmp_path):
-    path = tmp_path / "times.csv"
-    path.write_text("n,at\n1,2024-07-01 12:00:00\n")
+def test_a_connection_in_another_zone_reads_no_local_time_as_utc(db, tmp_path):
+    path, noon = tmp_path / "times.csv", datetime(2024, 7, 1, 10, tzinfo=timezone.utc)
+    path.write_text("day,at\n2024-07-01,2024-07-01 12:00:00\n")
     db.execute("SET TIME ZONE 'Europe/Oslo'")
-    with pytest.warns(dbapi.Warning, match="loaded as UTC"):
-        db.load(path, "times")
-    with pytest.warns(dbapi.Warning, match="read as UTC"):
-        found = rows(db, f"SELECT at AT TIME ZONE 'UTC' FROM '{path}'")
-    assert found == [(datetime(2024, 7, 1, 12),)]
+    refusal = "times without a zone in at would be read as UTC"
+    for source in path, pa.table({"at": [datetime(2024, 7, 1, 12)]}):
+        with pytest.raises(ValueError, match=refusal):
+            db.load(source, "times")
+    with pytest.raises(dbapi.ProgrammingError, match=refusal):
+        db.execute(f"SELECT at FROM '{path}'")
+
+    db.load(path, "texts", types={"at": "string"})
+    db.load(pa.table({"at": [noon]}), "instants")
+    assert rows(db, "SELECT at::timestamptz FROM texts") == [(noon,)]
+    assert rows(db, "SELECT at FROM instants") == [(noon,)]
+
+
+def test_a_dry_run_names_the_changes_that_it_cannot_check(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY)")
+    report = db.execute("EXPLAIN SCRIPT CREATE VIEW v AS SELECT id FROM t;\nDELETE FROM t").message
+    assert "Created view v\nNot checked: line 2 would change rows of t" in report
+    with pytest.raises(dbapi.ProgrammingError, match="cannot know the columns of copied"):
+        db.execute("EXPLAIN SCRIPT CREATE TABLE copied AS SELECT id FROM t")
 
 
 @pytest.mark.parametrize(
@@ -258,3 +272,12 @@ def test_a_correlation_keeps_its_digits_at_any_scale(db, x_scale, y_scale, offse
 
     expected = (1 if y_scale > 0 else -1, 7 / 3 * x_scale * y_scale, 1, y_scale / x_scale)
     assert rows(db, "SELECT * FROM v") == [pytest.approx(expected, rel=1e-9, abs=0)]
+
+
+def test_a_covariance_keeps_its_digits_far_from_zero_and_after_deletions(db):
+    db.execute("""CREATE TABLE t (id int PRIMARY KEY, x float8, y float8);
+        CREATE MATERIALIZED VIEW v AS SELECT corr(y, x) AS r, covar_samp(y, x) AS c FROM t""")
+    points = [(n, 1e15 + n * 1e6, 1 + n * 2**-30) for n in (1, 2, 4)]
+    db.executemany("INSERT INTO t VALUES (?, ?, ?)", [*points, (5, 3e15, 7), (6, None, 1)])
+    db.execute("DELETE FROM t WHERE id = 5")
+    assert rows(db, "SELECT * FROM v") == [pytest.approx((1, 7 / 3 * 1e6 * 2**-30), rel=1e-9)]

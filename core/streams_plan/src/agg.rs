@@ -48,7 +48,7 @@ pub fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
 pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let arg = arg_type(a, schema)?;
     let name = a.function.as_str();
-    if !FUNCTIONS.contains(&name) {
+    if !FUNCTIONS.contains(&name) && name != wellhead_sql::aggregate::COVARIANCE {
         let near = nearest(name, FUNCTIONS).map(|n| format!("; did you mean {n}?"));
         return Err(Error::invalid_arg(format!(
             "unknown aggregate function \"{name}\"; the functions are {}{}",

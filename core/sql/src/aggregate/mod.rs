@@ -5,6 +5,7 @@ mod names;
 mod types;
 
 pub use names::{
-    FUNCTIONS, arg_extreme, arity, family, is_known, is_percentile, resolve_name, skips_nulls,
+    COVARIANCE, FUNCTIONS, arg_extreme, arity, family, is_known, is_percentile, resolve_name,
+    skips_nulls,
 };
 pub use types::result_type;

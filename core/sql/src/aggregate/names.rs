@@ -41,6 +41,9 @@ pub const FUNCTIONS: &[&str] = &[
     "single_value",
 ];
 
+/// The population covariance of a list of two floats. SQL's statistics are written with it.
+pub const COVARIANCE: &str = "_covariance";
+
 /// Resolves a name or an alias, ignoring case. An alias has exactly its function's meaning.
 pub fn resolve_name(name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
@@ -59,7 +62,7 @@ pub fn resolve_name(name: &str) -> Option<&'static str> {
         "listagg" | "group_concat" => "string_agg",
         other => other,
     };
-    FUNCTIONS.iter().find(|f| **f == name).copied()
+    FUNCTIONS.iter().chain(&[COVARIANCE]).find(|f| **f == name).copied()
 }
 
 /// The function of which this one is a variant, with the same argument and result types.

@@ -1,6 +1,6 @@
 //! The physical result types of aggregates.
 
-use super::family;
+use super::{COVARIANCE, family};
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
 use wellhead_expr::decimal::DIGITS_MAX;
@@ -19,6 +19,8 @@ pub fn result_type(function: &str, argument: &Type, mean_scale: Option<u8>) -> R
         | ("bit_and" | "bit_or" | "bit_xor", t @ Type::Int)
         | ("string_agg", t @ Type::String) => t,
         ("collect" | "collect_set", t) => Type::List(Box::new(t)),
+        (COVARIANCE, Type::List(of)) if *of == Type::Float => Type::Float,
+        (COVARIANCE, t) => return refuse(format!("needs a list of floats, not {t}")),
         ("histogram", t) => Type::map(t, Type::Int)?,
         ("bool_and" | "bool_or", t) => return refuse(format!("needs a boolean, not {t}")),
         ("bit_and" | "bit_or" | "bit_xor", t) => return refuse(format!("needs an int, not {t}")),

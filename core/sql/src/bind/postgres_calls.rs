@@ -161,9 +161,6 @@ impl Binder<'_> {
 }
 
 /// The definition of an aggregate of two variables, in both dialects, by aggregates that retract.
-///
-/// A mean of products loses digits if both means are large, and a difference of variances if the
-/// scales differ. So the covariance is computed in the way that has the lower bound on its error.
 pub(super) fn statistic(name: &str) -> Option<String> {
     if !["corr", "covar_", "regr_"].iter().any(|family| name.starts_with(family)) {
         return None;
@@ -172,12 +169,7 @@ pub(super) fn statistic(name: &str) -> Option<String> {
         |own, other| format!("CASE WHEN {other} IS NOT NULL THEN CAST({own} AS float) END");
     let (y, x) = (paired("$1", "$2"), paired("$2", "$1"));
     let (var_x, var_y) = (format!("var_pop({x})"), format!("var_pop({y})"));
-    let [size_x, size_y] = [&x, &y].map(|v| format!("(abs(avg({v})) + sqrt(var_pop({v})))"));
-    let covariance = format!(
-        "CASE WHEN {size_x} * {size_y} < ({size_x} + {size_y}) * sqrt({var_x} + {var_y}) \
-         THEN avg({x} * {y}) - avg({x}) * avg({y}) \
-         ELSE (var_pop({x} + {y}) - var_pop({x} - {y})) / 4 END"
-    );
+    let covariance = format!("{}(ARRAY[{y}, {x}])", aggregate::COVARIANCE);
     let slope = format!("{covariance} / nullif({var_x}, 0)");
     let ratio = format!("{covariance} / sqrt({var_x} * {var_y})");
     let corr = format!("greatest(-1, least(1, {ratio}))");

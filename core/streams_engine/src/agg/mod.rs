@@ -6,6 +6,7 @@ mod argument;
 mod basic;
 mod bits;
 mod column;
+mod covariance;
 mod distinct;
 #[cfg(test)]
 mod duckdb_tests;
@@ -122,6 +123,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
         ("variance" | "var_pop", _) => {
             column(variance::Variance { sample: a.function == "variance", sqrt: false })
         }
+        (wellhead_sql::aggregate::COVARIANCE, _) => column(covariance::Covariance),
         ("bool_and" | "bool_or", _) => {
             column(variance::BoolAggregate { and: a.function == "bool_and" })
         }

@@ -20,14 +20,14 @@ pub struct Moments {
 }
 
 /// The square of a larger value could overflow or lose its error term.
-const MAGNITUDE_MAX: f64 = 1e150;
+pub(super) const MAGNITUDE_MAX: f64 = 1e150;
 
 /// `x * x` and its rounding error (Dekker's algorithm).
 fn square(x: f64) -> (f64, f64) {
     let (p, (high, low)) = (x * x, halves(x));
     (p, ((high * high - p) + 2.0 * high * low) + low * low)
 }
-fn halves(x: f64) -> (f64, f64) {
+pub(super) fn halves(x: f64) -> (f64, f64) {
     let c = 134_217_729.0 * x;
     let high = c - (c - x);
     (high, x - high)

@@ -8,7 +8,8 @@ use crate::{Agg, Diff, Kind, NodeId, Over, OverFunction, Rank, Source, TimeAttri
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 
-const NEW_AGGREGATES: [&str; 5] = ["mode", "bit_and", "bit_or", "bit_xor", "single_value"];
+const NEW_AGGREGATES: [&str; 6] =
+    ["_covariance", "mode", "bit_and", "bit_or", "bit_xor", "single_value"];
 
 impl Plan {
     pub fn from_json(text: &str) -> Result<Plan> {
