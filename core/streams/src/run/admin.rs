@@ -239,9 +239,22 @@ impl Applications {
         state_version: &str,
         repeats_output: bool,
     ) -> Result<Option<String>> {
+        self.lost_input_of(application, plan, state_version, repeats_output, &|_| true)
+    }
+
+    /// The same for a rebuild that reads only the chosen topics.
+    #[doc(hidden)]
+    pub fn lost_input_of(
+        &self,
+        application: &str,
+        plan: &released::Checked,
+        state_version: &str,
+        repeats_output: bool,
+        is_chosen: &dyn Fn(&str) -> bool,
+    ) -> Result<Option<String>> {
         let connection = self.connection();
         let committed = self.replayed_offsets(application, state_version)?;
-        for (_, source) in plan.sources() {
+        for (_, source) in plan.sources().filter(|(_, source)| is_chosen(&source.topic)) {
             let topic = &source.topic;
             let needs_history =
                 needs_history(&plan.into(), source) || repeats_output && reads_history(plan, topic);

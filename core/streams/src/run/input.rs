@@ -22,13 +22,30 @@ pub(super) fn pause_waiting(
     paused: &mut BTreeSet<TopicPartition>,
 ) -> Result<()> {
     paused.retain(|tp| assigned.contains(tp));
-    let full: BTreeSet<TopicPartition> = engine
+    let full = full_partitions(engine, assigned, paused);
+    set_paused(consumer, paused, full)
+}
+
+/// The partitions of which too many rows wait.
+pub(super) fn full_partitions(
+    engine: &Engine,
+    assigned: &BTreeSet<TopicPartition>,
+    paused: &BTreeSet<TopicPartition>,
+) -> BTreeSet<TopicPartition> {
+    engine
         .waiting()
         .filter(|(_, _, rows)| *rows > RESUME_ROWS)
         .map(|(topic, partition, rows)| (TopicPartition::new(topic, partition), rows))
         .filter(|(tp, rows)| paused.contains(tp) || *rows >= PAUSE_ROWS && assigned.contains(tp))
         .map(|(tp, _)| tp)
-        .collect();
+        .collect()
+}
+
+pub(super) fn set_paused(
+    consumer: &dyn Consumer,
+    paused: &mut BTreeSet<TopicPartition>,
+    full: BTreeSet<TopicPartition>,
+) -> Result<()> {
     if full != *paused {
         consumer.pause(&full.difference(paused).cloned().collect::<Vec<_>>())?;
         consumer.resume(&paused.difference(&full).cloned().collect::<Vec<_>>())?;

@@ -352,6 +352,9 @@ impl Cluster for KafkaCluster {
         }
         let consumer = client::Consumer::new(self.new_client().member(application))?;
         consumer.set_rebalance_events(true);
+        if self.supervision.is_some() {
+            consumer.deliver_markers();
+        }
         let legacy_group = self
             .clients
             .other_group(application)

@@ -3,7 +3,7 @@
 use super::port::Producer;
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
@@ -31,6 +31,13 @@ pub struct Supervision {
     pub memory_pool: Option<Arc<MemoryPool>>,
     pub growth_guard: Option<GrowthGuard>,
     pub table_columns: TableColumns,
+    /// It has several statements. Its tables emit net changes, and an edit rebuilds only the stores
+    /// that it changes.
+    pub is_pipeline: bool,
+    /// False if an edit applies to new rows only.
+    pub backfills: bool,
+    /// How often its commits have ended within a transaction or an append of its input.
+    pub(super) divided_writes: AtomicU64,
     /// Set after a step was too large: the next run starts with the smallest steps. It clears the
     /// flag when it returns to larger ones.
     pub has_minimal_steps: AtomicBool,
@@ -64,6 +71,9 @@ impl Supervision {
             memory_pool: None,
             growth_guard: None,
             table_columns: TableColumns::new(),
+            is_pipeline: false,
+            backfills: true,
+            divided_writes: 0.into(),
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),
             has_written: false.into(),

@@ -44,6 +44,7 @@ mod requests;
 mod siblings;
 mod source_tables;
 mod waiters;
+mod whole_input;
 
 pub use state::WorkerState;
 
@@ -64,6 +65,7 @@ use std::time::Duration;
 use waiters::CatchUpWaiters;
 use wellhead_base::env::Clock;
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::consumer::Released;
 use wellhead_client::{Event, TopicPartition};
 use wellhead_streams_engine::engine::DecodedBatch;
 use wellhead_streams_engine::ops::{self, Functions};
@@ -235,6 +237,7 @@ impl Worker {
         if r.active.eager || wait <= POLL_TIMEOUT {
             self.cx.status.record_activity();
         }
+        let Released { events, writes } = self.whole_writes(r, events);
         let global_events = r.globals.poll(&self.cx)?;
         r.inputs.verify_topics(&self.cx, &mut r.active, &events, &global_events)?;
 
@@ -252,10 +255,24 @@ impl Worker {
             }
             rebalanced |= rebalances;
         }
-        if rebalanced && let Some(node) = self.cx.cluster.supervision() {
+        if !rebalanced {
+            whole_input::keep_together(&mut r.active, &writes);
+        } else if let Some(node) = self.cx.cluster.supervision() {
             node.rebalances.fetch_add(1, Relaxed);
         }
         Ok(global_events)
+    }
+
+    /// Holds back the records of unfinished writes. It discards all while they are fetched again.
+    fn whole_writes(&self, r: &mut WorkerState, mut events: Vec<Event>) -> Released {
+        let rebalances = |e: &Event| matches!(e, Event::Assign(_) | Event::Revoke { .. });
+        if self.cx.cluster.supervision().is_none() || r.active.writer.failure().is_some() {
+            return Released { events, writes: Vec::new() };
+        } else if events.iter().any(rebalances) {
+            events.retain(|e| !matches!(e, Event::Records(_) | Event::PartitionEof { .. }));
+            return Released { events, writes: Vec::new() };
+        }
+        r.inputs.pass_whole(&self.cx, events, r.event_time.paused())
     }
 
     fn follow_writers(&mut self, r: &mut WorkerState) -> Result<()> {

@@ -75,6 +75,13 @@ impl StateFormat<'_> {
         })
     }
 
+    /// The state of a group without rows.
+    pub fn empty_state(&self) -> Result<Vec<u8>> {
+        let mut state = Vec::new();
+        self.accumulator()?.write(0, &mut state);
+        Ok(state)
+    }
+
     /// An accumulator of one slot that reads and writes this format.
     fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
         let key = SortKey { expr: col("key"), descending: false, nulls_first: false };

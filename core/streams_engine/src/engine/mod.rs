@@ -15,12 +15,14 @@
 //! | `EventTime` | watermarks, holds, idleness, and the progress of other processes |
 //! | `GlobalTables` | the tables of which every process has all partitions |
 //! | `Slicer`, `Threads` | how much one step may do, and on how many threads |
+//! | `AtomicWrites` | the transactions and appends within which no step ends |
 //! | `Outputs` | the records that wait for the producer |
 //! | `SideOutputs`, `TablesToLoad`, `EmptyAggregates` | work that waits for a later step |
 //!
 //! A record passes `feed`, waits in an `inbox`, is chosen by `schedule`, runs through the operators
 //! of its `task`, and leaves through `outputs`.
 
+mod atomic_writes;
 mod blame;
 pub(crate) mod chunk_codec;
 mod closing;
@@ -41,6 +43,7 @@ mod keying;
 #[cfg(test)]
 mod lateness_tests;
 mod merged_tables;
+mod net_changes;
 mod outputs;
 mod parallel;
 #[cfg(test)]
@@ -52,6 +55,7 @@ mod reconcile;
 mod rejections;
 pub(crate) mod repartition;
 mod schedule;
+mod seeding;
 mod side_outputs;
 mod slicing;
 mod standby;
@@ -79,6 +83,7 @@ pub use fork_join::STACK_BYTES;
 pub use fork_join::ThreadAllowance;
 pub use io::{DecodedBatch, InputBatch, SourceReader};
 pub use keying::{KeyEncoding, KeyGroup, key_groups};
+pub use net_changes::net_change_topics;
 pub use outputs::{OutputBatch, Outputs};
 pub use rejections::{RebuildRejections, RowRejector};
 pub use repartition::{MARKER, partition_of};
@@ -95,6 +100,7 @@ use crate::plan::{Checked, Kind, NodeKind, NodeOp, StoreSpec};
 use crate::state::sorted::SortedStore;
 use crate::state::spill::MemoryBudget;
 use crate::state::{Store, TableStore};
+use atomic_writes::AtomicWrites;
 use empty_aggregates::EmptyAggregates;
 use event_time::timing::Timing;
 use event_time::{EventTime, HoldPlan, Lookup};
@@ -217,6 +223,8 @@ pub(crate) struct ExecutionPlan {
     /// See `Engine::cancel_on`.
     pub cancelled: OnceLock<Arc<AtomicBool>>,
     pub replays: bool,
+    /// See `Engine::set_seeds`.
+    pub seeds: OnceLock<BTreeSet<usize>>,
     /// Per subtopology: how many results of closed windows a table keeps in one task.
     pub closed_results_max: Vec<usize>,
     pub budget: Option<Arc<MemoryBudget>>,
@@ -287,6 +295,7 @@ pub struct Engine {
     time: EventTime,
     globals: GlobalTables,
     slicer: Slicer,
+    atomic_writes: AtomicWrites,
     threads: Threads,
     outputs: Outputs,
     side_outputs: SideOutputs,
@@ -309,6 +318,7 @@ impl Engine {
             time: EventTime::new(shared.clone(), repartition_mode),
             globals: GlobalTables::new(&shared)?,
             slicer: Slicer::default(),
+            atomic_writes: AtomicWrites::default(),
             threads: Threads::ONE,
             outputs: Outputs::new(shared.budget.clone()),
             side_outputs: SideOutputs::default(),
@@ -361,6 +371,7 @@ impl Engine {
     pub fn reset_inputs(&mut self) {
         self.tasks.reset_inputs(&self.shared);
         self.time.reset_inputs();
+        self.forget_writes();
         self.shared.rejections.clear();
         self.side_outputs = SideOutputs::default();
         self.tables_to_load.clear(&self.shared);
@@ -385,6 +396,10 @@ impl Engine {
     /// Takes the records to produce, in order.
     pub fn take_outputs(&mut self) -> Vec<OutputBatch> {
         std::iter::from_fn(|| self.next_output()).collect()
+    }
+    /// Drops the records for these topics that later ones replace, unless they wait on disk.
+    pub fn keep_net_changes(&mut self, topics: &BTreeSet<String>) {
+        self.outputs.keep_last(topics);
     }
     /// Like `take_outputs`, one batch at a time. Together they may exceed the memory budget.
     pub fn next_output(&mut self) -> Option<OutputBatch> {

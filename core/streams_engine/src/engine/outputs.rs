@@ -9,7 +9,7 @@ use crate::format::NULL_KEY;
 use crate::headers::Headers;
 use crate::state::rows::{self, Rows, put_optional, take_optional};
 use crate::state::spill::{MemoryBudget, QueueCharge, SpillQueue};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -173,6 +173,11 @@ impl Outputs {
             charge.resize(charge.bytes() + bytes);
         }
         self.batches.push_back(batch);
+    }
+
+    /// See `Engine::keep_net_changes`.
+    pub(super) fn keep_last(&mut self, topics: &BTreeSet<String>) {
+        super::net_changes::keep_last(&mut self.batches, topics);
     }
 
     /// After a disk error it returns None, and `MemoryBudget::check` has the error.

@@ -46,6 +46,7 @@ impl ExecutionPlan {
             merged_tables: Vec::new(),
             source_partitions: counts.clone(),
             cancelled: OnceLock::new(),
+            seeds: OnceLock::new(),
             stores_without_null_group: options.stores_without_null_group,
             timestamp_ahead_ms: options.timestamp_ahead_ms,
             rejections: Rejections::new(options.rejections, options.replays),

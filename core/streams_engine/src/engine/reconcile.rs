@@ -92,7 +92,7 @@ impl Engine {
     }
 
     /// Returns false if the task is not open or the table is not queryable.
-    fn each_page(
+    pub(super) fn each_page(
         &mut self,
         id: TaskId,
         table: usize,

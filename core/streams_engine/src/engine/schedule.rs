@@ -40,6 +40,7 @@ impl Engine {
     /// Processes every row that need not wait, up to the step's limit.
     pub fn run(&mut self, force: bool) -> Result<()> {
         self.run_in_slices(force)?;
+        self.finish_writes()?;
         if self.side_outputs.release(&self.shared, &mut self.tasks) {
             self.run(force)
         } else {

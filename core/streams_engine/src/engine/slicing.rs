@@ -2,11 +2,13 @@
 //!
 //! A row's fan-out is unknown before it is processed, so input is taken in slices that grow as in
 //! TCP's slow start. During a slice, the rest of each queue looks as if it were not fetched yet.
-//! The order of rows is therefore unchanged, and a commit may follow any slice.
+//! The order of rows is therefore unchanged, and a commit could follow any slice. `atomic_writes`
+//! adds slices until the step is also at the end of its input's transactions.
 //!
 //! A commit cannot divide the effects of one record: the state would match no offset, and a replay
 //! need not emit the same rows in the same order. Such output waits in the spill file.
 
+use super::atomic_writes::Remainder;
 use super::blame::RecordCost;
 use super::event_time::hold::NEVER;
 use super::inbox::{InputQueue, QueueId, QueueItem};
@@ -26,6 +28,8 @@ use wellhead_base::env::Clock;
 const STEP_MS_MAX: i64 = 500;
 /// The output of a step without a memory budget.
 const QUEUED_BYTES_MAX: usize = 32 << 20;
+/// What a step may write beyond its limit, to finish a transaction or an append of its input.
+const REMAINDER_BYTES_MAX: usize = 32 << 20;
 const GROWTH_MAX: f64 = 4.0;
 /// Under a memory budget, the rows per queue in a slice of a plan whose fan-out varies.
 const FAN_OUT_ROWS_MAX: usize = 512;
@@ -93,14 +97,14 @@ impl Slicer {
         time.max(written).max(cost.queued_bytes as f64 / queued_max as f64)
     }
 
-    /// Leaves one slice in each queue whose rows a committed offset would bring back, or `only` in
-    /// one of them.
+    /// Leaves one slice in each chosen queue whose rows a committed offset would bring back, and
+    /// nothing in the other such queues.
     fn hide_tails(
         &self,
         tasks: &mut TaskSet,
         mode: RepartitionMode,
         rows_max: usize,
-        only: Option<(TaskId, QueueId)>,
+        choice: Choice<'_>,
     ) -> Result<Vec<QueueSlice>> {
         let mut slices = Vec::new();
         for id in tasks.queued().clone() {
@@ -111,8 +115,17 @@ impl Slicer {
                     && (is_source || mode == RepartitionMode::Topics)
                 {
                     let rows = self.rows.get(&port.node).copied().unwrap_or(1);
-                    let rows = if only.is_none_or(|only| only == (id, port)) { rows } else { 0 };
-                    let tail = queue.hide_tail(rows.min(rows_max), is_source)?;
+                    let (rows, end) = match choice {
+                        Choice::All => (rows, None),
+                        Choice::Queue(task, queue) if (task, queue) == (id, port) => (rows, None),
+                        Choice::Remainder(Remainder { ends, .. })
+                            if ends.contains_key(&(id, port.node)) =>
+                        {
+                            (rows, Some(ends[&(id, port.node)]))
+                        }
+                        _ => (0, None),
+                    };
+                    let tail = queue.hide_tail(rows.min(rows_max), end, is_source)?;
                     slices.push(QueueSlice { task: id, queue: port, rows: queue.rows(), tail });
                 }
             }
@@ -145,6 +158,14 @@ impl Slicer {
         }
         self.rows.extend(sizes);
     }
+}
+
+/// The queues that give rows to a slice.
+#[derive(Clone, Copy)]
+enum Choice<'a> {
+    All,
+    Queue(TaskId, QueueId),
+    Remainder(&'a Remainder),
 }
 
 /// The part of a queue that follows the current slice.
@@ -213,18 +234,13 @@ impl Engine {
             let is_over = used >= 1.0 && rows > 0 || self.is_closing();
             let only =
                 if is_minimal && !is_blocked && !is_over { self.first_queue() } else { None };
-            let slice_rows = if is_over { 0 } else { rows_max };
-            let mut slices = self.slicer.hide_tails(
-                &mut self.tasks,
-                self.time.repartition_mode(),
-                slice_rows,
-                only,
-            )?;
+            let choice = only.map_or(Choice::All, |(id, queue)| Choice::Queue(id, queue));
+            let mut slices = self.hide_tails(if is_over { 0 } else { rows_max }, choice)?;
 
             let time = self.deferrable_time(&slices, is_minimal && (is_over || only.is_some()));
             let is_held = match time {
                 Some(time) => self.defer_closings(time, is_minimal)?,
-                None => self.defer_large_windows(&mut slices, only)?,
+                None => self.defer_large_windows(&mut slices, choice)?,
             };
 
             let has_more = slices.iter().any(|slice| slice.tail.is_some());
@@ -245,6 +261,43 @@ impl Engine {
                 return Ok(());
             }
         }
+    }
+
+    /// Processes the rest of some writes beyond the step's limit. Returns false if it is too large.
+    pub(super) fn run_remainder(&mut self, remainder: &Remainder) -> Result<bool> {
+        if self.slicer.limit().is_some_and(|limit| limit.is_minimal) {
+            return Ok(false);
+        }
+
+        let (choice, rows_max) = (Choice::Remainder(remainder), self.slice_rows_max(false));
+        let write_bytes_max = self.outputs.cost.write_bytes + REMAINDER_BYTES_MAX;
+        while !self.is_closing() {
+            let rows = self.outputs.cost.input_rows;
+            let mut slices = self.hide_tails(rows_max, choice)?;
+            let is_held = self.defer_large_windows(&mut slices, choice)?;
+            self.blame(None, &mut |engine| engine.run_queued(remainder.is_forced))?;
+
+            // A short remainder must not shrink the next slices.
+            let sizes = self.slicer.rows.clone();
+            self.slicer.restore_tails(&mut self.tasks, &mut self.outputs.cost, slices, GROWTH_MAX);
+            for (node, size) in sizes {
+                self.slicer.rows.entry(node).and_modify(|rows| *rows = size.max(*rows));
+            }
+            if is_held {
+                self.update_holds()?;
+            }
+
+            if self.outputs.cost.input_rows == rows {
+                break;
+            } else if self.outputs.cost.write_bytes > write_bytes_max {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn hide_tails(&mut self, rows_max: usize, choice: Choice<'_>) -> Result<Vec<QueueSlice>> {
+        self.slicer.hide_tails(&mut self.tasks, self.time.repartition_mode(), rows_max, choice)
     }
 
     /// The queue with the earliest item.
@@ -281,7 +334,7 @@ impl Engine {
     fn defer_large_windows(
         &mut self,
         slices: &mut Vec<QueueSlice>,
-        only: Option<(TaskId, QueueId)>,
+        choice: Choice<'_>,
     ) -> Result<bool> {
         if slices.is_empty() || !self.outputs.may_suspend {
             return Ok(false);
@@ -308,12 +361,7 @@ impl Engine {
                     std::mem::take(slices),
                     1.0,
                 );
-                *slices = self.slicer.hide_tails(
-                    &mut self.tasks,
-                    self.time.repartition_mode(),
-                    rows,
-                    only,
-                )?;
+                *slices = self.hide_tails(rows, choice)?;
             }
             None => {}
         }
@@ -384,22 +432,32 @@ impl InputQueue {
         None
     }
 
-    /// Keeps about `rows` rows. A source's offset cannot point between the rows of one record.
-    fn hide_tail(&mut self, mut rows: usize, is_source: bool) -> Result<Option<HiddenTail>> {
-        if self.items.iter().try_fold(rows, |left, i| left.checked_sub(item_rows(i))).is_some() {
+    /// Keeps about `rows` rows, before the offset `end`. A source's offset cannot point between the
+    /// rows of one record.
+    fn hide_tail(
+        &mut self,
+        mut rows: usize,
+        end: Option<i64>,
+        is_source: bool,
+    ) -> Result<Option<HiddenTail>> {
+        let mut sizes = self.items.iter().map(item_rows);
+        if end.is_none() && sizes.try_fold(rows, usize::checked_sub).is_some() {
             return Ok(None);
         }
+        let end = end.unwrap_or(i64::MAX);
         let (mut head, mut record) = (VecDeque::new(), None);
         while let Some(next) = self.items.front() {
             let offset = next.rows.as_ref().and_then(QueuedRows::first_offset);
-            if rows == 0 && (record.is_none() || offset != record) {
+            if rows == 0 && (record.is_none() || offset != record) || offset >= Some(end) {
                 break;
             }
             let mut item = self.pop()?;
             if let Some(chunk) = item.rows.as_ref().map(QueuedRows::loaded) {
                 let offsets = chunk.origin.as_ref().filter(|_| is_source);
                 let offsets = offsets.map_or(&[][..], |origin| &origin.offsets[..]);
-                let count = whole_records(chunk, offsets, rows);
+                let before_end = offsets.partition_point(|offset| *offset < end);
+                let wanted = if before_end < offsets.len() { rows.min(before_end) } else { rows };
+                let count = whole_records(chunk, offsets, wanted);
                 record = offsets.get(count - 1).copied();
                 if let Some(rest) = split_off(&mut item, count) {
                     self.items.push_front(rest);

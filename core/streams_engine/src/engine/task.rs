@@ -251,7 +251,7 @@ impl Task {
         read.rows
     }
 
-    /// Passes a node's output to its readers: in steps, if there is a memory budget.
+    /// Passes a node's output to its readers.
     pub fn forward(
         &mut self,
         env: &mut TaskContext<'_>,
@@ -259,31 +259,56 @@ impl Task {
         port: usize,
         chunk: Chunk,
     ) -> Result<()> {
+        if env.shared.is_muted(node) {
+            return Ok(());
+        }
+        self.forward_to_readers(env, node, port, chunk)
+    }
+
+    pub(super) fn forward_to_readers(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        port: usize,
+        chunk: Chunk,
+    ) -> Result<()> {
         let shared = env.shared;
-        for &reader in &shared.readers[node][port] {
-            let chunk = match self.guards.get(&reader.0) {
-                Some(guard) => guard.filter(&chunk, &mut self.dropped_records)?,
-                None => chunk.clone(),
+        let mut readers = shared.readers[node][port].iter().filter(|(at, _)| !shared.is_seed(*at));
+        readers.try_for_each(|reader| self.pass(env, node, *reader, chunk.clone()))
+    }
+
+    /// Passes all rows to one reader: in steps, if there is a memory budget.
+    pub(super) fn pass(
+        &mut self,
+        env: &mut TaskContext<'_>,
+        node: usize,
+        reader: (usize, usize),
+        chunk: Chunk,
+    ) -> Result<()> {
+        let shared = env.shared;
+        let chunk = match self.guards.get(&reader.0) {
+            Some(guard) => guard.filter(&chunk, &mut self.dropped_records)?,
+            None => chunk,
+        };
+        self.hold_rows(shared, reader, &chunk.times);
+        if shared.budget.is_none() {
+            let mut rest = chunk;
+            while let used = self.offer(env, node, reader, rest.clone())?
+                && used < rest.len()
+            {
+                rest = rest.split_at(used).1;
+            }
+            return Ok(());
+        }
+
+        let (mut from, mut rows_max) = (0, chunk.len());
+        while from < chunk.len() {
+            let rows = next_rows(&chunk, from, rows_max, shared.thread_step_bytes());
+            let used = match limits::check_result("a row", chunk_bytes(&rows) / rows.len()) {
+                Ok(()) => self.offer(env, node, reader, rows)?,
+                Err(e) => self.reject_large_row(env, node, reader.0, &rows, &e).map(|()| 1)?,
             };
-            self.hold_rows(shared, reader, &chunk.times);
-            if shared.budget.is_none() {
-                let mut rest = chunk;
-                while let used = self.offer(env, node, reader, rest.clone())?
-                    && used < rest.len()
-                {
-                    rest = rest.split_at(used).1;
-                }
-                continue;
-            }
-            let (mut from, mut rows_max) = (0, chunk.len());
-            while from < chunk.len() {
-                let rows = next_rows(&chunk, from, rows_max, shared.thread_step_bytes());
-                let used = match limits::check_result("a row", chunk_bytes(&rows) / rows.len()) {
-                    Ok(()) => self.offer(env, node, reader, rows)?,
-                    Err(e) => self.reject_large_row(env, node, reader.0, &rows, &e).map(|()| 1)?,
-                };
-                (from, rows_max) = (from + used, 2 * used);
-            }
+            (from, rows_max) = (from + used, 2 * used);
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! Matches the stores of a plan with the recorded ones.
 
 use super::layout::{
-    AggregateLayout, ENCODING, StoreLayout, all_stores, column_list, logged_stores,
+    AggregateLayout, ENCODING, StoreKind, StoreLayout, all_stores, column_list, logged_stores,
 };
 use super::lineage::{Column, logical_inputs, widens};
 use super::migrate::Migration;
-use crate::plan::Checked;
+use crate::plan::{Checked, Window};
 use std::collections::BTreeSet;
 
 /// What a store of the current plan needs before the application runs.
@@ -19,36 +19,73 @@ pub enum StoreChange {
     Rebuild(String),
 }
 
+/// Which recorded stores may continue. The default is that of programs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MatchRules {
+    /// Other filters or functions before a store make it another store.
+    pub is_exact: bool,
+    /// An aggregate of a stream may gain columns, which start empty, if it keeps any.
+    pub adds_aggregates: bool,
+}
+
 /// Returns the name and change of each store, in the order of [`super::describe`]. A recorded store
 /// continues in at most one of them; one that continues in none was removed from the topology.
 pub fn compare(recorded: &[StoreLayout], plan: &Checked) -> Vec<(String, StoreChange)> {
-    match_stores(recorded, &logged_stores(plan), plan)
+    compare_with(recorded, plan, MatchRules::default())
+}
+
+pub fn compare_with(
+    recorded: &[StoreLayout],
+    plan: &Checked,
+    rules: MatchRules,
+) -> Vec<(String, StoreChange)> {
+    match_stores(recorded, &logged_stores(plan), plan, rules)
 }
 
 /// The same for two plans, including source tables: a test driver cannot read those again.
 pub fn compare_plans(old: &Checked, new: &Checked) -> Vec<(String, StoreChange)> {
     let recorded: Vec<_> = all_stores(old).into_iter().map(|(_, layout)| layout).collect();
-    match_stores(&recorded, &all_stores(new), new)
+    match_stores(&recorded, &all_stores(new), new, MatchRules::default())
 }
 
 pub(super) fn match_stores(
     recorded: &[StoreLayout],
     stores: &[(usize, StoreLayout)],
     plan: &Checked,
+    rules: MatchRules,
 ) -> Vec<(String, StoreChange)> {
     let mut unclaimed: Vec<&StoreLayout> = recorded.iter().collect();
     let mut matched: Vec<Option<Migration>> = vec![None; stores.len()];
-    // Steps count before names: branches that differ only in a filter are numbered by position,
-    // so their names shift when one is added or removed. If both differ, it is another query.
-    for (same_name, same_steps) in [(true, true), (false, true), (true, false)] {
+    let mut claim = |find: &dyn Fn(&StoreLayout, &StoreLayout) -> Option<Migration>| {
         for ((_, new), found) in stores.iter().zip(&mut matched).filter(|(_, m)| m.is_none()) {
-            let candidates = unclaimed.iter().filter(|old| {
-                (old.name == new.name, old.steps == new.steps) == (same_name, same_steps)
-            });
-            *found = candidates.copied().find_map(|old| plan_migration(old, new).ok());
+            *found = unclaimed.iter().find_map(|old| find(old, new));
             unclaimed.retain(|old| found.as_ref().is_none_or(|m| m.from() != old.name));
         }
+    };
+
+    // Steps count before names: branches that differ only in a filter are numbered by position,
+    // so their names shift when one is added or removed. If both differ, it is another query.
+    let likenesses = [(true, true), (false, true), (true, false)];
+    let likenesses = &likenesses[..likenesses.len() - usize::from(rules.is_exact)];
+    let likeness =
+        |old: &StoreLayout, new: &StoreLayout| (old.name == new.name, old.steps == new.steps);
+    if rules.is_exact || rules.adds_aggregates {
+        // A new statement must not take the store of an unchanged one.
+        for wanted in &likenesses[..2] {
+            claim(&|old, new| {
+                let migration = plan_migration(old, new, false).ok();
+                migration.filter(|m| likeness(old, new) == *wanted && m.keeps_bytes())
+            });
+        }
     }
+    for adds in [false, true].into_iter().filter(|adds| !adds || rules.adds_aggregates) {
+        for wanted in likenesses {
+            claim(&|old, new| {
+                (likeness(old, new) == *wanted).then(|| plan_migration(old, new, adds).ok())?
+            });
+        }
+    }
+
     let rebuilt: Vec<_> =
         stores.iter().zip(&matched).filter(|(_, m)| m.is_none()).map(|(s, _)| s).collect();
     let change = |((at, new), migration): (&(usize, StoreLayout), Option<Migration>)| {
@@ -89,13 +126,17 @@ fn reason(unclaimed: &[&StoreLayout], new: &StoreLayout) -> String {
     };
     match unclaimed.iter().filter(related).max_by_key(similarity) {
         None => "it is new".to_owned(),
-        Some(old) => plan_migration(old, new).err().unwrap_or_else(|| {
+        Some(old) => plan_migration(old, new, false).err().unwrap_or_else(|| {
             format!("its filters or functions differ from those of store {}", old.name)
         }),
     }
 }
 
-fn plan_migration(old: &StoreLayout, new: &StoreLayout) -> Result<Migration, String> {
+fn plan_migration(
+    old: &StoreLayout,
+    new: &StoreLayout,
+    adds_aggregates: bool,
+) -> Result<Migration, String> {
     if old.encoding > ENCODING {
         return Err(format!("a later release wrote it, with encoding version {}", old.encoding));
     }
@@ -119,9 +160,14 @@ fn plan_migration(old: &StoreLayout, new: &StoreLayout) -> Result<Migration, Str
     let columns = |old: &[Column], new: &[Column]| -> Result<Vec<usize>, String> {
         new.iter().map(|column| find_column(old, column)).collect()
     };
+    // A retraction would not find its row in an empty state, and a sliding window stores rows.
+    let may_add = adds_aggregates
+        && matches!(new.kind, StoreKind::Aggregate { window } if !matches!(window, Some(Window::Sliding { .. })))
+        && new.aggregates.iter().any(|aggregate| find_aggregate(old, aggregate, &[]).is_ok());
     let mut aggregates = Vec::new();
     for aggregate in &new.aggregates {
-        aggregates.push(find_aggregate(old, aggregate, &aggregates)?);
+        let found = find_aggregate(old, aggregate, &aggregates);
+        aggregates.push(if may_add { found.ok() } else { Some(found?) });
     }
     Ok(Migration {
         values: columns(&old.values, &new.values)?,
@@ -157,12 +203,12 @@ fn find_column(old: &[Column], new: &Column) -> Result<usize, String> {
 fn find_aggregate(
     store: &StoreLayout,
     new: &AggregateLayout,
-    taken: &[usize],
+    taken: &[Option<usize>],
 ) -> Result<usize, String> {
     let mut reason =
         missing("aggregate", &new.name, store.aggregates.iter().any(|a| a.name == new.name));
     for (i, old) in store.aggregates.iter().enumerate() {
-        if taken.contains(&i) || old.origin != new.origin || old.sort_keys != new.sort_keys {
+        if taken.contains(&Some(i)) || old.origin != new.origin || old.sort_keys != new.sort_keys {
             continue;
         }
         let (Some(from), Some(to)) = (&old.argument, &new.argument) else { return Ok(i) };

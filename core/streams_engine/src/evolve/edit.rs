@@ -3,6 +3,11 @@
 //! This is stricter than `compare`, which lets a program's filters and grace periods change under
 //! its state. Nothing here is recorded, so the descriptions may change between releases.
 
+mod outputs;
+
+pub use super::compare::MatchRules;
+pub use outputs::{OutputEdit, output_edits};
+
 use super::compare::{StoreChange, compare, match_stores};
 use super::layout::{StoreLayout, describe, logged_stores};
 use super::lineage::{Lineage, trace_with};
@@ -39,10 +44,42 @@ impl OutputChange {
         OutputChange::new(&old.into(), &new.into(), inputs)
     }
 
+    /// The same for each topic that both plans write.
+    pub fn by_topic(
+        old: &released::Checked,
+        new: &released::Checked,
+        inputs: &InputChanges,
+    ) -> InputChanges {
+        OutputChange::of_topics(&old.into(), &new.into(), inputs)
+    }
+
+    pub fn merge(&mut self, other: &OutputChange) {
+        self.rows |= other.rows;
+        self.columns.extend(other.columns.iter().cloned());
+        self.added.extend(other.added.iter().cloned());
+        self.renamed.extend(other.renamed.iter().cloned());
+    }
+
     fn new(old: &Checked, new: &Checked, inputs: &InputChanges) -> OutputChange {
-        let Some(((was, _), (is, shape))) = result(old).zip(result(new)) else {
-            return OutputChange::default();
+        let mut all = OutputChange::default();
+        OutputChange::of_topics(old, new, inputs).values().for_each(|change| all.merge(change));
+        all
+    }
+
+    fn of_topics(old: &Checked, new: &Checked, inputs: &InputChanges) -> InputChanges {
+        let of_sink = |(is, topic): (usize, &str)| {
+            let (was, _) = results(old).find(|(_, written)| *written == topic)?;
+            Some((topic.to_owned(), OutputChange::of_sinks((old, was), (new, is), inputs)))
         };
+        results(new).filter_map(of_sink).collect_btree()
+    }
+
+    fn of_sinks(
+        (old, was): (&Checked, usize),
+        (new, is): (&Checked, usize),
+        inputs: &InputChanges,
+    ) -> OutputChange {
+        let (was, is, shape) = (old.sink_input(was), new.sink_input(is), new.nodes[is].shape);
         let was = exact_lineage(old, &InputChanges::new()).swap_remove(was);
         let unmarked = exact_lineage(new, &InputChanges::new()).swap_remove(is);
         let (added, removed) = (only_in(&unmarked, &was), only_in(&was, &unmarked));
@@ -140,7 +177,9 @@ pub fn differs_in_unused_columns(old: &released::Checked, new: &released::Checke
 
 fn replay_reason(old: &Checked, new: &Checked) -> Option<&'static str> {
     let recorded: Vec<_> = exact_stores(old).into_iter().map(|(_, layout)| layout).collect();
-    if first_rebuild(&match_stores(&recorded, &exact_stores(new), new)).is_some() {
+    if first_rebuild(&match_stores(&recorded, &exact_stores(new), new, MatchRules::default()))
+        .is_some()
+    {
         return Some("other rows reach its state");
     }
     let is_changed = !OutputChange::new(old, new, &InputChanges::new()).is_empty();
@@ -151,7 +190,7 @@ fn has_all_rows(old: &Checked, new: &Checked) -> bool {
     let rereads_table = new
         .sources()
         .any(|(_, is)| is.kind != SourceKind::Stream && source_of(old, &is.topic) != Some(is));
-    result(new).is_some_and(|(table, _)| {
+    results(new).next().map(|(sink, _)| new.sink_input(sink)).is_some_and(|table| {
         !rereads_table
             && is_in_one_store(new, table)
             && !evicts_rows(new, table)
@@ -197,10 +236,10 @@ fn source_of<'a>(plan: &'a Checked, topic: &str) -> Option<&'a Source> {
     plan.sources().map(|(_, source)| source).find(|source| source.topic == topic)
 }
 
-/// The node whose rows the query writes, and whether it writes them as a stream or a table.
-fn result(plan: &Checked) -> Option<(usize, Kind)> {
-    let (sink, _) = sink_nodes(plan).find(|(at, _)| !has_dead_letters(plan, *at))?;
-    Some((plan.sink_input(sink), plan.nodes[sink].shape))
+/// The sinks of the query's results, with their topics. Only a pipeline has several.
+fn results(plan: &Checked) -> impl Iterator<Item = (usize, &str)> {
+    let sinks = sink_nodes(plan).filter(|(at, _)| !has_dead_letters(plan, *at));
+    sinks.map(|(at, sink)| (at, sink.topic.as_str()))
 }
 
 fn exact_stores(plan: &Checked) -> Vec<(usize, StoreLayout)> {

@@ -26,13 +26,19 @@ pub struct Migration {
     // For each new column or aggregate, the position of the old one that it continues.
     pub(super) values: Vec<usize>,
     pub(super) right_values: Vec<usize>,
-    pub(super) aggregates: Vec<usize>,
+    /// None: it starts empty.
+    pub(super) aggregates: Vec<Option<usize>>,
 }
 
 impl Migration {
     /// The name of the recorded store.
     pub fn from(&self) -> &str {
         &self.old.name
+    }
+
+    /// Whether an aggregate of the new store starts empty.
+    pub fn adds_aggregates(&self) -> bool {
+        self.aggregates.contains(&None)
     }
 
     /// Converts the live entries of one partition.
@@ -66,7 +72,7 @@ impl Migration {
     }
 
     pub(super) fn keeps_bytes(&self) -> bool {
-        self.aggregates.iter().copied().eq(0..self.old.aggregates.len())
+        self.aggregates.iter().copied().eq((0..self.old.aggregates.len()).map(Some))
             && [self.left(), self.right(), self.arguments()].iter().all(Projection::is_identity)
     }
 
@@ -87,7 +93,8 @@ impl Migration {
             aggregates.iter().filter_map(stored).collect()
         };
         let old = &self.old.aggregates;
-        let with_argument = self.aggregates.iter().filter(|i| old[**i].argument.is_some());
+        let with_argument =
+            self.aggregates.iter().flatten().filter(|i| old[**i].argument.is_some());
         let picks = with_argument.map(|i| types(&old[..*i]).len()).collect();
         Projection { from: types(old), to: types(&self.new.aggregates), picks }
     }
@@ -134,12 +141,16 @@ struct Converter<'a> {
     right: Projection,
     /// One for each recorded aggregate.
     states: Vec<StateConverter<'a>>,
+    /// The state of each new aggregate over no rows.
+    empty_states: Vec<Vec<u8>>,
 }
 
 impl<'a> Converter<'a> {
     fn new(migration: &'a Migration) -> Result<Self> {
         let old = &migration.old;
         let states = old.aggregates.iter().map(|a| StateConverter::new(a.format(old.kind)));
+        let empty_states =
+            migration.new.aggregates.iter().map(|a| a.format(old.kind).empty_state());
         let left = match old.kind {
             StoreKind::Aggregate { .. } => migration.arguments(),
             StoreKind::TemporalJoin => migration.left().with_key(&old.key),
@@ -150,6 +161,7 @@ impl<'a> Converter<'a> {
             left,
             right: migration.right(),
             states: states.collect::<Result<_>>()?,
+            empty_states: empty_states.collect::<Result<_>>()?,
         })
     }
 
@@ -229,8 +241,11 @@ impl<'a> Converter<'a> {
         }
         let old =
             self.states.iter_mut().map(|s| s.take(&mut v.from)).collect::<Result<Vec<_>>>()?;
-        for (i, new) in self.migration.aggregates.iter().zip(&self.migration.new.aggregates) {
-            self.states[*i].convert(old[*i], new.argument.as_ref(), &mut v.out)?;
+        for (at, new) in self.migration.new.aggregates.iter().enumerate() {
+            match self.migration.aggregates[at] {
+                Some(i) => self.states[i].convert(old[i], new.argument.as_ref(), &mut v.out)?,
+                None => v.out.extend_from_slice(&self.empty_states[at]),
+            }
         }
         if crate::headers::is_well_formed(v.from) {
             v.copy_rest();
@@ -239,7 +254,8 @@ impl<'a> Converter<'a> {
     }
 
     fn segment(&mut self, key: SegmentKey, value: &[u8]) -> Result<Option<Entry>> {
-        let Some(column) = self.migration.aggregates.iter().position(|i| *i == key.column) else {
+        let Some(column) = self.migration.aggregates.iter().position(|i| *i == Some(key.column))
+        else {
             return Ok(None);
         };
         let (to, mut out) = (self.migration.new.aggregates[column].argument.as_ref(), Vec::new());

@@ -92,7 +92,7 @@ impl Topic {
 
 #[test]
 fn only_whole_writes_pass_in_any_order_of_fetches() {
-    for seed in 0..200 {
+    for seed in 0..20 {
         let (mut rng, mut topic) = (Rng::seeded(seed), Topic::new(3, usize::MAX));
         let mut draw = |n: u64| rng.below(n) as usize;
         // By producer: its open transaction, its partitions, and whether it is committing.

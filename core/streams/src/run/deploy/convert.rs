@@ -3,6 +3,7 @@
 use super::joined_tables::is_joined_table;
 use super::reconcile::Reconciler;
 use super::replay::{Offsets, Replay};
+use super::seeds::Seeds;
 use super::sink_diff::SinkRows;
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, store_node};
@@ -56,8 +57,18 @@ impl Deployer<'_> {
         let (sinks, mut result) =
             (Reconciler::new(self, observed, target, nodes), SinkRows::new(&engine));
         sinks.add_former_keys(&mut result)?;
+
+        let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
+        writer.flush()?;
+        let migrated = changelogs.iter().map(|(tp, checkpoint)| {
+            let end = writer.end_offset(tp).unwrap_or(0);
+            (tp.clone(), offset_with_metadata(tp, end, checkpoint, None))
+        });
+        let seeds = Seeds::restore(&sinks, observed, target, migrated.collect_btree())?;
+        seeds.iter().for_each(|seeds| engine.set_seeds(seeds.nodes.clone()));
+
         let replay =
-            Replay { nodes, repeats, tables: sinks.replayed_topics(), result: &mut result };
+            Replay { nodes, repeats, tables: sinks.replayed_topics(), result: &mut result, seeds };
         let replayed_ms = self.connection.clock.wall_ms();
         self.dead_letters.reload(options.budget.clone());
         engine.track_rebuild_rejections(self.dead_letters.store()?.len > 0);
@@ -67,7 +78,6 @@ impl Deployer<'_> {
             return Ok(false);
         }
 
-        let mut changelogs = self.migrate(writer, observed, target, &engine, &options)?;
         for (store, topic) in &target.manifest.stores {
             let subtopology = target.plan.nodes[store_node(&target.plan, store)].subtopology;
             for tp in partitions_of(&options.changelog_topic(store), topic.spread.partitions) {

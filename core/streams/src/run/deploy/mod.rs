@@ -15,6 +15,7 @@ mod letters;
 mod partial;
 mod reconcile;
 mod replay;
+mod seeds;
 mod sink_diff;
 pub(super) mod target;
 mod version;
@@ -134,8 +135,8 @@ pub fn needs_history(plan: &Checked, source: &Source) -> bool {
 
 impl Deployer<'_> {
     fn target(&self, observed: &ObservedState) -> Result<TargetState> {
-        let columns = self.connection.cluster.supervision().map(|node| &node.table_columns);
-        TargetState::new(self.program, self.config, columns, observed, &mut |group, at| {
+        let node = self.connection.cluster.supervision();
+        TargetState::new(self.program, self.config, node, observed, &mut |group, at| {
             let partitions = observed.counts[&super::placement::source(self.program, at).topic];
             let source = (self.program, group, at);
             sample(self.connection, source, partitions, &observed.committed, &observed.suspects)
@@ -579,7 +580,9 @@ impl Deployer<'_> {
             target.rebuilds.iter().filter(|_| observed.has_state() || observed.committed.is_empty())
         {
             let obstacle = match self.config.rebuild {
-                Rebuild::Auto => self.missing_history(observed, &target.plan, rebuild.0)?,
+                Rebuild::Auto => {
+                    self.missing_history(observed, &target.replay_plan(), rebuild.0)?
+                }
                 Rebuild::Never => Some("state.rebuild is never".to_owned()),
                 Rebuild::Partial => None,
             };

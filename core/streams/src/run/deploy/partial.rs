@@ -76,12 +76,13 @@ impl Deployer<'_> {
         target: &TargetState,
         store: &str,
     ) -> Result<bool> {
-        for source in history_sources(&target.plan, store) {
+        let plan = target.replay_plan();
+        for source in history_sources(&plan, store) {
             if self.connection.cleanup_policy(&source.topic)?.compacts {
                 return Ok(true);
             }
         }
-        Ok(self.missing_history(observed, &target.plan, store)?.is_some())
+        Ok(self.missing_history(observed, &plan, store)?.is_some())
     }
 
     /// Whether a replay, or a table without a changelog, reads a partition that has lost records.

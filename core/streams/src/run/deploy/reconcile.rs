@@ -44,10 +44,15 @@ impl<'a> Reconciler<'a> {
     ) -> Reconciler<'a> {
         let (plan, mut sinks) = (&target.plan, BTreeMap::<_, Vec<_>>::new());
         table_sinks(plan).for_each(|(at, sink)| sinks.entry(&sink.topic).or_default().push(at));
+        let node = deployer.connection.cluster.supervision();
+        let is_pipeline = node.is_some_and(|node| node.is_pipeline);
         sinks.retain(|topic, nodes| {
-            if !target.rebuilt_above(nodes).is_empty() {
+            let rebuilt = target.rebuilt_above(nodes);
+            if !rebuilt.is_empty() {
                 // Results from a part of the input must not replace those from all of it.
-                return deployer.config.rebuild != Rebuild::Partial;
+                return deployer.config.rebuild != Rebuild::Partial
+                    || rebuilt.iter().all(|store| target.is_seeded(store))
+                    || is_pipeline && !observed.recorded.sinks.contains_key(*topic);
             }
             target.outdated_sinks.contains(*topic)
         });
@@ -57,7 +62,7 @@ impl<'a> Reconciler<'a> {
 
     /// The topics whose result is the output of the replay.
     pub fn replayed_topics(&self) -> BTreeSet<&'a str> {
-        let plan = &self.target.plan;
+        let plan = self.target.replay_plan();
         let is_replayed = |sink: &usize| {
             let above = plan.ancestors([*sink]);
             (self.target.replays_all || !self.target.rebuilt_above(&[*sink]).is_empty())
@@ -221,7 +226,7 @@ impl<'a> Reconciler<'a> {
 
     /// Restores the stores above `nodes` that have the target's layout. Also returns whether
     /// their changelogs are intact.
-    fn restore(
+    pub fn restore(
         &self,
         manifest: &Manifest,
         offsets: &CommittedOffsets,

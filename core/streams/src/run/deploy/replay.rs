@@ -5,6 +5,7 @@
 //! the windows that had closed without a row stay closed.
 
 use super::joined_tables::{has_lost_records, reordered_table, replay_caveat};
+use super::seeds::Seeds;
 use super::sink_diff::{SinkRow, SinkRows};
 use super::target::{ObservedState, TargetState};
 use super::{Deployer, history_sources};
@@ -40,6 +41,7 @@ pub struct Replay<'a> {
     /// The sink topics whose final rows go to `result`, so that no partial total reaches them.
     pub tables: BTreeSet<&'a str>,
     pub result: &'a mut SinkRows,
+    pub seeds: Option<Seeds>,
 }
 
 /// The offsets of the sources, other than global tables.
@@ -70,11 +72,17 @@ impl Deployer<'_> {
         let rest = if aligns { std::mem::take(&mut input.rest) } else { OffsetRanges::new() };
         let next_records = self.first_records(rest)?;
 
-        let Replay { nodes, repeats, tables, result } = replay;
+        let Replay { nodes, repeats, tables, result, seeds } = replay;
         let events =
             sink_nodes(plan).filter(|(at, _)| repeats && plan.nodes[*at].shape == Kind::Stream);
         let events: BTreeSet<&str> = events.map(|(_, sink)| sink.topic.as_str()).collect_btree();
         let mut driver = ReplayDriver { deployer: self, engine, writer, events, tables, result };
+        if let Some(seeds) = seeds {
+            seeds.scan(&mut |node, partition, rows| {
+                driver.engine.seed(node, partition, rows)?;
+                driver.run()
+            })?;
+        }
         let (mut unread, paused) = driver.feed(input, next_records, offsets, now_ms)?;
 
         for (tp, (offset, checkpoint)) in
@@ -221,10 +229,11 @@ impl Deployer<'_> {
         target: &TargetState,
         gaps: &OffsetRanges,
     ) -> Result<()> {
+        let plan = &target.replay_plan();
         let needed = target
             .rebuilds
             .iter()
-            .flat_map(|r| history_sources(&target.plan, r.0).map(move |source| (r, source)));
+            .flat_map(|r| history_sources(plan, r.0).map(move |source| (r, source)));
         for (rebuild, source) in needed {
             if self.config.rebuild != Rebuild::Partial
                 && gaps.keys().any(|tp| *tp.topic == source.topic)

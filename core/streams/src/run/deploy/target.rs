@@ -2,7 +2,6 @@
 //! It does no I/O apart from the samples that it requests from its caller.
 
 use super::{history_sources, store_node};
-use crate::run::Config;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED, version_of};
 use crate::run::commit_metadata::consumed;
 use crate::run::manifest::{
@@ -13,14 +12,16 @@ use crate::run::placement::{self, PlacementConstraints, SampledKey, SourceSample
 use crate::run::settings::Settings;
 use crate::run::source_table::SourceTable;
 use crate::run::table_sinks::{definitions, table_sinks};
+use crate::run::{Config, Rebuild, Supervision};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_record::partitioner::Partitioner;
 use wellhead_streams_engine::engine::{Checkpoint, KeyGroup, key_groups};
-use wellhead_streams_engine::evolve::table_columns::{self, TableColumns};
-use wellhead_streams_engine::evolve::{self, Migration, StoreChange, StoreLayout};
+use wellhead_streams_engine::evolve::table_columns;
+use wellhead_streams_engine::evolve::{self, MatchRules, Migration, StoreChange, StoreLayout};
 use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 
 pub struct ObservedState {
@@ -125,6 +126,9 @@ pub struct TargetState {
     pub outdated_sinks: BTreeSet<String>,
     /// Sources of which records were processed in the wrong partition.
     pub misplaced: Vec<String>,
+    rules: MatchRules,
+    /// Rebuilt stores may start from the rows of kept tables.
+    may_seed: bool,
 }
 
 pub type Sampler<'a> = dyn FnMut(&KeyGroup, usize) -> Result<Vec<SampledKey>> + 'a;
@@ -170,13 +174,18 @@ impl TargetState {
     pub fn new(
         program: &Checked,
         config: &Config,
-        columns: Option<&TableColumns>,
+        node: Option<&Supervision>,
         observed: &ObservedState,
         sample: &mut Sampler<'_>,
     ) -> Result<TargetState> {
-        let mut target = TargetState::placed(program, observed, sample)?;
+        let rules = MatchRules {
+            is_exact: node.is_some_and(|node| node.is_pipeline && node.backfills),
+            adds_aggregates: node.is_some() && config.rebuild == Rebuild::Partial,
+        };
+        let mut target = TargetState::placed(program, observed, rules, sample)?;
+        target.may_seed = node.is_some_and(|node| node.is_pipeline) || rules.adds_aggregates;
         // Only now, because a table that has to be repartitioned is an ordinary store.
-        columns.map_or(Ok(()), |columns| table_columns::prune(&mut target.plan, columns))?;
+        node.map_or(Ok(()), |node| table_columns::prune(&mut target.plan, &node.table_columns))?;
 
         let application = &config.application;
         target.manifest.sinks = definitions(program, config.has_exclusive_sinks());
@@ -210,10 +219,11 @@ impl TargetState {
     fn placed(
         program: &Checked,
         observed: &ObservedState,
+        rules: MatchRules,
         sample: &mut Sampler<'_>,
     ) -> Result<TargetState> {
         let (changes, has_state) =
-            (evolve::compare(&observed.layouts(), program), observed.has_state());
+            (evolve::compare_with(&observed.layouts(), program, rules), observed.has_state());
         let (mut partitioners, mut pinned) = (BTreeMap::new(), BTreeMap::new());
         let (mut sources, mut misplaced) = (BTreeMap::new(), Vec::new());
         for group in key_groups(program) {
@@ -305,6 +315,8 @@ impl TargetState {
             replays_all: observed.has_new_version,
             outdated_sinks: BTreeSet::new(),
             misplaced,
+            rules,
+            may_seed: false,
         })
     }
 
@@ -324,7 +336,7 @@ impl TargetState {
         }
 
         let groups = key_groups(&self.plan);
-        for (name, change) in evolve::compare(&observed.layouts(), &self.plan) {
+        for (name, change) in evolve::compare_with(&observed.layouts(), &self.plan, self.rules) {
             let Some(old) = observed.predecessor(&name, &change) else {
                 if let StoreChange::Rebuild(reason) = change
                     && !first
@@ -386,7 +398,7 @@ impl TargetState {
             .for_each(|store| self.renew_repartitions(store));
         for store in self.rebuilds.keys().cloned().collect::<Vec<_>>() {
             let (plan, at) = (&self.plan, store_node(&self.plan, &store));
-            let above = plan.ancestors([at]);
+            let above = &self.replay_plan().ancestors([at]) - &self.seeds();
             let sources =
                 plan.sources().filter(|(at, s)| above.contains(at) && s.kind != SourceKind::Global);
             let (mut old, mut new) = (false, false);
@@ -571,7 +583,34 @@ impl TargetState {
         if self.replays_all {
             return (0..self.plan.nodes.len()).collect_btree();
         }
-        self.plan.ancestors(self.rebuilds.keys().map(|store| store_node(&self.plan, store)))
+        &self.replay_plan().ancestors(self.rebuilt_nodes()) - &self.seeds()
+    }
+
+    /// The kept tables from whose rows the rebuilt stores start.
+    pub fn seeds(&self) -> BTreeSet<usize> {
+        if self.may_seed && !self.replays_all && !self.rebuilds.is_empty() {
+            evolve::seeds(&self.plan, &self.rebuilt_nodes())
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// The plan without the inputs of the seeds, which a rebuild does not need.
+    pub fn replay_plan(&self) -> Cow<'_, Checked> {
+        match self.seeds() {
+            seeds if seeds.is_empty() => Cow::Borrowed(&self.plan),
+            seeds => Cow::Owned(evolve::cut_at(&self.plan, &seeds)),
+        }
+    }
+
+    /// Whether a rebuilt store needs no source topic.
+    pub fn is_seeded(&self, store: &str) -> bool {
+        let above = self.replay_plan().ancestors([store_node(&self.plan, store)]);
+        self.plan.sources().all(|(at, _)| !above.contains(&at))
+    }
+
+    fn rebuilt_nodes(&self) -> BTreeSet<usize> {
+        self.rebuilds.keys().map(|store| store_node(&self.plan, store)).collect_btree()
     }
 
     /// Whether processes that run the recorded manifest could not work beside this one.

@@ -205,6 +205,11 @@ impl Upstream {
         }
     }
 
+    /// The partitions that the gate has paused.
+    pub fn paused(&self) -> &BTreeSet<TopicPartition> {
+        &self.gate.paused
+    }
+
     /// The events that have passed the gate. The caller has paused the partitions in `paused`.
     pub fn release(
         &mut self,

@@ -28,7 +28,7 @@ pub struct LookupGate {
     waiting_bytes: usize,
     /// The known end offsets of the partitions in `waiting`.
     stream_ends: Ends,
-    paused: BTreeSet<TopicPartition>,
+    pub(super) paused: BTreeSet<TopicPartition>,
     round: Option<Round>,
 }
 

@@ -12,7 +12,7 @@ use crate::run::settings::Settings;
 use crate::run::transactions::is_permanent;
 use crate::run::{Config, SharedStatus};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
@@ -21,7 +21,7 @@ use wellhead_base::env::Clock;
 use wellhead_base::{Error, Result};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
-use wellhead_streams_engine::engine::{Engine, EngineOptions, TaskId};
+use wellhead_streams_engine::engine::{Engine, EngineOptions, TaskId, net_change_topics};
 use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_plan::Checked;
 
@@ -35,6 +35,8 @@ pub struct Context {
     pub functions: Functions,
     pub plan: Arc<Checked>,
     pub options: EngineOptions,
+    /// The sinks that get only the last change of each key in a step.
+    pub net_change_topics: BTreeSet<String>,
     pub commit_log: RefCell<CommitLog>,
     pub dead_letters: Rc<DeadLetterQueue>,
     /// The error came from an operator or a user function, whatever its code.
@@ -83,7 +85,9 @@ impl Context {
             None => (!settings.fixed_identity && !skipped.is_strict).then(Arc::default),
         };
 
+        let is_pipeline = cluster.supervision().is_some_and(|node| node.is_pipeline);
         Context {
+            net_change_topics: if is_pipeline { net_change_topics(&plan) } else { BTreeSet::new() },
             dead_letters: DeadLetterQueue::new(
                 cluster.clone(),
                 clock.clone(),

@@ -7,14 +7,16 @@
 use super::active_tasks::ActiveTasks;
 use super::context::Context;
 use super::growth::GrowthCheck;
+use super::whole_input::WholeInput;
 use crate::run::commit_log::{HISTORY_LOST, RECREATED};
-use crate::run::input::{feed_set, pause_waiting};
+use crate::run::input::{feed_set, full_partitions, set_paused};
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
 use crate::run::ranges::partition_of;
 use crate::run::source_table::SYNCED;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use wellhead_base::{Code, Error, Result};
+use wellhead_client::consumer::Released;
 use wellhead_client::{Event, RecordSet, TopicPartition, TopicPartitionOffset};
 use wellhead_streams_engine::dropped::{DropReason, Example};
 use wellhead_streams_engine::engine::{Checkpoint, DecodedBatch, Engine, InputBatch};
@@ -41,6 +43,9 @@ pub struct Inputs {
     verified: BTreeSet<TopicPartition>,
     /// Partitions that are paused, since too many of their rows wait for others.
     paused: BTreeSet<TopicPartition>,
+    whole: WholeInput,
+    /// Those that are paused only because they are ahead in their transactions.
+    ahead: BTreeSet<TopicPartition>,
     growth: GrowthCheck,
     /// The next offsets of the global tables' partitions that were fetched since their load.
     global_positions: BTreeMap<TopicPartition, i64>,
@@ -151,11 +156,27 @@ impl Inputs {
             .engine
             .probed(now, extents.iter().map(|(tp, extent)| (&*tp.topic, tp.partition, extent.end)));
         self.fed_ms = cx.clock.mono_ms();
+        self.whole = WholeInput::new(cx, active, &self.positions);
         active.consumer.assign(
             &self.positions.iter().map(|(tp, offset)| tp.at(*offset)).collect::<Vec<_>>(),
         )?;
         // A pause belongs to the partition and outlives its assignment.
         active.consumer.resume(&active.assignment.iter().cloned().collect::<Vec<_>>())
+    }
+
+    /// See [`WholeInput::pass`]. A lookup has paused `gated`.
+    pub fn pass_whole(
+        &mut self,
+        cx: &Context,
+        events: Vec<Event>,
+        gated: &BTreeSet<TopicPartition>,
+    ) -> Released {
+        let paused = self.paused.difference(&self.ahead).chain(gated).cloned().collect();
+        self.whole.pass(cx, events, &paused)
+    }
+
+    pub fn awaits_whole_writes(&self) -> bool {
+        self.whole.is_holding()
     }
 
     /// Restarts before records of a recreated topic are processed and committed under the old id.
@@ -272,12 +293,11 @@ impl Inputs {
         if active.assignment.phase().must_drain() {
             return Ok(());
         }
-        pause_waiting(
-            &active.engine,
-            &*active.consumer,
-            active.assignment.partitions(),
-            &mut self.paused,
-        )
+        self.paused.retain(|tp| active.assignment.contains(tp));
+        let was_full = self.paused.difference(&self.ahead).cloned().collect();
+        let full = full_partitions(&active.engine, active.assignment.partitions(), &was_full);
+        self.ahead = self.whole.ahead().difference(&full).cloned().collect();
+        set_paused(&*active.consumer, &mut self.paused, &full | &self.ahead)
     }
 
     /// Call it while rows wait in the engine.

@@ -15,6 +15,7 @@ impl Worker {
         let has_work = r.active.dirty
             || r.active.assignment.phase().is_transitional()
             || r.event_time.lacks_end_offsets()
+            || r.inputs.awaits_whole_writes()
             || r.globals.is_in_use()
             || r.replicas.is_behind()
             || r.active.writer.in_transaction()

@@ -21,10 +21,10 @@ use crate::run::port::Consumer;
 use crate::run::ranges::partitions_of;
 use crate::run::upstream::Upstream;
 use crate::run::{StoredWriters, sink_ownership, topics};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wellhead_base::Result;
-use wellhead_client::Event;
+use wellhead_client::{Event, TopicPartition};
 use wellhead_streams_engine::engine::SinkWatermark;
 use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp};
 
@@ -119,6 +119,11 @@ impl EventTime {
         self.upstream.admit(event, &*active.consumer)
     }
 
+    /// The partitions that are paused until the table of a lookup is current.
+    pub fn paused(&self) -> &BTreeSet<TopicPartition> {
+        self.upstream.paused()
+    }
+
     /// Applies the writers' new commits, and returns the events that have waited for them.
     pub fn follow_writers(
         &mut self,
@@ -208,6 +213,7 @@ impl EventTime {
         warnings.extend(
             oversized.and_then(|records| Some((records.warning(&cx.cluster.front_end())?, None))),
         );
+        warnings.extend(super::whole_input::warning(cx));
         cx.status.timing_warnings.lock().update(&format_args!("{name}: "), warnings);
     }
 

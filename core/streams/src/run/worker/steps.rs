@@ -1,7 +1,7 @@
 //! Runs the engine in bounded steps, and tells the pacer what they and their commits cost.
 
 use super::drops::write_dead_letters;
-use super::{Worker, WorkerState};
+use super::{Worker, WorkerState, whole_input};
 use crate::run::manifest::{CommittedOffsets, checkpoint};
 use crate::run::pacing::Work;
 use crate::run::restore::StoreToRestore;
@@ -28,8 +28,10 @@ impl Worker {
         let step =
             Step { limit: self.step_limit(), timeout: self.step_timeout(), now_ms, advances_idle };
         let mut driver = LiveDriver { worker: self, state: r, processed_ms: 0 };
+        let divided = driver.engine().divided_writes();
         let cost = drive::step(&mut driver, step)?;
         let started_ms = driver.processed_ms;
+        whole_input::count_divided(&self.cx, r.active.engine.divided_writes() - divided);
         self.poll_commit(r, false)?;
         write_dead_letters(&self.cx, &mut r.active, &r.transaction)?;
         r.active.writer.poll()?;
@@ -165,6 +167,7 @@ impl Driver for LiveDriver<'_> {
     fn on_processed(&mut self) -> Result<()> {
         let r = &mut *self.state;
         r.active.dirty |= r.active.engine.take_progress();
+        r.active.engine.keep_net_changes(&self.worker.cx.net_change_topics);
         r.event_time.update_warnings(&self.worker.cx, &r.active, &r.inputs);
         r.inputs.apply_backpressure(&r.active)?;
         self.processed_ms = self.worker.cx.clock.mono_ms();

@@ -130,6 +130,8 @@ pub(crate) struct Timing {
     pub components: Vec<Component>,
     /// Per subtopology: results here or downstream depend on the order of rows.
     pub ordered: Vec<bool>,
+    /// No final result depends on how the partitions are merged.
+    pub may_reorder: bool,
     /// Per subtopology: its rows wait for other partitions, whose end offsets must be current.
     pub probed: Vec<bool>,
     /// An expression may read `_topic`, `_partition` or `_offset`, or a lookup the offsets.
@@ -220,6 +222,16 @@ fn depends_on_arrival(plan: &Checked, at: usize) -> bool {
 }
 
 fn needs_order(plan: &Checked, at: usize) -> bool {
+    let n = &plan.nodes[at];
+    match &n.kind {
+        // After a crash, the unmatched rows that were emitted must be deleted again.
+        NodeKind::Plan(NodeOp::UnboundedJoin(join)) if join.how != How::Inner => true,
+        NodeKind::Materialize if is_repartition(plan, n.inputs[0].node) => true,
+        _ => depends_on_order(plan, at),
+    }
+}
+
+fn depends_on_order(plan: &Checked, at: usize) -> bool {
     const COMMUTATIVE: [&str; 7] = ["count", "sum", "min", "max", "mean", "avg", "count_distinct"];
     let n = &plan.nodes[at];
     waits(plan, at).is_some()
@@ -234,9 +246,6 @@ fn needs_order(plan: &Checked, at: usize) -> bool {
                     && functions.any(|f| !COMMUTATIVE.contains(&f))
             }
             NodeKind::Plan(NodeOp::ToTable) => true,
-            // After a crash, the unmatched rows that were emitted must be deleted again.
-            NodeKind::Plan(NodeOp::UnboundedJoin(join)) => join.how != How::Inner,
-            NodeKind::Materialize => is_repartition(plan, n.inputs[0].node),
             _ => false,
         }
 }
@@ -391,6 +400,7 @@ impl Timing {
             clocks: BTreeMap::new(),
             components: Vec::new(),
             ordered,
+            may_reorder: !(0..plan.nodes.len()).any(|at| depends_on_order(plan, at)),
             probed: plan.subtopologies.iter().map(|s| s.sources.len() > 1).collect(),
             reads_origin: ["\"_topic", "\"_partition", "\"_offset"]
                 .iter()
