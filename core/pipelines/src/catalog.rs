@@ -4,6 +4,9 @@
 //! affects only its own object. `object/ID` is an [`Object`] as JSON, and `node/ID` the node
 //! of its first instance. `siblings/ID` has the [`Siblings`] of a query with several.
 //!
+//! A pipeline is one record. The catalog derives an object for each of its members, so that their
+//! names resolve like any other, and nothing can change them apart from it.
+//!
 //! A stored plan is never planned again. It keeps the schemas of undeclared topics, as they were
 //! resolved with the caller's ACLs. The schema registry's URL is stored as a placeholder, and a
 //! sink stores only its connection's name.
@@ -18,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, fnv};
 use wellhead_broker::extension::Identity;
 use wellhead_session::identity::stored::StoredInsert;
 use wellhead_sql::syntax::Statement;
@@ -30,7 +33,8 @@ use wellhead_streams_sql::{OptimizerVersion, execute};
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
 
-/// A declaration has a relation, an INSERT or a sink has a job, and CREATE ... AS has both.
+/// A declaration has a relation, an INSERT, a pipeline or a sink has a job, and CREATE ... AS has
+/// both.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Object {
     pub id: ObjectId,
@@ -51,6 +55,27 @@ pub struct Object {
     pub edit: EditState,
     #[serde(default)]
     pub recovery: Recovery,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pipeline: Option<Pipeline>,
+    /// The pipeline from which it is derived. Such an object is never stored.
+    #[serde(skip)]
+    pub member_of: Option<ObjectId>,
+}
+
+/// The statements of an object whose job has several results.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Pipeline {
+    pub members: Vec<Member>,
+    /// The topics that its DROP deletes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub deleted_topic_ids: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Member {
+    pub name: String,
+    pub uses: BTreeSet<String>,
+    pub relation: Relation,
 }
 
 /// The SKIP and REPLAY statements so far. A replacement keeps them.
@@ -159,12 +184,32 @@ pub enum DesiredState {
 }
 
 impl Object {
+    /// An object without a statement.
+    pub fn new(id: ObjectId, name: String, owner: Identity) -> Object {
+        Object {
+            id,
+            revision: 0,
+            name,
+            owner,
+            statement: String::new(),
+            uses: BTreeSet::new(),
+            created_topics: BTreeSet::new(),
+            relation: None,
+            job: None,
+            desired: DesiredState::Running,
+            edit: EditState::default(),
+            recovery: Recovery::default(),
+            pipeline: None,
+            member_of: None,
+        }
+    }
     pub fn topic(&self) -> Option<&str> {
         self.relation.as_ref()?.topic.as_deref()
     }
-    /// The topic of a query's result: its own, or the target of an INSERT.
+    /// The topic of a query's only result: its own, or the target of an INSERT.
     pub fn output_topic(&self) -> Option<&str> {
-        let Job { work: Work::Query { plan }, writes, .. } = self.job.as_ref()? else {
+        let job = self.job.as_ref().filter(|_| self.pipeline.is_none())?;
+        let Job { work: Work::Query { plan }, writes, .. } = job else {
             return None;
         };
         if self.relation.is_some() || writes.len() == 1 {
@@ -175,6 +220,30 @@ impl Object {
             NodeOp::Sink(sink) => writes.get(&sink.topic).map(String::as_str),
             _ => None,
         })
+    }
+    /// The same with the results of a pipeline.
+    pub fn output_topics(&self) -> impl Iterator<Item = &str> {
+        let members = self.members().iter().filter_map(|member| member.relation.topic.as_deref());
+        members.chain(self.output_topic())
+    }
+    pub fn members(&self) -> &[Member] {
+        self.pipeline.as_ref().map_or(&[], |pipeline| &pipeline.members)
+    }
+    /// Its name, and those of its members.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        [&self.name].into_iter().chain(self.members().iter().map(|member| &member.name))
+    }
+    /// The object that the catalog derives for one of its members.
+    pub fn member_object(&self, member: &Member) -> Object {
+        Object {
+            uses: member.uses.clone(),
+            relation: Some(member.relation.clone()),
+            member_of: Some(self.id),
+            ..Object::new(self.member_id(member), member.name.clone(), self.owner.clone())
+        }
+    }
+    fn member_id(&self, member: &Member) -> ObjectId {
+        ObjectId(fnv::hash(&[&self.id.0.to_be_bytes(), member.name.as_bytes()]))
     }
     pub fn instances(&self) -> Instances {
         self.job.as_ref().map(|job| job.instances).unwrap_or_default()
@@ -187,6 +256,10 @@ impl Object {
     /// Those of all instances that it has ever had.
     pub fn instance_ids(&self) -> Vec<String> {
         (0..self.instances().ids).map(|instance| self.instance_id(instance)).collect()
+    }
+    /// Whether a query writes its rows.
+    pub fn is_computed(&self) -> bool {
+        self.job.is_some() || self.member_of.is_some()
     }
     pub fn is_dropped(&self) -> bool {
         matches!(self.desired, DesiredState::Dropped { .. })
@@ -218,6 +291,7 @@ impl Object {
             Some(relation) if relation.is_stream => "stream",
             Some(_) => "table",
             None if self.is_sink() => "sink",
+            None if self.pipeline.is_some() => "pipeline",
             None => "query",
         }
     }
@@ -225,18 +299,8 @@ impl Object {
         // As bytes, like the protocol, so that the deserializer is compiled once.
         let decoded = serde_json::from_slice(value.as_bytes()).map(Object::with_dates);
         decoded.unwrap_or_else(|e| Object {
-            id,
-            revision: 0,
-            name: format!("unreadable_{id}"),
-            owner: Identity::node(),
-            statement: String::new(),
-            uses: BTreeSet::new(),
-            created_topics: BTreeSet::new(),
-            relation: None,
-            job: None,
-            recovery: Recovery::default(),
             desired: DesiredState::Unreadable(e.to_string()),
-            edit: EditState::default(),
+            ..Object::new(id, format!("unreadable_{id}"), Identity::node())
         })
     }
 }
@@ -245,6 +309,7 @@ impl Object {
 pub type Record = (String, Option<String>);
 
 pub fn object_record(id: ObjectId, object: Option<&Object>) -> Record {
+    debug_assert!(object.is_none_or(|o| o.member_of.is_none()), "a member has no record");
     (format!("object/{id}"), object.map(to_json))
 }
 
@@ -283,9 +348,7 @@ impl Catalog {
             let value = value.as_deref();
             set(&mut self.records, key.clone(), value.map(Arc::from));
             match key.split_once('/').map(|(kind, id)| (kind, ObjectId::parse(id))) {
-                Some(("object", Some(id))) => {
-                    set(&mut self.objects, id, value.map(|v| Arc::new(Object::decode(id, v))));
-                }
+                Some(("object", Some(id))) => self.set_object(id, value),
                 Some(("node", Some(id))) => {
                     set(&mut self.placements, id, value.and_then(|v| v.parse().ok()));
                 }
@@ -299,6 +362,17 @@ impl Catalog {
         }
     }
 
+    fn set_object(&mut self, id: ObjectId, value: Option<&str>) {
+        if let Some(old) = self.objects.remove(&id) {
+            old.members().iter().for_each(|m| drop(self.objects.remove(&old.member_id(m))));
+        }
+        let Some(new) = value.map(|value| Object::decode(id, value)) else { return };
+        for member in new.members().iter().filter(|_| !new.is_dropped()) {
+            self.objects.insert(new.member_id(member), Arc::new(new.member_object(member)));
+        }
+        self.objects.insert(id, Arc::new(new));
+    }
+
     pub fn put(&mut self, object: &Object) {
         self.apply(&[object_record(object.id, Some(object))]);
     }
@@ -310,6 +384,10 @@ impl Catalog {
     }
     pub fn get(&self, id: ObjectId) -> Option<&Arc<Object>> {
         self.objects.get(&id)
+    }
+    /// The pipeline of a member, and otherwise the object itself.
+    pub fn stored<'a>(&'a self, object: &'a Object) -> &'a Object {
+        object.member_of.and_then(|id| self.get(id)).map_or(object, AsRef::as_ref)
     }
     pub fn node_of(&self, id: ObjectId) -> Option<i32> {
         self.placements.get(&id).copied()

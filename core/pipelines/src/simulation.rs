@@ -168,6 +168,8 @@ impl World {
             }),
             desired,
             edit,
+            pipeline: None,
+            member_of: None,
         };
 
         let ignores_base = self.bug == Some(Bug::VersionNotCompared);

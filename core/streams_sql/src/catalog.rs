@@ -18,7 +18,7 @@ mod views;
 
 pub use bounded::BoundedPlan;
 pub(super) use saved::EntryDetails;
-pub use statements::{Executed, execute, execute_optimized};
+pub use statements::{Executed, execute, execute_after, execute_optimized};
 pub use views::{Definition, reads};
 
 use super::{Kind, backend, names};

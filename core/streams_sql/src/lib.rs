@@ -50,7 +50,9 @@ mod writers_tests;
 #[doc(hidden)]
 pub use crate::expr::text::Sql as Dialect;
 pub use backend::OptimizerVersion;
-pub use catalog::{Catalog, Entry, Executed, QueryResult, execute, execute_optimized, reads};
+pub use catalog::{
+    Catalog, Entry, Executed, QueryResult, execute, execute_after, execute_optimized, reads,
+};
 pub use compat::recorded;
 pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, one_off_query, type_of};
 pub(crate) use session::run;

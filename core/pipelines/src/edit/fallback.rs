@@ -44,6 +44,10 @@ impl Fallbacks {
 impl Obstacle {
     pub fn to_error(&self) -> Error {
         let Obstacle { name, why, .. } = self;
+        let start_over = match self.kind {
+            "pipeline" => "use DROP PIPELINE",
+            _ => "drop its result with DELETE TOPIC",
+        };
         Error::invalid_arg(if self.breaks_schema {
             format!(
                 "CREATE OR REPLACE cannot change the key of {name}, or a column's type, without \
@@ -53,9 +57,9 @@ impl Obstacle {
         } else {
             format!(
                 "the edit needs {name} to be computed again, but {why}. To edit it anyway, use \
-                 CREATE OR REPLACE {} {name} WITH (backfill = false) AS ...: earlier results \
-                 stay until they next change, but totals may then count only the input that is \
-                 left. To start over, drop its result with DELETE TOPIC",
+                 CREATE OR REPLACE {} {name} WITH (backfill = false) AS ...: unchanged \
+                 aggregates then keep their totals, and new ones start empty. A result without \
+                 an unchanged one may count only the input that is left. To start over, {start_over}",
                 self.kind.to_uppercase()
             )
         })

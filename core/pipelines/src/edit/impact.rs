@@ -37,6 +37,8 @@ pub struct Impact {
     pub breaks_schema: bool,
     /// The query for whose sake it is refilled, if that is another one.
     pub refilled_for: Option<Obstacle>,
+    /// What becomes of each statement of a pipeline.
+    pub details: Vec<String>,
 }
 
 /// What an assessment needs besides the plans.
@@ -79,17 +81,22 @@ pub fn assess(before: &Catalog, after: &Catalog, edit: &Edit<'_>) -> Result<Vec<
 
 /// Whether a query that backfills reads the topic of `writer`.
 pub fn feeds_backfill(catalog: &Catalog, writer: &Object) -> bool {
-    let mut open: Vec<&str> = writer.output_topic().into_iter().collect();
+    let mut open: Vec<&str> = writer.output_topics().collect();
     let mut unvisited: Vec<_> = catalog.jobs().collect();
     while let Some(topic) = open.pop() {
         for (reader, _) in unvisited.extract_if(.., |(_, job)| job.reads.contains(topic)) {
-            if reader.edit.backfill.unwrap_or(reader.kind() == "table") {
+            if reader.edit.backfill.unwrap_or(corrects_rows(reader)) {
                 return true;
             }
             open.extend(reader.output_topic().filter(|_| reader.edit.backfill.is_none()));
         }
     }
     false
+}
+
+/// Whether an edit corrects its results in place. A pipeline's streams are left as they are.
+fn corrects_rows(object: &Object) -> bool {
+    matches!(object.kind(), "table" | "pipeline")
 }
 
 pub fn checked_plan(object: &Object) -> Option<Checked> {
@@ -110,6 +117,7 @@ impl Impact {
             is_required: false,
             breaks_schema: false,
             refilled_for: None,
+            details: Vec::new(),
         }
     }
 
@@ -118,7 +126,10 @@ impl Impact {
     }
 
     pub fn reads(&self, writer: &Impact) -> bool {
-        writer.topic.as_ref().is_some_and(|topic| self.job().reads.contains(topic))
+        let reads = &self.job().reads;
+        let mut members = writer.object.members().iter().map(|member| &member.relation.topic);
+        let is_read = |topic: &Option<String>| topic.as_ref().is_some_and(|t| reads.contains(t));
+        is_read(&writer.topic) || members.any(is_read)
     }
 
     /// Why it reads its sources again.
@@ -153,7 +164,13 @@ impl Impact {
     }
 
     pub fn is_table(&self) -> bool {
-        self.object.kind() == "table"
+        corrects_rows(&self.object)
+    }
+
+    /// Makes it replay all of its sources.
+    pub fn rebuild(&mut self, reason: String, version: u64) {
+        self.action = Action::Rebuild(reason);
+        self.record(&BTreeSet::new(), version);
     }
 
     fn is_corrected(&self) -> bool {
@@ -203,12 +220,12 @@ fn downstream(before: &Catalog, after: &Catalog) -> Vec<Impact> {
     let is_affected = |object: &Object, job: &Job, reached: &BTreeSet<String>| {
         before.get(object.id).is_none_or(|old| **old != *object)
             || !job.reads.is_disjoint(reached)
-            || object.output_topic().is_some_and(|topic| reached.contains(topic))
+            || object.output_topics().any(|topic| reached.contains(topic))
     };
     let mut reached = BTreeSet::new();
     for (object, job) in &ordered {
         if is_affected(object, job, &reached) {
-            reached.extend(object.output_topic().map(str::to_owned));
+            reached.extend(object.output_topics().map(str::to_owned));
         }
     }
     ordered.retain(|(object, job)| is_affected(object, job, &reached));
@@ -244,9 +261,14 @@ fn compare_plans(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
     let mut changes = InputChanges::new();
     for impact in all {
         let Some(old) = before.get(impact.object.id) else { continue };
+        let (is_pipeline, mut outputs) = (old.pipeline.is_some(), InputChanges::new());
         if let Some((old, new)) = checked_plan(old).zip(impact.plan.as_ref()) {
-            impact.state = StateChange::between(&old, new);
-            impact.output = OutputChange::between(&old, new, &changes);
+            // `pipeline_edit` judges the stores of a pipeline one by one.
+            if !is_pipeline {
+                impact.state = StateChange::between(&old, new);
+            }
+            outputs = OutputChange::by_topic(&old, new, &changes);
+            outputs.values().for_each(|change| impact.output.merge(change));
             // Other records are readable now, also if the result does not use that column.
             if let Some(column) = retyped_column(&old, new) {
                 impact.output.rows = true;
@@ -262,15 +284,18 @@ fn compare_plans(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
             edit.has_stale_rows |= leaves_rows && !impact.output.is_empty();
             // This withdraws a rebuild that cannot finish.
             edit.version.take_if(|_| declines);
-        } else if is_edited && edit.has_stale_rows {
+        } else if is_edited
+            && edit.has_stale_rows
+            && (!is_pipeline
+                || edit.backfill == Some(true)
+                || edit.source_versions != old.edit.source_versions)
+        {
             impact.output.rows = true;
             impact.state.replay_reason = Some("it has rows of an earlier definition".to_owned());
         }
-        if let Some(topic) = impact.topic.clone().filter(|_| impact.backfills) {
-            let change = changes.entry(topic).or_default();
-            change.rows |= impact.output.rows;
-            change.columns.extend(impact.output.columns.clone());
-            change.renamed.extend(impact.output.renamed.clone());
+        outputs.extend(impact.topic.clone().map(|topic| (topic, impact.output.clone())));
+        for (topic, change) in outputs.into_iter().filter(|_| impact.backfills) {
+            changes.entry(topic).or_default().merge(&change);
         }
     }
 }

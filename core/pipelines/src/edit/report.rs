@@ -27,6 +27,7 @@ pub fn describe(
         None if object.is_sink() => {
             "kept; rows that it upserts get the new columns, and appended ones stay".to_owned()
         }
+        None if object.pipeline.is_some() => "edited".to_owned(),
         None if state.migrates => "migrated".to_owned(),
         None if kind == "table" && state.replay_reason.is_none() && !impact.output.is_empty() => {
             "kept; its rows are rewritten from its state".to_owned()
@@ -42,6 +43,7 @@ pub fn describe(
         .or_else(|| warning(impact, is_replaced))
         .map(|warning| format!("Warning: {warning}"));
     report.fates.push(format!("  {kind} {name}: {fate}"));
+    report.fates.extend(impact.details.iter().map(|line| format!("    {line}")));
     report.warnings.extend(warning);
 }
 

@@ -33,10 +33,7 @@ pub fn order(
         // An unfinished edit may have left it waiting for a query that it no longer reads.
         let reads = object.job.as_ref().map(|job| job.reads.clone()).unwrap_or_default();
         object.edit.awaits_ready.retain(|id| {
-            before
-                .get(*id)
-                .and_then(|writer| writer.output_topic())
-                .is_some_and(|t| reads.contains(t))
+            before.get(*id).is_some_and(|writer| writer.output_topics().any(|t| reads.contains(t)))
         });
 
         if let Some(old) = before.get(object.id).filter(|_| *action == Action::Refill) {

@@ -28,17 +28,17 @@ impl Cascade<'_> {
     /// Stages `root` and its dependents. Returns warnings about those that keep their definitions.
     pub fn run(&mut self, root: &Object) -> Result<Vec<String>> {
         self.after.stage(root);
-        if !self.is_edited
-            && self.breaking_change(&root.name).or_else(|| self.type_change(&root.name)).is_none()
-        {
+        let change = |name: &String| self.breaking_change(name).or_else(|| self.type_change(name));
+        if !self.is_edited && root.names().find_map(change).is_none() {
             return Ok(Vec::new());
         }
         let (before, scripted) = (&self.before.catalog, self.scripted());
-        let users = |name: &str| -> Vec<&Object> {
-            let users = before.live().filter(|o| o.id != root.id && o.uses.contains(name));
-            users.map(AsRef::as_ref).collect()
+        let uses = |user: &Object, of: &Object| of.names().any(|name| user.uses.contains(name));
+        let users = |of: &Object| -> Vec<&Object> {
+            let stored = before.live().filter(|o| o.id != root.id && o.member_of.is_none());
+            stored.filter(|user| uses(user, of)).map(AsRef::as_ref).collect()
         };
-        let (mut open, mut failed) = (VecDeque::from(users(&root.name)), BTreeMap::new());
+        let (mut open, mut failed) = (VecDeque::from(users(root)), BTreeMap::new());
         // A dependent is compiled again after each of its inputs, and only the last result counts.
         // An object may have taken the name of a topic that its input reads, which forms a cycle.
         for _ in 0..before.live().count().pow(2) {
@@ -58,8 +58,8 @@ impl Cascade<'_> {
                 old.clone()
             });
             self.after.stage(&new);
-            open.retain(|other| !other.uses.contains(&old.name));
-            open.extend(users(&old.name));
+            open.retain(|other| !uses(other, old));
+            open.extend(users(old));
         }
         failed.into_values().map(|(old, e)| self.leave_behind(old, &e)).collect()
     }
@@ -88,6 +88,7 @@ impl Cascade<'_> {
         let Session { catalog, caller, .. } = self.before;
         let name = match &parsed.statement {
             Statement::CreateSink(sink) if sink.replace => sink.name.clone(),
+            Statement::CreatePipeline(pipeline) if pipeline.replace => pipeline.name.clone(),
             Statement::Replace(inner) => inner.created_name()?.to_owned(),
             Statement::NamedInsert(query, _) if query.replace => query.name.clone(),
             insert @ Statement::Insert { .. } => {
@@ -96,7 +97,7 @@ impl Cascade<'_> {
             }
             _ => return None,
         };
-        catalog.named(&name).map(|object| object.id)
+        catalog.named(&name).filter(|object| object.member_of.is_none()).map(|object| object.id)
     }
 
     /// Compiles the stored statement, if a definition that it uses has changed.

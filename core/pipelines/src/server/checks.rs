@@ -1,10 +1,13 @@
 //! Checks a compiled object against the cluster's topics and its other objects.
 
+use super::drops::pipeline_topics;
 use super::node::SCHEMAS_TOPIC;
 use super::refill::emptied_topic;
 use super::session::Session;
 use crate::catalog::{DesiredState, Job, Object, PREFIX};
+use crate::edit::impact::checked_plan;
 use crate::protocol::try_again;
+use std::collections::BTreeSet;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_client::admin::{NewTopic, OffsetSpec};
@@ -13,7 +16,8 @@ use wellhead_streams::run::default_topic_config;
 /// An unfinished DROP may still write or delete its topic.
 pub fn await_drops(session: &Session<'_>, new: &Object) -> Result<()> {
     let conflicts = |old: &Object| {
-        emptied_topic(old).is_some_and(|topic| uses_topic(new, topic)) || old.name == new.name
+        let mut topics = emptied_topic(old).into_iter().chain(pipeline_topics(old));
+        topics.any(|topic| uses_topic(new, topic)) || old.name == new.name
     };
     match session.catalog.all().find(|old| old.is_dropped() && conflicts(old)) {
         Some(old) if !session.is_dry_run => {
@@ -92,9 +96,21 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
                 "{name} would read its own output through the topic {topic}, without end"
             )));
         }
+        let computes = |o: &Object| o.pipeline.is_some() && o.output_topics().any(|t| t == topic);
+        if let Some((pipeline, _)) = others().find(|(other, _)| computes(other)) {
+            let why = format!("only the pipeline {} can write the topic {topic}", pipeline.name);
+            return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, why));
+        }
     }
 
-    if let Some(topic) = object.topic().filter(|_| session.catalog.get(object.id).is_none()) {
+    let old = session.catalog.get(object.id);
+    let is_own = |topic: &str| {
+        old.is_some_and(|old| {
+            old.created_topics.contains(topic) && writer_of(topic).is_none()
+                || old.output_topics().any(|own| own == topic)
+        })
+    };
+    for topic in object.output_topics().filter(|t| object.kind() != "query" && !is_own(t)) {
         let has_records = match client.topic(topic)? {
             Some(found) => {
                 client.offsets(&found, OffsetSpec::Earliest)?
@@ -120,6 +136,40 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
     Ok(())
 }
 
+/// A line for a new table that combines two results of one topic, which are committed separately.
+/// Windows and lookups wait for their inputs' writers instead.
+pub fn diamond_warning(session: &Session<'_>, object: &Object) -> String {
+    let is_new = session.catalog.get(object.id).is_none();
+    let Some(job) = object.job.as_ref().filter(|job| is_new && job.reads.len() > 1) else {
+        return String::new();
+    };
+    let is_exposed = checked_plan(object).is_some_and(|plan| {
+        matches!(object.kind(), "table" | "pipeline")
+            && plan.nodes.iter().all(|n| n.window.is_none())
+    });
+
+    let inputs = job.reads.iter().filter(|_| is_exposed).map(|topic| {
+        let mut upstream = session.catalog.upstream(&[topic.clone()].into());
+        upstream.retain(|(query, _)| session.is_visible(query));
+        let origins = upstream.iter().flat_map(|(_, job)| &job.reads).chain([topic]);
+        (topic, upstream.last().map(|(writer, _)| writer.id), origins.collect::<BTreeSet<_>>())
+    });
+    let inputs: Vec<_> = inputs.collect();
+    for (at, (a, writer, origins)) in inputs.iter().enumerate() {
+        for (b, _, others) in inputs[at + 1..].iter().filter(|(_, other, _)| other != writer) {
+            if let Some(common) = origins.intersection(others).next() {
+                return format!(
+                    "\nWarning: the changes of {common} reach {} through {a} and {b} in separate \
+                     commits, so it can briefly show a result that was never true. CREATE \
+                     PIPELINE commits such statements together",
+                    object.name
+                );
+            }
+        }
+    }
+    String::new()
+}
+
 pub fn uses_topic(object: &Object, topic: &str) -> bool {
     object.topic() == Some(topic)
         || object.job.as_ref().is_some_and(|j| j.reads.contains(topic) || j.writes.contains(topic))
@@ -143,5 +193,7 @@ fn would_create(session: &Session<'_>, topic: &str) -> bool {
 
 fn would_delete(session: &Session<'_>, topic: &str) -> bool {
     let mut owners = session.catalog.all().filter(|object| object.topic() == Some(topic));
+    let mut dropped = session.catalog.all().filter(|object| object.is_dropped());
     owners.any(|o| matches!(o.desired, DesiredState::Dropped { delete_topic_id: Some(_) }))
+        || dropped.any(|object| pipeline_topics(object).any(|deleted| deleted == topic))
 }

@@ -2,16 +2,15 @@
 //! that of the configured schema registry.
 
 mod insert;
+mod pipeline;
 
 use super::instance::load_plan;
 use super::session::Session;
 use super::{dead_letters, purposes, scale_out, shadowing};
 use crate::catalog::{
-    DesiredState, Instances, Job, Object, ObjectId, Recovery, Relation, Work, to_stored,
-    uses_registry,
+    DesiredState, Instances, Job, Object, ObjectId, Relation, Work, to_stored, uses_registry,
 };
 use crate::compat;
-use crate::edit::EditState;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
@@ -75,6 +74,7 @@ pub fn compile(
     };
     match statement {
         Statement::CreateSink(sink) => compiler.sink(sink),
+        Statement::CreatePipeline(pipeline) => compiler.pipeline(pipeline),
         Statement::Replace(inner) => compiler.relation((**inner).clone(), true),
         Statement::Insert { .. } => compiler.insert(statement, None),
         Statement::NamedInsert(query, insert) => compiler.insert(insert, Some(query.clone())),
@@ -133,14 +133,8 @@ impl Compiler<'_> {
                 ..self.query(&object, &plan, memory)?
             });
         }
-        let (entry, kind, _) = self.catalog.find(&object.name)?;
-        let definition = self.stored(&self.catalog.export(&object.name)?);
-        self.session.node.resolve::<serde_json::Value>(self.session.caller, &definition)?;
-        object.relation = Some(Relation {
-            topic: entry.source.as_ref().map(|source| source.topic.clone()),
-            is_stream: kind == Kind::Stream,
-            definition,
-        });
+        let entry = self.catalog.find(&object.name)?.0;
+        object.relation = Some(self.relation_of(&object.name)?);
         shadowing::check_new(self.session, &object)?;
         match self.repeated(&object) {
             // The plan is the stored one, so its result has the stored columns.
@@ -214,7 +208,7 @@ impl Compiler<'_> {
         match old {
             None => self.new_object(name).map(Some),
             Some(old) if replace || self.dependent.is_some() => {
-                self.session.check_may_manage(old)?;
+                self.session.check_may_change(old)?;
                 let is_paused = old.desired == DesiredState::Paused;
                 let desired = if is_paused { DesiredState::Paused } else { DesiredState::Running };
                 Ok(Some(Object {
@@ -227,6 +221,9 @@ impl Compiler<'_> {
                 }))
             }
             Some(_) if if_not_exists => Ok(None),
+            Some(old) if old.member_of.is_some() => {
+                self.session.check_may_change(old).map(|()| None)
+            }
             Some(old) => Err(Error::invalid_arg(format!(
                 "the {} {} already exists: use CREATE OR REPLACE or IF NOT EXISTS",
                 old.kind(),
@@ -241,18 +238,9 @@ impl Compiler<'_> {
             return Err(Error::invalid_arg(why));
         }
         Ok(Object {
-            id: ObjectId(random_id()?),
             revision: self.request.request_id,
-            name: name.to_owned(),
-            owner: self.session.caller.clone(),
             statement: self.text.to_owned(),
-            uses: BTreeSet::new(),
-            created_topics: BTreeSet::new(),
-            relation: None,
-            job: None,
-            desired: DesiredState::Running,
-            edit: EditState::default(),
-            recovery: Recovery::default(),
+            ..Object::new(ObjectId(random_id()?), name.to_owned(), self.session.caller.clone())
         })
     }
 
@@ -282,9 +270,14 @@ impl Compiler<'_> {
 
     /// The catalog with a statement's topics. No column becomes narrower than `running` reads it.
     fn resolve(&self, statement: &Statement, running: Option<&Job>) -> Result<sql::Catalog> {
+        let (declared, running) = (self.session.sql_catalog(), self.sources_of(running));
+        Ok(self.session.resolve_in(declared, statement, &running)?.catalog)
+    }
+
+    /// Stored work that cannot be loaded has none, and is replaced.
+    fn sources_of(&self, job: Option<&Job>) -> Vec<Source> {
         let (node, caller) = (self.session.node, self.session.caller);
-        // Stored work that cannot be loaded is replaced.
-        let sources: Vec<Source> = match running.map(|job| &job.work) {
+        match job.map(|job| &job.work) {
             Some(Work::Query { plan }) => {
                 let plan = load_plan(node, caller, plan).unwrap_or_default();
                 compat::sources(&plan).into_iter().cloned().collect()
@@ -293,8 +286,7 @@ impl Compiler<'_> {
                 node.resolve::<Source>(caller, source).into_iter().collect()
             }
             None => Vec::new(),
-        };
-        Ok(self.session.resolve_repeated(statement, &sources)?.catalog)
+        }
     }
 
     /// Executes the statement in the SQL catalog, and records what it uses.
@@ -308,17 +300,28 @@ impl Compiler<'_> {
         }
         self.catalog.set_query_options(QUERY_OPTIONS);
         let version = self.optimizer_version(object);
-        let executed = execute_optimized(&mut self.catalog, statement, version).map_err(|e| {
-            // That message recommends the option `registry`, which the server refuses.
-            let needs_registry = e.typed_cause() == Some(Cause::MissingSchema);
-            let cause = self.session.node.registry_for(self.session.caller).err();
-            cause.filter(|_| needs_registry).unwrap_or(e)
-        })?;
+        let executed = execute_optimized(&mut self.catalog, statement, version);
+        let executed = executed.map_err(|e| self.planning_error(e))?;
         object.uses = reads(&self.catalog, statement);
         object.uses.remove(&object.name);
         self.catalog.detach();
         self.pitfalls = executed.warnings;
         Ok(executed.plan)
+    }
+
+    /// The error for a missing schema recommends the option `registry`, which the server refuses.
+    fn planning_error(&self, e: Error) -> Error {
+        let needs_registry = e.typed_cause() == Some(Cause::MissingSchema);
+        let cause = self.session.node.registry_for(self.session.caller).err();
+        cause.filter(|_| needs_registry).unwrap_or(e)
+    }
+
+    fn relation_of(&self, name: &str) -> Result<Relation> {
+        let (entry, kind, _) = self.catalog.find(name)?;
+        let definition = self.stored(&self.catalog.export(name)?);
+        self.session.node.resolve::<serde_json::Value>(self.session.caller, &definition)?;
+        let topic = entry.source.as_ref().map(|source| source.topic.clone());
+        Ok(Relation { topic, is_stream: kind == Kind::Stream, definition })
     }
 
     /// A replacement inherits the query's state, and so its version.
@@ -402,10 +405,11 @@ impl Compiler<'_> {
     fn check_replacement(&self, new: &Object, sources: Option<(&Source, &Source)>) -> Result<()> {
         let Some(old) = self.session.catalog.get(new.id) else { return Ok(()) };
         let refused = |what: &str| {
-            Err(Error::invalid_arg(format!(
-                "CREATE OR REPLACE cannot {what}: drop {} and create it again",
-                new.name
-            )))
+            let remedy = match new.member_of {
+                Some(_) => format!("give {} another name", new.name),
+                None => format!("drop {} and create it again", new.name),
+            };
+            Err(Error::invalid_arg(format!("CREATE OR REPLACE cannot {what}: {remedy}")))
         };
 
         let dependent = self.session.dependent_of(old);
@@ -415,13 +419,13 @@ impl Compiler<'_> {
             return refused("add or remove a query");
         }
 
-        let Some((was, is)) = sources.filter(|_| old.job.is_some() || dependent.is_some()) else {
+        let Some((was, is)) = sources.filter(|_| old.is_computed() || dependent.is_some()) else {
             return Ok(());
         };
         let format = |s: &Source| [&s.format, &s.key_format].map(std::mem::discriminant);
         let is_positional = matches!(was.format, Format::Csv { .. } | Format::Avro { .. });
         // A declaration only says how to read, so its types can be corrected.
-        let unreadable = unreadable_column(was, is).filter(|_| old.job.is_some());
+        let unreadable = unreadable_column(was, is).filter(|_| old.is_computed());
         // A registry could reject the new schemas after the topic is emptied.
         let refills = old.job.is_some()
             && new.relation.as_ref().is_some_and(|relation| !uses_registry(&relation.definition));

@@ -2,7 +2,7 @@
 
 use super::checks::{check_is_user_topic, uses_topic};
 use super::session::Session;
-use crate::catalog::{DesiredState, Object, ObjectId};
+use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_session::parse_script;
@@ -14,28 +14,58 @@ pub fn dropped(
     delete: bool,
     others: &[ObjectId],
 ) -> Result<Object> {
-    let (name, topic) = (&object.name, object.topic().filter(|_| delete));
-    let remaining =
-        || session.catalog.live().filter(|o| o.id != object.id && !others.contains(&o.id));
-    let user = remaining().find(|o| o.uses.contains(name));
-    if let Some(user) =
-        user.or_else(|| remaining().find(|o| topic.is_some_and(|t| uses_topic(o, t))))
-    {
-        let why = format!("{} uses {name} or its topic: {} first", user.name, removal(user));
-        return Err(Error::invalid_arg(why));
+    let remaining = || {
+        let stored = session.catalog.live().filter(|o| o.member_of.is_none());
+        stored.filter(|o| o.id != object.id && !others.contains(&o.id))
+    };
+    let mut topics = Vec::from_iter(object.topic().filter(|_| delete));
+    if object.pipeline.is_some() {
+        // Another object may have adopted the topic of a statement that an edit has removed.
+        let is_adopted = |topic: &str| {
+            object.output_topics().all(|own| own != topic)
+                && remaining().any(|o| uses_topic(o, topic))
+        };
+        topics.extend(pipeline_topics(object).filter(|topic| !is_adopted(topic)));
     }
 
-    let mut delete_topic_id = None;
-    if let Some(topic) = topic {
+    let user = remaining().find(|o| object.names().any(|name| o.uses.contains(name)));
+    if let Some(user) =
+        user.or_else(|| remaining().find(|o| topics.iter().any(|t| uses_topic(o, t))))
+    {
+        let name = object.names().find(|name| user.uses.contains(*name)).unwrap_or(&object.name);
+        let removal = removal(&session.catalog, user);
+        return Err(Error::invalid_arg(format!(
+            "{} uses {name} or its topic: {removal} first",
+            user.name
+        )));
+    }
+
+    let mut ids = Vec::new();
+    for topic in topics {
         check_is_user_topic(topic)?;
         session.authorize_topic(Operation::Delete, topic)?;
-        let found = session.node.admin(session.caller)?.topic(topic)?;
-        delete_topic_id = found.map(|topic| topic.id.to_string());
+        ids.extend(session.node.admin(session.caller)?.topic(topic)?.map(|t| t.id.to_string()));
     }
-    Ok(Object { desired: DesiredState::Dropped { delete_topic_id }, ..object.clone() })
+    let mut dropped = object.clone();
+    dropped
+        .pipeline
+        .iter_mut()
+        .for_each(|pipeline| pipeline.deleted_topic_ids.extend(ids.drain(..)));
+    Ok(Object { desired: DesiredState::Dropped { delete_topic_id: ids.pop() }, ..dropped })
 }
 
-/// DROP in the dialect `postgres`. Returns the objects, its own first, and the message.
+/// The topics that DROP PIPELINE deletes: those that it has created, but not that of dead letters.
+pub fn pipeline_topics(object: &Object) -> impl Iterator<Item = &str> {
+    let has_letters = |topic: &str| {
+        object.job.iter().any(|job| job.writes.contains(topic))
+            && object.output_topics().all(|own| own != topic)
+    };
+    let created = object.created_topics.iter().map(String::as_str);
+    created.filter(move |topic| object.pipeline.is_some() && !has_letters(topic))
+}
+
+/// DROP PIPELINE, and DROP in the dialect `postgres`. Returns the objects, its own first, and the
+/// message.
 pub fn with_data(
     session: &Session<'_>,
     object: &Object,
@@ -44,8 +74,9 @@ pub fn with_data(
 ) -> Result<(Vec<Object>, String)> {
     let mut all = vec![object];
     let is_next = |all: &[&Object], o: &Object| {
-        all.iter().all(|known| known.id != o.id)
-            && all.iter().any(|known| o.uses.contains(&known.name))
+        o.member_of.is_none()
+            && all.iter().all(|known| known.id != o.id)
+            && all.iter().flat_map(|known| known.names()).any(|name| o.uses.contains(name))
     };
     while let Some(next) = session.catalog.live().find(|o| cascade && is_next(&all, o)) {
         session.check_may_manage(next)?;
@@ -57,9 +88,11 @@ pub fn with_data(
     for each in all {
         let deletes = delete && each.id == object.id || owns_topic(each);
         objects.push(dropped(session, each, deletes, &ids)?);
-        let kept =
-            each.topic().filter(|_| !deletes).map(|topic| format!(". Its topic {topic} remains"));
-        lines.push(format!("Dropped {}{}", each.name, kept.unwrap_or_default()));
+        let members = each.members().iter().filter_map(|member| member.relation.topic.as_deref());
+        let foreign = members.filter(|topic| !each.created_topics.contains(*topic));
+        let kept = each.topic().filter(|_| !deletes).into_iter().chain(foreign);
+        let kept: Vec<_> = kept.map(|topic| format!(". Its topic {topic} remains")).collect();
+        lines.push(format!("Dropped {}{}", each.name, kept.concat()));
     }
     Ok((objects, lines.join("\n")))
 }
@@ -87,7 +120,8 @@ fn owns_topic(object: &Object) -> bool {
 }
 
 /// The statement that removes an object.
-pub fn removal(object: &Object) -> String {
+pub fn removal(catalog: &Catalog, object: &Object) -> String {
+    let object = catalog.stored(object);
     match object.kind() {
         "query" => format!("TERMINATE {}", object.name),
         kind => format!("DROP {} {}", kind.to_uppercase(), object.name),

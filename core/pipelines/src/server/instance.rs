@@ -300,7 +300,7 @@ fn config(
         ("retry.backoff.max.ms", "200".to_owned()),
         ("fetch.error.backoff.ms", "100".to_owned()),
         ("fetch.wait.max.ms", fetch_wait_ms.to_owned()),
-        ("sink.exclusive", object.relation.as_ref().is_some_and(|r| !r.is_stream).to_string()),
+        ("sink.exclusive", matches!(object.kind(), "table" | "pipeline").to_string()),
         ("state.version", object.edit.state_version()),
         ("state.rebuild", if object.edit.is_partial { "partial" } else { "auto" }.to_owned()),
         ("state.max.bytes", memory_bytes.max(1 << 20).to_string()),
@@ -365,8 +365,10 @@ pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
         check_outcomes(admin.delete_groups(&[&group], REQUEST_TIMEOUT)?, Code::GROUP_ID_NOT_FOUND)?;
     }
     for topic in admin.metadata(None, REQUEST_TIMEOUT)?.topics {
-        let if_deleted = DesiredState::Dropped { delete_topic_id: Some(topic.id.to_string()) };
-        if topic.name.starts_with(&group) || object.desired == if_deleted {
+        let id = topic.id.to_string();
+        let is_deleted = object.pipeline.iter().any(|p| p.deleted_topic_ids.contains(&id))
+            || object.desired == DesiredState::Dropped { delete_topic_id: Some(id) };
+        if topic.name.starts_with(&group) || is_deleted {
             let deleted = admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
             check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART)?;
         }

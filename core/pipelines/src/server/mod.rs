@@ -33,6 +33,7 @@ mod leader;
 mod memory;
 mod node;
 mod overcommit;
+mod pipeline_edit;
 mod pull;
 mod purposes;
 mod readers;

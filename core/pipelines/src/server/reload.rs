@@ -96,7 +96,7 @@ fn check_rereads(session: &Session<'_>, query: &Object, topic: &str) -> Result<(
 /// A query would never write its deleted results again.
 fn check_no_writer(session: &Session<'_>, topic: &str) -> Result<()> {
     let mut jobs = session.catalog.jobs().map(|(object, _)| object);
-    let writer = jobs.find(|object| object.output_topic().is_some_and(|output| output == topic));
+    let writer = jobs.find(|object| object.output_topics().any(|output| output == topic));
     let Some(writer) = writer else { return Ok(()) };
     let name = if session.may_manage(writer) { &writer.name } else { "of another user" };
     Err(Error::invalid_arg(format!(

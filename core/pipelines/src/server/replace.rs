@@ -6,7 +6,7 @@ use super::compile::unreadable_column;
 use super::node::REQUEST_TIMEOUT;
 use super::renames;
 use super::session::Session;
-use super::{readers, refill, scale_out, sink};
+use super::{pipeline_edit, readers, refill, scale_out, sink};
 use crate::catalog::{Object, ObjectId};
 use crate::edit::fallback::{Fallbacks, Refusal};
 use crate::edit::impact::{self, Action, Edit, Impact, checked_plan};
@@ -14,8 +14,9 @@ use crate::edit::report::{Report, describe};
 use crate::edit::sequence;
 use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
+use wellhead_broker::extension::ClientAccess;
 use wellhead_session::identity::stored::is_same_definition;
-use wellhead_streams::edit::differs_in_unused_columns;
+use wellhead_streams::edit::{MatchRules, differs_in_unused_columns, output_edits};
 use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
 
@@ -112,6 +113,9 @@ pub fn assess(
         check_stream_columns(cascade, job)?;
         scale_out::check_edit(session, job)?;
         renames::record(session.node, job)?;
+        if job.object.pipeline.is_some() {
+            report.warnings.extend(pipeline_edit::check(cascade, job)?);
+        }
         if *is_edited {
             report.warnings.extend(check_replay(session, job)?);
         }
@@ -147,7 +151,7 @@ pub fn changed_objects(
     jobs.retain(|job| cascade.is_replaced(&job.object));
     let predecessors = sequence::order(&cascade.before.catalog, &mut jobs, &random_id)?;
     let declarations =
-        cascade.after.catalog.live().filter(|o| o.job.is_none() && cascade.is_replaced(o));
+        cascade.after.catalog.live().filter(|o| !o.is_computed() && cascade.is_replaced(o));
     let mut objects: Vec<Object> = declarations.map(|o| Object::clone(o)).collect();
     objects.extend(jobs.into_iter().map(|job| job.object));
     objects.sort_by_key(|object| object.name != root);
@@ -198,8 +202,7 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String
     let (object, application) = (&job.object, job.object.id.application());
     // A stream may have the only copy of a table's earlier rows.
     let repeats_output = job.action == Action::Refill && object.edit.backfill.is_none();
-    let access = session.node.host.client_access(&object.owner, &application)?;
-    let applications = Applications::new(&access.properties(), REQUEST_TIMEOUT)?;
+    let (_access, applications) = applications_of(session, object)?;
     match applications.lost_input(
         &application,
         plan,
@@ -211,10 +214,32 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String
         }
         lost => job.object.edit.is_partial = lost.is_some(),
     }
+    if job.object.edit.is_partial && job.action == Action::Continue && keeps_totals(session, job) {
+        (job.state.incompatibility, job.state.migrates) = (None, true);
+        return Ok(None);
+    }
     check_lookups(&applications, job, plan)
 }
 
-fn check_lookups(
+/// Whether the state continues without a replay, once its new aggregates may start empty.
+fn keeps_totals(session: &Session<'_>, job: &Impact) -> bool {
+    let old = session.catalog.get(job.object.id).and_then(|old| checked_plan(old));
+    let rules = MatchRules { is_exact: false, adds_aggregates: true };
+    old.zip(job.plan.as_ref()).is_some_and(|(old, new)| {
+        output_edits(&old, new, rules).values().all(|edit| edit.replayed_topics.is_empty())
+    })
+}
+
+/// A client with the rights of the query's owner. It needs the access for as long as it is used.
+pub fn applications_of(
+    session: &Session<'_>,
+    query: &Object,
+) -> Result<(ClientAccess, Applications)> {
+    let access = session.node.host.client_access(&query.owner, &query.id.application())?;
+    Applications::new(&access.properties(), REQUEST_TIMEOUT).map(|client| (access, client))
+}
+
+pub fn check_lookups(
     applications: &Applications,
     job: &Impact,
     plan: &Checked,

@@ -72,6 +72,8 @@ impl QueryResources {
         let disk = Arc::new(DiskAccount::new(host.clone(), object));
         let mut supervision =
             Supervision::new(&object.name, object.edit.refill.is_some(), disk.clone());
+        supervision.is_pipeline = object.pipeline.is_some();
+        supervision.backfills = object.edit.backfill != Some(false);
         supervision.extra_threads = Some(node.extra_threads.clone());
         object.job.iter().for_each(|job| supervision.table_columns.clone_from(&job.table_columns));
         if !host.is_configured(QUERY_MEMORY) && has_default_budget(object) {
@@ -118,6 +120,7 @@ fn has_default_budget(object: &Object) -> bool {
     script.unwrap_or_default().first().is_some_and(|parsed| {
         let options = match &parsed.statement {
             Statement::NamedInsert(query, _) => &query.with,
+            Statement::CreatePipeline(pipeline) => &pipeline.with,
             other => other.relation_options(),
         };
         options.iter().all(|(name, _)| name != "memory")

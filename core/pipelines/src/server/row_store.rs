@@ -36,11 +36,14 @@ pub struct Row {
     pub columns: Arc<[u8]>,
 }
 
+/// An encoded row with its key.
+pub struct Entry(Vec<u8>, Vec<u8>);
+
 impl Row {
-    fn encode(&self, key: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    pub fn encode(&self, key: &[u8]) -> Entry {
         let [offset, timestamp] = [self.offset, self.timestamp_ms].map(i64::to_be_bytes);
         let value = [&offset, &timestamp, &*self.columns].concat();
-        ([key, &self.partition.to_be_bytes()].concat(), value)
+        Entry([key, &self.partition.to_be_bytes()].concat(), value)
     }
 
     fn decode<'a>(key: &'a [u8], value: &[u8]) -> Option<(&'a [u8], Row)> {
@@ -83,9 +86,12 @@ impl RowStore {
         Ok(RowStore { buffer: RwLock::default(), tree, file, directory })
     }
 
-    pub fn put(&self, key: &[u8], row: &Row) -> Result<()> {
-        let ((at, value), mut buffer) = (row.encode(key), self.buffer_mut());
-        buffer.entries.insert(&at, &value);
+    /// A scan sees all of these entries or none.
+    pub fn put(&self, entries: &[Entry]) -> Result<()> {
+        let mut buffer = self.buffer_mut();
+        for Entry(key, value) in entries {
+            buffer.entries.insert(key, value);
+        }
         let is_full = buffer.entries.bytes() >= BUFFER_BYTES_MAX;
         drop(buffer);
         if is_full { self.flush() } else { Ok(()) }
@@ -189,7 +195,7 @@ mod tests {
             let timestamp_ms = rng.below(5) as i64;
             let columns = vec![key; rng.below(3) as usize * 50_000].into();
             let row = Row { partition: partition.into(), offset, timestamp_ms, columns };
-            store.put(&[key], &row).unwrap();
+            store.put(&[row.encode(&[key])]).unwrap();
             model.entry(key).or_default().insert(partition, row);
             let buffered: usize = store.buffer().entries.range(&[]).map(|e| e.1.len()).sum();
             assert!(buffered < BUFFER_BYTES_MAX);

@@ -58,6 +58,17 @@ impl<'a> Session<'a> {
         })
     }
 
+    /// The same for a statement that names the object, which a member leaves to its pipeline.
+    pub fn check_may_change(&self, object: &Object) -> Result<()> {
+        self.check_may_manage(object)?;
+        let (name, stored) = (&object.name, &self.catalog.stored(object).name);
+        object.member_of.map_or(Ok(()), |_| {
+            let why =
+                format!("{name} belongs to the pipeline {stored}: apply the statement to that");
+            Err(Error::invalid_arg(why))
+        })
+    }
+
     /// A stream or table is visible with its topic, and a view with all topics behind it.
     pub fn is_visible(&self, object: &Object) -> bool {
         let permits =
@@ -95,16 +106,21 @@ impl<'a> Session<'a> {
 
     /// The catalog, with the undeclared topics that a statement reads. The caller's ACLs apply.
     pub fn resolve(&self, statement: &Statement) -> Result<Scope> {
-        self.resolve_repeated(statement, &[])
+        self.resolve_in(self.sql_catalog(), statement, &[])
     }
 
-    /// Like `resolve`, for a statement whose query already runs with these sources.
-    pub fn resolve_repeated(&self, statement: &Statement, running: &[Source]) -> Result<Scope> {
+    /// The same in another catalog, for a statement whose query already runs with these sources.
+    pub fn resolve_in(
+        &self,
+        declared: sql::Catalog,
+        statement: &Statement,
+        running: &[Source],
+    ) -> Result<Scope> {
         let client = self.node.admin(self.caller)?;
         let properties = client.access.properties();
         let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
         let none = || Ok(sql::Catalog::new());
-        let mut resolver = Resolver::new(self.sql_catalog(), &none, &topics);
+        let mut resolver = Resolver::new(declared, &none, &topics);
         resolver.running = running;
         let scope = resolver.resolve(statement)?;
         // Other users would take the topic for the object.

@@ -1,7 +1,7 @@
 //! SHOW, DESCRIBE and EXPLAIN.
 
 use super::session::Session;
-use crate::catalog::{Object, Work, columns_of, from_stored};
+use crate::catalog::{Member, Object, Work, columns_of, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
 use wellhead_base::Result;
@@ -9,15 +9,43 @@ use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{Checked, Plan};
 use wellhead_streams::{Field, Type};
 
-/// The columns of all jobs, and the nodes of each query's instances.
+/// The columns of all jobs, the nodes of each query's instances, and the graphs of any pipelines.
 pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Executed {
     let mut shown = jobs(session, is_wanted);
     shown.columns.push(Field::new("nodes", Type::String));
     for row in &mut shown.rows {
         let query = row["name"].as_str().and_then(|name| session.catalog.named(name));
         row["nodes"] = json!(query.and_then(|query| nodes(session, query)));
+        if let Some(graph) = query.and_then(|query| graph(query)) {
+            row["graph"] = json!(graph);
+        }
+    }
+    if shown.rows.iter().any(|row| row.get("graph").is_some()) {
+        shown.columns.push(Field::new("graph", Type::String));
     }
     shown
+}
+
+/// A line for each statement of a pipeline: `credits, debits -> books`.
+fn graph(object: &Object) -> Option<String> {
+    let line = |member: &Member| {
+        format!("{} -> {}", member.uses.iter().cloned().collect::<Vec<_>>().join(", "), member.name)
+    };
+    let results = object.members().iter().filter(|member| member.relation.topic.is_some());
+    results.map(line).reduce(|lines, line| format!("{lines}\n{line}"))
+}
+
+/// The topics that each statement of a pipeline reads and writes.
+fn statements(session: &Session<'_>, pipeline: &Object) -> Vec<Value> {
+    let topic_of = |name: &String| match session.catalog.named(name) {
+        Some(object) => object.topic().map(str::to_owned),
+        None => Some(name.clone()),
+    };
+    let one = |Member { name, uses, relation }: &Member| {
+        let reads: Vec<_> = uses.iter().filter_map(topic_of).collect();
+        Some(json!({"name": name, "reads": reads, "writes": [relation.topic.as_ref()?]}))
+    };
+    pipeline.members().iter().filter_map(one).collect()
 }
 
 /// The node of the first instance comes first.
@@ -77,7 +105,12 @@ pub fn query_details(session: &Session<'_>) -> Vec<Value> {
     let mut rows = queries(session, |object| !object.is_dropped()).rows;
     for row in &mut rows {
         let object = row["name"].as_str().and_then(|name| session.catalog.named(name));
-        let Some(Object { id, job: Some(job), .. }) = object.map(AsRef::as_ref) else { continue };
+        let Some(object @ Object { id, job: Some(job), .. }) = object.map(AsRef::as_ref) else {
+            continue;
+        };
+        if object.pipeline.is_some() {
+            row["statements"] = json!(statements(session, object));
+        }
         row["reads"] = json!(job.reads);
         row["writes"] = json!(job.writes);
         row["instances"] = json!(job.instances.wanted);
@@ -124,6 +157,7 @@ pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {
             lines.push(format!("Rule version: {}", job.rule_version.unwrap_or(1)));
         }
     }
+    lines.extend(graph(object));
     lines.push(topology(object)?);
     Ok(Executed::message(lines.join("\n")))
 }

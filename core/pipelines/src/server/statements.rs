@@ -1,6 +1,6 @@
 //! Executes one statement. Everything is checked before anything changes.
 
-use super::checks::{await_drops, check_job, missing_topic, partitions_warning};
+use super::checks::{await_drops, check_job, diamond_warning, missing_topic, partitions_warning};
 use super::compile::{self, Compiled};
 use super::drops::{self, removal};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
@@ -19,7 +19,7 @@ use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Effect;
 use wellhead_session::stored::script;
 use wellhead_sql::parse::with_column;
-use wellhead_sql::syntax::{Kind, Options, Parsed, Show, Statement, option};
+use wellhead_sql::syntax::{Action, Change, Kind, Options, Parsed, Show, Statement, option};
 use wellhead_streams::LimitScope;
 use wellhead_streams::run::history;
 use wellhead_streams_sql::declared_history_ms;
@@ -53,9 +53,11 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
         let (mut updated, mut effect) = (Vec::new(), None);
         for (at, parsed) in statements.iter().enumerate() {
-            if parsed.statement.is_read()
-                || matches!(parsed.statement, Statement::Values { .. } | Statement::Change(_))
-            {
+            if let Statement::Change(change) = &parsed.statement {
+                lines.push(unchecked_change(parsed, change)?);
+                continue;
+            }
+            if parsed.statement.is_read() || matches!(parsed.statement, Statement::Values { .. }) {
                 continue;
             }
             let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
@@ -70,6 +72,16 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         }
         Ok(Executed::message(lines.join("\n")).with_effect(effect.unwrap_or(Effect::Other)))
     })
+}
+
+/// A change of rows runs in the client, so a dry run can neither check it nor count its rows.
+fn unchecked_change(parsed: &Parsed, change: &Change) -> Result<String> {
+    let (table, line) = (&change.table, parsed.position.line);
+    if let Action::Create { .. } = change.action {
+        let why = format!("a dry run cannot know the columns of {table}: declare them, and INSERT");
+        return Err(parsed.position.annotate(&Error::invalid_arg(why)));
+    }
+    Ok(format!("Not checked: line {line} would change rows of {table}"))
 }
 
 /// The broker's threads have small stacks.
@@ -111,6 +123,7 @@ impl<'a> Execution<'a> {
             | Statement::Replace(_)
             | Statement::Insert { .. }
             | Statement::NamedInsert(..)
+            | Statement::CreatePipeline(_)
             | Statement::CreateSink(_) => self.create(),
 
             Statement::DropSink { name, if_exists } => {
@@ -121,12 +134,12 @@ impl<'a> Execution<'a> {
                 self.drop(name, &self.kinds(*kind, name), *if_exists, *delete_topic)
             }
             Statement::DropWithData { kind, name, if_exists, delete_topic, cascade } => {
-                let Some(object) = self.to_drop(name, &self.kinds(*kind, name), *if_exists)? else {
-                    return Ok(Executed::message(drops::not_declared(session, name)));
-                };
-                let (objects, message) =
-                    drops::with_data(session, object, *delete_topic, *cascade)?;
-                self.commit_all(objects, message)
+                let object = self.to_drop(name, &self.kinds(*kind, name), *if_exists)?;
+                self.drop_with_data(name, object, *delete_topic, *cascade)
+            }
+            Statement::DropPipeline { name, if_exists, cascade } => {
+                let object = self.to_drop(name, &["pipeline"], *if_exists)?;
+                self.drop_with_data(name, object, false, *cascade)
             }
             Statement::AddColumn { table, column, definition, if_not_exists } => {
                 self.add_column(table, column, definition, *if_not_exists)
@@ -153,7 +166,7 @@ impl<'a> Execution<'a> {
 
     fn managed(&self, name: &str) -> Result<&Object> {
         let object = self.session.find(name)?;
-        self.session.check_may_manage(object).map(|()| &**object)
+        self.session.check_may_change(object).map(|()| &**object)
     }
 
     /// EXPLAIN CREATE or EXPLAIN INSERT.
@@ -218,6 +231,7 @@ impl<'a> Execution<'a> {
         object.created_topics.extend(declared);
         let warning = warning
             + &renames::check_reader(session, &object)?
+            + &diamond_warning(session, &object)
             + &partitions_warning(session, &object, partitions)?;
 
         let replaces_inferred_schema = object.job.is_none()
@@ -313,7 +327,10 @@ impl<'a> Execution<'a> {
         let object = self.managed(name)?;
         let (name, kind) = (&object.name, object.kind());
         if !kinds.contains(&kind) {
-            return Err(Error::invalid_arg(format!("{name} is a {kind}: {}", removal(object))));
+            return Err(Error::invalid_arg(format!(
+                "{name} is a {kind}: {}",
+                removal(&self.session.catalog, object)
+            )));
         }
         Ok(Some(object))
     }
@@ -324,6 +341,20 @@ impl<'a> Execution<'a> {
         };
         let message = format!("Dropped {} {}", object.kind(), object.name);
         self.commit(drops::dropped(self.session, object, delete, &[])?, message)
+    }
+
+    fn drop_with_data(
+        &self,
+        name: &str,
+        object: Option<&Object>,
+        delete: bool,
+        cascade: bool,
+    ) -> Result<Executed> {
+        let Some(object) = object else {
+            return Ok(Executed::message(drops::not_declared(self.session, name)));
+        };
+        let (objects, message) = drops::with_data(self.session, object, delete, cascade)?;
+        self.commit_all(objects, message)
     }
 
     /// Runs the table's own statement again, with one more column.

@@ -1,6 +1,8 @@
 //! Materialized views for pull queries: a node follows a table's topic with `read_committed`, and
 //! keeps the latest row of each key in a [`RowStore`].
 //!
+//! It applies each transaction at once, over all partitions, so a scan sees whole commits.
+//!
 //! A query's own stores hold uncommitted rows, exist on one node only, and are unavailable while it
 //! is paused or restores. The topic has none of these problems, and every table has one.
 //!
@@ -14,10 +16,10 @@
 //! retention.
 
 use super::node::{Node, PrincipalAdmin, catch_panic, lower_priority, spawn};
-use super::row_store::{Row, RowStore};
+use super::row_store::{Entry, Row, RowStore};
 use crate::catalog::{Catalog, Object, ObjectId, Relation};
 use crate::protocol::try_again;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +29,7 @@ use wellhead_base::lock::{Condvar, Mutex};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::Identity;
 use wellhead_client::admin::OffsetSpec;
+use wellhead_client::consumer::{Released, TransactionGate};
 use wellhead_client::{
     Consumer, Event, OFFSET_BEGINNING, RecordSet, TopicMetadata, TopicPartition,
 };
@@ -47,6 +50,9 @@ const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 const HIDDEN_ROWS_MIN: i64 = 100_000;
 const POLL_RECORDS: usize = 10_000;
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+const HOLDING_POLL_TIMEOUT: Duration = Duration::from_millis(20);
+/// A larger transaction becomes visible in parts.
+const HELD_BYTES_MAX: usize = 16 << 20;
 const CONSUMER_PROPERTIES: [(&str, &str); 7] = [
     ("client.id", "wellhead-pull"),
     ("isolation.level", "read_committed"),
@@ -167,7 +173,7 @@ impl View {
         let topic = client.topic(&source.topic)?.ok_or_else(|| {
             let why = format!("the topic {} of {} does not exist", source.topic, table.name);
             // A query creates its topic when it starts.
-            if table.job.is_some() {
+            if table.is_computed() {
                 try_again(why)
             } else {
                 Error::new(Code::UNKNOWN_TOPIC_OR_PART, why)
@@ -175,6 +181,7 @@ impl View {
         })?;
         let own = CONSUMER_PROPERTIES.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let consumer = Consumer::new(client.access.properties().into_iter().chain(own))?;
+        consumer.deliver_markers();
         Ok(View {
             source,
             columns,
@@ -276,17 +283,33 @@ impl View {
     }
 
     fn follow(&self) -> Result<()> {
-        let start = |id| TopicPartition::new(self.topic.name.clone(), id).at(OFFSET_BEGINNING);
-        self.consumer
-            .assign(&self.topic.partitions.iter().map(|p| start(p.id)).collect::<Vec<_>>())?;
-        let mut decoder = RowDecoder::new(&self.source)?;
+        let name = |id| TopicPartition::new(self.topic.name.clone(), id);
+        let all: BTreeMap<_, _> = self.topic.partitions.iter().map(|p| (name(p.id), 0)).collect();
+        self.consumer.assign(&all.keys().map(|tp| tp.at(OFFSET_BEGINNING)).collect::<Vec<_>>())?;
+        let (mut gate, mut paused) = (TransactionGate::new(&all, HELD_BYTES_MAX), BTreeSet::new());
+        let (mut decoder, started) = (RowDecoder::new(&self.source)?, Instant::now());
+
         while self.progress.lock().error.is_none() {
-            let mut positions = Vec::new();
-            for event in self.consumer.poll(POLL_RECORDS, POLL_TIMEOUT)? {
+            let timeout = if gate.is_holding() { HOLDING_POLL_TIMEOUT } else { POLL_TIMEOUT };
+            let events = self.consumer.poll(POLL_RECORDS, timeout)?;
+            let now_ms = started.elapsed().as_millis() as i64;
+            let Released { events, writes } =
+                gate.pass(events, now_ms, &BTreeSet::new(), &mut |names| {
+                    self.high_watermarks(names)
+                });
+            let ahead = gate.ahead();
+            if ahead != paused {
+                self.consumer.pause(&Vec::from_iter(&ahead - &paused))?;
+                self.consumer.resume(&Vec::from_iter(&paused - &ahead))?;
+                paused = ahead;
+            }
+
+            let (mut positions, mut entries) = (Vec::new(), Vec::new());
+            for event in events {
                 match event {
                     Event::Records(set) => {
                         positions.push((set.partition, set.last_offset() + 1));
-                        self.apply(&mut decoder, &set)?;
+                        self.encode(&mut decoder, &set, &mut entries)?;
                     }
                     // The last offsets may be transaction markers.
                     Event::PartitionEof { partition, offset, .. } => {
@@ -298,13 +321,27 @@ impl View {
                     _ => {}
                 }
             }
+            // Other rows are put one by one, so that lookups hardly wait.
+            let atomic = if writes.is_empty() { 1 } else { usize::MAX };
+            entries.chunks(atomic).try_for_each(|entries| self.rows.put(entries))?;
             self.progress.lock().positions.extend(positions);
             self.advanced.notify_all();
         }
         Ok(())
     }
 
-    fn apply(&self, decoder: &mut RowDecoder, set: &RecordSet) -> Result<()> {
+    fn high_watermarks(&self, partitions: &[TopicPartition]) -> Result<Vec<i64>> {
+        let specs: Vec<_> = partitions.iter().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
+        let ends = self.client.admin.list_offsets(&specs, false, POLL_TIMEOUT)?;
+        ends.into_iter().map(|(_, end)| Ok(end?.offset)).collect()
+    }
+
+    fn encode(
+        &self,
+        decoder: &mut RowDecoder,
+        set: &RecordSet,
+        out: &mut Vec<Entry>,
+    ) -> Result<()> {
         let (keys, rows, unreadable) = decoder.decode(set)?;
         for (at, record) in set.iter().enumerate() {
             if let Some(why) = unreadable.get(&at) {
@@ -328,7 +365,7 @@ impl View {
                 timestamp_ms: record.timestamp,
                 columns: if is_deleted { Arc::default() } else { rows.get(at).into() },
             };
-            self.rows.put(keys.get(at), &row)?;
+            out.push(row.encode(keys.get(at)));
         }
         Ok(())
     }

@@ -10,6 +10,8 @@ mod isolation;
 mod loans;
 mod lookups;
 mod names;
+mod pipeline_edits;
+mod pipelines;
 mod programs;
 mod pruning;
 mod pull;
@@ -17,6 +19,7 @@ mod recovery;
 mod refills;
 mod shadowing;
 mod statements;
+mod whole_commits;
 
 pub use bounds::simulated_volume;
 
@@ -130,6 +133,22 @@ impl User {
         let producer = Producer::new(self.properties.clone()).unwrap();
         producer.send(record).unwrap();
         assert_eq!(producer.flush(TIMEOUT), 0);
+    }
+
+    /// Deletes all records of a topic, as retention does.
+    fn expire(&self, topic: &str) {
+        let found = self.admin.describe_topics(&[topic], TIMEOUT).unwrap().remove(0).partitions;
+        let ends: Vec<_> = found.iter().map(|p| TopicPartition::new(topic, p.id).at(-1)).collect();
+        assert!(
+            self.admin.delete_records(&ends, TIMEOUT).unwrap().iter().all(|o| o.error.is_none())
+        );
+    }
+
+    /// The rows of a table, once all queries have caught up.
+    #[track_caller]
+    fn table(&self, name: &str) -> Value {
+        self.client.catch_up(TIMEOUT).unwrap();
+        rows(&self.client.get(name, &[], TIMEOUT).unwrap())
     }
 
     /// The committed values of a topic, sorted.

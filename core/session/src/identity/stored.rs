@@ -102,6 +102,10 @@ pub fn is_same_definition(a: &str, b: &str) -> bool {
         let mut statement = parse_script(text).ok()?.pop()?.statement.body().clone();
         match &mut statement {
             Statement::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
+            Statement::CreatePipeline(pipeline) => {
+                let texts = pipeline.statements.iter().map(|s| recorded::text(&s.statement));
+                return Some(texts.collect::<Vec<_>>().join(";"));
+            }
             Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } => {
                 *if_not_exists = false;
             }

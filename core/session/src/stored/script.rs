@@ -24,7 +24,10 @@ pub fn request(
 ) -> Result<Execute> {
     let replaces = matches!(
         script[at].statement,
-        Statement::Replace(_) | Statement::Insert { .. } | Statement::NamedInsert(..)
+        Statement::Replace(_)
+            | Statement::Insert { .. }
+            | Statement::NamedInsert(..)
+            | Statement::CreatePipeline(_)
     );
     let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
     // A missing file is reported when its own statement runs.
@@ -62,8 +65,10 @@ pub fn next_request(mut request: Execute) -> Result<Option<Execute>> {
 
 /// CREATE, or INSERT ... SELECT.
 fn is_definition(Parsed { statement, .. }: &Parsed) -> bool {
-    matches!(statement.body(), Statement::CreateSink(_) | Statement::Insert { .. })
-        || statement.created_name().is_some()
+    matches!(
+        statement.body(),
+        Statement::CreateSink(_) | Statement::CreatePipeline(_) | Statement::Insert { .. }
+    ) || statement.created_name().is_some()
 }
 
 /// All or none, because an INSERT that is left out would seem to have been edited.

@@ -14,8 +14,9 @@ use wellhead_expr::expr::{Expr, PROCTIME, PSEUDO, Scalar, col};
 use wellhead_expr::sql::names;
 
 /// Object types of other databases, each with a hint.
-const UNSUPPORTED_OBJECTS: [(&str, &str); 7] = [
+const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
     ("SINK", STORED_ONLY),
+    ("PIPELINE", STORED_ONLY),
     ("DATABASE", "the cluster is the only database: select it with --bootstrap"),
     ("SCHEMA", "there are no schemas, but topic names may contain dots"),
     ("INDEX", "a table is indexed by its KEY, and there are no other indexes"),

@@ -4,6 +4,7 @@ mod change;
 mod constraints;
 mod create;
 mod cursor;
+mod pipeline;
 mod query;
 mod settings;
 mod statement;

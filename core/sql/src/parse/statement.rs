@@ -1,6 +1,7 @@
 //! Splits a script into statements, and parses those without a file of their own.
 
 use super::cursor::{TokenCursor, is_word, offset};
+use super::pipeline::ends_in_pipeline;
 use crate::syntax::{Kind, Parsed, Show, Statement, to_position};
 use sqlparser::tokenizer::{Token, Tokenizer};
 use wellhead_base::Result;
@@ -25,12 +26,14 @@ pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
     TokenCursor::new(script)?.statements(grammar)
 }
 
-/// Whether the text ends with a semicolon outside quotes and comments. If not, a prompt should read
-/// more input.
+/// Whether the text ends with a semicolon outside quotes, comments and pipelines. If not, a prompt
+/// should read more input.
 pub fn is_complete(text: &str) -> bool {
     match Tokenizer::new(&Sql, text).tokenize() {
         Ok(words) => {
-            words.iter().rfind(|t| !matches!(t, Token::Whitespace(_))) == Some(&Token::SemiColon)
+            let words: Vec<_> =
+                words.iter().filter(|t| !matches!(t, Token::Whitespace(_))).collect();
+            words.last() == Some(&&Token::SemiColon) && !ends_in_pipeline(&words)
         }
         // An unterminated token needs more input. Any other error should be reported now.
         Err(e) => !e.message.contains("Unterminated") && !e.message.contains("EOF"),

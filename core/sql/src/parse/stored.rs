@@ -1,5 +1,5 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
-//! PAUSE, RESUME, SKIP, REPLAY and pull queries.
+//! pipelines, PAUSE, RESUME, SKIP, REPLAY and pull queries.
 
 use super::cursor::{TokenCursor, is_word, offset};
 use crate::syntax::{CreateQuery, CreateSink, RecoveryAction, Statement};
@@ -57,7 +57,9 @@ impl SimpleSelect {
 
 impl TokenCursor<'_> {
     pub fn cluster_statement(&mut self) -> Result<Statement> {
-        if self.postgres.is_some()
+        if let Some(statement) = self.pipeline_statement()? {
+            return Ok(statement);
+        } else if self.postgres.is_some()
             && let Some(statement) = self.postgres_statement()?
         {
             return Ok(statement);

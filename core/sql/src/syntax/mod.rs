@@ -18,7 +18,7 @@ pub use query::{Annotations, Part, Query, WindowClause};
 pub(crate) use relations::relations;
 pub use relations::{JoinClauses, READERS, RelationName, TableVersion};
 pub use statement::{
-    Column, CreateQuery, CreateSink, Kind, Options, Parsed, RecoveryAction, Show, Statement,
-    option, positioned,
+    Column, CreatePipeline, CreateQuery, CreateSink, Kind, Options, Parsed, RecoveryAction, Show,
+    Statement, option, positioned,
 };
 pub use unbound::{UnboundNames, is_reversed};

@@ -77,6 +77,12 @@ pub enum Statement {
         if_exists: bool,
     },
     ShowSinks,
+    CreatePipeline(CreatePipeline),
+    DropPipeline {
+        name: String,
+        if_exists: bool,
+        cascade: bool,
+    },
     Pause(String),
     Resume(String),
     Recover {
@@ -189,6 +195,8 @@ impl Statement {
                 | S::DryRun(_)
                 | S::ExplainScript(_)
                 | S::NamedInsert(..)
+                | S::CreatePipeline(_)
+                | S::DropPipeline { .. }
                 | S::Change(_)
                 | S::AddColumn { .. }
                 | S::DropWithData { .. }
@@ -203,6 +211,17 @@ pub struct CreateQuery {
     pub replace: bool,
     pub if_not_exists: bool,
     pub with: Options,
+}
+
+/// Several statements that run as one stored query.
+#[derive(Clone, Debug)]
+pub struct CreatePipeline {
+    pub name: String,
+    pub replace: bool,
+    pub if_not_exists: bool,
+    pub with: Options,
+    /// Each is a view, or a CREATE ... AS. They have no texts of their own.
+    pub statements: Vec<Parsed>,
 }
 
 /// What a stored query or sink is to do about records that have failed.

@@ -26,6 +26,17 @@ pub fn execute(catalog: &mut Catalog, statement: &Statement) -> Result<Executed>
     Ok(Executed { plan: plan.to_released(), result, warnings: catalog.warnings.clone() })
 }
 
+/// Adds a statement to the plan of earlier ones, whose results it reads in memory. Returns its
+/// warnings.
+pub fn execute_after(
+    catalog: &mut Catalog,
+    plan: &mut released::Plan,
+    statement: &Statement,
+) -> Result<Vec<String>> {
+    Plan::edit(plan, |plan| catalog.execute_in(plan, statement))?;
+    Ok(catalog.warnings.clone())
+}
+
 /// Like [`execute`], for an application that has recorded its optimizer version.
 pub fn execute_optimized(
     catalog: &mut Catalog,

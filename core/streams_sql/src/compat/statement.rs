@@ -94,6 +94,8 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
         | S::Change(_)
         | S::AddColumn { .. }
         | S::DropWithData { .. }
+        | S::CreatePipeline(_)
+        | S::DropPipeline { .. }
         | S::Set(_) => {
             return Command::Explain(String::new());
         }

@@ -1,0 +1,169 @@
+//! Compiles CREATE PIPELINE: its statements become one plan, in which each reads the results of the
+//! earlier ones in memory.
+//!
+//! It has neither optimizations nor pruned tables. Both depend on the whole plan, so a new
+//! statement could make the stores of the others useless.
+
+use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
+use crate::catalog::{Job, Member, Object, Pipeline};
+use crate::server::{dead_letters, drops, shadowing};
+use std::collections::BTreeSet;
+use wellhead_base::{Code, Error, Result};
+use wellhead_sql::syntax::{CreatePipeline, Parsed, Statement};
+use wellhead_streams::TableColumns;
+use wellhead_streams::plan::{Plan, Source};
+use wellhead_streams_sql::{OptimizerVersion, execute_after, inputs, reads};
+
+impl Compiler<'_> {
+    pub(super) fn pipeline(mut self, statement: &CreatePipeline) -> Result<Compiled> {
+        let CreatePipeline { name, replace, if_not_exists, mut with, statements } =
+            statement.clone();
+        if !self.session.node.host.postgres_dialect_enabled()? {
+            let why = "CREATE PIPELINE needs wellhead.version 5: upgrade all nodes, then run \
+                       `wellhead cluster finalize`";
+            return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
+        }
+        let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
+            return Ok(Compiled::Exists(name));
+        };
+
+        let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
+        let disk_bytes = parse_disk(take(&mut with, "disk"))?;
+        let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
+        object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
+        if let Some((option, _)) = with.first() {
+            return Err(Error::invalid_arg(match option.as_str() {
+                "instances" => "a pipeline has one instance, since several would commit \
+                                separately: store its statements as separate queries"
+                    .to_owned(),
+                _ => format!(
+                    "CREATE PIPELINE has no option {option}: use memory, disk, \
+                     dead_letter_topic, backfill or max_ahead"
+                ),
+            }));
+        }
+
+        let mut plan = self.plan_members(&mut object, statements)?;
+        letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
+        object.job = Some(Job {
+            disk_bytes,
+            max_ahead_ms,
+            rule_version: None,
+            optimizer_version: OptimizerVersion::default(),
+            table_columns: TableColumns::new(),
+            ..self.query(&object, &plan, memory)?
+        });
+        self.check_replacement(&object, None)?;
+        self.check_members(&object)?;
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: self.warnings() })
+    }
+
+    fn plan_members(&mut self, object: &mut Object, mut statements: Vec<Parsed>) -> Result<Plan> {
+        let old = self.session.catalog.get(object.id);
+        let running = self.sources_of(old.and_then(|old| old.job.as_ref()));
+        old.iter().flat_map(|old| old.members()).for_each(|m| self.catalog.forget(&m.name));
+        self.catalog.plan_once();
+        self.catalog.allow_clock_filters();
+
+        let (mut plan, mut defined) = (Plan::default(), Vec::new());
+        while !statements.is_empty() {
+            let Parsed { mut statement, position, .. } = statements.remove(0);
+            let added = check_order(&statement, &statements).and_then(|()| {
+                let name = self.member_name(object, &mut statement)?;
+                Ok((name, self.add_member(&mut plan, &statement, &running)?))
+            });
+            defined.push(added.map_err(|e| position.annotate(&e))?);
+        }
+
+        self.catalog.detach();
+        let mut members = Vec::new();
+        for (name, uses) in defined {
+            object.uses.extend(uses.iter().cloned());
+            members.push(Member { relation: self.relation_of(&name)?, name, uses });
+        }
+        object.uses.retain(|name| members.iter().all(|member| member.name != *name));
+        object.pipeline = Some(Pipeline { members, ..Pipeline::default() });
+        Ok(plan)
+    }
+
+    /// Checks the name and the options of a statement. A member keeps the spelling of its name.
+    fn member_name(&self, pipeline: &Object, statement: &mut Statement) -> Result<String> {
+        let (Statement::Create { name, with, .. } | Statement::CreateAs { name, with, .. }) =
+            statement
+        else {
+            unreachable!("the parser accepts no other statement")
+        };
+        self.inline_files(with)?;
+        let stored = self.session.catalog.named(name);
+        if let Some(other) =
+            stored.filter(|o| ![Some(o.id), o.member_of].contains(&Some(pipeline.id)))
+        {
+            let (kind, removal) = (other.kind(), drops::removal(&self.session.catalog, other));
+            let why =
+                format!("the {kind} {name} already exists: {removal} first, or use another name");
+            return Err(Error::invalid_arg(why));
+        } else if name.eq_ignore_ascii_case(&pipeline.name) || self.catalog.name_of(name).is_some()
+        {
+            return Err(Error::invalid_arg(format!("the pipeline already has the name {name}")));
+        }
+        *name = self.new_object(stored.map_or(name, |old| &old.name))?.name;
+        Ok(name.clone())
+    }
+
+    /// Returns the names that it uses.
+    fn add_member(
+        &mut self,
+        plan: &mut Plan,
+        statement: &Statement,
+        running: &[Source],
+    ) -> Result<BTreeSet<String>> {
+        let declared = std::mem::take(&mut self.catalog);
+        self.catalog = self.session.resolve_in(declared, statement, running)?.catalog;
+        let warnings = execute_after(&mut self.catalog, plan, statement);
+        self.pitfalls.extend(warnings.map_err(|e| self.planning_error(e))?);
+        Ok(reads(&self.catalog, statement))
+    }
+
+    fn check_members(&self, new: &Object) -> Result<()> {
+        let (before, mut topics) = (self.session.sql_catalog(), BTreeSet::new());
+        for member in new.members().iter().map(|member| new.member_object(member)) {
+            let was = before.find(&member.name).ok().and_then(|(entry, ..)| entry.source.as_ref());
+            shadowing::check_new(self.session, &member)?;
+            self.check_replacement(&member, was.zip(self.source_of(&member.name).as_ref()))?;
+            if let Some(topic) = member.topic().filter(|topic| !topics.insert(topic.to_string())) {
+                let why = format!("two statements of {} write the topic {topic}", new.name);
+                return Err(Error::invalid_arg(why));
+            }
+        }
+        if topics.is_empty() {
+            return Err(Error::invalid_arg(format!(
+                "{} has only views, and computes nothing",
+                new.name
+            )));
+        }
+
+        let old = self.session.catalog.get(new.id).into_iter().flat_map(|old| old.members());
+        for removed in old.filter(|old| new.names().all(|name| *name != old.name)) {
+            let mut others = self.session.catalog.live().filter(|o| o.member_of.is_none());
+            if let Some(user) = others.find(|other| other.uses.contains(&removed.name)) {
+                let (name, removal) = (&removed.name, drops::removal(&self.session.catalog, user));
+                let why =
+                    format!("{} uses {name}: keep its statement, or {removal} first", user.name);
+                return Err(Error::invalid_arg(why));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Otherwise the name of a later statement could mean its topic.
+fn check_order(statement: &Statement, later: &[Parsed]) -> Result<()> {
+    let names = later.iter().map(|parsed| &parsed.statement).chain([statement]);
+    for name in names.filter_map(Statement::created_name) {
+        if let Some((_, at)) = inputs(statement).iter().find(|i| i.0.eq_ignore_ascii_case(name)) {
+            let why = format!("a statement of a pipeline reads only earlier ones, and not {name}");
+            return Err(at.annotate(&Error::invalid_arg(why)));
+        }
+    }
+    Ok(())
+}

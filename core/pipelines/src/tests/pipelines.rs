@@ -1,0 +1,103 @@
+//! CREATE PIPELINE and DROP PIPELINE, and how other statements treat the members.
+
+use super::*;
+use serde_json::json;
+
+pub const TRANSFERS: &str =
+    "CREATE STREAM transfers (payer int, payee int, amount int) WITH (partitions = 2);";
+pub const CREDITS: &str =
+    "CREATE TABLE credits AS SELECT payee AS id, sum(amount) AS n FROM transfers GROUP BY payee;";
+pub const DEBITS: &str =
+    "CREATE TABLE debits AS SELECT payer AS id, sum(amount) AS n FROM transfers GROUP BY payer;";
+pub const BALANCES: &str = "CREATE TABLE balances AS \
+    SELECT c.id, c.n - d.n AS balance FROM credits c JOIN debits d ON c.id = d.id;";
+pub const BOOKS: &str = "CREATE TABLE books AS SELECT sum(balance) AS total FROM balances;";
+
+pub fn bank(with: &str, statements: &[&str]) -> String {
+    format!("CREATE OR REPLACE PIPELINE bank {with} AS BEGIN {} END;", statements.concat())
+}
+
+#[test]
+fn a_pipeline_is_one_query_whose_tables_emit_net_changes() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, user) = open(directory.path(), &[]);
+    let script = bank("", &[CREDITS, DEBITS, BALANCES, BOOKS]);
+    user.says(&[TRANSFERS, &script].concat(), &["Created pipeline bank"]);
+    user.run("CREATE TABLE rich AS SELECT id, balance FROM balances WHERE balance > 0");
+    for values in ["(1, 1, 9), (2, 2, 9)", "(1, 1, 7)", "(1, 2, 3)"] {
+        user.run(&format!("INSERT INTO transfers VALUES {values}"));
+        user.client.catch_up(TIMEOUT).unwrap();
+    }
+    assert_eq!(user.table("rich"), json!([{"id": 2, "balance": 3}]));
+    // A transfer to oneself changes both inputs of the join, and never the balance.
+    let balance = |text: &String| serde_json::from_str::<Value>(text).unwrap()["balance"].take();
+    let written: Vec<_> = user.values("balances").iter().map(balance).filter(|n| *n != 0).collect();
+    assert_eq!(written, [-3, 3]);
+
+    assert_eq!(user.column("SHOW QUERIES", "name"), ["bank", "rich"]);
+    let graph =
+        "transfers -> credits\ntransfers -> debits\ncredits, debits -> balances\nbalances -> books";
+    assert_eq!(user.column("SHOW QUERIES", "graph"), [json!(graph), Value::Null]);
+
+    drop((user, broker));
+    let (_broker, user) = open(directory.path(), &[]);
+    user.says(&script.replace("; ", ";\n"), &["bank is unchanged"]);
+    user.run("INSERT INTO transfers VALUES (2, 1, 5)");
+    assert_eq!(user.table("rich"), json!([{"id": 1, "balance": 2}]));
+    assert_eq!(user.table("books"), json!([{"total": 0}]));
+
+    user.refused("DROP PIPELINE bank", "rich uses balances or its topic: DROP TABLE rich first");
+    user.says("DROP PIPELINE bank CASCADE", &["Dropped bank", "Dropped rich"]);
+    until("the clean-up", || user.query_resources().is_empty());
+    user.run(&script);
+    assert_eq!(user.table("credits"), json!([{"id": 1, "n": 21}, {"id": 2, "n": 12}]));
+}
+
+#[test]
+fn only_its_pipeline_changes_a_member() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    let large = "CREATE STREAM large AS SELECT * FROM transfers WHERE amount > 9;";
+    user.run(&[TRANSFERS, &bank("", &[CREDITS, large]), DEBITS].concat());
+    user.run("CREATE VIEW ids AS SELECT id FROM credits");
+
+    let replace = CREDITS.replace("CREATE", "CREATE OR REPLACE");
+    for statement in [CREDITS, &replace, "DROP TABLE credits", "PAUSE credits"] {
+        user.refused(statement, "credits belongs to the pipeline bank");
+    }
+    user.refused("INSERT INTO large SELECT * FROM transfers", "only the pipeline bank can write");
+    user.refused("DROP STREAM transfers", "uses transfers");
+    user.refused("TERMINATE bank", "bank is a pipeline: DROP PIPELINE bank");
+
+    let by_payer =
+        CREDITS.replace("payee AS id", "payee AS id, payer").replace("BY payee", "BY payee, payer");
+    let twin = CREDITS.replace("credits AS", "twin WITH (topic = 'credits') AS");
+    for (with, statements, expected) in [
+        ("", &[CREDITS, DEBITS][..], "the table debits already exists: DROP TABLE debits first"),
+        ("", &[CREDITS, CREDITS], "the pipeline already has the name credits"),
+        ("", &[BALANCES, CREDITS], "reads only earlier ones, and not credits"),
+        ("", &[CREDITS, &twin], "two statements of bank write the topic credits"),
+        ("", &[large], "ids uses credits: keep its statement, or DROP VIEW ids first"),
+        ("", &[&by_payer], "give credits another name"),
+        ("WITH (instances = 2)", &[CREDITS], "a pipeline has one instance"),
+        ("WITH (topic = 't')", &[CREDITS], "CREATE PIPELINE has no option topic"),
+    ] {
+        user.refused(&bank(with, statements), expected);
+    }
+    user.says(&bank("", &[CREDITS]), &["credits: kept", "large: removed; its topic large remains"]);
+    assert_eq!(user.column("SHOW STREAMS", "name"), ["ids", "transfers"]);
+}
+
+#[test]
+fn a_diamond_of_separate_queries_names_the_pipeline() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    let warning = "the changes of transfers reach balances through credits and debits";
+    user.says(&[TRANSFERS, CREDITS, DEBITS, BALANCES].concat(), &[warning, "CREATE PIPELINE"]);
+
+    // One query commits both inputs together.
+    let renamed = |text: &str| text.replace("credits", "ins").replace("debits", "outs");
+    user.run(&renamed(&bank("", &[CREDITS, DEBITS])));
+    let said = user.run(&renamed(BALANCES).replace("balances", "net")).message;
+    assert!(said.starts_with("Created table net") && !said.contains("Warning"), "{said}");
+}
