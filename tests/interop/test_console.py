@@ -405,6 +405,31 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
     tab.sees("stores no streams")
 
 
+def test_the_statements_of_a_pipeline_in_the_graph(tab, node):
+    tab.open(node.url, "queries")
+    tab.press("Create query")
+    script = """CREATE TABLE sales (item text, n integer);
+CREATE PIPELINE shop AS BEGIN
+  CREATE MATERIALIZED VIEW sold AS SELECT item, sum(n) AS n FROM sales GROUP BY item;
+  CREATE MATERIALIZED VIEW best AS SELECT max(n) AS n FROM sold;
+END"""
+    tab.fill({"Statements": script})
+    tab.press("Review", "Apply")
+    tab.follow("shop")
+    nodes = tab.page.get_by_role("figure").get_by_role("link")
+    expect(nodes).to_contain_text(["sales", "sold", "best", "shop: sold", "shop: best"])
+    edges = tab.page.get_by_role("figure").locator("path")
+    expect(edges).to_have_count(4)
+    tab.shot("pipeline")
+
+    tab.open(node.url, "sql")
+    tab.fill({"SQL": "DROP PIPELINE shop; DROP TABLE sales"})
+    tab.press("Apply to cluster")
+    expect(tab.dialog).to_contain_text("permanently")
+    tab.press("Apply")
+    tab.sees("stores no streams")
+
+
 def test_an_application_in_the_graph(tab, node, flights):
     app = wellhead.streams.App("airport-counter", node.address)
     origins = app.stream("flights", {"origin": "string"}).group_by("origin")

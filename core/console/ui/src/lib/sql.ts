@@ -20,7 +20,7 @@ export const KEYWORDS = new Set(
   interval into is join key left like limit not null on or order over partition pause primary qualify
   replace resume right select show sink stream table then true tumble union using values view
   watermark when where window with within alter check conflict default materialized returning set
-  truncate update`.split(/\s+/),
+  truncate update pipeline begin`.split(/\s+/),
 );
 
 /** The other words that PostgreSQL reserves, and the functions that FROM can call. */

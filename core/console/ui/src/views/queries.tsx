@@ -21,6 +21,8 @@ interface Definition {
   /** Only a stored query has a statement, and only an application a topology. */
   statement?: string;
   topology?: string;
+  /** Those of a pipeline. */
+  statements?: { name: string; reads: string[]; writes: string[] }[];
   destination?: string;
   owner?: string;
   node?: number | null;
@@ -117,6 +119,17 @@ export function Queries() {
   );
 }
 
+/** The graph has a node for each statement of a pipeline, and one for any other query. */
+function stepsOf(query: QueryInfo): (QueryInfo & { id: string })[] {
+  const statements = query.statements?.map((statement) => ({
+    ...query,
+    ...statement,
+    id: `${query.link} ${statement.name}`,
+    name: `${query.name}: ${statement.name}`,
+  }));
+  return statements ?? [{ ...query, id: query.link }];
+}
+
 function Flow({
   queries,
   topicRate,
@@ -124,10 +137,11 @@ function Flow({
   queries: QueryInfo[];
   topicRate: (topic: string) => Maybe<number>;
 }) {
-  const topics = topicsOf(queries).map(
+  const steps = queries.flatMap(stepsOf);
+  const topics = topicsOf(steps).map(
     (name): GraphNode => ({
       id: name,
-      inputs: queries.filter((query) => query.writes?.includes(name)).map((query) => query.link),
+      inputs: steps.filter((step) => step.writes?.includes(name)).map((step) => step.id),
       content: (
         <a class="node topic" href={href("topic", { name })} title={name}>
           <strong>{name}</strong>
@@ -136,9 +150,9 @@ function Flow({
       ),
     }),
   );
-  const processors = queries.map(
+  const processors = steps.map(
     (query): GraphNode => ({
-      id: query.link,
+      id: query.id,
       inputs: query.reads ?? [],
       content: (
         <a class="node" href={query.link} title={query.name}>
