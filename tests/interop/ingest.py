@@ -13,6 +13,7 @@ from conftest import WELLHEAD, Server, until
 
 Row = dict[str, Any]
 PROTOBUF = {"Content-Type": "application/x-protobuf"}
+JSON = {"Content-Type": "application/json"}
 
 
 class Ingest:
@@ -31,7 +32,7 @@ class Ingest:
             client.request("POST", path, body, headers)
             response = client.getresponse()
             is_protobuf = response.getheader("Content-Type") == PROTOBUF["Content-Type"]
-            assert is_protobuf == path.startswith("/v1/")
+            assert is_protobuf == (path.startswith("/v1/") and headers != JSON)
             return response.status, response.read()
 
     def run(self, *args: str) -> bytes:

@@ -4,11 +4,13 @@ Both follow the messages' descriptors, so a field that the broker lacks is a dif
 """
 
 import base64
+import json
 import math
 import random
 from collections.abc import Iterator
 from typing import Any
 
+from google.protobuf.json_format import MessageToDict
 from ingest import Row
 
 INTEGERS = {
@@ -60,6 +62,30 @@ def reversed_fields(message: Any) -> bytes:
     """An encoding with the outer message's fields in descending order."""
     parts = [type(message)(**{field.name: value}) for field, value in message.ListFields()]
     return b"".join(part.SerializeToString() for part in reversed(parts))
+
+
+def to_json(message: Any, is_unusual: bool) -> bytes:
+    """The OTLP/JSON of a request. An unusual one has other spellings, and unknown fields."""
+
+    def convert(value: Any, name: str) -> Any:
+        if isinstance(value, list):
+            return [convert(element, name) for element in value]
+        if isinstance(value, dict):
+            unknown = {"later": [{"a": "}"}], "flags": None} if is_unusual else {}
+            return unknown | {key: convert(member, key) for key, member in value.items()}
+        if name.lower().endswith("id"):
+            digits = base64.b64decode(value).hex()
+            return digits.upper() if is_unusual else digits
+        if is_unusual and name == "bytes_value":
+            return base64.urlsafe_b64encode(base64.b64decode(value)).decode().rstrip("=")
+        if is_unusual and isinstance(value, str) and value.lstrip("-").isdigit():
+            return int(value)
+        return str(value) if is_unusual and type(value) in (int, float) else value
+
+    fields = MessageToDict(
+        message, use_integers_for_enums=True, preserving_proto_field_name=is_unusual
+    )
+    return json.dumps(convert(fields, ""), indent=1 if is_unusual else None).encode()
 
 
 def plain(value: Any) -> Any:

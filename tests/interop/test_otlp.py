@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +12,7 @@ import otlp_model
 import pytest
 from conftest import REPO
 from google.rpc.status_pb2 import Status
-from ingest import Ingest, Row, single_node
+from ingest import JSON, Ingest, Row, single_node
 from nodes import Nodes
 from opentelemetry.exporter.otlp.proto.http import Compression
 from opentelemetry.exporter.otlp.proto.http.log_exporter import OTLPLogExporter
@@ -34,6 +35,7 @@ SIGNALS = {
     "metrics": ("/v1/metrics", MetricsData),
     "spans": ("/v1/traces", TracesData),
 }
+PAGE = (REPO / "docs/guides/opentelemetry.md").read_text()
 SHOP = Resource({"service.name": "shop"})
 #: The field 100, as a varint.
 UNKNOWN_FIELD = b"\xa0\x06\x01"
@@ -80,8 +82,7 @@ def test_random_requests_equal_their_decoding_in_python(node: Ingest, noun: str)
     assert [{k: v for k, v in row.items() if v is not None} for row in selected] == records
     assert node.sql(f"DESCRIBE {topic}") == schema, "no record widens the stored schema"
     assert set(selected[0]) == {name for record in records for name in record}
-    page = (REPO / "docs/guides/opentelemetry.md").read_text()
-    assert [name for name in selected[0] if f"`{name}`" not in page] == []
+    assert [name for name in selected[0] if f"`{name}`" not in PAGE] == []
     for record, row in zip(records, expected, strict=True):
         record.pop("series", None)
         assert "time" in row or record.pop("time") >= start_ms
@@ -89,6 +90,101 @@ def test_random_requests_equal_their_decoding_in_python(node: Ingest, noun: str)
             if not isinstance(row.get(name, ""), str):
                 record[name] = json.loads(record[name])
         assert record == row
+
+
+@pytest.mark.parametrize("noun", SIGNALS)
+def test_json_gives_the_records_of_protobuf(node: Ingest, noun: str) -> None:
+    path, message = SIGNALS[noun]
+    requests = [message() for _ in range(25)]
+    for seed, request in enumerate(requests):
+        otlp_model.fill(request, random.Random(seed))
+        assert node.post(path, request.SerializeToString()) == (200, b"")
+    for is_unusual in False, True:
+        for request in requests:
+            assert node.post(path, otlp_model.to_json(request, is_unusual), JSON) == (200, b"{}")
+
+    keys = node.run("consume", f"otel_{noun}", "-o", "beginning", "-e", "-f", "%k\n").split(b"\n")
+    records = node.records(f"otel_{noun}")
+    # Without a time of its own, a record has that of its arrival.
+    rows = [
+        (k, r if "time_unix_nano" in r else r | {"time": 0})
+        for k, r in zip(keys, records, strict=False)
+    ]
+    assert len(rows) > 75 and rows == rows[: len(rows) // 3] * 3
+
+
+def json_logs(*records: str) -> bytes:
+    return b'{"resourceLogs":[{"scopeLogs":[{"logRecords":[%s]}]}]}' % ",".join(records).encode()
+
+
+def test_json_reports_rejected_and_repaired_items(node: Ingest) -> None:
+    def nested(depth: int) -> str:
+        opened = '{"kvlistValue":{"values":[{"key":"k","value":' * depth
+        return '{"body":' + opened + '{"intValue":1e3}' + "}]}}" * depth + "}"
+
+    cut_emoji = r'{"body":{"stringValue":"a\ud83d"}}'
+    body = json_logs(nested(32), nested(33), nested(20_000), cut_emoji)
+    status, response = node.post("/v1/logs", body, JSON)
+    partial = json.loads(response)["partialSuccess"]
+    assert (status, partial["rejectedLogRecords"]) == (200, "2")
+    assert "32 deep" in partial["errorMessage"] and "invalid UTF-8" in partial["errorMessage"]
+    bodies = [record["body"] for record in node.records("otel_logs")]
+    assert bodies == ['{"k":' * 32 + "1000" + "}" * 32, "a" + "\ufffd" * 3]
+
+
+def test_invalid_json_names_its_field_and_writes_nothing(node: Ingest) -> None:
+    assert node.post("/v1/logs", b"{}", JSON) == (200, b"{}")
+    for body, reason in [
+        (b"", "the request: expected `{`"),
+        (json_logs("{}")[:-1], "expected `}`"),
+        (json_logs("{}") + b"{}", "expected the end of the body"),
+        (json_logs("{}", ""), "logRecords: expected `{`"),
+        (json_logs("{}", '{"later":[1,]}'), "expected value"),
+        (b'{"resourceSpans":[]}', "resourceSpans: it belongs to another path"),
+        (json_logs("{}", '{"traceId":"W4qlow=="}'), "traceId: expected an id in hex"),
+        (json_logs('{"severityNumber":"SEVERITY_NUMBER_INFO"}'), "Number: expected an integer"),
+        (json_logs('{"timeUnixNano":1.5}'), "timeUnixNano: expected an integer"),
+        (json_logs('{"timeUnixNano":"-1"}'), "timeUnixNano: the integer is out of range"),
+        (json_logs('{"body":{"doubleValue":1e999}}'), "doubleValue: expected a double"),
+        (json_logs('{"body":{"bytesValue":"?"}}'), "bytesValue: expected base64"),
+        (json_logs('{"body":{"boolValue":1}}'), "boolValue: expected true or false"),
+        (json_logs('{"body":{"intValue":1,"boolValue":true}}'), "of a oneof are both set"),
+        (json_logs('{"severityText":7}'), "severityText: expected a string"),
+    ]:
+        status, response = node.post("/v1/logs", body, JSON)
+        assert status == 400 and reason in json.loads(response)["message"], (body, response)
+    assert node.records("otel_logs") == []
+
+
+def view_rows(node: Ingest, view: str) -> list[Row]:
+    return [
+        *map(json.loads, node.run("shell", "--json", "-c", f"SELECT * FROM {view}").splitlines())
+    ]
+
+
+def test_the_guides_counter_query_has_the_newest_point_when_stored(node: Ingest) -> None:
+    [query] = re.findall(r'-c "(.*?)"', PAGE, re.S)
+    assert node.post("/v1/metrics", b"") == (200, b"")
+    node.run("shell", "-c", f"CREATE MATERIALIZED VIEW orders AS {query}")
+    # A repeated point, and a reset.
+    for start, second, value, total in (1, 2, 5, 5), (1, 3, 7, 7), (1, 3, 7, 7), (4, 5, 3, 10):
+        point = {"start_time_unix_nano": start * 10**9, "time_unix_nano": second * 10**9}
+        points = [{**point, "as_int": value, "attributes": pairs(**{"geo.country": "NZ"})}]
+        metric = {"name": "orders", "sum": {"aggregation_temporality": 2, "data_points": points}}
+        request = MetricsData(resource_metrics=[{"scope_metrics": [{"metrics": [metric]}]}])
+        assert node.post("/v1/metrics", request.SerializeToString()) == (200, b"")
+        assert view_rows(node, "orders") == [{"service": None, "country": "NZ", "orders": total}]
+
+
+def test_the_guides_window_waits_for_the_batches_of_other_loggers(node: Ingest) -> None:
+    [window] = re.findall(r"`(GROUP BY TUMBLE.*?)`", PAGE)
+    assert node.post("/v1/logs", b"") == (200, b"")
+    query = f"SELECT window_start, count(*) AS n FROM otel_logs {window}"
+    node.run("shell", "-c", f"CREATE MATERIALIZED VIEW minutes AS {query}")
+    for name in "abc":
+        batch = [{"time_unix_nano": second * 10**9} for second in range(57, 62)]
+        assert node.post("/v1/logs", logs(batch, logger=name)) == (200, b"")
+    assert [row["n"] for row in view_rows(node, "minutes ORDER BY window_start")] == [9, 6]
 
 
 def test_a_series_is_the_key_and_ignores_the_order_of_attributes(node: Ingest) -> None:
@@ -132,7 +228,7 @@ def test_a_rejected_request_gets_a_status_and_writes_nothing(node: Ingest) -> No
         (node.post("/v1/logs", valid + first_field(first_field(b"") * 2)), 400, "more than once"),
         (node.post("/v1/traces", valid), 400, "wire type"),
         (node.post("/v1/logs?key=a", valid), 400, "no parameters"),
-        (node.post("/v1/logs", b"{}", {"Content-Type": "application/json"}), 415, "http/protobuf"),
+        (node.post("/v1/logs", b"{}", {"Content-Type": "text/plain"}), 415, "http/protobuf"),
         (node.post("/v1/logs", logs([{}] * 1000, a="x" * 100_000)), 413, "as JSON records"),
     ]:
         assert status == expected and reason in Status.FromString(body).message, body

@@ -5,6 +5,14 @@ use wellhead_registry::protobuf_wire::Writer;
 
 const PATHS: [&str; 3] = ["/v1/logs", "/v1/traces", "/v1/metrics"];
 const RECORD_BYTES: usize = 2_000;
+const JSON_SEEDS: [&str; 3] = [
+    r#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"timeUnixNano":1.7e18,"later":[{}],
+        "body":{"arrayValue":{"values":[{"bytesValue":"_w"},{"stringValue":"\ud83d"}]}}}]}]}]}"#,
+    r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":"0aFF","kind":2,"status":null,
+        "attributes":[{"key":"a","value":{"intValue":"-7"}}]}]}]}]}"#,
+    r#"{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"histogram":{"dataPoints":[
+        {"sum":"NaN","bucketCounts":["1",2],"explicitBounds":[0.5]}]}}]}]}]}"#,
+];
 
 pub fn otlp(data: &[u8]) {
     // A mutation rarely keeps the enclosing lengths valid, so the input is also tried as an item
@@ -33,6 +41,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
     }
     seeds.push(nest(&[1], &[nest(&[1, 1], &attribute), nest(&[2, 2], b"")].concat()));
     seeds.extend([log, span, point, [&[0x21][..], &nan].concat(), nest(&[8, 2], b"\x01\x80\x01")]);
+    seeds.extend(JSON_SEEDS.map(|seed| seed.as_bytes().to_vec()));
+    for (path, seed) in PATHS.iter().zip(JSON_SEEDS) {
+        let rows = otlp_rows(path, seed.as_bytes(), RECORD_BYTES);
+        assert_eq!(rows.map(|rows| rows.len()), Some(1), "{path}");
+    }
     seeds
 }
 

@@ -185,7 +185,7 @@ fn replace_unpaired_surrogates(json: &mut Cow<'_, str>) {
     }
 }
 
-fn without_position(error: &serde_json::Error) -> String {
+pub(super) fn without_position(error: &serde_json::Error) -> String {
     let mut text = error.to_string();
     text.truncate(text.rfind(" at line ").unwrap_or(text.len()));
     text

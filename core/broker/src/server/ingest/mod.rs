@@ -96,17 +96,18 @@ struct Client {
 
 impl Ingest {
     async fn respond(self: Arc<Self>, mut request: Request<Incoming>) -> Response {
-        let is_otlp = Signal::of_path(request.uri().path()).is_some();
-        let (status, body) = match self.handle(&mut request).await {
-            Ok(body) => (StatusCode::OK, body),
-            Err(error) if is_otlp => (otlp::status(&error), otlp::error_body(&error)),
-            Err(error) => (error.status, json_body(&error.to_json())),
+        let otlp_encoding = Signal::of_path(request.uri().path())
+            .map(|_| otlp::Encoding::of(request.headers()).unwrap_or_default());
+        let (status, body) = match (self.handle(&mut request).await, otlp_encoding) {
+            (Ok(body), _) => (StatusCode::OK, body),
+            (Err(error), Some(encoding)) => (otlp::status(&error), encoding.error_body(&error)),
+            (Err(error), None) => (error.status, json_body(&error.to_json())),
         };
         // Closing a socket with unread bytes resets it, and the client would miss the response.
         let drain = async { while let Some(Ok(_)) = request.body_mut().frame().await {} };
         let _ = timeout(DRAIN_TIMEOUT, drain).await;
         *self.node.meters.ingest_responses.lock().entry(status.as_str().into()).or_default() += 1;
-        let media_type = if is_otlp { otlp::MEDIA_TYPE } else { "application/json" };
+        let media_type = otlp_encoding.map_or("application/json", otlp::Encoding::media_type);
         let mut response = response(status, body, media_type);
         let headers = response.headers_mut();
         match status {
@@ -209,8 +210,8 @@ impl Ingest {
         let offsets = self.writer.write(&self.node, &topic, batches, params.producer).await?;
         let records: i32 = offsets.iter().map(|range| range.records).sum();
         self.report(name, records as u64, &warnings);
-        if params.signal.is_some() {
-            return Ok(otlp::success_body(&warnings));
+        if let Some(signal) = params.signal {
+            return Ok(params.otlp_encoding.success_body(signal, &warnings));
         }
 
         let mut response = json!({ "records": records, "offsets": offsets });
@@ -322,7 +323,7 @@ fn to_batches(
             request_bytes: flattened_bytes_max,
         };
         let mut append = |key: &[u8], value: &[u8]| batcher.append(Some(key), value);
-        otlp::flatten(signal, body, limits, now_ms, &mut append)?
+        otlp::flatten(signal, params.otlp_encoding, body, limits, now_ms, &mut append)?
     } else {
         json::split(body, params, &mut batcher)?
     };

@@ -17,8 +17,9 @@ const JSON_LINES: [&str; 3] = ["application/x-ndjson", "application/ndjson", "ap
 #[derive(Debug, Clone, Default)]
 pub(super) struct Params {
     pub encoding: ContentEncoding,
-    /// None for JSON.
+    /// None unless the request is OTLP.
     pub signal: Option<Signal>,
+    pub otlp_encoding: otlp::Encoding,
     pub is_json_lines: bool,
     /// An invalid record is counted, instead of failing the request.
     pub skips_invalid: bool,
@@ -35,6 +36,7 @@ impl Params {
         let mut params = Params {
             encoding: ContentEncoding::of(request.headers())?,
             signal: Signal::of_path(request.uri().path()),
+            otlp_encoding: otlp::Encoding::of(request.headers()).unwrap_or_default(),
             is_json_lines: JSON_LINES.contains(&&*media_type(request.headers())),
             ..Params::default()
         };
@@ -108,9 +110,9 @@ pub(super) fn check_request<B>(request: &Request<B>) -> IngestResult<()> {
         (StatusCode::FORBIDDEN, "web pages may not post here: send the records from a server")
     } else if request.method() != Method::POST {
         (StatusCode::METHOD_NOT_ALLOWED, ROUTES)
-    } else if is_otlp && media_type != otlp::MEDIA_TYPE {
-        let reason = "send OTLP as application/x-protobuf: set \
-                      OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or a Collector's encoding: proto";
+    } else if is_otlp && otlp::Encoding::of(request.headers()).is_none() {
+        let reason = "send OTLP as application/x-protobuf or application/json: set \
+                      OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf";
         (StatusCode::UNSUPPORTED_MEDIA_TYPE, reason)
     } else if !is_otlp && !is_json(&media_type) {
         let reason = "send Content-Type: application/x-ndjson or application/json. OTLP goes to \

@@ -1,11 +1,12 @@
 //! Walks an export request, and joins each item with its resource, scope and metric into one row.
 
-use super::Signal;
 use super::columns::{self, Columns, METRIC_KINDS};
 use super::message::Message;
 use super::row::{DEPTH_MAX, RowPart};
+use super::{Encoding, Signal, json};
 use crate::server::ingest::error::{IngestError, IngestResult, Warnings};
 use data_encoding::HEXLOWER;
+use std::borrow::Cow;
 use wellhead_base::{Code, fnv};
 
 /// The field numbers that nest the messages are the same for all signals.
@@ -27,15 +28,20 @@ type Append<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> IngestResult<()>;
 
 pub(in crate::server::ingest) fn flatten(
     signal: Signal,
+    encoding: Encoding,
     body: &[u8],
     limits: Limits,
     arrival_ms: i64,
     append: Append<'_>,
 ) -> IngestResult<Warnings> {
+    let body = match encoding {
+        Encoding::Protobuf => Cow::Borrowed(body),
+        Encoding::Json => Cow::Owned(json::to_protobuf(signal, body).map_err(malformed)?),
+    };
     let (warnings, total_bytes, spare, key, value) = Default::default();
     let mut flattener =
         Flattener { signal, limits, arrival_ms, append, warnings, total_bytes, spare, key, value };
-    for group in Message::parse(body).map_err(malformed)?.messages(RESOURCE_GROUPS) {
+    for group in Message::parse(&body).map_err(malformed)?.messages(RESOURCE_GROUPS) {
         flattener.resource_group(&group.map_err(malformed)?)?;
     }
     Ok(flattener.warnings)
