@@ -13,7 +13,7 @@ use super::{
     FRACTIONAL_MS, Node, NodeId, NodeOp, Plan, RENAMED_KEY, Rules, SourceKind, WINDOW_END,
     WINDOW_START, names, properties,
 };
-use crate::expr::{Bound, Expr};
+use crate::expr::{Bound, Expr, col};
 use crate::format::Format;
 use crate::types::{Field, Schema, Type};
 use std::collections::{HashMap, HashSet};
@@ -346,7 +346,16 @@ impl Checker<'_> {
         }
         s.format.decoder(&s.fields)?;
         if let Some((t, expr)) = s.time.as_ref().zip(s.time_expr(&schema)) {
-            expr.columns().into_iter().try_for_each(|name| schema.find(name).map(drop))?;
+            // `_timestamp` is the record's here, and the event time in a computed column. Only a
+            // cap has the same value by both.
+            let operands = match &expr {
+                Expr::Call { name, args } if name == "least" => {
+                    args.iter().filter(|arg| **arg != col("_timestamp")).collect()
+                }
+                _ => vec![&expr],
+            };
+            let mut names = operands.into_iter().flat_map(Expr::columns);
+            names.try_for_each(|name| schema.find(name).map(drop))?;
             let ty = expr.ty(&schema)?;
             if !matches!(ty, Type::Timestamp | Type::Int) {
                 return Err(Error::invalid_arg(format!(

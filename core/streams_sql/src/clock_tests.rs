@@ -149,6 +149,13 @@ fn any_other_use_of_the_clock_is_refused() {
 }
 
 #[test]
+fn an_aggregate_that_cannot_follow_the_clock_names_the_remedy() {
+    let query = "SELECT n FROM s GROUP BY n HAVING max(at) < now() - INTERVAL '1 minute'";
+    let error = view(query, OptimizerVersion::default()).unwrap_err();
+    assert!(error.message().contains("create a materialized view through a connection"), "{error}");
+}
+
+#[test]
 fn a_classic_view_follows_the_clock_only_if_it_is_a_new_table() {
     let (new, old) = (OptimizerVersion::NEWEST, OptimizerVersion::default());
     for (items, version, follows) in

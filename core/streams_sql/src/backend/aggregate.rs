@@ -48,8 +48,9 @@ pub(super) fn aggregate(
             &mut |part| match columns.iter().chain(&groups).find(|(_, e)| e == part) {
                 None if scope.proctime.as_ref().is_some_and(|clock| *part == col(clock)) => {
                     Err(Error::invalid_arg(
-                        "the current time must be grouped by or inside an aggregate, as in \
-                         max(now())",
+                        "the result of this aggregate does not follow the clock. To compare it \
+                         with now() in HAVING, create a materialized view through a connection; \
+                         max(now()) is only the time at which a group's last row arrived",
                     ))
                 }
                 found => Ok(found.map(|(name, _)| col(name))),
