@@ -6,12 +6,13 @@
 //! | `parameters` | placeholders and their values |
 //! | `namespace`, `scope` | the order in which names resolve; the names of one statement |
 //! | `topics`, `sample`, `origin` | the schema of a topic without a declaration |
+//! | `captured` | the columns of a declaration in Debezium's JSON that lists none |
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `connection`, `address` | the session that changes the cluster, and reads its own writes |
 //! | `guard` | restrictions for the SQL of other users |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
-//! | `table_retention` | the retention of the tables that a script declares |
+//! | `table_retention` | the retention of the tables that a script declares or reads |
 //! | `stored` | the client of the cluster's catalog |
 //! | `identity` | which query a statement repeats or edits |
 //! | `compat` | the released syntax tree, and what released servers report only as text |
@@ -20,6 +21,7 @@
 
 mod address;
 mod bounded;
+mod captured;
 mod change;
 pub mod compat;
 mod connection;

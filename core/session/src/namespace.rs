@@ -94,6 +94,7 @@ impl Namespace {
             }
             _ => Vec::new(),
         });
+        scope.warnings.extend(self.expired_row_warnings(statement, &scope));
         Ok(scope)
     }
 
@@ -118,6 +119,7 @@ impl Namespace {
 
     /// Executes a declaration or its DROP, and returns its confirmation.
     pub fn declare(&mut self, statement: &Statement) -> Result<String> {
+        let statement = &*self.topics.with_captured_columns(statement, false)?;
         let mut scope = self.resolve(statement, &|_| false)?.complete()?;
         let result = execute(&mut scope.catalog, statement)?.result;
         self.adopt(scope);

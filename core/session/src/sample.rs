@@ -5,8 +5,7 @@ use crate::topics::Topics;
 use wellhead_base::Result;
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
-use wellhead_client::{Consumer, TopicMetadata, TopicPartition};
-use wellhead_streams::topic_schema::Inference;
+use wellhead_client::{Consumer, RecordSet, TopicMetadata, TopicPartition};
 
 const CONSUMER_OVERRIDES: [(&str, &str); 7] = [
     ("enable.auto.commit", "false"),
@@ -28,7 +27,7 @@ pub fn observe(
     topics: &Topics,
     topic: &TopicMetadata,
     budget_bytes: usize,
-    inference: &mut Inference,
+    observe: &mut dyn FnMut(&RecordSet),
 ) -> Result<bool> {
     let mut unread = committed_ranges(topics, topic)?;
     if unread.is_empty() {
@@ -38,7 +37,7 @@ pub fn observe(
     let own = CONSUMER_OVERRIDES.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let consumer = Consumer::new(given.chain(own))?;
     let ranges = RangeReader::new(consumer, EarlyEof::Stop, topics.timeout);
-    let mut reader = Reader { ranges, budget_bytes, inference };
+    let mut reader = Reader { ranges, budget_bytes, observe };
     let records = reader.read(&mut unread)?;
     let tail = records.div_ceil(4 * unread.len().max(1)) as i64;
     let has_gap = unread.values().any(|range| range.end - range.start > tail);
@@ -65,7 +64,7 @@ fn committed_ranges(topics: &Topics, topic: &TopicMetadata) -> Result<OffsetRang
 struct Reader<'a> {
     ranges: RangeReader,
     budget_bytes: usize,
-    inference: &'a mut Inference,
+    observe: &'a mut dyn FnMut(&RecordSet),
 }
 
 impl Reader<'_> {
@@ -75,7 +74,7 @@ impl Reader<'_> {
         let (mut records, mut bytes) = (0, 0);
         while !self.ranges.is_finished() && bytes < self.budget_bytes {
             for set in self.ranges.poll(POLL_RECORDS)? {
-                self.inference.observe(&set);
+                (self.observe)(&set);
                 let payloads = set.keys().chain(set.values()).flatten();
                 bytes += payloads.map(<[u8]>::len).sum::<usize>();
                 bytes += set.len() * RECORD_OVERHEAD_BYTES;

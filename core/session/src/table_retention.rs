@@ -1,6 +1,8 @@
 //! Keeps the default retention from the tables that a script has declared, or else reports it.
+//! Tells the readers of a table if its topic has lost records already.
 
 use crate::namespace::Namespace;
+use crate::scope::Scope;
 use crate::topics::Topics;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,6 +29,21 @@ impl Namespace {
         let Topics { admin, timeout, .. } = &self.topics;
         let check = |topic| admin.check_retention(topic, Purpose::Table, *timeout);
         self.table_topics(script).into_iter().filter_map(check).collect()
+    }
+
+    /// A warning for each table that the statement reads from a topic that has lost records.
+    pub(crate) fn expired_row_warnings(&self, statement: &Statement, scope: &Scope) -> Vec<String> {
+        if statement.query().is_none() {
+            return Vec::new();
+        }
+        let entries = scope.relations.iter().filter_map(|r| scope.catalog.find(&r.name).ok());
+        let sources = entries.filter_map(|(entry, ..)| entry.source.as_ref());
+        let tables = sources.filter(|source| source.kind != SourceKind::Stream);
+        let topics: BTreeSet<&str> = tables.map(|table| table.topic.as_str()).collect();
+
+        let timeout = self.topics.timeout.min(LOOKUP_TIMEOUT_MAX);
+        let check = |topic| self.topics.admin.check_log_start(topic, timeout);
+        topics.into_iter().filter_map(check).collect()
     }
 
     /// The existing topics of the tables that the script has added to this namespace.

@@ -138,7 +138,8 @@ impl Topics {
             return self.widen(topic, schema, registry);
         }
         let mut inference = Inference::new();
-        let is_complete = sample::observe(self, topic, INFERENCE_BYTES, &mut inference)?;
+        let is_complete =
+            sample::observe(self, topic, INFERENCE_BYTES, &mut |set| _ = inference.observe(set))?;
         let origin = Origin::Inferred { records: inference.records(), is_complete };
         let mut found = Discovered::new(&inference, origin, is_complete);
 
@@ -177,7 +178,8 @@ impl Topics {
     ) -> Result<Discovered> {
         let is_json = stored.format == Format::Json;
         let mut inference = Inference::widening(stored);
-        let is_complete = is_json && sample::observe(self, topic, WIDENING_BYTES, &mut inference)?;
+        let is_complete = is_json
+            && sample::observe(self, topic, WIDENING_BYTES, &mut |set| _ = inference.observe(set))?;
         let found = Discovered::new(&inference, Origin::Stored, is_complete);
         let mut schema = found.schema;
         if let Some(url) = registry.filter(|_| schema.needs_registry()) {

@@ -67,6 +67,7 @@ fn logical_types_convert_to_the_declared_type() {
         ("time6", "string", "12:34:56.789012"),
         ("zoned_time", "string", "10:34:56Z"),
         ("span", "int", "86402000000"),
+        ("span", "interval", "1 day 00:00:02"),
         ("price", "decimal(10,2)", "-19.99"),
         ("price", "float", "-19.99"),
         ("free", "decimal(10,6)", "3.141590"),
@@ -97,6 +98,10 @@ fn avro_columns_are_inferred() {
     let fields = Format::Debezium(Box::new(avro)).fields("").unwrap().unwrap();
     let fields: Vec<_> = fields.iter().map(|f| format!("{} {}", f.name, f.ty)).collect();
     assert_eq!(fields, ["id int", "customer string", "price decimal(10,2)", "day timestamp"]);
+
+    let avro = Format::Avro { schema: KINDS.schema.into(), framed: false, schema_id: None };
+    let fields = Format::Debezium(Box::new(avro)).fields("").unwrap().unwrap();
+    assert!(fields.iter().any(|f| format!("{} {}", f.name, f.ty) == "span int"));
 }
 
 #[test]

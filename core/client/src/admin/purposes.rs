@@ -1,9 +1,11 @@
-//! Tells the cluster what a topic is for, and reports a retention that deletes its records anyway.
+//! Tells the cluster what a topic is for, and reports a retention that deletes its records anyway,
+//! or that has deleted some of a table's.
 
 use super::call::{AdminCall, outcome};
 use super::configs::{self, SOURCE_TOPIC};
 use super::group_configs::{Configs, is_denial};
-use super::{Admin, ConfigResource, ResourceType};
+use super::{Admin, ConfigResource, OffsetSpec, ResourceType, topics};
+use crate::TopicPartition;
 use crate::cluster::Target;
 use std::time::Duration;
 use wellhead_base::props::purpose::{PROPERTY, Purpose, RESOURCE_TYPE, RETENTION_CONFIGS};
@@ -46,10 +48,23 @@ impl Admin {
         let work = |mut call| async move {
             let configs = describe(&mut call, &name, Some(RETENTION_CONFIGS.to_vec())).await?;
             let reason = Error::invalid_arg("this session never changes the cluster");
-            Ok(retention_warning(&name, purpose, &configs, Some(reason)))
+            Ok(warning(call, &name, purpose, &configs, Some(reason)).await)
         };
         let checked = self.run("reading a topic's retention", timeout.min(TIMEOUT_MAX), work);
         checked.unwrap_or_else(|e| unchecked(topic, &e))
+    }
+
+    /// A warning for a new reader of a table, if its topic has lost its oldest records. The read
+    /// itself reports a topic that is missing or unavailable.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_log_start(&self, topic: &str, timeout: Duration) -> Option<String> {
+        let name = topic.to_owned();
+        let work = |call: AdminCall| async move {
+            let configs = describe_once(call.clone(), &name, Some(RETENTION_CONFIGS.to_vec()));
+            log_start_warning(call, &name, &configs.await?).await
+        };
+        self.run("reading a topic's log start offsets", timeout.min(TIMEOUT_MAX), work).ok()?
     }
 
     /// False on a cluster without purposes.
@@ -84,7 +99,7 @@ pub(crate) async fn declare(outer: AdminCall, topic: &str, purpose: Purpose) -> 
         }
         Some(_) => call.retry(|call| send(call, topic, purpose)).await,
     };
-    retention_warning(topic, purpose, &configs, declared.err())
+    warning(call, topic, purpose, &configs, declared.err()).await
 }
 
 /// The values of a topic's configs that differ from `wanted`, as `NAME=VALUE`.
@@ -107,13 +122,21 @@ async fn describe(
     only: Option<Vec<&'static str>>,
 ) -> Result<Configs> {
     loop {
-        let resource = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
-        match configs::describe(call.clone(), [resource].into(), only.clone()).await?.remove(0).1 {
+        match describe_once(call.clone(), topic, only.clone()).await {
             // A new topic may not have reached the broker's metadata yet.
             Err(e) if e.code == Code::UNKNOWN_TOPIC_OR_PART => call.back_off(e).await?,
-            entries => return entries.map(Configs),
+            configs => return configs,
         }
     }
+}
+
+async fn describe_once(
+    call: AdminCall,
+    topic: &str,
+    only: Option<Vec<&'static str>>,
+) -> Result<Configs> {
+    let resource = ConfigResource { kind: ResourceType::Topic, name: topic.to_owned() };
+    configs::describe(call, [resource].into(), only).await?.remove(0).1.map(Configs)
 }
 
 async fn send(call: AdminCall, topic: &str, purpose: Purpose) -> Result<()> {
@@ -136,7 +159,54 @@ async fn send(call: AdminCall, topic: &str, purpose: Purpose) -> Result<()> {
     }
 }
 
-/// `configs` are those before the declaration, and `failure` is why it has no effect.
+/// What retention will delete, or else what it has deleted. `configs` are those before the
+/// declaration, and `failure` is why it has no effect.
+async fn warning(
+    call: AdminCall,
+    topic: &str,
+    purpose: Purpose,
+    configs: &Configs,
+    failure: Option<Error>,
+) -> Option<String> {
+    let warning = retention_warning(topic, purpose, configs, failure);
+    if warning.is_some() || purpose != Purpose::Table {
+        return warning;
+    }
+    log_start_warning(call, topic, configs).await.unwrap_or_else(|e| unchecked(topic, &e))
+}
+
+async fn log_start_warning(
+    call: AdminCall,
+    topic: &str,
+    configs: &Configs,
+) -> Result<Option<String>> {
+    // `load --replace` and the edits of stored queries delete the records that they supersede.
+    let is_rewritten = [Purpose::History, Purpose::Managed]
+        .iter()
+        .any(|purpose| purpose.is_in(configs.value(PROPERTY)));
+    let is_limited = ["retention.ms", "retention.bytes"].iter().any(|n| configs.value(n) != "-1");
+    if is_rewritten && !is_limited || !configs.value("cleanup.policy").contains("delete") {
+        return Ok(None);
+    }
+
+    let found = topics::describe(call.clone(), [topic.to_owned()].into()).await?;
+    let partitions = found.iter().flat_map(|topic| &topic.partitions);
+    let specs = partitions.map(|p| (TopicPartition::new(topic, p.id), OffsetSpec::Earliest));
+    let specs = specs.collect();
+    for (tp, start) in topics::list_offsets(call, specs, false).await? {
+        let start = start?.offset;
+        if start > 0 {
+            return Ok(Some(format!(
+                "retention or a deletion has removed the records of {tp} before offset {start}, so \
+                 a new reader of the table lacks the rows that have not changed since. Run \
+                 `wellhead topic alter {topic} -c cleanup.policy=compact`, and write those rows \
+                 again, as by a new snapshot of a captured table"
+            )));
+        }
+    }
+    Ok(None)
+}
+
 fn retention_warning(
     topic: &str,
     purpose: Purpose,

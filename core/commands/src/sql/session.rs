@@ -173,6 +173,7 @@ impl Session {
             return Ok(());
         }
         let mut scope = self.resolve(parsed)?;
+        let s = &*self.sql.names.topics.with_captured_columns(s, false)?;
         dry_run.change((&self.cluster, &self.admin), &mut scope.catalog, s, following)?;
         self.sql.names.adopt(scope);
         Ok(())
@@ -235,6 +236,7 @@ impl Session {
         self.check_reachable()?;
         let mut scope = self.sql.resolve(parsed).map_err(|e| self.cluster.failure(&e))?;
         scope.warnings.iter().for_each(note);
+        let s = &*self.sql.names.topics.with_captured_columns(s, false)?;
         let outcome = self.change(&mut scope.catalog, s, following);
         self.sql.names.adopt(scope);
         outcome

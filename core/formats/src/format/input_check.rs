@@ -206,6 +206,8 @@ pub(super) struct Probe {
     sampled: usize,
     /// Reads the timestamps of a table's key as text, for this many more records.
     key_texts: Option<(Box<dyn Decoder>, usize)>,
+    /// The source has Debezium's format.
+    is_captured: bool,
     pub is_paused: bool,
 }
 
@@ -254,6 +256,7 @@ impl Probe {
             open,
             sampled: 0,
             key_texts: None,
+            is_captured: source.format.is_debezium(),
             is_paused: false,
         }
     }
@@ -271,7 +274,9 @@ impl Probe {
             checks.push(PendingCheck { kind: CheckKind::Precision, name, indices: vec![at] });
         }
         if let Some(decoder) = (!checks.is_empty()).then(|| open(&texts)).flatten() {
-            self.key_texts = Some((decoder, SAMPLE_RECORDS));
+            // A database's snapshot may begin with any number of rows that have whole seconds.
+            let records = if self.is_captured { usize::MAX } else { SAMPLE_RECORDS };
+            self.key_texts = Some((decoder, records));
             self.open.append(&mut checks);
         }
     }
@@ -303,6 +308,9 @@ impl Probe {
             };
             self.check.record(&self.topic, watch, evidence)
         });
+        if !open.iter().any(|watch| watch.kind == CheckKind::Precision) {
+            self.key_texts = None;
+        }
         self.open = open;
     }
 

@@ -7,8 +7,13 @@ use super::Column;
 use super::text;
 use data_encoding::HEXLOWER;
 use wellhead_expr::calendar::{self, DAY_MS, INFINITY_MS, NEGATIVE_INFINITY_MS};
+use wellhead_expr::postgres::interval::Interval;
+use wellhead_expr::postgres::timestamp;
 use wellhead_expr::types::Type;
 
+/// The prefixes of the names of Connect's logical types.
+pub(crate) const LOGICAL_PACKAGES: [&str; 3] =
+    ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
 /// What Debezium sends for a large (TOAST) value that an update did not change.
 pub(super) const UNAVAILABLE: &str = "__debezium_unavailable_value";
 /// PostgreSQL's last date. Debezium writes its infinities as dates that are further from the epoch.
@@ -46,6 +51,8 @@ pub(super) enum LogicalType {
     Uuid,
     /// Avro's months, days and milliseconds.
     Duration,
+    /// Debezium's interval: a number of microseconds, in which a month has an average length.
+    MicroDuration,
 }
 
 /// A value of the underlying type.
@@ -58,10 +65,9 @@ pub(super) enum RawValue<'a> {
 
 impl LogicalType {
     /// By the name of a Connect schema. Types that need no conversion (Uuid, Enum, Year,
-    /// MicroDuration, geometries and others) have none.
+    /// geometries and others) have none.
     pub fn from_connect(name: &str, parameters: &serde_json::Value) -> Option<LogicalType> {
-        let packages = ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."];
-        Some(match packages.iter().find_map(|p| name.strip_prefix(p))? {
+        Some(match LOGICAL_PACKAGES.iter().find_map(|p| name.strip_prefix(p))? {
             "Date" => LogicalType::Date,
             "Timestamp" => LogicalType::Timestamp { per_ms: 1 },
             "MicroTimestamp" => LogicalType::Timestamp { per_ms: 1000 },
@@ -69,6 +75,7 @@ impl LogicalType {
             "Time" => LogicalType::Time { per_ms: 1 },
             "MicroTime" => LogicalType::Time { per_ms: 1000 },
             "NanoTime" => LogicalType::Time { per_ms: 1_000_000 },
+            "MicroDuration" => LogicalType::MicroDuration,
             "ZonedTimestamp" | "IsoTimestamp" | "IsoDate" => LogicalType::IsoTimestamp,
             "Decimal" => {
                 let scale = &parameters["scale"];
@@ -91,6 +98,7 @@ impl LogicalType {
             }
             LogicalType::Json => Type::Json,
             LogicalType::Bits => Type::Bytes,
+            LogicalType::MicroDuration => Type::Int,
             _ => Type::String,
         }
     }
@@ -107,7 +115,9 @@ impl LogicalType {
             }
             LogicalType::Json => *ty == Type::Json || ty.is_nested(),
             LogicalType::Bits => *ty == Type::Int,
-            LogicalType::Uuid | LogicalType::Duration => *ty == Type::String,
+            LogicalType::Uuid | LogicalType::Duration | LogicalType::MicroDuration => {
+                *ty == Type::String
+            }
         }
     }
 
@@ -173,6 +183,10 @@ impl LogicalType {
                 let [months, days, ms] =
                     [0, 4, 8].map(|i| u32::from_le_bytes([b[i], b[i + 1], b[i + 2], b[i + 3]]));
                 format!("P{months}M{days}DT{}.{:03}S", ms / 1000, ms % 1000)
+            }
+            (LogicalType::MicroDuration, RawValue::Int(micros)) => {
+                let interval = Interval::new(0, micros / timestamp::DAY, micros % timestamp::DAY);
+                interval.ok_or("the interval is out of range")?.to_string()
             }
             _ => return Err(format!("the value does not match its logical type {self:?}")),
         })

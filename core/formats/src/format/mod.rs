@@ -43,6 +43,7 @@ pub use inferred::outlier_decoder;
 pub use input_check::InputCheck;
 #[doc(hidden)]
 pub use input_check::KeyCheck;
+pub(crate) use logical::LOGICAL_PACKAGES;
 #[doc(hidden)]
 pub use null_key::{NULL_KEY, encode_null_key};
 pub use registered::{JsonRenderer, Registered, read_json};

@@ -1,7 +1,9 @@
 //! A topic's schema, as its writers store it (`store`) or as its records suggest (`inference`).
 //! `json_fields` infers the fields of JSON objects, also for files, and `widen` combines schemas.
-//! `outliers` keeps a rare value from deciding its column's type.
+//! `outliers` keeps a rare value from deciding its column's type. `captured` reads a table's
+//! columns from the schemas in Debezium's JSON.
 
+mod captured;
 mod inference;
 mod json_fields;
 mod outliers;
@@ -11,6 +13,8 @@ mod store;
 mod tests;
 mod widen;
 
+#[doc(hidden)]
+pub use captured::CapturedTable;
 pub use inference::Inference;
 pub(crate) use json_fields::is_outlier;
 pub use json_fields::{EXACT_INT_MAX, JsonField, JsonFields};

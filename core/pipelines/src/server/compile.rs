@@ -119,6 +119,7 @@ impl Compiler<'_> {
         let max_ahead_ms = parse_max_ahead(job_option("max_ahead"))?;
         let instances = self.instances(&object, job_option("instances"))?;
 
+        let statement = self.session.with_captured_columns(&statement, is_postgres(self.text))?;
         self.catalog = self.resolve(&statement, self.repeated(&object).map(|(_, job)| job))?;
         let old_source = self.source_of(&object.name);
         self.catalog.forget(&object.name);

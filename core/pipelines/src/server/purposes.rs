@@ -12,10 +12,22 @@ use wellhead_broker::extension::Identity;
 
 const CHECK_INTERVAL_MS: i64 = 1_000;
 
-/// Protects the existing topic of a table. Returns a line of warning if retention still applies.
+/// Protects the existing topic of a table. Returns a line of warning if retention still applies,
+/// and one for each table that a new query or sink reads, whose topic has lost records.
 pub fn declare_table(session: &Session<'_>, object: &Object) -> Result<String> {
     let warning = table_topic(object).map(|topic| protect(session, topic)).transpose()?.flatten();
-    Ok(warning.map(|warning| format!("\nWarning: {warning}")).unwrap_or_default())
+    let warnings = warning.into_iter().chain(expired_inputs(session, object)?);
+    Ok(warnings.fold(String::new(), |lines, warning| lines + "\nWarning: " + &warning))
+}
+
+fn expired_inputs(session: &Session<'_>, object: &Object) -> Result<Vec<String>> {
+    let Some(job) = object.job.as_ref().filter(|_| session.catalog.get(object.id).is_none()) else {
+        return Ok(Vec::new());
+    };
+    let client = session.node.admin(session.caller)?;
+    let is_table = |topic: &&String| session.catalog.live().any(|o| table_topic(o) == Some(topic));
+    let tables = job.reads.iter().filter(is_table);
+    Ok(tables.filter_map(|topic| client.admin.check_log_start(topic, REQUEST_TIMEOUT)).collect())
 }
 
 /// Whether retention applies to the existing topic of a table, even with its purpose.

@@ -34,7 +34,14 @@ pub fn is_unchanged(old: &Object, new: &Object) -> bool {
 }
 
 pub fn is_edited(old: Option<&Object>, new: &Object) -> bool {
-    old.is_none_or(|old| !is_same_definition(&old.statement, &new.statement))
+    let infers_columns = || {
+        let parsed = wellhead_session::parse_script(&new.statement).unwrap_or_default();
+        parsed.iter().any(|parsed| parsed.statement.infers_columns())
+    };
+    old.is_none_or(|old| {
+        !is_same_definition(&old.statement, &new.statement)
+            || old.relation != new.relation && infers_columns()
+    })
 }
 
 /// Returns the objects to commit, beginning with the statement's own, and its message.

@@ -117,6 +117,18 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// See [`Topics::with_captured_columns`]. The caller's ACLs apply.
+    pub fn with_captured_columns(
+        &self,
+        create: &Statement,
+        is_postgres: bool,
+    ) -> Result<Statement> {
+        let client = self.node.admin(self.caller)?;
+        let properties = client.access.properties();
+        let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
+        Ok(topics.with_captured_columns(create, is_postgres)?.into_owned())
+    }
+
     fn is_relation(&self, name: &str) -> bool {
         self.catalog.named(name).is_some_and(|object| object.relation.is_some())
     }

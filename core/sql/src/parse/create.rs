@@ -190,12 +190,14 @@ impl TokenCursor<'_> {
             }
         };
 
-        if kind != Kind::Stream && !columns.iter().any(|c| c.key) {
+        let lacks_key = kind != Kind::Stream && !columns.iter().any(|c| c.key);
+        let create = Statement::Create { kind, name: name.clone(), if_not_exists, columns, with };
+        if lacks_key && !create.infers_columns() {
             return Err(self.unexpected(format!(
                 "a table needs a key: write KEY after the type of a column of {name}"
             )));
         }
-        Ok(Statement::Create { kind, name, if_not_exists, columns, with })
+        Ok(create)
     }
 
     /// Parses `[(columns)]`, and quotes them.

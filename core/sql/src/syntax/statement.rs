@@ -149,6 +149,16 @@ impl Statement {
         }
     }
 
+    /// Whether it declares Debezium's JSON without columns, which the topic's records then supply.
+    pub fn infers_columns(&self) -> bool {
+        let Statement::Create { columns, with, .. } = self.body() else { return false };
+        let format = match with.iter().find(|(name, _)| name == "format") {
+            Some((_, Scalar::String(format))) => format.to_ascii_lowercase(),
+            _ => return false,
+        };
+        columns.is_empty() && matches!(&*format, "debezium" | "debezium_json" | "debezium-json")
+    }
+
     /// The option [`option::DECLARATION`].
     pub fn declaration(&self) -> Option<&str> {
         match self.relation_options().iter().find(|(name, _)| name == option::DECLARATION) {

@@ -580,7 +580,9 @@ impl<'a> Cursor<'a> {
         let depth = Self::deeper(depth)?;
         let schema = self.schema;
         let node = schema.node(id);
-        if let Some(logical) = self.logical(id).filter(|_| schema.logical_json) {
+        if let Some(logical) =
+            self.logical(id).filter(|l| schema.logical_json && l.column() != Type::Int)
+        {
             let (logical, raw) = self.raw(logical, node)?;
             put(&logical.text(raw)?, to);
             return Ok(());

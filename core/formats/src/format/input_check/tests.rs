@@ -88,6 +88,10 @@ fn a_key_with_microseconds_gives_a_warning_in_a_table() {
         };
         let check = InputCheck::default();
         let mut decoder = SourceDecoder::key(source.clone(), &source.key[..1], &check).unwrap();
+        if format.is_debezium() {
+            let whole = connect(1_700_000_000_000_000).to_string();
+            assert_eq!(decoder.decode(&[Some(whole.as_bytes()); 1000]).bad, []);
+        }
         assert_eq!(decoder.decode(&[Some(key.to_string().as_bytes())]).bad, []);
         let found = check.warnings();
         assert_eq!(found.len(), usize::from(warns), "{key}: {found:?}");

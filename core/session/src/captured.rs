@@ -1,0 +1,65 @@
+//! Completes a declaration in the format `debezium_json` that lists no columns, from the schemas in
+//! its topic's records. The columns stay as they are until the statement runs again.
+
+use crate::sample;
+use crate::topics::Topics;
+use std::borrow::Cow;
+use wellhead_base::{Error, Result};
+use wellhead_sql::syntax::{Column, Kind, Statement};
+use wellhead_streams::Scalar;
+use wellhead_streams::logical::SqlType;
+use wellhead_streams::topic_schema::CapturedTable;
+
+/// Only the sample's newest event counts, but its last records may be tombstones.
+const SAMPLE_BYTES: usize = 4 << 20;
+
+impl Topics {
+    /// Any other statement is returned as it is.
+    #[doc(hidden)]
+    pub fn with_captured_columns<'a>(
+        &self,
+        statement: &'a Statement,
+        is_postgres: bool,
+    ) -> Result<Cow<'a, Statement>> {
+        let (Statement::Create { kind, name, if_not_exists, with, .. }, true) =
+            (statement.body(), statement.infers_columns())
+        else {
+            return Ok(Cow::Borrowed(statement));
+        };
+
+        let topic = match with.iter().find(|(name, _)| name == "topic" || name == "kafka_topic") {
+            Some((_, Scalar::String(topic))) => topic,
+            _ => name,
+        };
+        let create = Statement::Create {
+            kind: *kind,
+            name: name.clone(),
+            if_not_exists: *if_not_exists,
+            columns: self.captured_columns(topic, *kind, is_postgres)?,
+            with: with.clone(),
+        };
+        let replaces = matches!(statement, Statement::Replace(_));
+        Ok(Cow::Owned(if replaces { Statement::Replace(Box::new(create)) } else { create }))
+    }
+
+    fn captured_columns(&self, topic: &str, kind: Kind, is_postgres: bool) -> Result<Vec<Column>> {
+        let refused = |why: &str| {
+            Error::invalid_arg(format!(
+                "cannot infer the columns from the topic {topic}: {why}. List them in parentheses \
+                 after the name"
+            ))
+        };
+        let found = self.find(topic)?.ok_or_else(|| refused("it does not exist yet"))?;
+        self.check_readable(topic)?;
+        let mut table = CapturedTable::default();
+        sample::observe(self, &found, SAMPLE_BYTES, &mut |records| table.observe(records))?;
+
+        let columns = table.columns(kind != Kind::Stream, is_postgres).map_err(refused)?;
+        let column = |(name, ty, key)| {
+            // As in a declaration of the dialect `postgres` with this format.
+            let is_instant = is_postgres && ty == SqlType::Timestamp;
+            Column { name, ty, key, is_instant }
+        };
+        Ok(columns.into_iter().map(column).collect())
+    }
+}
