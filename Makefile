@@ -373,6 +373,7 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 		$(PY) -m pytest -q tests/packages --compile -k "git_address or unoptimized"
 	@$(MAKE) lib examples data flights-go
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
+	@$(STEP) "Debezium and MirrorMaker 2" $(RUN_RELEASE) connect
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
 	@$(MAKE) test-released ONLY=
 	@$(MAKE) instructions UPDATE=

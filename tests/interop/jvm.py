@@ -51,20 +51,20 @@ def _run(command, **kw):
     assert r.returncode == 0, f"{command[0]} failed:\n{(r.stdout + r.stderr)[-3000:]}"
 
 
-def jars(version: str = BASELINE) -> Path:
-    """Kafka's jars. The first call on a machine lets Maven fetch them."""
+def dependencies(name: str, pom: Path, version: str = BASELINE) -> Path:
+    """The jars that a POM lists. The first call on a machine lets Maven fetch them."""
     need("java")
     mvn = need("mvn")
     return _made(
-        f"jars{version}",
-        [HERE / "pom.xml"],
+        f"{name}{version}",
+        [pom],
         lambda to: _run(
             [
                 mvn,
                 "-q",
                 "-B",
                 "-f",
-                str(HERE / "pom.xml"),
+                str(pom),
                 "dependency:copy-dependencies",
                 f"-DoutputDirectory={to}",
                 f"-Dkafka.version={version}",
@@ -72,6 +72,11 @@ def jars(version: str = BASELINE) -> Path:
             timeout=900,
         ),
     )
+
+
+def jars(version: str = BASELINE) -> Path:
+    """Kafka's jars."""
+    return dependencies("jars", HERE / "pom.xml", version)
 
 
 def classpath(version: str = BASELINE) -> str:

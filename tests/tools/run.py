@@ -217,6 +217,7 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
         "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade", *COMPILING
     ),
     "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not (upgrade or slow)"),
+    "connect": lambda: pytest("Kafka Connect", 1, "tests/interop/kafka_connect.py", *COMPILING),
     "faults": faults,
     "hostile": lambda: [dict(rust_binaries())["hostile"]],
 }
