@@ -41,20 +41,21 @@ def test_statements_are_stored_once_all_nodes_protect_the_catalog(tmp_path: Path
 
 
 def test_the_dialect_postgres_waits_for_the_end_of_an_upgrade(tmp_path: Path) -> None:
-    def create(address: str) -> str:
-        statement = "CREATE TABLE IF NOT EXISTS t (id int PRIMARY KEY, n int)"
+    def declare(address: str) -> str:
+        statement = "CREATE TABLE IF NOT EXISTS u (id int PRIMARY KEY, n int)"
         command = [str(WELLHEAD), "shell", "-b", address, "-c", statement]
         done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
         return done.stderr if done.returncode else ""
 
     with Cluster(released("0.4.0"), tmp_path) as c:
         c.found()
+        create(c.address, "t")
         for node in c.nodes:
-            assert "USING" in (error := create(c.address)) or "wellhead.version 5" in error
+            assert "USING" in (error := declare(c.address)) or "wellhead.version 5" in error
             node.end()
             node.start(WELLHEAD)
             c.settle()
-        assert "wellhead.version 5" in create(c.address)
+        assert "wellhead.version 5" in declare(c.address)
         assert not store(c.address)
         run(WELLHEAD, "cluster", "finalize", "-b", c.address)
-        until("the table is stored", lambda: not create(c.address))
+        until("the table is stored", lambda: not declare(c.address))

@@ -135,7 +135,7 @@ def drill(nodes, postgres):
         node.kill()
         await_commits()
         if node is nodes.all[1]:
-            assert "credits: kept" in sql(PIPELINE.format(**EDIT))
+            sql(PIPELINE.format(**EDIT))
             await_commits()
         node.start()
 

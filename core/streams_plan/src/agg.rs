@@ -27,12 +27,16 @@ pub struct Agg {
     pub reduce: Option<Expr>,
 }
 
+fn is_aggregate(name: &str) -> bool {
+    FUNCTIONS.contains(&name) || name == wellhead_sql::aggregate::COVARIANCE
+}
+
 /// The first aggregate inside an expression.
 pub fn aggregate_in(e: &Expr) -> Option<&Expr> {
     let mut found = None;
     e.walk(&mut |part| {
         if let Expr::Call { name, .. } = part
-            && FUNCTIONS.contains(&name.as_str())
+            && is_aggregate(name)
         {
             found.get_or_insert(part);
         }
@@ -48,7 +52,7 @@ pub fn arg_type(a: &Agg, schema: &Schema) -> Result<Option<Type>> {
 pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
     let arg = arg_type(a, schema)?;
     let name = a.function.as_str();
-    if !FUNCTIONS.contains(&name) && name != wellhead_sql::aggregate::COVARIANCE {
+    if !is_aggregate(name) {
         let near = nearest(name, FUNCTIONS).map(|n| format!("; did you mean {n}?"));
         return Err(Error::invalid_arg(format!(
             "unknown aggregate function \"{name}\"; the functions are {}{}",
