@@ -1,12 +1,14 @@
 """Differential tests of whole SQL statements: every engine must give DuckDB's result.
 
 WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and the one-off
-engine. WELLHEAD_PROCESS_SEEDS does the same for real processes. Seeds from 1000000 on draw nested
-statements.
+engine. WELLHEAD_PROCESS_SEEDS does the same for real processes, and WELLHEAD_COMMIT_SEEDS for each
+commit of a pipeline. Seeds from 1000000 on draw nested statements.
 """
 
 import os
 from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -16,6 +18,7 @@ pytest.importorskip("duckdb")
 pytest.importorskip("pyarrow")
 
 from differential import seeds
+from differential.commits import check_commits, follows_input
 from differential.engines import difference, in_duckdb, in_one_off_engine, in_test_driver
 from differential.nested import FIRST_SEED, draw_case
 from differential.processes import Topics, check_in_processes
@@ -42,6 +45,7 @@ PROCESS_SEEDS = [
     31130,  # EMIT FINAL in idle partitions, without a repartition
     FIRST_SEED + 4,  # a window Top-N
 ]
+COMMIT_SEEDS = seeds("WELLHEAD_COMMIT_SEEDS", [*range(14), *range(FIRST_SEED, FIRST_SEED + 8)])
 
 
 @pytest.fixture(scope="module")
@@ -72,3 +76,12 @@ def test_one_off_engine(seed: int, bootstrap: str) -> None:
 def test_processes(seed: int, bootstrap: str) -> None:
     case = draw_case(seed)
     check_in_processes(case, Topics(case, bootstrap, f"run{seed}-"), in_duckdb(case))
+
+
+@pytest.mark.parametrize("seed", [seed for seed in COMMIT_SEEDS if follows_input(draw_case(seed))])
+def test_every_commit(seed: int, tmp_path: Path) -> None:
+    case = draw_case(seed)
+    config = {"wellhead.durability": "page-cache"}
+    with wellhead.Broker(tmp_path, listen="127.0.0.1:0", config=config) as broker:
+        case = replace(case, before=case.query, edit=None)
+        check_commits(case, Topics(case, broker.bootstrap_servers, ""))

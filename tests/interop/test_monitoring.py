@@ -29,8 +29,10 @@ EDITS = [
 #: Turns the page's queries into DuckDB views.
 TO_DUCKDB = [
     (r"spans \([^;]*", "spans AS SELECT *, time + duration_ns // 1000000 AS ended FROM otel_spans"),
-    (r"CREATE OR REPLACE MATERIALIZED VIEW silent_services[^;]*;", ""),
-    (r"CREATE OR REPLACE SINK.*|WITH \(.*?\)|PARTITION BY service|EMIT FINAL", ""),
+    (r"CREATE MATERIALIZED VIEW silent_services[^;]*;", ""),
+    (r"CREATE OR REPLACE PIPELINE.*|END;", ""),
+    (r"  CREATE ", "CREATE OR REPLACE "),
+    (r"CREATE OR REPLACE SINK.*|WITH \(.*?\)|EMIT FINAL", ""),
     (r"\b(STREAM|MATERIALIZED VIEW)\b", "VIEW"),
     (r"AS ms\b", "AS ms, ended // 60000 * 60000 AS window_start"),
     (r"TUMBLE.*", "window_start"),
@@ -159,7 +161,7 @@ def edit_and_kill(nodes, postgres, pager):
         node.start()
         until(lambda: "OTLP" in node.log_path.read_text().rpartition("listens on")[2])
     states = lambda: [(query["state"], query["dropped"]) for query in queries(nodes).values()]
-    eventually(states, [("running", 0)] * 7)
+    eventually(states, [("running", 0)] * 4)
 
 
 def test_the_edited_pipeline_equals_duckdb(tmp_path):

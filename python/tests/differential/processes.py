@@ -39,15 +39,18 @@ class Topics:
 
     def write(self, records: list[Record]) -> None:
         with wellhead.Producer(self.config) as producer:
-            for r in records:
-                producer.produce(
-                    self.prefix + r.source,
-                    json.dumps(value) if (value := encode(r, self.formats)) else None,
-                    r.key,
-                    partition=partition_of(r, self.placement[r.source], self.partitions),
-                    timestamp=r.time_ms,
-                )
+            self.send(producer, records)
             assert producer.flush(TIMEOUT_S) == 0
+
+    def send(self, producer: wellhead.Producer, records: list[Record]) -> None:
+        for r in records:
+            producer.produce(
+                self.prefix + r.source,
+                json.dumps(value) if (value := encode(r, self.formats)) else None,
+                r.key,
+                partition=partition_of(r, self.placement[r.source], self.partitions),
+                timestamp=r.time_ms,
+            )
 
     def delete_records(self, source: str) -> None:
         topic, end = self.prefix + source, wellhead.OFFSET_END
@@ -57,7 +60,10 @@ class Topics:
                 deleted.result(TIMEOUT_S)
 
     def output(self) -> list[tuple[bytes | None, Row | None]]:
-        topic, records = self.prefix + "out", []
+        return list(self.output_by_offset().values())
+
+    def output_by_offset(self) -> dict[tuple[int, int], tuple[bytes | None, Row | None]]:
+        topic, records = self.prefix + "out", {}
         config = {"group.id": topic, "enable.partition.eof": True, "enable.auto.commit": False}
         with wellhead.Consumer({**self.config, **config, "fetch.wait.max.ms": 10}) as consumer:
             unread = set(consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions)
@@ -68,7 +74,8 @@ class Topics:
                     assert error.code() == wellhead.KafkaError._PARTITION_EOF, error
                     unread.discard(message.partition())
                 else:
-                    records.append((message.key(), json.loads(message.value() or "null")))
+                    value = json.loads(message.value() or "null")
+                    records[message.partition(), message.offset()] = message.key(), value
         return records
 
 
