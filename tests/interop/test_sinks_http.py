@@ -6,6 +6,7 @@ import json
 import socket
 import ssl
 import struct
+import subprocess
 import threading
 import time
 from collections.abc import Iterator
@@ -16,6 +17,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 from urllib.request import urlopen
 
 import pytest
+from conftest import WELLHEAD
 from sink_node import SinkNode
 from sink_targets import PASSWORD, connection, eventually, free_port, parquet_rows, self_signed
 from standardwebhooks import Webhook
@@ -40,7 +42,8 @@ class Mock(ThreadingHTTPServer):
         #: How the next webhook requests, or uploads and copies of Parquet files, end.
         self.faults: list[int | str] = []
         self.accepted: list[tuple[str, Any]] = []
-        self.rejects_negative = True
+        #: How requests with a negative number end.
+        self.negative: int | str | None = 422
         self.writes: list[tuple[Message, bytes]] = []
 
     def received(self) -> list[int]:
@@ -87,8 +90,8 @@ class Handler(BaseHTTPRequestHandler):
             Webhook(secret).verify(body, dict(self.headers))
         assert (self.path, self.headers["Authorization"]) == (f"/hook/{PASSWORD}", "Bearer a")
         fault = mock.faults.pop(0) if mock.faults else 200
-        if mock.rejects_negative and b'"n":-' in body:
-            fault = 422
+        if mock.negative and b'"n":-' in body:
+            fault = mock.negative
         if fault in (200, "accept silently"):
             mock.accepted.append((self.headers["webhook-id"], json.loads(body)))
         if isinstance(fault, int):
@@ -246,7 +249,85 @@ def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
     s.sql("PAUSE high_hook; INSERT INTO parts VALUES ('unsent', 4)")
     eventually(lambda: "unsent" in s.node.run("sql", "-e", "SELECT * FROM high"), True)
     s.sql(script.format(", max(n) AS unused", "renamed") + "; RESUME high_hook")
-    eventually(lambda: sorted(row["renamed"] or 0 for _, row in s.mock.accepted[3:]), [2, 3, 4])
+    s.expect_shown("high_hook", state="running", lag=0)
+    eventually(lambda: [row["renamed"] for _, row in s.mock.accepted[3:]], [4])
+
+
+def test_a_new_column_sends_no_row_again(s: Setup) -> None:
+    def edit(inner: str, outer: str) -> None:
+        s.sql(f"""CREATE OR REPLACE TABLE worst AS
+                SELECT k, max(n) AS n {inner} FROM faults GROUP BY k;
+            CREATE OR REPLACE TABLE pages AS SELECT k, n {outer} FROM worst WHERE n > 0""")
+
+    def insert(values: str, *received: int) -> None:
+        s.sql(f"INSERT INTO faults VALUES {values}")
+        eventually(lambda: sorted(s.mock.received()), list(received))
+        s.expect_shown("pages_hook", written=len(received), lag=0)
+
+    s.create("STREAM faults (k string, n int, owner string)")
+    edit("", "")
+    s.sinks("pages", "hook")
+    insert("('a', 1, 'ann'), ('b', 2, NULL), ('c', 3, 'cy')", 1, 2, 3)
+    edit("", ", k || '!' AS text")
+    insert("('d', 4, NULL)", 1, 2, 3, 4)
+
+    # An edit and a real change pass while the sink is paused, and then it restarts.
+    s.sql("PAUSE pages_hook")
+    edit(", max(owner) AS owner", ", k || '!' AS text, owner")
+    s.sql("INSERT INTO faults VALUES ('c', 5, 'cy')")
+    eventually(lambda: '"n":5' in s.node.run("sql", "--json", "-e", "SELECT * FROM pages"), True)
+    s.sql("RESUME pages_hook")
+    insert("('e', 6, NULL)", 1, 2, 3, 4, 5, 6)
+    s.node.all[0].kill()
+    s.node.all[0].start()
+    insert("('b', 2, 'bob')", 1, 2, 2, 3, 4, 5, 6)
+    assert s.mock.accepted[-1][1] == {"k": "b", "n": 2, "text": "b!", "owner": "bob"}
+
+    edit(", max(owner) AS owner, count(*) AS times", ", k || '!' AS text, owner, times")
+    insert("('f', 7, NULL)", 1, 2, 2, 3, 4, 5, 6, 7)
+
+
+@pytest.mark.parametrize(("fault", "options"), [(500, ""), (403, ", batch = 4"), ("reset", "")])
+def test_a_row_that_keeps_failing_is_named_and_skipped(
+    s: Setup, fault: int | str, options: str
+) -> None:
+    def skip(record: str) -> str:
+        client = [
+            "sql",
+            "--server",
+            "-b",
+            s.node.all[0].address,
+            "-e",
+            f"SKIP '{record}' IN {sink}",
+        ]
+        done = subprocess.run([WELLHEAD, *client], capture_output=True, text=True, check=True)
+        return done.stdout + done.stderr
+
+    topic, sink, s.mock.negative = f"stuck{fault}", f"stuck{fault}_hook", fault
+    s.create(f"STREAM {topic} (n int)")
+    s.produce_numbers(topic, [0, 1, 2, -3, 4, 5])
+    s.sinks(topic, "hook", options=f", from = 'earliest'{options}")
+    s.expect_status(sink, "waiting", f"SKIP '{topic}-0@3' IN {sink}")
+    assert "Warning" not in skip(f"{topic}-0@3")
+    s.expect_shown(sink, written=5, dead_letters=1, lag=0)
+    assert s.mock.received() == [0, 1, 2, 4, 5]
+    assert "has not stopped at" in skip(f"{topic}-0@1")
+    assert "nothing is skipped" in skip(f"{topic}/key")
+    s.mock.negative = None
+    s.sql(f"REPLAY {sink}")
+    eventually(s.mock.received, [0, 1, 2, 4, 5, -3])
+
+
+def test_a_webhook_that_is_gone_gets_no_request_until_it_is_resumed(s: Setup) -> None:
+    s.create("STREAM gone (n int)")
+    s.sinks("gone", "hook")
+    s.mock.faults = [410]
+    s.produce_numbers("gone", [1])
+    s.expect_status("gone_hook", "waiting", "PAUSE and RESUME")
+    s.produce_numbers("gone", [2])
+    s.expect_shown("gone_hook", state="waiting", written=0, lag=2)
+    s.sql("PAUSE gone_hook; RESUME gone_hook")
+    eventually(s.mock.received, [1, 2])
 
 
 def test_a_webhook_over_https_needs_a_trusted_certificate(s: Setup) -> None:
@@ -292,7 +373,7 @@ def test_a_rejected_batch_is_split_and_replayed(s: Setup) -> None:
     s.expect_status("split_hook", "running", "status 422", dropped=2)
     eventually(s.mock.received, [0, 1, 2, 4, 5, 7])
     assert all(row["_id"].endswith(f"_0_{row['n']}") for _, b in s.mock.accepted for row in b)
-    s.mock.rejects_negative = False
+    s.mock.negative = None
     s.sql("REPLAY split_hook")
     s.expect_shown("split_hook", written=8, dropped=0, dead_letters=0)
     assert s.mock.received()[6:] == [-3, -6]

@@ -5,17 +5,21 @@
 //! For that, the sink reads the topic from its beginning at each start, and remembers at least
 //! 2,048 recent keys per MiB of `memory`. It may post an unchanged row of another key, of one whose
 //! previous row was compacted before the start, or of one that also changes within the same
-//! `batch`. After a column is renamed, unsent rows with the old name give way to the latest row of
-//! their key, with a warning.
+//! `batch`.
+//!
+//! An edit that adds or renames a column writes every row again, and the earlier records read as
+//! null in that column. So among the offsets that were unread when the sink first started with the
+//! column, a row that only fills it in is unchanged. After a rename, unsent rows with the old name
+//! give way to the latest row of their key, with a warning.
 
 use crate::relation::Relation;
 use crate::rows::Rows;
-use crate::target::Checkpoint;
-use std::collections::{HashMap, HashSet};
+use crate::target::{AddedColumns, Checkpoint};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use wellhead_base::Result;
-use wellhead_expr::Type;
+use wellhead_expr::Field;
 use wellhead_formats::format::write_json;
 
 /// The memory for a key in all maps, with their spare capacity.
@@ -24,8 +28,13 @@ const KEY_BYTES: usize = 256;
 type Digest = u64;
 
 pub struct ChangeFilter {
-    types: Vec<Type>,
+    /// With their physical types.
+    columns: Vec<Field>,
     key_columns: usize,
+    /// The indexes of the columns that an edit has added, and the offsets that it has rewritten.
+    added: Vec<usize>,
+    rewritten: BTreeMap<i32, Range<i64>>,
+    has_rename: bool,
     hasher: RandomState,
     keys_max: usize,
     /// Two generations approximate LRU. None: the last row that was received is unknown.
@@ -41,13 +50,19 @@ pub struct ChangeFilter {
 struct Sent {
     partition: i32,
     value: Digest,
+    /// A bit for each of the added columns that is null.
+    nulls: u64,
 }
 
 impl ChangeFilter {
     pub fn new(relation: &Relation, memory_bytes: usize) -> Result<ChangeFilter> {
+        let columns = relation.columns()?;
         Ok(ChangeFilter {
-            types: relation.columns()?.iter().map(|column| column.ty.physical()).collect(),
+            columns: columns.iter().map(|c| Field::new(&c.name, c.ty.physical())).collect(),
             key_columns: relation.schema.key.len(),
+            added: Vec::new(),
+            rewritten: BTreeMap::new(),
+            has_rename: false,
             hasher: RandomState::new(),
             keys_max: memory_bytes / KEY_BYTES,
             recent: HashMap::new(),
@@ -57,8 +72,13 @@ impl ChangeFilter {
         })
     }
 
-    pub fn clear(&mut self) {
+    /// Forgets all rows.
+    pub fn reset(&mut self, at: &Checkpoint) {
         (self.recent, self.older, self.rewritten_at) = Default::default();
+        let AddedColumns { names, rewritten } = at.added_columns.clone().unwrap_or_default();
+        let added = (0..self.columns.len()).filter(|i| names.contains(&self.columns[*i].name));
+        self.added = added.take(u64::BITS as usize).collect();
+        (self.rewritten, self.has_rename) = (rewritten, !at.renamed_at.is_empty());
     }
 
     /// Learns from the topic, at a start. The sink has passed the offsets before `unsent`.
@@ -67,7 +87,12 @@ impl ChangeFilter {
             if record.offset < unsent.start {
                 let is_ordered =
                     |old: &Option<Sent>| old.is_some_and(|o| o.partition == sent.partition);
-                self.insert(key, self.get(key).is_none_or(is_ordered).then_some(sent));
+                // The sink may have left this row out, in favor of one that is still unread.
+                let may_have_old_name = self.has_rename
+                    && sent.nulls != 0
+                    && self.is_rewritten(rows.partition, record.offset);
+                let is_known = self.get(key).is_none_or(is_ordered) && !may_have_old_name;
+                self.insert(key, is_known.then_some(sent));
             } else if record.offset < unsent.end && self.rewritten_at.len() < self.keys_max {
                 self.rewritten_at.insert((rows.partition, key), record.offset);
             }
@@ -79,7 +104,7 @@ impl ChangeFilter {
     pub fn needs_commit(&self, rows: &Rows) -> bool {
         !self.uncommitted.is_empty()
             && (self.uncommitted.len() >= self.keys_max
-                || !self.changed_keys(&self.digests(rows)).is_disjoint(&self.uncommitted))
+                || !self.changed_keys(rows, &self.digests(rows)).is_disjoint(&self.uncommitted))
     }
 
     pub fn record_commit(&mut self) {
@@ -89,17 +114,16 @@ impl ChangeFilter {
     /// The rows to send. Their keys are unknown until [`ChangeFilter::record_sent`].
     pub fn select(&mut self, rows: &Rows, next: &mut Checkpoint) -> Rows {
         let digests = self.digests(rows);
-        let (changed, mut keep) = (self.changed_keys(&digests), Vec::new());
-        for (row, (key, _)) in digests.into_iter().enumerate() {
-            let is_outdated = self.predates_rename(rows, row, key, next);
+        let (changed, mut keep) = (self.changed_keys(rows, &digests), Vec::new());
+        for (row, (key, sent)) in digests.into_iter().enumerate() {
+            let is_outdated = self.predates_rename(rows, row, key);
             if is_outdated {
                 let why = "a column was renamed since, so its key's later row is sent instead";
                 next.warn(&next.cause(rows.partition, rows.metadata[row].offset, why));
             }
             keep.push(changed.contains(&key) && !is_outdated);
-            if keep[row] {
-                self.insert(key, None);
-            } else {
+            self.insert(key, (!changed.contains(&key)).then_some(sent));
+            if !keep[row] {
                 self.uncommitted.insert(key);
             }
         }
@@ -111,34 +135,66 @@ impl ChangeFilter {
     }
 
     /// Such a row reads as null under the new name, and the edit has written it again.
-    fn predates_rename(&self, rows: &Rows, row: usize, key: Digest, next: &Checkpoint) -> bool {
+    fn predates_rename(&self, rows: &Rows, row: usize, key: Digest) -> bool {
         let record = &rows.metadata[row];
-        !next.renamed_at.is_empty()
+        self.has_rename
             && !record.is_tombstone
             && self.rewritten_at.get(&(rows.partition, key)).is_some_and(|at| record.offset < *at)
             && rows.columns[self.key_columns..].iter().any(|column| column.is_null(row))
     }
 
-    fn changed_keys(&self, digests: &[(Digest, Sent)]) -> HashSet<Digest> {
-        let changed = digests.iter().filter(|(key, sent)| self.get(*key) != Some(&Some(*sent)));
-        changed.map(|(key, _)| *key).collect()
+    fn is_rewritten(&self, partition: i32, offset: i64) -> bool {
+        self.rewritten.get(&partition).is_some_and(|offsets| offsets.contains(&offset))
+    }
+
+    fn changed_keys(&self, rows: &Rows, digests: &[(Digest, Sent)]) -> HashSet<Digest> {
+        let (mut changed, mut latest, mut text) = (HashSet::new(), HashMap::new(), Vec::new());
+        for (row, &(key, sent)) in digests.iter().enumerate() {
+            let previous = latest.insert(key, sent).or_else(|| *self.get(key)?);
+            let is_unchanged = previous.is_some_and(|previous| {
+                previous == sent
+                    || previous.partition == sent.partition
+                        && self.is_rewritten(rows.partition, rows.metadata[row].offset)
+                        && previous.value == self.value_digest(rows, row, previous.nulls, &mut text)
+            });
+            if !is_unchanged || self.predates_rename(rows, row, key) {
+                changed.insert(key);
+            }
+        }
+        changed
     }
 
     fn digests(&self, rows: &Rows) -> Vec<(Digest, Sent)> {
         let mut text = Vec::new();
-        let mut digest = |row: usize, columns: usize, is_tombstone: bool| {
-            text.clear();
-            for (ty, column) in self.types.iter().zip(&rows.columns).take(columns) {
-                write_json(ty, column, row, &mut text);
-                text.push(b',');
-            }
-            self.hasher.hash_one((&text, is_tombstone))
-        };
-        let all = rows.metadata.iter().enumerate().map(|(row, record)| {
-            let value = digest(row, self.types.len(), record.is_tombstone);
-            (digest(row, self.key_columns, false), Sent { partition: rows.partition, value })
+        let all = (0..rows.metadata.len()).map(|row| {
+            let added = self.added.iter().enumerate();
+            let nulls = added.map(|(bit, i)| u64::from(rows.columns[*i].is_null(row)) << bit).sum();
+            let value = self.value_digest(rows, row, nulls, &mut text);
+            self.encode(rows, row, 0..self.key_columns, &mut text);
+            (self.hasher.hash_one(&text), Sent { partition: rows.partition, value, nulls })
         });
         all.collect()
+    }
+
+    /// The digest of a row as if these of the added columns were null.
+    fn value_digest(&self, rows: &Rows, row: usize, nulls: u64, text: &mut Vec<u8>) -> Digest {
+        let is_null = |i: &usize| self.added.binary_search(i).is_ok_and(|b| nulls >> b & 1 == 1);
+        self.encode(rows, row, (0..self.columns.len()).filter(|i| !is_null(i)), text);
+        self.hasher.hash_one((&*text, nulls, rows.metadata[row].is_tombstone))
+    }
+
+    fn encode(
+        &self,
+        rows: &Rows,
+        row: usize,
+        columns: impl Iterator<Item = usize>,
+        text: &mut Vec<u8>,
+    ) {
+        text.clear();
+        for i in columns {
+            write_json(&self.columns[i].ty, &rows.columns[i], row, text);
+            text.push(b',');
+        }
     }
 
     fn get(&self, key: Digest) -> Option<&Option<Sent>> {
@@ -157,20 +213,24 @@ impl ChangeFilter {
 mod tests {
     use super::*;
     use crate::rows::RowDecoder;
-    use wellhead_expr::Field;
+    use wellhead_expr::Type;
     use wellhead_formats::format::{Format, SourceSchema};
 
-    #[test]
-    fn only_a_row_that_the_receiver_is_known_to_have_is_left_out() {
-        let relation = Relation::from(SourceSchema {
+    fn table(fields: Vec<Field>, format: Format) -> Relation {
+        Relation::from(SourceSchema {
             topic: "t".into(),
             is_stream: false,
             key: vec![Field::new("k", Type::String)],
             key_format: Format::Text,
-            fields: vec![Field::new("v", Type::String)],
-            format: Format::Text,
+            fields,
+            format,
             time: None,
-        });
+        })
+    }
+
+    #[test]
+    fn only_a_row_that_the_receiver_is_known_to_have_is_left_out() {
+        let relation = table(vec![Field::new("v", Type::String)], Format::Text);
         let row = |partition, key: &str, value: &str| {
             let [key, value] = [key, value].map(|text| [Some(text.as_bytes())]);
             let mut decoder = RowDecoder::new(&relation).unwrap();
@@ -193,5 +253,37 @@ mod tests {
         filter.record_sent(&old);
         (0..8).for_each(|key| filter.record_sent(&row(0, &key.to_string(), "")));
         assert!(sends(filter, &old) && !sends(filter, &row(0, "7", "")));
+    }
+
+    #[test]
+    fn a_rewritten_row_that_only_fills_an_added_column_is_left_out() {
+        let fields = ["n", "added"].map(|name| Field::new(name, Type::Int)).to_vec();
+        let relation = table(fields, Format::Json);
+        let row = |offset, value: &str| {
+            let [key, value] = ["a", value].map(|text| [Some(text.as_bytes())]);
+            let mut decoder = RowDecoder::new(&relation).unwrap();
+            decoder.decode(0, 0, &[offset], &[0], &key, &value).unwrap()
+        };
+        let (old, filled) = (r#"{"n":1}"#, r#"{"n":1,"added":5}"#);
+        // The sink restarts at the last record. The edit has written the offsets 1 and 2.
+        let sends = |is_rename: bool, values: &[&str]| {
+            let names = ["added".to_owned()].into();
+            let mut at = Checkpoint {
+                added_columns: Some(AddedColumns { names, rewritten: [(0, 1..3)].into() }),
+                renamed_at: is_rename.then_some((0, 3)).into_iter().collect(),
+                ..Checkpoint::default()
+            };
+            let mut filter = ChangeFilter::new(&relation, 1 << 20).unwrap();
+            let rows: Vec<_> = (0..).zip(values).map(|(at, value)| row(at, value)).collect();
+            let (last, passed) = rows.split_last().unwrap();
+            filter.reset(&at);
+            passed.iter().for_each(|rows| filter.restore(rows, last.span.start..3));
+            !filter.select(last, &mut at).metadata.is_empty()
+        };
+        assert!(!sends(false, &[old, filled]) && !sends(true, &[old, filled]));
+        assert!(sends(false, &[old, r#"{"n":2,"added":5}"#]));
+        assert!(sends(false, &[old, filled, r#"{"n":1,"added":6}"#]));
+        assert!(sends(false, &[old, old, old, filled]), "it follows the edit");
+        assert!(sends(true, &[old, old, filled]), "the old name may have had a change");
     }
 }

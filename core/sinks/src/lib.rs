@@ -8,6 +8,7 @@
 //!   read and a `policy`.
 //! - `task`: the commit protocol, between a `source` of `rows` and a `target`.
 //! - `history`: detects a truncated log, and `placement` a key that changes its partition.
+//! - `transactions`: finds offsets that lie inside no transaction of the topic.
 //! - `dead_letters`: the offsets to replay.
 //! - `change_filter`: the rows of a table that a webhook already has.
 //! - `parquet`, `postgres`, `webhook`: the targets.
@@ -35,6 +36,7 @@ mod sink;
 mod source;
 mod target;
 mod task;
+mod transactions;
 #[cfg(feature = "webhook")]
 mod webhook;
 
@@ -42,6 +44,7 @@ pub use connections::{Connections, User};
 pub use relation::{Relation, RelationDetails, TopicOffsets};
 pub use runner::RunningSink;
 pub use sink::Sink;
+pub use source::Inspector;
 pub use target::Environment;
 pub use task::{State, Status};
 

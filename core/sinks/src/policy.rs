@@ -3,6 +3,11 @@
 use crate::relation::TopicOffsets;
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::expr::col;
+
+/// The delay after an error doubles between these.
+pub const BACKOFF_MIN_MS: i64 = 100;
+pub const BACKOFF_MAX_MS: i64 = 5_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Policy {
@@ -16,11 +21,14 @@ pub struct Policy {
     pub start: Option<TopicOffsets>,
     pub commit_interval_ms: i64,
     pub commit_bytes: usize,
+    /// Whether a commit waits for a transaction boundary, with up to `buffer_bytes_max` of rows.
+    pub aligns_commits: bool,
+    pub buffer_bytes_max: usize,
     /// A record with a timestamp further from the epoch is a dead letter.
     pub timestamp_max_ms: Option<u64>,
     /// Wait at a record that cannot be written, instead of dropping it.
     pub strict: bool,
-    /// The records that may be dropped despite `strict`, as `TOPIC-PARTITION@OFFSET`.
+    /// The records at which the sink does not wait if they fail, as `TOPIC-PARTITION@OFFSET`.
     pub skipped: Vec<String>,
     /// Changes with each REPLAY statement.
     pub replay_token: u64,
@@ -49,13 +57,24 @@ impl Policy {
     }
 
     pub fn check_may_drop(&self, partition: i32, offset: i64, cause: &str) -> Result<()> {
-        let record = format!("{}-{partition}@{offset}", self.topic);
-        if !self.strict || self.skipped.contains(&record) {
+        if !self.strict || self.skips(partition, offset) {
             return Ok(());
         }
-        let name = wellhead_expr::expr::col(&self.name);
-        let message = format!("{cause}. To skip the record, run SKIP '{record}' IN {name}");
-        Err(Error::new(Code::BAD_MSG, message))
+        Err(self.suggest_skip(Code::BAD_MSG, partition, offset, cause))
+    }
+
+    pub fn skips(&self, partition: i32, offset: i64) -> bool {
+        !self.skipped.is_empty() && self.skipped.contains(&self.record_name(partition, offset))
+    }
+
+    /// The error of a sink that waits at a record.
+    pub fn suggest_skip(&self, code: Code, partition: i32, offset: i64, cause: &str) -> Error {
+        let (record, name) = (self.record_name(partition, offset), col(&self.name));
+        Error::new(code, format!("{cause}. To skip the record, run SKIP '{record}' IN {name}"))
+    }
+
+    fn record_name(&self, partition: i32, offset: i64) -> String {
+        format!("{}-{partition}@{offset}", self.topic)
     }
 
     pub fn start_offset(&self, topic_id: &str, partition: i32) -> Option<i64> {

@@ -27,6 +27,8 @@ pub struct Rows {
     pub unreadable: BTreeMap<i64, String>,
     pub placement: Placement,
     pub last_checksum: u32,
+    /// Whether one of the records may have been written in a transaction.
+    pub is_transactional: bool,
 }
 
 impl Rows {
@@ -202,6 +204,7 @@ impl RowDecoder {
             unreadable,
             placement,
             last_checksum,
+            is_transactional: false,
         };
         self.compute(&mut rows)?;
         Ok(rows)

@@ -1,8 +1,9 @@
 //! Runs a sink's task on its own thread, and publishes its status.
 //!
-//! A waiting sink retries within 5 seconds, and an idle one checks its target every 30 seconds. A
-//! target has stalled after 5 seconds for a PostgreSQL lock, about a minute for a response, and 5
-//! minutes for an upload or a folder. New partitions are read within 5 seconds.
+//! A waiting sink retries within 5 seconds, unless a webhook's backoff is longer. An idle one
+//! checks its target every 30 seconds. A target has stalled after 5 seconds for a PostgreSQL lock,
+//! about a minute for a response, and 5 minutes for an upload or a folder. New partitions are read
+//! within 5 seconds.
 
 use crate::io::Io;
 use crate::task::{State, Status, Task};

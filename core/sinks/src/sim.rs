@@ -13,12 +13,14 @@ use crate::bugs::{Bug, PLANTED};
 use crate::parquet::commit::ParquetTarget;
 use crate::parquet::file::{FileFormat, Layout, Partitioning};
 use crate::parquet::folder::Folder;
-use crate::policy::{Policy, WriteMode};
+use crate::policy::{BACKOFF_MAX_MS, Policy, WriteMode};
 use crate::relation::Relation;
 use crate::rows::{RowDecoder, Rows};
 use crate::source::{Input, Source, Topic};
 use crate::target::{Appended, Checkpoint, Target, conflict};
 use crate::task::{State, Task};
+use crate::transactions::Boundary;
+use crate::webhook::backoff::Backoff;
 use crate::webhook::delivery::{BodyFormat, CheckpointStore, Endpoint, Response, WebhookTarget};
 use arrow_array::{ArrayRef, cast::AsArray, types::Int64Type};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
@@ -192,7 +194,8 @@ impl World {
             Kind::Webhook => {
                 mode = WriteMode::Send { rows_max: 8 };
                 let format = BodyFormat::new(&columns, true).unwrap();
-                Box::new(WebhookTarget::new(Box::new(world), database, format))
+                let backoff = Backoff::new(Rng::seeded(writer), BACKOFF_MAX_MS);
+                Box::new(WebhookTarget::new(Box::new(world), database, format, backoff))
             }
             _ => database,
         };
@@ -390,7 +393,8 @@ impl Target for Database {
     }
 }
 
-/// Fetches by topic name, so it does not notice a recreated topic. Nor does it validate epochs.
+/// Fetches by topic name, so it does not notice a recreated topic. Nor does it validate epochs. Its
+/// topic has no transactions and is not compacted.
 struct Consumer {
     world: Rc<World>,
     decoder: RowDecoder,
@@ -415,6 +419,23 @@ impl Source for Consumer {
 
     fn end_offsets(&mut self, partitions: i32) -> Result<Vec<i64>> {
         (0..partitions).map(|partition| Ok(self.bounds(partition)?.end)).collect()
+    }
+
+    fn find_boundary(&mut self, partitions: i32) -> Result<Boundary> {
+        self.end_offsets(partitions).map(Boundary::At)
+    }
+
+    fn set_limit(&mut self, offsets: &[i64]) -> Result<()> {
+        assert!(offsets.is_empty(), "only transactional rows delay a commit");
+        Ok(())
+    }
+
+    fn may_lack_tombstones(&mut self, _: i32, _: Range<i64>, _: i64) -> Result<bool> {
+        Ok(false)
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.world.now_ms.get()
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -5,7 +5,7 @@ use crate::connections::{Connections, User};
 use crate::policy::{Policy, WriteMode};
 use crate::relation::{Relation, TopicOffsets};
 use crate::runner::RunningSink;
-use crate::source::TopicSource;
+use crate::source::{Inspector, TopicSource};
 use crate::target::{Destination, Environment};
 use crate::task::Task;
 use std::sync::Arc;
@@ -103,17 +103,23 @@ impl Sink {
     }
 
     /// Starts the sink's thread.
-    pub fn start(&self, name: &str, environment: Environment) -> Result<RunningSink> {
+    pub fn start(
+        &self,
+        name: &str,
+        environment: Environment,
+        inspector: Box<dyn Inspector>,
+    ) -> Result<RunningSink> {
         // A commit holds up to three copies of its rows, and the consumer two fetches.
         let Environment { client, memory_bytes, .. } = &environment;
-        let commit_bytes = self.policy.commit_bytes.min(memory_bytes / 4);
+        let buffer_bytes_max = memory_bytes / 4;
         let policy = Policy {
             name: name.to_owned(),
-            commit_bytes,
+            commit_bytes: self.policy.commit_bytes.min(buffer_bytes_max),
+            buffer_bytes_max,
             source_version: environment.source_version.filter(|_| self.stores_rows()),
             ..self.policy.clone()
         };
-        let mut source = TopicSource::new(&self.source, client, memory_bytes / 8)?;
+        let mut source = TopicSource::new(&self.source, client, inspector, memory_bytes / 8)?;
         source.decoder.timestamp_max_ms = policy.timestamp_max_ms;
         let sends_table = policy.is_table && matches!(policy.mode, WriteMode::Send { .. });
         let filter =

@@ -8,8 +8,9 @@ use crate::policy::Policy;
 use crate::relation::Relation;
 use crate::rows::Rows;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result};
@@ -54,20 +55,30 @@ pub trait Target {
     fn load(&mut self) -> Result<Option<Checkpoint>>;
     fn append(&mut self, rows: &Rows, topic_id: &str) -> Result<Appended>;
     fn buffered_bytes(&self) -> usize;
+    /// Frees the buffered rows that a later one of their key replaces.
+    fn discard_superseded(&mut self) {}
     /// Commits the buffered rows with `next`, unless the stored checkpoint has changed since this
     /// instance loaded or committed it. Rejected rows are recorded in `next` first.
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()>;
+    /// Like `commit`, and deletes the rows whose keys have no value in the whole `topic`, or warns.
+    fn commit_retaining(&mut self, next: &mut Checkpoint, _topic: NextRows<'_>) -> Result<()> {
+        next.warn_of_deleted_rows("it cannot delete rows");
+        self.commit(next)
+    }
     /// The next commit starts a replay. This concerns a target that stores rejected rows itself.
     fn prepare(&mut self, _: Replay) {}
     /// Whether the target is known to have no rows.
     fn is_empty(&mut self) -> Result<bool> {
         Ok(false)
     }
-    /// How long the target has asked the sink to wait after the last error.
-    fn retry_after_ms(&self) -> i64 {
-        0
+    /// How long the sink must wait after the last error, if the target decides that.
+    fn take_retry_delay_ms(&mut self) -> Option<i64> {
+        None
     }
 }
+
+/// Returns None at the end.
+pub type NextRows<'a> = &'a mut dyn FnMut() -> Result<Option<Rows>>;
 
 pub enum Appended {
     Accepted,
@@ -117,6 +128,14 @@ pub struct Checkpoint {
     /// The end offsets when a webhook first started after a column of its table was renamed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed_at: BTreeMap<i32, i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub added_columns: Option<AddedColumns>,
+    /// The sink has read, or reported as missing, every tombstone from before this time.
+    #[serde(default)]
+    pub synced_ms: Option<i64>,
+    /// The offsets that the sink had reached before it began to read the topic again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub refill_ends: BTreeMap<i32, i64>,
     #[serde(default)]
     pub placement: Placement,
     /// Whether the topic must be read again from its start.
@@ -137,9 +156,26 @@ pub struct Checkpoint {
     pub deferral_cause: Option<String>,
 }
 
+/// The columns that the last edits have added to a webhook's table, or renamed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddedColumns {
+    pub names: BTreeSet<String>,
+    /// The offsets that were unread when the sink first started with them.
+    pub rewritten: BTreeMap<i32, Range<i64>>,
+}
+
 impl Checkpoint {
     pub fn warn(&mut self, warning: &str) {
         self.warning = Some(shorten(warning));
+    }
+
+    /// `why` says what keeps the sink from deleting them.
+    pub fn warn_of_deleted_rows(&mut self, why: &str) {
+        self.warn(&format!(
+            "the target may keep deleted rows, because tombstones of {} may have expired unread: \
+             raise its delete.retention.ms, and fill a new target. They stay because {why}",
+            self.topic
+        ));
     }
 
     /// Counts records that are not in the target.

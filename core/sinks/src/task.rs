@@ -3,15 +3,19 @@
 //! The target's compare-and-set alone keeps the output exact, however many instances run. Epochs
 //! only decide which instance continues: the last one that claimed the target.
 
+mod alignment;
 mod replay;
 mod restore;
+mod tombstones;
 
+use self::alignment::Alignment;
 use self::restore::Restore;
+use self::tombstones::SyncPoint;
 use crate::bugs::{self, Bug};
 use crate::change_filter::ChangeFilter;
 use crate::dead_letters::DeadLetters;
 use crate::placement::Placement;
-use crate::policy::{Policy, WriteMode};
+use crate::policy::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, Policy, WriteMode};
 use crate::rows::Rows;
 use crate::source::{Input, Source};
 use crate::target::{Appended, Checkpoint, Target, conflict};
@@ -21,6 +25,8 @@ use wellhead_base::{Code, Error, Result};
 /// The longest wait for records, and so for a request to stop.
 const POLL_TIMEOUT_MS: i64 = 200;
 const POLL_RECORDS_MAX: usize = 4096;
+/// A scan of the topic gives up on an offline partition after this many polls without input.
+const EMPTY_POLLS_MAX: u32 = 50;
 /// How often a sink that is behind fetches the end offsets.
 const LAG_INTERVAL_MS: i64 = 2_000;
 /// How often a sink looks for new partitions between commits.
@@ -29,8 +35,6 @@ const TOPIC_CHECK_INTERVAL_MS: i64 = 5_000;
 const TARGET_CHECK_INTERVAL_MS: i64 = 30_000;
 /// The commit interval after an error. A sink that finds no input for this long has recovered.
 const RECOVERY_INTERVAL_MS: i64 = 1_000;
-const BACKOFF_MIN_MS: i64 = 100;
-const BACKOFF_MAX_MS: i64 = 5_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum State {
@@ -56,7 +60,8 @@ pub struct Status {
     pub dead_letters: u64,
     /// The offsets and deferred rows that remain to be written. None until the target was read.
     pub lag: Option<u64>,
-    /// Signs that the declaration does not fit the records.
+    /// Signs that the declaration does not fit the records, and transactions that were awaited or
+    /// split.
     pub input_warnings: Vec<String>,
 }
 
@@ -67,6 +72,8 @@ pub struct Task {
     writer: u64,
     state: State,
     backoff_ms: i64,
+    /// The end of a wait that the target has asked for, if it is longer than the backoff.
+    retry_at_ms: Option<i64>,
     /// The last checkpoint that this instance is known to have committed.
     committed: Option<Checkpoint>,
     session: Option<Session>,
@@ -81,6 +88,11 @@ pub struct Task {
     filter: Option<ChangeFilter>,
     /// None once the filter is ready.
     restore: Option<Restore>,
+    alignment: Alignment,
+    /// The next one that the sink will pass.
+    sync_point: Option<SyncPoint>,
+    /// Whether the uncommitted offsets may lack a tombstone.
+    needs_repair: bool,
 }
 
 /// The uncommitted progress, which any error discards.
@@ -109,6 +121,7 @@ impl Task {
             writer,
             state,
             backoff_ms: 0,
+            retry_at_ms: None,
             committed,
             session,
             unvalidated,
@@ -117,6 +130,9 @@ impl Task {
             lag_due_ms: 0,
             filter: None,
             restore: None,
+            alignment: Alignment::default(),
+            sync_point: None,
+            needs_repair: false,
         }
     }
 
@@ -133,7 +149,9 @@ impl Task {
             warning: committed.and_then(|c| c.deferral_cause.clone().or(c.warning.clone())),
             dead_letters: committed.map_or(0, |c| c.dead_letters.count() + c.rejected),
             lag: committed.map(|c| self.unwritten_offsets(c) + c.deferred),
-            input_warnings: self.source.warnings(),
+            input_warnings: (self.alignment.warnings(&self.policy.topic))
+                .chain(self.source.warnings())
+                .collect(),
         }
     }
 
@@ -157,7 +175,12 @@ impl Task {
             || ends.ne(committed.offsets.values())
         {
             self.lag_due_ms = now_ms + LAG_INTERVAL_MS;
+            let wall_ms = self.source.wall_ms();
             if let Ok(ends) = self.source.end_offsets(committed.offsets.len() as i32) {
+                // A sink that is behind would never pass a point that kept moving.
+                let is_caught_up = committed.offsets.values().zip(&ends).all(|(o, end)| o >= end);
+                self.sync_point.take_if(|p| is_caught_up || p.end_offsets.len() != ends.len());
+                self.sync_point.get_or_insert(SyncPoint { wall_ms, end_offsets: ends.clone() });
                 self.end_offsets = ends;
             }
         }
@@ -172,6 +195,10 @@ impl Task {
     /// Recovers, or polls once and commits if that is due. Returns the milliseconds to wait before
     /// the next step, or None if the sink has ended.
     pub fn step(&mut self, now_ms: i64) -> Option<i64> {
+        if let Some(retry_at_ms) = self.retry_at_ms.filter(|at| now_ms < *at) {
+            self.update_end_offsets(now_ms);
+            return Some((retry_at_ms - now_ms).min(BACKOFF_MAX_MS));
+        }
         let result = match self.session.take() {
             Some(session) => self.advance(session, now_ms),
             None => self.recover(now_ms),
@@ -190,13 +217,19 @@ impl Task {
                 self.source.disconnect();
                 self.state = State::Waiting(error);
                 self.backoff_ms = (self.backoff_ms * 2).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS);
-                Some(self.backoff_ms.max(self.target.retry_after_ms()))
+                let wait_ms = self.target.take_retry_delay_ms().unwrap_or(self.backoff_ms);
+                // The lag stays current during a long wait.
+                self.retry_at_ms =
+                    (wait_ms > BACKOFF_MAX_MS).then(|| now_ms.saturating_add(wait_ms));
+                Some(wait_ms.min(BACKOFF_MAX_MS))
             }
         }
     }
 
     /// Loads the checkpoint, claims the target if necessary, and seeks to the stored offsets.
     fn recover(&mut self, now_ms: i64) -> Result<Session> {
+        (self.alignment.is_needed, self.needs_repair) = (false, false);
+        self.alignment.restart();
         // The topic comes first, so that a sink which may not read it leaves the target alone.
         self.source.describe()?;
         let stored = self.target.load()?;
@@ -205,7 +238,7 @@ impl Task {
             None => self.first_checkpoint()?,
         };
         self.follow_source_version(stored.as_ref(), &mut next)?;
-        self.mark_rename(&mut next)?;
+        self.mark_added_columns(&mut next)?;
         self.apply_statements(&mut next);
         if next.needs_refill {
             self.rewind(&mut next)?;
@@ -297,6 +330,8 @@ impl Task {
             next.offsets.clear();
             next.histories.clear();
             next.renamed_at.clear();
+            next.refill_ends.clear();
+            (next.added_columns, next.synced_ms, self.sync_point) = (None, None, None);
             (next.dead_letters, next.placement) = (DeadLetters::default(), Placement::default());
             next.warning = Some(format!(
                 "topic {} was recreated: the sink reads it from the beginning, and the earlier \
@@ -309,7 +344,8 @@ impl Task {
 
     fn advance(&mut self, mut session: Session, now_ms: i64) -> Result<Session> {
         let until_commit_ms = session.commit_at_ms.map_or(i64::MAX, |at| at - now_ms);
-        self.poll(&mut session.next, until_commit_ms.clamp(0, POLL_TIMEOUT_MS))
+        let timeout_ms = self.alignment.poll_timeout_ms(now_ms).unwrap_or(until_commit_ms);
+        self.poll(&mut session.next, timeout_ms.clamp(0, POLL_TIMEOUT_MS))
             .inspect_err(|_| self.commit_sent(&mut session.next))?;
         if now_ms - session.topic_checked_ms >= TOPIC_CHECK_INTERVAL_MS {
             self.check_topic(&mut session.next)?;
@@ -333,12 +369,19 @@ impl Task {
             State::Running => self.policy.commit_interval_ms,
             _ => self.policy.commit_interval_ms.min(RECOVERY_INTERVAL_MS),
         };
-        let commit_at_ms = *session.commit_at_ms.get_or_insert(now_ms + interval_ms);
-        if now_ms >= commit_at_ms || self.target.buffered_bytes() >= self.policy.commit_bytes {
-            // The same id before and after reading proves that the rows are of that topic.
-            if !bugs::on(Bug::TopicIdUnchecked) {
-                self.check_topic(&mut session.next)?;
-            }
+        let commit_at_ms = session.commit_at_ms.get_or_insert(now_ms + interval_ms);
+        if self.target.buffered_bytes() >= self.policy.commit_bytes {
+            *commit_at_ms = now_ms;
+        }
+        if now_ms < *commit_at_ms || !self.align(&session.next, now_ms)? {
+            return Ok(session);
+        }
+        // The same id before and after reading proves that the rows are of that topic.
+        if !bugs::on(Bug::TopicIdUnchecked) {
+            self.check_topic(&mut session.next)?;
+        }
+        // A new partition needs a new boundary.
+        if self.align(&session.next, now_ms)? {
             self.commit(&mut session.next)?;
             (session.commit_at_ms, session.target_checked_ms) = (None, now_ms);
             (self.state, self.backoff_ms) = (State::Running, 0);
@@ -361,6 +404,7 @@ impl Task {
         offsets.extend(next.histories.iter().filter_map(|(p, h)| Some((*p, h.last?.0))));
         self.unvalidated = offsets.keys().copied().collect();
         self.replay_position = None;
+        self.alignment.restart();
         self.restore = self.restore.take().map(|_| Restore::default());
         self.source.seek(&offsets)
     }
@@ -388,6 +432,7 @@ impl Task {
                 }
                 self.commit(next)?;
             }
+            self.check_tombstones(next, &input)?;
             // `commit_sent` must not see a part of an input that failed.
             let sends = matches!(self.policy.mode, WriteMode::Send { .. });
             let before = (sends && !bugs::on(Bug::UnsentRowsCommitted)).then(|| next.clone());
@@ -480,22 +525,25 @@ impl Task {
 
         let changed = self.filter.as_mut().map(|filter| filter.select(rows, next));
         let (read, rows) = (rows.metadata.len(), changed.as_ref().unwrap_or(rows));
-        let check_may_drop = |offset: i64, reason: &str| {
-            self.policy.check_may_drop(partition, offset, &next.cause(partition, offset, reason))
+        let check_may_drop = |policy: &Policy, offset: i64, reason: &str| {
+            policy.check_may_drop(partition, offset, &next.cause(partition, offset, reason))
         };
-        rows.unreadable.iter().try_for_each(|(offset, reason)| check_may_drop(*offset, reason))?;
+        for (offset, reason) in &rows.unreadable {
+            check_may_drop(&self.policy, *offset, reason)?;
+        }
 
         let appended = match rows.metadata[..] {
             [] => Appended::Accepted,
-            _ => self.target.append(rows, &next.topic_id)?,
+            _ => self.deliver(rows, next)?,
         };
+        self.alignment.is_needed |= self.policy.aligns_commits && rows.is_transactional;
         match (appended, &rows.metadata[..]) {
             (Appended::Accepted, accepted) => {
                 next.written += accepted.len() as u64;
                 self.filter.iter_mut().for_each(|filter| filter.record_sent(rows));
             }
             (Appended::Rejected(reason), [record]) => {
-                check_may_drop(record.offset, &reason)?;
+                check_may_drop(&self.policy, record.offset, &reason)?;
                 next.add_dead_letter(partition, record.offset, &reason);
             }
             (Appended::Rejected(_), batch) => {
@@ -513,6 +561,25 @@ impl Task {
         next.histories.entry(partition).or_default().record(rows);
         self.observe_placement(next, rows.placement);
         Ok(true)
+    }
+
+    /// A failed request may be an outage or the fault of one row. So its retries narrow it down to
+    /// that row, which the error names, and which SKIP turns into a rejected one.
+    fn deliver(&mut self, rows: &Rows, next: &Checkpoint) -> Result<Appended> {
+        let (partition, records) = (rows.partition, &rows.metadata[..]);
+        let sends = matches!(self.policy.mode, WriteMode::Send { .. });
+        let error = match self.target.append(rows, &next.topic_id) {
+            Err(error) if sends && error.code != Code::DESTROY => error,
+            other => return other,
+        };
+        if records.iter().any(|record| self.policy.skips(partition, record.offset)) {
+            self.target.take_retry_delay_ms();
+            return Ok(Appended::Rejected(error.message().to_owned()));
+        }
+        self.poll_records = (records.len() / 2).max(1);
+        let [record] = records else { return Err(error) };
+        let cause = next.cause(partition, record.offset, error.message());
+        Err(self.policy.suggest_skip(error.code, partition, record.offset, &cause))
     }
 
     /// Once a key may be in two partitions, the target needs the version of every row.
@@ -568,10 +635,17 @@ impl Task {
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {
         debug_assert_eq!(next.writer, self.writer);
         next.version += 1;
-        self.target.commit(next)?;
+        self.advance_sync_time(next);
+        if std::mem::take(&mut self.needs_repair) {
+            self.commit_with_repair(next)?;
+        } else {
+            self.target.commit(next)?;
+        }
         self.filter.iter_mut().for_each(ChangeFilter::record_commit);
         self.committed = Some(next.clone());
-        Ok(())
+        self.alignment.is_needed = false;
+        self.alignment.restart();
+        self.source.set_limit(&[])
     }
 
     fn topic_changed(&self) -> Error {

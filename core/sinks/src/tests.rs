@@ -184,6 +184,7 @@ fn invalid_settings_are_named_without_their_secrets() {
         ("url=https://hook.invalid/ header.Webhook-Id=SECRET", "", "invalid or reserved"),
         ("url=https://hook.invalid/ header.A=SECRET\n", "", "invalid or reserved"),
         ("url=https://hook.invalid/SECRET", "batch=0", "batch must be from 1"),
+        ("url=https://hook.invalid/SECRET", "max_backoff=0s", "max_backoff must be a duration"),
         ("url=https://hook.invalid/SECRET", "path=a", "unknown option path"),
         ("url=https://hook.invalid/SECRET", "", "connection c, webhook (from topic orders)"),
         (FOLDER, "from=0@-1", "from must be 'earliest'"),

@@ -14,6 +14,8 @@ enum Search {
     /// A record of none of these producers.
     Foreign(Vec<i64>),
     Gap,
+    /// A transaction marker, or a transactional record of none of these producers.
+    Decided(Vec<i64>),
 }
 
 impl Admin {
@@ -38,6 +40,19 @@ impl Admin {
         timeout: Duration,
     ) -> Result<bool> {
         Ok(self.search_batches(tp, offsets, Search::Gap, timeout)?.is_some())
+    }
+
+    /// Whether these offsets have a transaction marker, or a record in a transaction of another
+    /// producer than the `ongoing` ones.
+    #[doc(hidden)]
+    pub fn has_decided_transaction(
+        &self,
+        tp: TopicPartition,
+        offsets: Range<i64>,
+        ongoing: &[i64],
+        timeout: Duration,
+    ) -> Result<bool> {
+        Ok(self.search_batches(tp, offsets, Search::Decided(ongoing.to_vec()), timeout)?.is_some())
     }
 
     fn search_batches(
@@ -71,7 +86,11 @@ async fn scan(
                     Search::Foreign(own) => {
                         !batch.is_control() && records > 0 && !own.contains(&batch.producer_id())
                     }
-                    Search::Gap if offsets.is_empty() => false,
+                    _ if offsets.is_empty() => false,
+                    Search::Decided(ongoing) => {
+                        batch.is_control()
+                            || batch.is_transactional() && !ongoing.contains(&batch.producer_id())
+                    }
                     Search::Gap => base > offsets.start || records <= batch.last_offset() - base,
                 };
                 if is_found {

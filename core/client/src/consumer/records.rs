@@ -39,6 +39,7 @@ pub(super) struct Rows {
     spans: Vec<Span>,
     /// Empty as long as no record has headers.
     headers: Vec<HeaderSpan>,
+    has_transactional: bool,
 }
 
 impl Rows {
@@ -179,6 +180,11 @@ impl RecordSet {
     /// Whether any record that was fetched with these has headers.
     pub fn has_headers(&self) -> bool {
         !self.buffer.rows.headers.is_empty()
+    }
+    /// Whether any record that was fetched with these was written in a transaction.
+    #[doc(hidden)]
+    pub fn has_transactional(&self) -> bool {
+        self.buffer.rows.has_transactional
     }
     #[inline]
     pub fn get(&self, index: usize) -> Option<RecordRef<'_>> {
@@ -588,6 +594,7 @@ fn collect(
         return Err(BatchError::BadHeader("the batch exceeds the client's record count limit"));
     }
     rows.reserve(b.record_count().max(0) as usize);
+    rows.has_transactional |= b.is_transactional();
     for r in records {
         let r = r?;
         if r.offset < from {

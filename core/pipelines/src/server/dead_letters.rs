@@ -1,6 +1,7 @@
 //! The dead letters of stored queries: the option `dead_letter_topic`, SKIP, REPLAY and the counts.
 
 use super::node::{Node, REQUEST_TIMEOUT};
+use super::session::Session;
 use crate::catalog::{DesiredState, Object, to_json};
 use crate::protocol::Status;
 use std::collections::BTreeMap;
@@ -85,12 +86,13 @@ fn sink_configs(node: &Node, object: &Object) -> Result<String> {
 
 /// Records a SKIP or REPLAY in the object, and returns the statement's message.
 pub fn apply(
-    node: &Node,
+    session: &Session<'_>,
     object: &mut Object,
     action: RecoveryAction,
     request_id: u64,
 ) -> Result<String> {
-    let application = object.id.application();
+    let (node, application, is_sink) = (session.node, object.id.application(), object.is_sink());
+    let error = session.status(object).error.unwrap_or_default();
     let Object { name, job, recovery, desired, .. } = object;
     if job.is_none() {
         return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
@@ -121,7 +123,19 @@ pub fn apply(
         )));
     }
 
-    let message = format!("{name} skips {record}{when}");
+    let message = if is_sink && (input.is_some() || !position.contains('@')) {
+        return Ok(format!(
+            "{name} is unchanged\nWarning: nothing is skipped, because a sink names a record like \
+             'orders-0@17': copy it from the sink's error"
+        ));
+    } else if input.is_some() || error.contains(&format!("'{}'", record.replace('\'', "''"))) {
+        format!("{name} skips {record}{when}")
+    } else {
+        format!(
+            "{name} has not stopped at {record}\nWarning: the record is skipped only if it fails \
+             from now on"
+        )
+    };
     recovery.skipped.retain(|other| *other != record);
     if recovery.skipped.len() >= SKIPPED_MAX {
         return Err(Error::invalid_arg(format!(

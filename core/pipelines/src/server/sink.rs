@@ -1,18 +1,23 @@
 //! Compiles and starts sinks.
 
-use super::node::{Node, REQUEST_TIMEOUT};
+use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::{Object, Work, to_stored};
 use crate::protocol::{Status, try_again};
 use serde::Deserialize;
+use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Operation};
-use wellhead_client::admin::OffsetSpec;
-use wellhead_sinks::{Environment, Relation, RelationDetails, RunningSink, Sink, TopicOffsets};
+use wellhead_client::Admin;
+use wellhead_client::admin::{ConfigResource, OffsetSpec, ResourceType};
+use wellhead_sinks::{
+    Environment, Inspector, Relation, RelationDetails, RunningSink, Sink, TopicOffsets,
+};
 use wellhead_sql::parse_query;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::expr::{Expr, PSEUDO};
 use wellhead_streams::plan::{NodeOp, Source};
+use wellhead_streams::run::CleanupPolicy;
 use wellhead_streams::run::admin::Applications;
 use wellhead_streams::sql;
 use wellhead_streams_sql::execute;
@@ -21,6 +26,8 @@ use wellhead_streams_sql::execute;
 const METADATA_MARKER: &str = "metadata_columns";
 const RELEASED_OPTIONS: [&str; 7] =
     ["connection", "path", "table", "key", "commit_interval", "commit_bytes", "strict"];
+/// How long a sink relies on the cleanup policy that it has read.
+const POLICY_CACHE_MS: i64 = 5_000;
 
 /// The field that a sink adds to the JSON of its source. Release 0.3 keeps and ignores it.
 #[derive(Deserialize)]
@@ -83,9 +90,49 @@ pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Res
         memory_bytes: usize::try_from(job.memory_bytes).unwrap_or(usize::MAX),
         has_older_nodes: !node.host.standard_sql_enabled()?,
     };
+    let inspector = NodeInspector {
+        client: node.admin(&Identity::node())?,
+        topic: job.reads.first().cloned().unwrap_or_default(),
+        clock: SystemClock::default(),
+        policy: None,
+    };
     load(node, &object.owner, source, options)?
         .with_recovery(&object.recovery.skipped, object.recovery.replay)
-        .start(&object.name, environment)
+        .start(&object.name, environment, Box::new(inspector))
+}
+
+struct NodeInspector {
+    client: PrincipalAdmin,
+    topic: String,
+    clock: SystemClock,
+    /// With the time at which it was read.
+    policy: Option<(CleanupPolicy, i64)>,
+}
+
+impl NodeInspector {
+    fn cleanup_policy(&self) -> Result<CleanupPolicy> {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: self.topic.clone() };
+        let described = self.admin().describe_configs(&[topic], REQUEST_TIMEOUT)?.pop();
+        let entries = described.map(|(_, entries)| entries).transpose()?.into_iter().flatten();
+        let configs: Vec<_> =
+            entries.filter_map(|entry| Some((entry.name, entry.value?))).collect();
+        Ok(CleanupPolicy::parse(&configs))
+    }
+}
+
+impl Inspector for NodeInspector {
+    fn admin(&self) -> &Admin {
+        &self.client.admin
+    }
+
+    fn keeps_tombstones(&mut self, age_ms: i64) -> Result<bool> {
+        let now_ms = self.clock.mono_ms();
+        let (policy, _) = match self.policy.filter(|(_, at)| now_ms - at < POLICY_CACHE_MS) {
+            Some(cached) => cached,
+            None => *self.policy.insert((self.cleanup_policy()?, now_ms)),
+        };
+        Ok(policy.keeps_tombstones(age_ms))
+    }
 }
 
 /// Whether the object is a sink whose target keeps the rows, unlike a webhook.

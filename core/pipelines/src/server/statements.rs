@@ -136,7 +136,7 @@ impl<'a> Execution<'a> {
             Statement::Resume(name) => self.set_desired(name, DesiredState::Running, "Resumed"),
             Statement::Recover { name, action } => {
                 let (mut object, id) = (self.managed(name)?.clone(), self.request.request_id);
-                let message = dead_letters::apply(session.node, &mut object, action.clone(), id)?;
+                let message = dead_letters::apply(session, &mut object, action.clone(), id)?;
                 self.commit(object, message)
             }
 

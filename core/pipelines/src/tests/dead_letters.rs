@@ -130,6 +130,8 @@ fn the_statement_in_a_strict_error_skips_the_record_for_good() {
     user.refused("SKIP 'c-0@0' IN b", "does not read the topic c");
     user.refused("SKIP 'a' IN b", "copy it from the error");
     user.refused("REPLAY a", "has no query");
+    assert!(user.run("SKIP 'a-0@9' IN b").message.contains("has not stopped at a-0@9"));
+    user.await_state("b", "failed", "run SKIP 'a-0@0' IN b");
     user.run("SKIP 'a-0@0' IN b");
     user.await_state("b", "failed", "run SKIP 'a-0@1' IN b");
     until("restarts", || user.query("b")["restarts"].as_i64() > Some(1));

@@ -95,7 +95,7 @@ impl Changes {
                 deferred_at: None,
                 is_last_attempt: false,
             };
-            self.memory_bytes += size_of::<Change>() + key_end + data.len();
+            self.memory_bytes += change.memory_bytes();
 
             // A null is a group of its own, unless it stands for a key that the record lacks.
             let lacks_key = if table.is_stream {
@@ -111,6 +111,28 @@ impl Changes {
                 self.valid.push(change);
             }
         }
+    }
+
+    /// Keeps a key's last complete change in each partition, and the patches after it.
+    pub fn discard_superseded(&mut self) {
+        let mut replaced = HashSet::new();
+        let is_needed = self.valid.iter().rev().map(|change| match change.key.as_deref() {
+            None => true,
+            Some(key) if change.operation == Operation::Patch => {
+                !replaced.contains(&(change.partition, key))
+            }
+            Some(key) => replaced.insert((change.partition, key)),
+        });
+        let mut is_needed: Vec<bool> = is_needed.collect();
+        self.valid.retain(|_| is_needed.pop() == Some(true));
+        let invalid = self.invalid.iter().map(|(change, _)| change);
+        self.memory_bytes = self.valid.iter().chain(invalid).map(Change::memory_bytes).sum();
+    }
+}
+
+impl Change {
+    fn memory_bytes(&self) -> usize {
+        size_of::<Change>() + self.key.as_ref().map_or(0, String::len) + self.data.len()
     }
 }
 
@@ -148,6 +170,16 @@ pub fn compact(changes: &[Change]) -> Vec<&Change> {
         changes.iter().rev().filter(|c| c.key.as_deref().is_none_or(|k| seen.insert(k))).collect();
     kept.reverse();
     kept
+}
+
+/// The JSON array of the changes' rows.
+pub fn rows_json<'a>(changes: impl Iterator<Item = &'a Change>) -> String {
+    let mut rows = String::from("[");
+    for change in changes {
+        rows.push_str(if rows.len() > 1 { "," } else { "" });
+        rows.push_str(&change.data);
+    }
+    rows + "]"
 }
 
 /// The JSON array of the changes' keys.

@@ -3,14 +3,14 @@
 use super::changes::{self, Change, Changes, Operation};
 use super::offsets::{self, Offsets};
 use super::schema;
-use super::session::{ROW_CONFLICTS, ROW_DEPENDS, ROW_REJECTED, Server, Session};
+use super::session::{ROW_CONFLICTS, ROW_DEPENDS, ROW_ERRORS, ROW_SUSPECTED, Server, Session};
 use super::table::{Attributes, Statements, Table};
-use super::{failures, versions};
+use super::{exchange, failures, repair, versions};
 use crate::io::Io;
 use crate::placement::Placement;
 use crate::policy::Policy;
 use crate::rows::Rows;
-use crate::target::{Appended, Checkpoint, Replay, Target};
+use crate::target::{Appended, Checkpoint, NextRows, Replay, Target};
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 use wellhead_base::{Code, Error, Result};
@@ -116,8 +116,43 @@ impl PostgresTarget {
         Ok(statements)
     }
 
-    fn write(&mut self, session: &mut Session, next: &mut Checkpoint) -> Result<()> {
-        let statements = self.statements(session)?;
+    /// With `topic`, it first deletes the rows whose keys are not there.
+    fn commit_with(&mut self, next: &mut Checkpoint, topic: Option<NextRows<'_>>) -> Result<()> {
+        self.transaction(|target, session| {
+            target.offsets.store(session, &target.table, next)?;
+            target.offsets.verify(session, &target.table, next)?;
+            target.resume(session, next)?;
+            let statements = target.statements(session)?;
+            if let Some(topic) = topic {
+                target.repair(session, topic, next)?;
+            }
+            target.write(session, &statements, next)?;
+            // This also fails if the table was replaced before the rows locked it.
+            target.offsets.store(session, &target.table, next)
+        })
+    }
+
+    fn repair(
+        &self,
+        session: &mut Session,
+        topic: NextRows<'_>,
+        next: &mut Checkpoint,
+    ) -> Result<()> {
+        if !self.offsets.owns_rows(session, &self.table)? {
+            next.warn_of_deleted_rows("the table also has rows of other origin");
+            return Ok(());
+        }
+        repair::delete_vanished_rows(session, &self.table, &self.attributes, topic, next)?;
+        next.deferred = failures::count(session, &self.table, "retries")?.unwrap_or(next.deferred);
+        Ok(())
+    }
+
+    fn write(
+        &mut self,
+        session: &mut Session,
+        statements: &Statements,
+        next: &mut Checkpoint,
+    ) -> Result<()> {
         let (Changes { mut valid, invalid, altered, .. }, table) =
             (take(&mut self.changes), &self.table);
         if let Some((partition, offset, how)) = altered {
@@ -148,8 +183,11 @@ impl PostgresTarget {
 
         let mut failed = Vec::new();
         for part in changes.chunk_by(|a, b| a.deferred_at.is_some() == b.deferred_at.is_some()) {
-            self.apply(session, &statements, part, &mut failed)?;
+            self.apply(session, statements, part, &mut failed)?;
         }
+        let keyed = changes.iter().filter(|_| !failed.is_empty());
+        let last: LastChanges<'_> = keyed.filter_map(|c| Some((c.key.as_deref()?, c))).collect();
+        self.resolve_conflicts(session, statements, &last, &mut failed)?;
         self.retry_rows = if failed.is_empty() {
             RETRY_ROWS_MAX.min(2 * self.retry_rows)
         } else {
@@ -157,7 +195,7 @@ impl PostgresTarget {
         };
 
         if !failed.is_empty() {
-            self.record_failures(session, &changes, failed, next)?;
+            self.record_failures(session, &last, failed, next)?;
         }
         next.deferral_cause.take_if(|_| next.deferred == 0);
         Ok(())
@@ -173,17 +211,43 @@ impl PostgresTarget {
         failed: &mut Vec<(&'a Change, Error)>,
     ) -> Result<()> {
         let error = match session.savepoint(|session| execute(session, statements, changes))? {
-            Err(e) if [ROW_REJECTED, ROW_DEPENDS, ROW_CONFLICTS].contains(&e.code) => e,
+            Err(e) if ROW_ERRORS.contains(&e.code) => e,
             other => return other,
         };
         if let [change] = changes {
-            self.check_may_pass(change, error.message())?;
+            let Change { partition, offset, .. } = *change;
+            if error.code == ROW_SUSPECTED && !self.policy.skips(partition, offset) {
+                let cause = failures::cause(&self.table, change, error.message());
+                return Err(self.policy.suggest_skip(Code::FAIL, partition, offset, &cause));
+            } else if !may_be_resolved(change, &error) {
+                self.check_may_pass(change, error.message())?;
+            }
             failed.push((change, error));
             return Ok(());
         }
         changes
             .chunks(changes.len().div_ceil(SPLIT_PARTS))
             .try_for_each(|part| self.apply(session, statements, part, failed))
+    }
+
+    /// Tries the conflicting rows again, after those that swap their values have done so.
+    fn resolve_conflicts(
+        &self,
+        session: &mut Session,
+        statements: &Statements,
+        last: &LastChanges<'_>,
+        failed: &mut Vec<(&Change, Error)>,
+    ) -> Result<()> {
+        let is_open = |(c, error): &(&Change, Error)| may_be_resolved(c, error) && is_last(last, c);
+        let conflicts: Vec<_> = failed.iter().filter(|f| is_open(f)).map(|f| f.0).collect();
+        // A later change in this commit may have freed the value, too.
+        exchange::apply(session, &self.table, &self.attributes, conflicts.clone())?;
+        failed.retain(|failure| !is_open(failure));
+        for change in conflicts {
+            self.apply(session, statements, std::slice::from_ref(change), failed)?;
+        }
+        let mut remaining = failed.iter().filter(|failure| is_open(failure));
+        remaining.try_for_each(|(change, error)| self.check_may_pass(change, error.message()))
     }
 
     fn check_may_pass(&self, change: &Change, reason: &str) -> Result<()> {
@@ -197,38 +261,41 @@ impl PostgresTarget {
     fn record_failures(
         &self,
         session: &mut Session,
-        changes: &[Change],
+        last: &LastChanges<'_>,
         failed: Vec<(&Change, Error)>,
         next: &mut Checkpoint,
     ) -> Result<()> {
-        let last: HashMap<_, _> =
-            changes.iter().filter_map(|c| Some((c.key.as_ref()?, c))).collect();
         let mut deferred = Vec::new();
         for (change, error) in failed {
-            // A later update can free a unique value. Without a key, the row is a duplicate.
-            let may_succeed =
-                error.code == ROW_DEPENDS || error.code == ROW_CONFLICTS && change.key.is_some();
-            // Under strict, a new row gets here only by SKIP.
-            let is_skipped = self.policy.strict && change.deferred_at.is_none();
+            let may_succeed = error.code == ROW_DEPENDS || may_be_resolved(change, &error);
+            let is_skipped = self.policy.skips(change.partition, change.offset);
             if !may_succeed || is_skipped || change.is_last_attempt {
                 failures::reject(session, &self.table, change, error.message(), next)?;
-            } else if change.key.as_ref().is_none_or(|key| std::ptr::eq(last[key], change)) {
+            } else if is_last(last, change) {
                 deferred.push((change, error.message().to_owned()));
             }
         }
-        failures::defer(session, &self.table, &deferred, next)
+        failures::defer(session, &self.table, &self.policy, &deferred, next)
     }
+}
+
+/// The last change of each key in a commit.
+type LastChanges<'a> = HashMap<&'a str, &'a Change>;
+
+fn is_last(last: &LastChanges<'_>, change: &Change) -> bool {
+    change.key.as_deref().is_none_or(|key| std::ptr::eq(last[key], change))
+}
+
+/// Another update can free a unique value. Without a key, the row is a duplicate.
+fn may_be_resolved(change: &Change, error: &Error) -> bool {
+    error.code == ROW_CONFLICTS && change.key.is_some()
 }
 
 fn execute(session: &mut Session, statements: &Statements, changes: &[Change]) -> Result<()> {
     let latest = changes::compact(changes);
     let mut run = |sql: &str, is_selected: fn(&Change) -> bool| {
-        let mut rows = String::new();
-        for change in latest.iter().filter(|change| is_selected(change)) {
-            rows.push(if rows.is_empty() { '[' } else { ',' });
-            rows.push_str(&change.data);
-        }
-        if rows.is_empty() { Ok(()) } else { session.query(sql, &[&(rows + "]")]).map(drop) }
+        let rows = changes::rows_json(latest.iter().copied().filter(|change| is_selected(change)));
+        if rows == "[]" { Ok(()) } else { session.query(sql, &[&rows]).map(drop) }
     };
     run(&statements.delete_null_keys, |c| c.has_null_key)?;
     run(&statements.delete, |c| c.operation == Operation::Delete)?;
@@ -260,15 +327,16 @@ impl Target for PostgresTarget {
         self.changes.memory_bytes
     }
 
+    fn discard_superseded(&mut self) {
+        self.changes.discard_superseded();
+    }
+
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {
-        self.transaction(|target, session| {
-            target.offsets.store(session, &target.table, next)?;
-            target.offsets.verify(session, &target.table, next)?;
-            target.resume(session, next)?;
-            target.write(session, next)?;
-            // This also fails if the table was replaced before the rows locked it.
-            target.offsets.store(session, &target.table, next)
-        })
+        self.commit_with(next, None)
+    }
+
+    fn commit_retaining(&mut self, next: &mut Checkpoint, topic: NextRows<'_>) -> Result<()> {
+        self.commit_with(next, Some(topic))
     }
 
     fn is_empty(&mut self) -> Result<bool> {

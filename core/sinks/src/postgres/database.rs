@@ -48,7 +48,13 @@ struct DatabaseTable {
 impl Destination for DatabaseTable {
     fn default_policy(&self) -> Policy {
         let mode = if self.table.key.is_empty() { WriteMode::Append } else { WriteMode::Upsert };
-        Policy { mode, commit_interval_ms: 1_000, commit_bytes: 4 << 20, ..Policy::default() }
+        Policy {
+            mode,
+            commit_interval_ms: 1_000,
+            commit_bytes: 4 << 20,
+            aligns_commits: true,
+            ..Policy::default()
+        }
     }
 
     fn table(&self) -> Option<&str> {

@@ -5,21 +5,23 @@
 //! topic, or never come. Other rows are dead letters in `wellhead_sink_rejected`.
 //!
 //! A deferred row is retried after a quarter of its age, at most 5 minutes. A newer row of its key
-//! replaces it.
+//! replaces it. Rows that conflict with others are retried together, because they may wait for each
+//! other's values.
 
 use super::changes::{Change, Operation, keys_json};
 use super::schema;
-use super::session::Session;
+use super::session::{CONFLICT_PATTERN, Session};
 use super::table::Table;
+use crate::policy::Policy;
 use crate::target::{Checkpoint, shorten};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Result};
 
 /// After this time, a deferred row becomes a dead letter.
 const RETRY_PERIOD: &str = "7 days";
 /// The delay is a quarter of the row's age, up to this.
 const RETRY_DELAY_MAX: &str = "5 minutes";
 /// Selects the rows of the sink whose [`Table::id`] is the first two parameters.
-const OWN: &str = "target = $1 AND topic = $2";
+pub const OWN: &str = "target = $1 AND topic = $2";
 
 pub fn create_rejected(session: &mut Session, table: &Table) -> Result<()> {
     let rejected = table.sibling("rejected");
@@ -71,6 +73,7 @@ pub fn reject(
 pub fn defer(
     session: &mut Session,
     table: &Table,
+    policy: &Policy,
     failed: &[(&Change, String)],
     next: &mut Checkpoint,
 ) -> Result<()> {
@@ -80,7 +83,7 @@ pub fn defer(
         let message = format!(
             "{cause}; to continue past it, the sink must be able to create and change {retries}"
         );
-        return Err(Error::new(Code::FAIL, message));
+        return Err(policy.suggest_skip(Code::FAIL, change.partition, change.offset, &message));
     }
     next.written -= failed.len() as u64;
     next.deferred += failed.len() as u64;
@@ -105,6 +108,7 @@ pub fn take_retries(
     bytes_max: usize,
 ) -> Result<Vec<Change>> {
     let retries = table.sibling("retries");
+    let conflicts = format!("FROM {retries} WHERE {OWN} AND reason ~ '{CONFLICT_PATTERN}'");
     let sql = format!(
         "DELETE FROM {retries} WHERE id = ANY (ARRAY (
              SELECT id FROM (
@@ -113,6 +117,11 @@ pub fn take_retries(
                  FROM {retries} WHERE {OWN} AND retry_at <= now()
                  ORDER BY retry_at, id LIMIT {rows_max}) due
              WHERE bytes_before < {bytes_max}
+             UNION SELECT id FROM (
+                 SELECT id, sum(octet_length(data)) OVER (ORDER BY deferred_at DESC, id) AS bytes
+                 {conflicts} AND EXISTS (SELECT {conflicts} AND retry_at <= now())
+                 ORDER BY deferred_at DESC, id LIMIT {rows_max}) conflicts
+             WHERE bytes < {bytes_max}
              UNION SELECT id FROM {retries}
              WHERE {OWN} AND key IN (SELECT json_array_elements_text($3::json))))
          RETURNING *, now() - deferred_at > '{RETRY_PERIOD}' AS is_last_attempt"

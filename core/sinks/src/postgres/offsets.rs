@@ -22,6 +22,8 @@ const IS_UNLOGGED: &str = "EXISTS (WITH RECURSIVE tree(id) AS (
 struct Binding {
     table: Option<String>,
     has_unlogged_marker: bool,
+    /// Whether the table had no rows when the sink first started.
+    was_empty: bool,
 }
 
 #[derive(Deserialize)]
@@ -80,7 +82,9 @@ impl Offsets {
 
         let Some(row) = found else {
             let found_rows = !has_start && check_first_start(session, table)?;
-            *self = Offsets { found_rows, ..Offsets::default() };
+            let was_empty = count(session, table, 1)? == Some(0);
+            let binding = Binding { was_empty, ..Binding::default() };
+            *self = Offsets { stored: None, binding, found_rows };
             return Ok(None);
         };
 
@@ -163,6 +167,12 @@ impl Offsets {
             self.binding.has_unlogged_marker = is_unlogged;
         }
         Ok(())
+    }
+
+    /// Whether the table is meant to have only this sink's rows.
+    pub fn owns_rows(&self, session: &mut Session, table: &Table) -> Result<bool> {
+        Ok((self.binding.was_empty || schema::is_created_by_sink(session, table)?)
+            && !is_shared(session, table)?)
     }
 
     fn lost_marker(&self, session: &mut Session, table: &Table) -> Result<bool> {

@@ -30,6 +30,11 @@ pub const ROW_REJECTED: Code = Code::INVALID_RECORD;
 pub const ROW_DEPENDS: Code = Code::NOENT;
 /// The row violates a unique or exclusion constraint.
 pub const ROW_CONFLICTS: Code = Code::DUPLICATE_RESOURCE;
+/// The row or the setup is at fault, as with a row-level security policy or a trigger's own error.
+pub const ROW_SUSPECTED: Code = Code::POLICY_VIOLATION;
+pub const ROW_ERRORS: [Code; 4] = [ROW_REJECTED, ROW_DEPENDS, ROW_CONFLICTS, ROW_SUSPECTED];
+/// How the messages of [`ROW_CONFLICTS`] end, as a regular expression.
+pub const CONFLICT_PATTERN: &str = "SQLSTATE 23(505|P01).$";
 /// A view depends on a column, or its values have no cast to another type.
 pub const NOT_ALTERABLE: Code = Code::UNSUPPORTED_FEATURE;
 
@@ -135,6 +140,10 @@ fn to_error(error: tokio_postgres::Error) -> Error {
     let state = error.code().code();
     // Cardinality, data, constraints, limits such as an index entry's size, and a trigger's RAISE.
     let is_rejection = ["21", "22", "23", "54", "P0001"].iter().any(|c| state.starts_with(c));
+    // The connection, the transaction, the statement's text, or the server's resources and state.
+    let is_outage = ["08", "25", "28", "3D", "3F", "40", "42", "53", "55", "57", "58", "F0", "XX"]
+        .iter()
+        .any(|class| state.starts_with(class));
     let hint = match *error.code() {
         SqlState::INVALID_COLUMN_REFERENCE => "; add a primary key on the sink's key columns",
         _ => "",
@@ -148,7 +157,9 @@ fn to_error(error: tokio_postgres::Error) -> Error {
         | SqlState::FEATURE_NOT_SUPPORTED
         | SqlState::CANNOT_COERCE => NOT_ALTERABLE,
         _ if is_rejection => ROW_REJECTED,
-        _ => Code::FAIL,
+        SqlState::INSUFFICIENT_PRIVILEGE => ROW_SUSPECTED,
+        _ if is_outage => Code::FAIL,
+        _ => ROW_SUSPECTED,
     };
     Error::new(code, format!("PostgreSQL: {} (SQLSTATE {state}){hint}", error.message()))
 }

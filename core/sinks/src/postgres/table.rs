@@ -134,9 +134,7 @@ impl Table {
         }
 
         let attribute = |i: &usize| &types[&self.columns[*i].name];
-        let typed = |columns: &[usize]| {
-            list(columns.iter().map(|i| format!("{} {}", self.names(&[*i], ""), attribute(i).ty)))
-        };
+        let typed = |columns: &[usize]| self.typed_names(columns, types);
         let input = |columns| format!("json_to_recordset($1::json) AS r({})", typed(columns));
         let all: Vec<_> = (0..self.columns.len()).filter(|i| !attribute(i).is_generated).collect();
         let mut values = self.value_columns();
@@ -179,7 +177,13 @@ impl Table {
         })
     }
 
-    fn names(&self, indexes: &[usize], prefix: &str) -> String {
+    /// A column definition list. `types` must have these columns.
+    pub fn typed_names(&self, indexes: &[usize], types: &Attributes) -> String {
+        let names = indexes.iter().map(|i| &self.columns[*i].name);
+        list(names.map(|name| format!("{} {}", quote(name), types[name].ty)))
+    }
+
+    pub fn names(&self, indexes: &[usize], prefix: &str) -> String {
         list(indexes.iter().map(|i| format!("{prefix}{}", quote(&self.columns[*i].name))))
     }
 }
@@ -260,7 +264,7 @@ pub fn quote(identifier: &str) -> String {
     format!("\"{}\"", identifier.replace('"', "\"\""))
 }
 
-fn list(items: impl Iterator<Item = String>) -> String {
+pub fn list(items: impl Iterator<Item = String>) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
 

@@ -4,7 +4,7 @@ use super::Task;
 use crate::bugs::{self, Bug};
 use crate::policy::WriteMode;
 use crate::source::Input;
-use crate::target::{Checkpoint, Replay};
+use crate::target::{AddedColumns, Checkpoint, Replay};
 use wellhead_base::{Error, Result};
 
 impl Task {
@@ -43,15 +43,26 @@ impl Task {
         Ok(false)
     }
 
-    /// The sink starts once its table is rewritten, so only earlier records have the old name.
-    pub(super) fn mark_rename(&mut self, next: &mut Checkpoint) -> Result<()> {
+    /// The sink starts once its table is rewritten, so the rewritten rows end where the topic does.
+    pub(super) fn mark_added_columns(&mut self, next: &mut Checkpoint) -> Result<()> {
         let (old, new) = (&next.columns, &self.policy.columns);
-        let kept = old.keys().filter(|name| new.contains_key(*name)).count();
-        if self.filter.is_some() && kept < old.len().min(new.len()) {
-            for &partition in next.offsets.keys() {
-                next.renamed_at.insert(partition, self.source.bounds(partition)?.end);
-            }
+        let names: Vec<_> = new.keys().filter(|name| !old.contains_key(*name)).cloned().collect();
+        if self.filter.is_none() || old.is_empty() || names.is_empty() {
+            return Ok(());
         }
+        let is_rename = old.keys().any(|name| !new.contains_key(name));
+        // The rows of an earlier edit may still be unread.
+        let is_unread = |added: &AddedColumns| {
+            added.rewritten.iter().any(|(p, r)| next.offsets.get(p).is_some_and(|o| *o < r.end))
+        };
+        let mut added = next.added_columns.take().filter(is_unread).unwrap_or_default();
+        added.names.extend(names);
+        for (&partition, &offset) in &next.offsets {
+            let end = self.source.bounds(partition)?.end;
+            added.rewritten.entry(partition).or_insert(offset..end).end = end;
+            next.renamed_at.extend(is_rename.then_some((partition, end)));
+        }
+        next.added_columns = Some(added);
         Ok(())
     }
 
@@ -90,6 +101,8 @@ impl Task {
     /// which retention has deleted are still reported.
     pub(super) fn rewind(&mut self, next: &mut Checkpoint) -> Result<()> {
         for (&partition, position) in &mut next.offsets {
+            let refill_end = next.refill_ends.entry(partition).or_default();
+            *refill_end = (*refill_end).max(*position);
             let start = self.policy.start_offset(&next.topic_id, partition);
             let start = start.filter(|_| next.former_topic_id.is_none()).unwrap_or(0);
             *position = start.max(self.source.bounds(partition)?.start).min(*position);
@@ -120,7 +133,7 @@ impl Task {
             Input::Rows(rows) if rows.span.start == offset => {
                 let failure = match rows.unreadable.get(&offset) {
                     Some(reason) => Some(reason.clone()),
-                    None => self.target.append(&rows, &next.topic_id)?.rejection(),
+                    None => self.deliver(&rows, next)?.rejection(),
                 };
                 next.dropped = next.dropped.saturating_sub(1);
                 next.written += u64::from(failure.is_none());

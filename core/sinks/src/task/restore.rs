@@ -1,14 +1,11 @@
 //! Fills a [`ChangeFilter`] from the topic, before the sink sends its first row.
 
-use super::{POLL_RECORDS_MAX, POLL_TIMEOUT_MS};
+use super::{EMPTY_POLLS_MAX, POLL_RECORDS_MAX, POLL_TIMEOUT_MS};
 use crate::change_filter::ChangeFilter;
 use crate::source::{Input, Source};
 use crate::target::Checkpoint;
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, Result};
-
-/// An offline partition must not hold up the others for long.
-const EMPTY_POLLS_MAX: u32 = 50;
 
 #[derive(Default)]
 pub struct Restore {
@@ -27,7 +24,7 @@ impl Restore {
     ) -> bool {
         self.read(source, filter, at).unwrap_or_else(|e| {
             tracing::warn!("a webhook may get unchanged rows of topic {} again: {e}", at.topic);
-            filter.clear();
+            filter.reset(at);
             true
         })
     }
@@ -40,7 +37,7 @@ impl Restore {
     ) -> Result<bool> {
         let end = |p: i32| at.offsets[&p].max(at.renamed_at.get(&p).copied().unwrap_or(0));
         let Some(positions) = &mut self.positions else {
-            filter.clear();
+            filter.reset(at);
             let positions = self.positions.insert(BTreeMap::new());
             for &partition in at.offsets.keys() {
                 let start = source.bounds(partition)?.start;

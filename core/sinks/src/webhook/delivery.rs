@@ -1,5 +1,6 @@
 //! Encodes rows as the bodies of requests, and classifies the responses.
 
+use super::backoff::Backoff;
 use crate::bugs::{self, Bug};
 use crate::relation::Column;
 use crate::rows::Rows;
@@ -7,8 +8,6 @@ use crate::target::{Appended, Checkpoint, Target};
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Field;
 use wellhead_formats::format::{write_json, write_json_text};
-
-const RETRY_AFTER_MAX_MS: i64 = 300_000;
 
 pub trait Endpoint {
     fn post(&mut self, id: &str, body: Vec<u8>) -> Result<Response>;
@@ -78,7 +77,8 @@ pub struct WebhookTarget {
     endpoint: Box<dyn Endpoint>,
     checkpoints: Box<dyn CheckpointStore>,
     format: BodyFormat,
-    retry_after_ms: i64,
+    backoff: Backoff,
+    retry_delay_ms: Option<i64>,
 }
 
 impl WebhookTarget {
@@ -86,31 +86,28 @@ impl WebhookTarget {
         endpoint: Box<dyn Endpoint>,
         checkpoints: Box<dyn CheckpointStore>,
         format: BodyFormat,
+        backoff: Backoff,
     ) -> WebhookTarget {
-        WebhookTarget { endpoint, checkpoints, format, retry_after_ms: 0 }
+        WebhookTarget { endpoint, checkpoints, format, backoff, retry_delay_ms: None }
     }
 }
 
 impl Target for WebhookTarget {
     fn load(&mut self) -> Result<Option<Checkpoint>> {
-        self.retry_after_ms = 0;
         self.checkpoints.load()
     }
 
     fn append(&mut self, rows: &Rows, topic_id: &str) -> Result<Appended> {
         let (id, body) = self.format.encode(rows, topic_id);
-        let Response { status, retry_after_ms } = self.endpoint.post(&id, body)?;
-        let reason = format!("the webhook responded with status {status}");
-        let hint = match status {
-            200..300 => return Ok(Appended::Accepted),
-            400 | 413 | 422 => return Ok(Appended::Rejected(reason)),
-            _ if bugs::on(Bug::OutageRejectsRows) => return Ok(Appended::Rejected(reason)),
-            300..400 => "; a sink follows no redirect, so set the connection's url to its target",
-            401 | 403 | 404 | 405 | 410 => "; check the connection's url, headers and secret",
-            _ => "",
-        };
-        self.retry_after_ms = retry_after_ms.min(RETRY_AFTER_MAX_MS);
-        Err(Error::new(Code::TRANSPORT, reason + hint))
+        let response = self.endpoint.post(&id, body);
+        let outcome = response.as_ref().map_err(Error::clone).and_then(|r| classify(r.status));
+        match outcome {
+            Ok(_) => self.backoff.reset(),
+            Err(_) => {
+                self.retry_delay_ms = Some(self.backoff.next_delay_ms(response.as_ref().ok()));
+            }
+        }
+        outcome
     }
 
     fn buffered_bytes(&self) -> usize {
@@ -121,7 +118,21 @@ impl Target for WebhookTarget {
         self.checkpoints.store(next)
     }
 
-    fn retry_after_ms(&self) -> i64 {
-        self.retry_after_ms
+    fn take_retry_delay_ms(&mut self) -> Option<i64> {
+        self.retry_delay_ms.take()
     }
+}
+
+fn classify(status: u16) -> Result<Appended> {
+    let reason = format!("the webhook responded with status {status}");
+    let hint = match status {
+        200..300 => return Ok(Appended::Accepted),
+        400 | 413 | 422 => return Ok(Appended::Rejected(reason)),
+        _ if bugs::on(Bug::OutageRejectsRows) => return Ok(Appended::Rejected(reason)),
+        300..400 => "; a sink follows no redirect, so set the connection's url to its target",
+        401 | 403 | 404 | 405 => "; check the connection's url, headers and secret",
+        410 => "; it wants no more requests, so the sink sends none until you PAUSE and RESUME it",
+        _ => "",
+    };
+    Err(Error::new(Code::TRANSPORT, reason + hint))
 }

@@ -2,10 +2,11 @@
 //!
 //! The URL's path is often a secret, and a response may echo it. So no error quotes either.
 
+use super::backoff::Backoff;
 use super::delivery::{BodyFormat, Endpoint, Response, WebhookTarget};
 use super::offsets::OffsetsTopic;
 use crate::io::Io;
-use crate::policy::{Policy, WriteMode};
+use crate::policy::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, Policy, WriteMode};
 use crate::relation::Relation;
 use crate::target::{Connection, Destination, Environment, Target};
 use data_encoding::{BASE64, BASE64_NOPAD};
@@ -19,6 +20,8 @@ use ureq::http::{HeaderMap, HeaderName, HeaderValue, Request, Uri};
 use wellhead_base::env::{Clock, Rng, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_bucket::options::Options;
+use wellhead_expr::calendar::DAY_MS;
+use wellhead_expr::expr::parse_duration;
 use wellhead_net::http::trust::http_client;
 use wellhead_net::http::{HttpClient, HttpEndpoint};
 
@@ -83,11 +86,16 @@ impl Connection for Webhook {
         let batch = options.parse("batch", &format!("from 1 to {BATCH_ROWS_MAX}"), |text| {
             text.parse().ok().filter(|rows| (1..=BATCH_ROWS_MAX).contains(rows))
         })?;
+        let backoff_max_ms =
+            options.parse("max_backoff", "a duration from '100 ms' to '1 day'", |text| {
+                parse_duration(text).ok().filter(|ms| (BACKOFF_MIN_MS..=DAY_MS).contains(ms))
+            })?;
         Ok(Arc::new(Subscription {
             webhook: self.clone(),
             topic: source.schema.topic.clone(),
             format: BodyFormat::new(&source.columns()?, batch.is_some())?,
             rows_max: batch.unwrap_or(1),
+            backoff_max_ms: backoff_max_ms.unwrap_or(BACKOFF_MAX_MS),
         }))
     }
 }
@@ -97,6 +105,7 @@ struct Subscription {
     topic: String,
     format: BodyFormat,
     rows_max: usize,
+    backoff_max_ms: i64,
 }
 
 impl Destination for Subscription {
@@ -105,10 +114,11 @@ impl Destination for Subscription {
         Policy { mode, commit_interval_ms: 100, commit_bytes: usize::MAX, ..Policy::default() }
     }
 
-    fn target(&self, io: Io, _: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {
+    fn target(&self, io: Io, rng: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {
         let sender = Sender { io, webhook: self.webhook.clone(), client: None };
         let offsets = OffsetsTopic::new(environment, &self.topic);
-        Box::new(WebhookTarget::new(Box::new(sender), Box::new(offsets), self.format.clone()))
+        let (format, backoff) = (self.format.clone(), Backoff::new(rng, self.backoff_max_ms));
+        Box::new(WebhookTarget::new(Box::new(sender), Box::new(offsets), format, backoff))
     }
 }
 

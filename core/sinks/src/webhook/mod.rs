@@ -1,6 +1,8 @@
 //! The webhook sink, which delivers at least once and in partition order. `delivery` turns rows
-//! into requests, `endpoint` signs and sends them, and `offsets` stores the checkpoint in a topic.
+//! into requests, `endpoint` signs and sends them, `backoff` spaces the retries, and `offsets`
+//! stores the checkpoint in a topic.
 
+pub mod backoff;
 pub mod delivery;
 mod endpoint;
 mod offsets;

@@ -63,6 +63,8 @@ mod writer;
 #[allow(deprecated)]
 pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
+#[doc(hidden)]
+pub use compaction::CleanupPolicy;
 pub use query::{Query, Until};
 pub use topics::default_topic_config;
 #[doc(hidden)]
