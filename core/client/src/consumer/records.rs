@@ -42,6 +42,7 @@ pub(super) struct Rows {
     headers: Vec<HeaderSpan>,
     /// Empty unless the consumer delivers markers.
     batches: Vec<BatchBounds>,
+    has_transactional: bool,
 }
 
 impl Rows {
@@ -211,6 +212,11 @@ impl RecordSet {
     /// Whether any record that was fetched with these has headers.
     pub fn has_headers(&self) -> bool {
         !self.buffer.rows.headers.is_empty()
+    }
+    /// Whether any record that was fetched with these was written in a transaction.
+    #[doc(hidden)]
+    pub fn has_transactional(&self) -> bool {
+        self.buffer.rows.has_transactional
     }
     #[inline]
     pub fn get(&self, index: usize) -> Option<RecordRef<'_>> {
@@ -653,6 +659,7 @@ fn collect(
         return Err(BatchError::BadHeader("the batch exceeds the client's record count limit"));
     }
     rows.reserve(b.record_count().max(0) as usize);
+    rows.has_transactional |= b.is_transactional();
     for r in records {
         let r = r?;
         if r.offset < from {
