@@ -253,11 +253,13 @@ def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
     eventually(lambda: [row["renamed"] for _, row in s.mock.accepted[3:]], [4])
 
 
-def test_a_new_column_sends_no_row_again(s: Setup) -> None:
+@pytest.mark.parametrize("is_pipeline", [False, True])
+def test_a_new_column_sends_no_row_again(s: Setup, is_pipeline: bool) -> None:
     def edit(inner: str, outer: str) -> None:
-        s.sql(f"""CREATE OR REPLACE TABLE worst AS
+        script = f"""CREATE OR REPLACE TABLE worst AS
                 SELECT k, max(n) AS n {inner} FROM faults GROUP BY k;
-            CREATE OR REPLACE TABLE pages AS SELECT k, n {outer} FROM worst WHERE n > 0""")
+            CREATE OR REPLACE TABLE pages AS SELECT k, n {outer} FROM worst WHERE n > 0;"""
+        s.sql(f"CREATE OR REPLACE PIPELINE paging AS BEGIN {script} END" if is_pipeline else script)
 
     def insert(values: str, *received: int) -> None:
         s.sql(f"INSERT INTO faults VALUES {values}")
@@ -285,6 +287,10 @@ def test_a_new_column_sends_no_row_again(s: Setup) -> None:
 
     edit(", max(owner) AS owner, count(*) AS times", ", k || '!' AS text, owner, times")
     insert("('f', 7, NULL)", 1, 2, 2, 3, 4, 5, 6, 7)
+
+    s.drop_sinks()
+    tables = "DROP TABLE pages DELETE TOPIC; DROP TABLE worst DELETE TOPIC"
+    s.sql(f"{'DROP PIPELINE paging' if is_pipeline else tables}; DROP STREAM faults DELETE TOPIC")
 
 
 @pytest.mark.parametrize(("fault", "options"), [(500, ""), (403, ", batch = 4"), ("reset", "")])

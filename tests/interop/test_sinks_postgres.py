@@ -274,3 +274,14 @@ def test_a_row_that_a_trigger_fails_on_is_named_and_skipped(s: Setup) -> None:
     s.sql("SKIP 'guarded-0@1' IN guarded_db")
     s.expect_rows("guarded", (1,), (3,))
     s.expect_shown("guarded_db", dead_letters=1)
+
+
+def test_a_sink_runs_under_a_publication_of_all_tables(s: Setup) -> None:
+    s.postgres.execute("CREATE PUBLICATION everything FOR ALL TABLES")
+    try:
+        s.create("TABLE published (id int KEY, n int)")
+        s.produce("published", ("1", '{"n":1}'), ("2", '{"n":2}'), ("1", None))
+        s.sinks("published", "db")
+        s.expect_rows("published", (2, 2))
+    finally:
+        s.postgres.execute("DROP PUBLICATION everything")

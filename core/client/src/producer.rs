@@ -526,6 +526,11 @@ impl Producer {
     pub fn stats(&self) -> Stats {
         self.0.core.stats()
     }
+    /// That of the next batch, or -1.
+    #[doc(hidden)]
+    pub fn producer_id(&self) -> i64 {
+        self.0.core.metrics.producer_id(0).id
+    }
     /// [`Self::stats`] as librdkafka's JSON, with the transaction state. `wall_ms` is the time.
     pub fn stats_json(&self, wall_ms: i64) -> String {
         let transaction = self.shared_transaction().ok().map(SharedTransaction::stats);

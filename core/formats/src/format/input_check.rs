@@ -42,10 +42,10 @@ pub struct InputCheck(Arc<Mutex<Findings>>);
 
 #[derive(Debug, Default)]
 struct Findings {
-    /// By topic, column and kind of check. None: refuted or already logged.
-    warnings: BTreeMap<(String, String, CheckKind), Option<String>>,
+    /// None: refuted or already logged.
+    warnings: BTreeMap<FindingKey, Option<String>>,
     logs: bool,
-    logged: Vec<String>,
+    logged: Vec<(FindingKey, String)>,
     /// Cloned by each `InputCheck::defer`.
     deferrals: Arc<()>,
 }
@@ -65,6 +65,8 @@ enum CheckKind {
     Key,
 }
 
+/// The topic, column and kind of check.
+type FindingKey = (String, String, CheckKind);
 type SourceAndOutput = (SourceSchema, Option<String>);
 
 enum Evidence {
@@ -121,7 +123,7 @@ impl InputCheck {
     /// Like `warnings`, with those that were logged.
     #[doc(hidden)]
     pub fn all_warnings(&self) -> Vec<String> {
-        let logged = self.0.lock().logged.clone();
+        let logged = self.0.lock().logged.iter().map(|(_, text)| text.clone()).collect();
         [logged, self.warnings()].concat()
     }
 
@@ -170,21 +172,23 @@ impl InputCheck {
         };
         let Findings { warnings, logs, logged, deferrals } = &mut *self.0.lock();
         let key = (topic.to_owned(), watch.name.clone(), watch.kind);
-        let known = warnings.entry(key).or_insert_with(|| warning.clone());
+        // A column that an edit has added appears after the earlier records.
+        let is_refutable = watch.kind == CheckKind::Missing;
+        logged.retain(|(of, _)| !(is_refutable && warning.is_none() && *of == key));
+        let known = warnings.entry(key.clone()).or_insert_with(|| warning.clone());
         if known.is_some() && (strong || warning.is_none()) {
             *known = warning;
         }
         if let Some(warning) =
             known.take_if(|_| strong && *logs && Arc::strong_count(deferrals) == 1)
         {
-            let caveat =
-                if watch.kind == CheckKind::Missing { " (later records may differ)" } else { "" };
+            let caveat = if is_refutable { " (later records may differ)" } else { "" };
             tracing::warn!("{warning}{caveat}");
             if logged.len() < LOGGED_MAX {
-                logged.push(warning + caveat);
+                logged.push((key.clone(), warning + caveat));
             }
         }
-        known.is_some()
+        known.is_some() || is_refutable && logged.iter().any(|(of, _)| *of == key)
     }
 }
 

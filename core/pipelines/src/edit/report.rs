@@ -25,7 +25,8 @@ pub fn describe(
         Some(reason) => format!("rebuilt from its sources ({reason})"),
         None if !is_replaced => "kept; it follows its input".to_owned(),
         None if object.is_sink() => {
-            "kept; rows that it upserts get the new columns, and appended ones stay".to_owned()
+            "kept; rows that it upserts get the new columns, and appended or posted ones stay"
+                .to_owned()
         }
         None if object.pipeline.is_some() => "edited".to_owned(),
         None if state.migrates => "migrated".to_owned(),

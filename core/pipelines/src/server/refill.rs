@@ -2,8 +2,7 @@
 //!
 //! A compacted topic is created again with its partitions, replicas and configs. Without
 //! `backfill = true`, a topic is refilled only if a scan of at most 10 s finds the producer ids of
-//! its own queries on every record. An id changes after 32,766 commits, or when its query's
-//! transactional id expires.
+//! its own queries on every record: the current ones, and those in their commit topics.
 
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT, check_outcomes};
 use super::session::Session;
@@ -17,6 +16,7 @@ use wellhead_base::{Code, Result};
 use wellhead_broker::extension::{Identity, Operation};
 use wellhead_client::admin::{ConfigResource, NewTopic, OffsetSpec, ResourceType};
 use wellhead_client::{TopicMetadata, TopicPartition, TopicPartitionOffset};
+use wellhead_streams::run::admin::Applications;
 use wellhead_streams::run::{App, HeldResults, default_topic_config};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,7 +73,13 @@ fn first_foreign_record(
     let ids: Vec<_> = writers.iter().flat_map(|writer| writer.object.instance_ids()).collect();
     let ids: Vec<_> = ids.iter().map(String::as_str).collect();
     let described = admin.describe_transactions(&ids, REQUEST_TIMEOUT)?.into_iter();
-    let own: Vec<_> = described.filter_map(|(_, found)| Some(found.ok()?.producer_id)).collect();
+    let mut own: Vec<_> =
+        described.filter_map(|(_, found)| Some(found.ok()?.producer_id)).collect();
+    let applications = Applications::new(&client.access.properties(), REQUEST_TIMEOUT)?;
+    for writer in writers {
+        own.extend(applications.producer_ids(&writer.object.id.application())?);
+    }
+
     for (start, end) in starts.into_iter().zip(ends) {
         let timeout = REQUEST_TIMEOUT.saturating_sub(started.elapsed());
         if let Some(offset) =

@@ -35,6 +35,25 @@ fn a_table_below_an_edited_insert_equals_a_fresh_run() {
 }
 
 #[test]
+fn a_refill_knows_the_records_of_an_earlier_producer_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let expiry = [
+        ("transactional.id.expiration.ms", "1000"),
+        ("transaction.remove.expired.transaction.cleanup.interval.ms", "100"),
+    ];
+    let (_broker, user) = open(directory.path(), &expiry);
+    let copies = |n| format!("CREATE OR REPLACE STREAM s AS SELECT item, {n} AS n FROM orders;");
+    user.run(&[ORDERS, &copies("n"), &TOTALS.replace("orders", "s")].concat());
+    assert_eq!(user.order("tea", 1)["n"], 1);
+
+    user.run("PAUSE s; PAUSE totals");
+    until("the expiry of their transactional ids", || {
+        user.admin.list_transactions(&[], &[], None, TIMEOUT).unwrap().0.is_empty()
+    });
+    user.says(&format!("EXPLAIN {}", copies("n * 10")), &["s: rebuilt"]);
+}
+
+#[test]
 fn a_table_with_a_new_key_is_written_again() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);

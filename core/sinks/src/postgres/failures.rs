@@ -23,12 +23,14 @@ const RETRY_DELAY_MAX: &str = "5 minutes";
 /// Selects the rows of the sink whose [`Table::id`] is the first two parameters.
 pub const OWN: &str = "target = $1 AND topic = $2";
 
+/// Under a publication of all tables, no row can be deleted without a replica identity.
 pub fn create_rejected(session: &mut Session, table: &Table) -> Result<()> {
     let rejected = table.sibling("rejected");
     let create = format!(
         "CREATE TABLE IF NOT EXISTS {rejected} (rejected_at timestamptz DEFAULT now(), target text,
              topic text, record_partition integer, record_offset bigint, deleted boolean, data text,
-             reason text)"
+             reason text);
+         ALTER TABLE {rejected} REPLICA IDENTITY FULL"
     );
     schema::create_if_missing(session, &rejected, &create)
 }

@@ -306,6 +306,12 @@ impl Applications {
         Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
     }
 
+    /// The producer ids with which an application has committed, since release 0.5.
+    #[doc(hidden)]
+    pub fn producer_ids(&self, application: &str) -> Result<Vec<i64>> {
+        CommitLog::producer_ids(self.connection(), application)
+    }
+
     /// Whether a table lacks a key that another has. Fails if the other has too many keys.
     #[doc(hidden)]
     pub fn lacks_keys(&self, table: &str, other: &str) -> Result<bool> {

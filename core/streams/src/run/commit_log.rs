@@ -35,6 +35,8 @@ const FORMAT_VERSION: u32 = 1;
 const KEY_PREFIX: &str = "commit-";
 /// The key of the record without positions that each start writes for the readers of its sinks.
 const REGISTRATION_KEY: &[u8] = b"writer";
+/// Followed by each producer id that has committed. An id changes after 32,766 transactions.
+const PRODUCER_PREFIX: &str = "producer-";
 /// One commit per this many output records is kept for readers that start later.
 const HISTORY_RECORDS: i64 = if cfg!(test) { 16 } else { 1 << 16 };
 /// The spacing of the kept commits doubles after about this many.
@@ -72,6 +74,10 @@ fn parse_version(metadata: &str) -> Option<CommitVersion> {
     Some((get(GENERATION).unwrap_or(0), get(SEQUENCE)?))
 }
 
+fn parse_producer_key(key: &[u8]) -> Option<i64> {
+    str::from_utf8(key).ok()?.strip_prefix(PRODUCER_PREFIX)?.parse().ok()
+}
+
 fn latest_version(positions: &BTreeMap<String, Position>) -> Option<CommitVersion> {
     positions.values().filter_map(|p| parse_version(p.metadata.as_deref()?)).max()
 }
@@ -98,6 +104,9 @@ pub struct CommitRecord {
     key: Vec<u8>,
     #[serde(skip)]
     encoded_bytes: usize,
+    /// Of the transaction in which this process has written it.
+    #[serde(skip)]
+    producer_id: Option<i64>,
     /// By partition number.
     #[serde(skip)]
     versions: BTreeMap<i32, CommitVersion>,
@@ -183,6 +192,8 @@ pub struct CommitLog {
     next_offset: i64,
     assembler: FragmentAssembler,
     records: BTreeMap<Vec<u8>, CommitRecord>,
+    /// The last one that this process has recorded.
+    producer_id: Option<i64>,
 }
 
 impl CommitLog {
@@ -195,12 +206,25 @@ impl CommitLog {
             next_offset: 0,
             assembler: FragmentAssembler::default(),
             records: BTreeMap::new(),
+            producer_id: None,
         }
     }
 
     /// An application's committed positions.
     pub fn load(connection: Connection<'_>, application: &str) -> Result<CommittedOffsets> {
         CommitLog::new(application).resolve(connection, &connection.group_offsets(application)?)
+    }
+
+    /// The producer ids of an application's transactions, as far as they are recorded.
+    pub fn producer_ids(connection: Connection<'_>, application: &str) -> Result<Vec<i64>> {
+        let (mut log, mut ids) = (CommitLog::new(application), Vec::new());
+        log.read_ids(connection)?;
+        let partition = log.id().map(|_| log.partition.clone());
+        connection.read(connection.list_extents(partition, true)?, |set| {
+            ids.extend(set.keys().flatten().filter_map(parse_producer_key));
+            Ok(())
+        })?;
+        Ok(ids)
     }
 
     /// Deletes all records by tombstones, for a principal that may not delete the topic.
@@ -534,6 +558,10 @@ impl CommitLog {
             self.send_value(writer, key.as_bytes(), &value)?;
         }
         self.send_value(writer, &record.key, &value)?;
+        record.producer_id = writer.producer_id();
+        if let Some(id) = record.producer_id.filter(|id| self.producer_id != Some(*id)) {
+            self.send(writer, format!("{PRODUCER_PREFIX}{id}").as_bytes(), Some(b"{}"))?;
+        }
 
         let needed: BTreeSet<_> = self.latest().values().map(|r| r.key.clone()).collect_btree();
         for old in self.records.values().filter(|old| !needed.contains(&old.key)) {
@@ -580,6 +608,7 @@ impl CommitLog {
     }
 
     pub fn insert(&mut self, record: CommitRecord) {
+        self.producer_id = record.producer_id.or(self.producer_id);
         if !record.key.is_empty() {
             self.records.insert(record.key.clone(), record.with_versions());
         }

@@ -25,6 +25,10 @@ pub trait Transactions {
     fn commit_result(&mut self, wait: bool) -> Option<Result<()>>;
     /// Waits until the last commit's markers are written. The coordinator responds before that.
     fn await_markers(&mut self) -> Result<()>;
+    /// That of the open transaction, if it is known.
+    fn producer_id(&self) -> Option<i64> {
+        None
+    }
 }
 
 /// Whether the group rejected a commit because the member's assignment is outdated.
@@ -65,6 +69,10 @@ pub struct KafkaTransactions {
 }
 
 impl Transactions for KafkaTransactions {
+    fn producer_id(&self) -> Option<i64> {
+        Some(self.producer.producer_id()).filter(|id| *id >= 0)
+    }
+
     fn begin(&mut self) -> Result<()> {
         self.producer.begin_transaction()
     }

@@ -240,6 +240,9 @@ impl Worker {
         let Released { events, writes } = self.whole_writes(r, events);
         let global_events = r.globals.poll(&self.cx)?;
         r.inputs.verify_topics(&self.cx, &mut r.active, &events, &global_events)?;
+        if r.active.writer.failure().is_none() {
+            r.inputs.verify_placement(&mut self.cx, &mut r.active, &events)?;
+        }
 
         let mut rebalanced = false;
         for (decoded, e) in decode_ahead(&mut r.active.engine, &events).into_iter().zip(events) {
@@ -292,7 +295,7 @@ impl Worker {
     ) -> Result<()> {
         match e {
             Event::Records(set) => {
-                if r.inputs.feed(&mut self.cx, &mut r.active, &set, decoded)? {
+                if r.inputs.feed(&self.cx, &mut r.active, &set, decoded)? {
                     key_versions::load(&self.cx, &mut r.active, r.commits.last())?;
                 }
             }

@@ -459,6 +459,9 @@ impl RecordWriter {
     pub fn is_transactional(&self) -> bool {
         self.transactions.is_some()
     }
+    pub fn producer_id(&self) -> Option<i64> {
+        self.transactions.as_ref()?.producer_id()
+    }
     pub fn in_transaction(&self) -> bool {
         !matches!(self.phase, TransactionPhase::Idle)
     }

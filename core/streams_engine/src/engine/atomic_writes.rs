@@ -5,7 +5,8 @@
 //! those of whole writes.
 //!
 //! The order of event time takes precedence where results depend on it: such a plan finishes a
-//! write only as far as no earlier row of another partition intervenes.
+//! write only as far as no earlier row of another partition intervenes. The caller can then delay
+//! its commit.
 
 use super::{Engine, TaskId};
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ struct Write {
 pub(super) struct AtomicWrites {
     queued: Vec<Write>,
     divided: u64,
+    is_within_write: bool,
 }
 
 /// What remains of the writes that have begun.
@@ -55,16 +57,24 @@ impl Engine {
         self.atomic_writes.divided
     }
 
+    /// Whether the last step has ended within a write, whose rest waits for other partitions.
+    pub fn is_within_write(&self) -> bool {
+        self.atomic_writes.is_within_write
+    }
+
     pub(super) fn forget_writes(&mut self) {
         self.atomic_writes.queued.clear();
+        self.atomic_writes.is_within_write = false;
     }
 
     pub(super) fn finish_writes(&mut self) -> Result<()> {
+        self.atomic_writes.is_within_write = false;
         let Some(remainder) = self.remainder() else { return Ok(()) };
-        if self.run_remainder(&remainder)? {
-            return Ok(());
-        }
-        if let Some(Remainder { ends, .. }) = self.remainder() {
+        let fits = self.run_remainder(&remainder)?;
+        let Some(Remainder { ends, .. }) = self.remainder() else { return Ok(()) };
+        if fits {
+            self.atomic_writes.is_within_write = true;
+        } else {
             self.atomic_writes.divided += 1;
             self.atomic_writes
                 .queued

@@ -5,9 +5,8 @@ use crate::format::nested_tests::fields;
 use crate::format::{Decoder, SourceDecoder};
 use serde_json::json;
 
-/// Each record goes to a decoder of its own, as in separate partitions.
-fn warnings(format: &Format, columns: &str, records: &[Value]) -> Vec<String> {
-    let source = SourceSchema {
+fn source(format: &Format, columns: &str) -> SourceSchema {
+    SourceSchema {
         topic: "t".to_owned(),
         is_stream: true,
         key: Vec::new(),
@@ -15,13 +14,29 @@ fn warnings(format: &Format, columns: &str, records: &[Value]) -> Vec<String> {
         fields: fields(columns),
         format: format.clone(),
         time: None,
-    };
-    let check = InputCheck::default();
+    }
+}
+
+/// Each record goes to a decoder of its own, as in separate partitions.
+fn warnings(format: &Format, columns: &str, records: &[Value]) -> Vec<String> {
+    let (source, check) = (source(format, columns), InputCheck::default());
     for record in records {
         let mut decoder = SourceDecoder::value(source.clone(), &source.fields, &check).unwrap();
         decoder.decode(&[Some(record.to_string().as_bytes()), None]);
     }
     check.warnings()
+}
+
+#[test]
+fn a_logged_warning_is_withdrawn_when_its_column_appears() {
+    let source = source(&Format::Json, "id int, added int");
+    let check = InputCheck::logged(source.clone());
+    let mut decoder = SourceDecoder::value(source.clone(), &source.fields, &check).unwrap();
+    decoder.decode(&[Some(&br#"{"id":1}"#[..]); SAMPLE_RECORDS]);
+    assert!(matches!(&check.all_warnings()[..], [one] if one.contains("\"added\" is in none")));
+
+    decoder.decode(&[Some(br#"{"id":1,"added":2}"#)]);
+    assert_eq!(check.all_warnings(), [""; 0]);
 }
 
 #[test]

@@ -33,7 +33,9 @@ impl Worker {
             r.drops.log(&self.cx, &r.active, false);
             self.commit_and_snapshot(r)?;
         } else if is_full
-            || (r.active.dirty && since >= self.commit_interval_ms(r))
+            || (r.active.dirty
+                && since >= self.commit_interval_ms(r)
+                && !r.inputs.delays_commit(&r.active.engine, now))
             || ((since >= EXCHANGE_COMMIT_MS || r.active.engine.has_full_sender())
                 && r.active.engine.has_pending_markers())
         {

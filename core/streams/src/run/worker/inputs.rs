@@ -175,6 +175,11 @@ impl Inputs {
         self.whole.pass(cx, events, &paused)
     }
 
+    /// See [`WholeInput::delays_commit`].
+    pub fn delays_commit(&mut self, engine: &Engine, now_ms: i64) -> bool {
+        self.whole.delays_commit(engine, now_ms)
+    }
+
     pub fn awaits_whole_writes(&self) -> bool {
         self.whole.is_holding()
     }
@@ -231,21 +236,36 @@ impl Inputs {
         Ok(())
     }
 
+    /// Restarts if a key is misplaced. That precedes the feeding of all these events, or the last
+    /// commit could have a part of a transaction.
+    pub fn verify_placement(
+        &self,
+        cx: &mut Context,
+        active: &mut ActiveTasks,
+        events: &[Event],
+    ) -> Result<()> {
+        for event in events {
+            if let Event::Records(set) = event
+                && !active.needs_restart
+                && self.positions.contains_key(&partition_of(set))
+                && let Some(offset) = active.topics.find_misplaced(set)?
+            {
+                active.refresh(cx, Some((set.topic.to_string(), set.partition, offset)))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Returns whether the engine has received the records.
     pub fn feed(
         &mut self,
-        cx: &mut Context,
+        cx: &Context,
         active: &mut ActiveTasks,
         set: &RecordSet,
         decoded: Option<Result<DecodedBatch>>,
     ) -> Result<bool> {
         let tp = partition_of(set);
         let Some(&expected) = self.positions.get(&tp) else { return Ok(false) };
-        if let Some(offset) = active.topics.find_misplaced(set)?
-            && !active.refresh(cx, Some((tp.topic.to_string(), tp.partition, offset)))?
-        {
-            return Ok(false);
-        }
         if set.first_offset() < expected {
             self.floors.remove(&tp);
             report_rewind(cx, &tp, expected, set.first_offset())?;

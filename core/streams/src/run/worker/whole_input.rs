@@ -9,10 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_client::consumer::{AtomicWrite, Released, TransactionGate};
 use wellhead_client::{Event, TopicPartition};
+use wellhead_streams_engine::engine::Engine;
 
 /// The gate holds a quarter of the memory budget, within these bounds.
 const HELD_BYTES_MIN: usize = 4 << 20;
 const HELD_BYTES_MAX: usize = 32 << 20;
+/// How long a commit waits for the rest of a write that event time holds back.
+const COMMIT_DELAY_MS_MAX: i64 = 1_000;
 
 /// It lasts for one assignment.
 #[derive(Default)]
@@ -21,6 +24,8 @@ pub struct WholeInput {
     gate: Option<TransactionGate>,
     /// What the gate had counted at the last poll.
     divided: u64,
+    /// Since when a commit that is due has waited.
+    delayed_ms: Option<i64>,
 }
 
 impl WholeInput {
@@ -34,7 +39,7 @@ impl WholeInput {
         let bytes_max = cx.settings.state_max_bytes.map_or(HELD_BYTES_MAX, |bytes| bytes / 4);
         let bytes_max = bytes_max.clamp(HELD_BYTES_MIN, HELD_BYTES_MAX);
         let gate = cx.cluster.supervision().map(|_| TransactionGate::new(&sources, bytes_max));
-        WholeInput { gate, divided: 0 }
+        WholeInput { gate, ..WholeInput::default() }
     }
 
     /// Takes the events of a poll. It waits for none of the partitions in `paused`.
@@ -49,6 +54,14 @@ impl WholeInput {
             gate.pass(events, cx.clock.mono_ms(), paused, &mut |names| cx.cluster.probe(names));
         count_divided(cx, gate.divided() - std::mem::replace(&mut self.divided, gate.divided()));
         released
+    }
+
+    /// Whether a commit that is due should wait for a later step, which may end between writes.
+    pub fn delays_commit(&mut self, engine: &Engine, now_ms: i64) -> bool {
+        let since_ms = self.delayed_ms.take().unwrap_or(now_ms);
+        let delays = engine.is_within_write() && now_ms - since_ms < COMMIT_DELAY_MS_MAX;
+        self.delayed_ms = delays.then_some(since_ms);
+        delays
     }
 
     pub fn is_holding(&self) -> bool {
