@@ -17,7 +17,7 @@ TRANSACTIONS = 24
 
 def follows_input(case: Case) -> bool:
     """Whether its result is a table that depends on neither event time nor the order of sources."""
-    timed = r"TUMBLE|HOP|SESSION|CUMULATE|WITHIN|ASOF|OVER|orders o (LEFT )?JOIN"
+    timed = r"TUMBLE|HOP|SESSION|CUMULATE|WITHIN|ASOF|SYSTEM_TIME|OVER|orders o (LEFT )?JOIN"
     text = case.query.continuous("")
     return case.query.is_table and not case.query.branches and not re.search(timed, text)
 
