@@ -232,3 +232,13 @@ def test_a_producer_may_spell_a_uuid_in_upper_case(db):
 
     assert db.execute("SELECT count(*) FROM t WHERE id = ?", [upper]).fetchall() == [(2,)]
     assert db.execute("SELECT * FROM v").fetchall() == [(upper.lower(), 2)]
+
+
+def test_a_view_keeps_a_uuid_as_its_key(db):
+    key = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+    db.execute("""CREATE TABLE t (id uuid PRIMARY KEY, n int);
+        CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE n > 0""")
+    db.execute("INSERT INTO t VALUES (?, 1)", [key])
+    assert db.execute("SELECT * FROM v WHERE id = ?", [key.upper()]).fetchall() == [(key, 1)]
+    with wellhead.QueryClient(db.bootstrap_servers) as client:
+        assert client.get("v", key) == {"id": key, "n": 1}

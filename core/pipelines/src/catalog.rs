@@ -66,6 +66,9 @@ pub struct Object {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Pipeline {
     pub members: Vec<Member>,
+    /// By name, the ids of the topics that it has created for statements that are removed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub former_topics: BTreeMap<String, String>,
     /// The topics that its DROP deletes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub deleted_topic_ids: BTreeSet<String>,

@@ -106,7 +106,7 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
     let old = session.catalog.get(object.id);
     let is_own = |topic: &str| {
         old.is_some_and(|old| {
-            old.created_topics.contains(topic) && writer_of(topic).is_none()
+            object.created_topics.contains(topic) && writer_of(topic).is_none()
                 || old.output_topics().any(|own| own == topic)
         })
     };

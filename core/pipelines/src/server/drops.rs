@@ -18,15 +18,15 @@ pub fn dropped(
         let stored = session.catalog.live().filter(|o| o.member_of.is_none());
         stored.filter(|o| o.id != object.id && !others.contains(&o.id))
     };
-    let mut topics = Vec::from_iter(object.topic().filter(|_| delete));
-    if object.pipeline.is_some() {
-        // Another object may have adopted the topic of a statement that an edit has removed.
-        let is_adopted = |topic: &str| {
-            object.output_topics().all(|own| own != topic)
-                && remaining().any(|o| uses_topic(o, topic))
-        };
-        topics.extend(pipeline_topics(object).filter(|topic| !is_adopted(topic)));
+    let mut dropped = object.clone();
+    for (topic, id) in object.pipeline.iter().flat_map(|pipeline| &pipeline.former_topics) {
+        let is_adopted = remaining().any(|o| uses_topic(o, topic));
+        if !is_adopted && topic_id(session, topic)?.as_ref() == Some(id) {
+            dropped.created_topics.insert(topic.clone());
+        }
     }
+    let mut topics = Vec::from_iter(object.topic().filter(|_| delete));
+    topics.extend(pipeline_topics(&dropped));
 
     let user = remaining().find(|o| object.names().any(|name| o.uses.contains(name)));
     if let Some(user) =
@@ -44,14 +44,17 @@ pub fn dropped(
     for topic in topics {
         check_is_user_topic(topic)?;
         session.authorize_topic(Operation::Delete, topic)?;
-        ids.extend(session.node.admin(session.caller)?.topic(topic)?.map(|t| t.id.to_string()));
+        ids.extend(topic_id(session, topic)?);
     }
-    let mut dropped = object.clone();
     dropped
         .pipeline
         .iter_mut()
         .for_each(|pipeline| pipeline.deleted_topic_ids.extend(ids.drain(..)));
     Ok(Object { desired: DesiredState::Dropped { delete_topic_id: ids.pop() }, ..dropped })
+}
+
+pub fn topic_id(session: &Session<'_>, topic: &str) -> Result<Option<String>> {
+    Ok(session.node.admin(session.caller)?.topic(topic)?.map(|found| found.id.to_string()))
 }
 
 /// The topics that DROP PIPELINE deletes: those that it has created, but not that of dead letters.

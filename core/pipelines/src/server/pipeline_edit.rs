@@ -11,6 +11,7 @@ use crate::edit::fallback::Refusal;
 use crate::edit::impact::{Action, Impact, checked_plan};
 use std::collections::BTreeMap;
 use wellhead_base::Error;
+use wellhead_session::identity::stored::is_same_definition;
 use wellhead_streams::edit::{MatchRules, OutputEdit, output_edits};
 
 type Edits = BTreeMap<String, OutputEdit>;
@@ -35,7 +36,7 @@ pub fn check(cascade: &Cascade<'_>, job: &mut Impact) -> Result<Vec<String>, Ref
         applications.lost_input_of(&application, &plan, &version, false, is_chosen)
     };
     let declines = job.object.edit.backfill == Some(false);
-    let rules = MatchRules { is_exact: !declines, adds_aggregates: false };
+    let rules = MatchRules::default().exact(!declines);
     let mut edits = output_edits(&was, &plan, rules);
 
     // Only a replay of everything gives a table the rows that no store has, such as closed windows.
@@ -61,20 +62,23 @@ pub fn check(cascade: &Cascade<'_>, job: &mut Impact) -> Result<Vec<String>, Ref
         job.object.edit.is_partial = missing.is_some();
         job.object.edit.has_stale_rows |= declines && !job.output.is_empty();
         if let Some(why) = missing {
-            edits = output_edits(&was, &plan, MatchRules { adds_aggregates: declines, ..rules });
+            edits = output_edits(&was, &plan, rules.adding_aggregates(declines));
             check_totals(job, &edits, why)?;
         } else if replays {
             warnings.extend(check_lookups(&applications, job, &plan)?);
         }
     }
 
-    let catalog = cascade.after.sql_catalog();
+    // A new column of a source reaches `SELECT *`, and its earlier records lack that anyway.
+    let is_edited = !is_same_definition(&old.statement, &job.object.statement);
+    let (catalog, demands) = (cascade.after.sql_catalog(), job.object.edit.backfill == Some(true));
     for (member, topic) in results() {
         let (name, edit) = (&member.name, &edits[topic]);
+        let only_widens = edit.change.as_ref().is_some_and(|c| !c.rows && c.columns == c.added);
         if member.relation.is_stream
             && edit.leaves_old_rows
-            && !declines
-            && catalog.is_materialized_view(name)
+            && (demands || !declines && catalog.is_materialized_view(name))
+            && (is_edited || !only_widens)
         {
             let pipeline = &job.object.name;
             return Err(Refusal::Other(Error::invalid_arg(format!(
@@ -101,7 +105,7 @@ fn check_totals(job: &Impact, edits: &Edits, why: String) -> Result<(), Refusal>
     if let Some((topic, _)) = reset.clone().find(|(_, edit)| edit.is_collateral) {
         return Err(Refusal::Other(Error::invalid_arg(format!(
             "the edit would also compute {topic} again, but {why}. Store the new or changed \
-             statement as a query of its own"
+             statement as a query of its own, under a new name"
         ))));
     }
     match reset.next() {

@@ -231,7 +231,7 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String
 /// Whether the state continues without a replay, once its new aggregates may start empty.
 fn keeps_totals(session: &Session<'_>, job: &Impact) -> bool {
     let old = session.catalog.get(job.object.id).and_then(|old| checked_plan(old));
-    let rules = MatchRules { is_exact: false, adds_aggregates: true };
+    let rules = MatchRules::default().adding_aggregates(true);
     old.zip(job.plan.as_ref()).is_some_and(|(old, new)| {
         output_edits(&old, new, rules).values().all(|edit| edit.replayed_topics.is_empty())
     })

@@ -63,8 +63,10 @@ impl<'a> Session<'a> {
         self.check_may_manage(object)?;
         let (name, stored) = (&object.name, &self.catalog.stored(object).name);
         object.member_of.map_or(Ok(()), |_| {
-            let why =
-                format!("{name} belongs to the pipeline {stored}: apply the statement to that");
+            let why = format!(
+                "{name} belongs to the pipeline {stored}: change or remove it with CREATE OR \
+                 REPLACE PIPELINE, and name {stored} in other statements"
+            );
             Err(Error::invalid_arg(why))
         })
     }

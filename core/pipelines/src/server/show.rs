@@ -4,7 +4,7 @@ use super::session::Session;
 use crate::catalog::{Member, Object, Work, columns_of, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::{Checked, Plan};
 use wellhead_streams::{Field, Type};
@@ -132,6 +132,9 @@ pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
 }
 
 pub fn describe(session: &Session<'_>, name: &str) -> Result<Executed> {
+    if session.catalog.named(name).is_some_and(|o| o.pipeline.is_some() && session.may_manage(o)) {
+        return Err(Error::invalid_arg(format!("{name} is a pipeline: use EXPLAIN {name}")));
+    }
     let scope = session.resolve(&Statement::Describe(name.to_owned()))?;
     let is_topic = scope.relation(name).is_some_and(|relation| relation.schema.is_some());
     let message = scope.provenance(name).filter(|_| is_topic).unwrap_or_default();

@@ -178,3 +178,27 @@ fn an_edit_says_which_earlier_rows_it_cannot_compute() {
         &["copy has its new definition for new rows only"],
     );
 }
+
+#[test]
+fn a_declined_backfill_can_follow_and_a_partial_one_leaves_the_results_in_agreement() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let total = "CREATE TABLE total AS SELECT sum(n) AS n FROM credits;";
+    user.run(&[TRANSFERS, &bank("", &[CREDITS, total])].concat());
+    user.run("INSERT INTO transfers VALUES (1, 2, 1), (1, 2, 3), (2, 1, 2)");
+    assert_eq!(user.table("total"), json!([{"n": 6}]));
+
+    let large = CREDITS.replace("GROUP", "WHERE amount > 1 GROUP");
+    user.says(&bank("WITH (backfill = false)", &[&large, total]), &["new rows only"]);
+    assert_eq!(user.table("total"), json!([{"n": 6}]));
+    user.says(&bank("WITH (backfill = true)", &[&large, total]), &["credits: rebuilt"]);
+    assert_eq!(user.table("total"), json!([{"n": 5}]));
+
+    user.expire("transfers");
+    let doubled = large.replace("sum(amount)", "sum(amount * 2)");
+    let warning = "credits has only the records that its sources still have";
+    user.says(&bank("WITH (backfill = false)", &[&doubled, total]), &[warning]);
+    user.run("INSERT INTO transfers VALUES (1, 2, 10)");
+    assert_eq!(user.table("credits"), json!([{"id": 2, "n": 20}]));
+    assert_eq!(user.table("total"), json!([{"n": 20}]));
+}

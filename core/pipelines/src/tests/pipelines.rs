@@ -12,6 +12,8 @@ pub const DEBITS: &str =
 pub const BALANCES: &str = "CREATE TABLE balances AS \
     SELECT c.id, c.n - d.n AS balance FROM credits c JOIN debits d ON c.id = d.id;";
 pub const BOOKS: &str = "CREATE TABLE books AS SELECT sum(balance) AS total FROM balances;";
+const LOOKUP: &str = "CREATE STREAM paid AS SELECT payer, c.n FROM transfers \
+    JOIN credits FOR SYSTEM_TIME AS OF PROCTIME() c ON payer = c.id;";
 
 pub fn bank(with: &str, statements: &[&str]) -> String {
     format!("CREATE OR REPLACE PIPELINE bank {with} AS BEGIN {} END;", statements.concat())
@@ -67,6 +69,8 @@ fn only_its_pipeline_changes_a_member() {
     }
     user.refused("INSERT INTO large SELECT * FROM transfers", "only the pipeline bank can write");
     user.refused("DROP STREAM transfers", "uses transfers");
+    user.refused("DESCRIBE bank", "use EXPLAIN bank");
+    user.refused(&bank("", &[BOOKS]).replace("bank", "debits"), "exists: use another name");
     user.refused("TERMINATE bank", "bank is a pipeline: DROP PIPELINE bank");
 
     let by_payer =
@@ -77,7 +81,16 @@ fn only_its_pipeline_changes_a_member() {
         ("", &[CREDITS, CREDITS], "the pipeline already has the name credits"),
         ("", &[BALANCES, CREDITS], "reads only earlier ones, and not credits"),
         ("", &[CREDITS, &twin], "two statements of bank write the topic credits"),
-        ("", &[large], "ids uses credits: keep its statement, or DROP VIEW ids first"),
+        (
+            "",
+            &[large],
+            "ids uses credits: keep its statement until that is edited, or DROP VIEW ids",
+        ),
+        ("", &[&BOOKS.replace("balances", "credits")], "the edit removes credits, but"),
+        ("", &[&CREDITS.replace(" AS S", " WITH (partitions = 0) AS S")], "must be at least 1"),
+        ("", &[&CREDITS.replace(" AS S", " WITH (memory = '9M') AS S")], "after the name of the"),
+        ("", &[CREDITS, LOOKUP], "cannot look up an aggregate of the same"),
+        ("WITH (backfill = true)", &[CREDITS, &large.replace('9', "8")], "large only appends"),
         ("", &[&by_payer], "give credits another name"),
         ("WITH (instances = 2)", &[CREDITS], "a pipeline has one instance"),
         ("WITH (topic = 't')", &[CREDITS], "CREATE PIPELINE has no option topic"),
@@ -100,4 +113,36 @@ fn a_diamond_of_separate_queries_names_the_pipeline() {
     user.run(&renamed(&bank("", &[CREDITS, DEBITS])));
     let said = user.run(&renamed(BALANCES).replace("balances", "net")).message;
     assert!(said.starts_with("Created table net") && !said.contains("Warning"), "{said}");
+}
+
+#[test]
+fn a_pipeline_owns_the_topic_of_a_removed_statement_and_not_its_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let all = bank("", &[CREDITS, DEBITS, BALANCES]);
+    user.run(&[TRANSFERS, &all, "INSERT INTO transfers VALUES (1, 2, 3)"].concat());
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.run(&bank("", &[CREDITS]));
+    user.client.catch_up(TIMEOUT).unwrap();
+
+    user.run("CREATE STREAM debits (n int); DROP STREAM debits DELETE TOPIC");
+    user.run("CREATE STREAM debits (n int) WITH (partitions = 1); INSERT INTO debits VALUES (7)");
+    user.run("DROP STREAM debits");
+    user.refused(&all, "the topic debits has records");
+    user.run("DROP PIPELINE bank DELETE TOPIC");
+    until("the clean-up", || user.query_resources().is_empty());
+    until("the deletion", || !user.topics().contains(&"balances".to_owned()));
+    assert_eq!(user.values("debits"), [r#"{"n":7}"#]);
+}
+
+#[test]
+fn a_view_of_all_columns_follows_a_new_column_of_its_source() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    let copy = "CREATE MATERIALIZED VIEW copy AS SELECT * FROM transfers;";
+    user.run(&[TRANSFERS, &bank("", &[copy])].concat());
+    user.says(
+        "CREATE OR REPLACE STREAM transfers (payer int, payee int, amount int, note string)",
+        &["copy has its new definition for new rows only"],
+    );
 }

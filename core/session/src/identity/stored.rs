@@ -104,7 +104,8 @@ pub fn is_same_definition(a: &str, b: &str) -> bool {
             Statement::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
             Statement::CreatePipeline(pipeline) => {
                 let texts = pipeline.statements.iter().map(|s| recorded::text(&s.statement));
-                return Some(texts.collect::<Vec<_>>().join(";"));
+                let texts = texts.collect::<Vec<_>>().join(";");
+                return Some(format!("{:?} {texts}", pipeline.with));
             }
             Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } => {
                 *if_not_exists = false;

@@ -12,6 +12,8 @@ impl TokenCursor<'_> {
         if self.accept_all(&["DROP", "PIPELINE"]) {
             let if_exists = self.accept_all(&["IF", "EXISTS"]);
             let name = self.name("a pipeline")?;
+            // It always deletes its topics.
+            self.accept_all(&["DELETE", "TOPIC"]);
             let cascade = !self.accept("RESTRICT") && self.accept("CASCADE");
             return Ok(Some(Statement::DropPipeline { name, if_exists, cascade }));
         }

@@ -26,6 +26,7 @@ pub const NEVER_SYNCED: i64 = -1;
 
 /// The configs that bound what the cleaner has done to a topic.
 #[derive(Clone, Copy)]
+#[non_exhaustive]
 pub struct CleanupPolicy {
     pub compacts: bool,
     pub min_lag_ms: i64,

@@ -21,11 +21,22 @@ pub enum StoreChange {
 
 /// Which recorded stores may continue. The default is that of programs.
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct MatchRules {
     /// Other filters or functions before a store make it another store.
     pub is_exact: bool,
     /// An aggregate of a stream may gain columns, which start empty, if it keeps any.
     pub adds_aggregates: bool,
+}
+
+impl MatchRules {
+    pub fn exact(self, is_exact: bool) -> MatchRules {
+        MatchRules { is_exact, ..self }
+    }
+
+    pub fn adding_aggregates(self, adds_aggregates: bool) -> MatchRules {
+        MatchRules { adds_aggregates, ..self }
+    }
 }
 
 /// Returns the name and change of each store, in the order of [`super::describe`]. A recorded store

@@ -128,6 +128,10 @@ fn free_key_names(plan: &mut Plan, at: &mut Relation, items: &mut [(String, Expr
         match items.iter_mut().find(|(name, _)| *name == field.name) {
             None => {}
             Some((_, e)) if *without_coalesce(e) == old => *e = old.clone(),
+            // Each reader normalizes a UUID again.
+            Some((_, e)) if arguments(e, "_pg_uuid").is_some_and(|of| of == [old.clone()]) => {
+                *e = old.clone();
+            }
             Some(_) => {
                 name = unique(format!("{RENAMED_KEY}{name}"), |n| at.schema.index(n).is_some());
                 for (_, e) in items.iter_mut() {

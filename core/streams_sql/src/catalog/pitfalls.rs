@@ -21,16 +21,21 @@ pub(super) fn of_query(
 
     let mut compares_clock = false;
     copy.query.visit_expressions(&mut |e| e.walk(&mut |part| compares_clock |= compares_now(part)));
-    let samples_clock = backend::upstream(plan, rows.node)
-        .0
-        .nodes
-        .iter()
-        .any(|node| matches!(node.op, NodeOp::ProcessingTime { .. }));
+    let (own, _) = backend::upstream(plan, rows.node);
+    let samples_clock = own.nodes.iter().any(|n| matches!(n.op, NodeOp::ProcessingTime { .. }));
     if compares_clock && samples_clock && is_maintained && cx.target != Some(Kind::Stream) {
         warnings.push(
             "a comparison with now() is made once, when a row arrives, so no row leaves the result \
              as time passes. Create a materialized view through a connection, or compare with \
              now() where the result is read"
+                .to_owned(),
+        );
+    }
+
+    if looks_up_aggregate(&own) {
+        warnings.push(
+            "the join looks up an aggregate of the same query, whose changes the rows of a backlog \
+             miss: store the aggregate as a query of its own"
                 .to_owned(),
         );
     }
@@ -60,6 +65,19 @@ fn compares_now(e: &Expr) -> bool {
         e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
     }
     found
+}
+
+/// Whether a stream looks up a table that an aggregate of the same plan computes. That emits its
+/// rows at the end of a step, after the stream's rows of that step have been joined.
+pub(super) fn looks_up_aggregate(plan: &Plan) -> bool {
+    let is_table = |node| backend::output(plan, node).is_ok_and(|(_, is_table)| is_table);
+    let mut aggregates = Vec::new();
+    plan.nodes.iter().any(|node| {
+        let has_aggregate = node.inputs.iter().any(|input| aggregates[*input]);
+        aggregates.push(has_aggregate || matches!(node.op, NodeOp::Aggregate(_)));
+        matches!((&node.op, &node.inputs[..]), (NodeOp::Join(_), &[left, right])
+            if aggregates[right] && !is_table(left) && is_table(right))
+    })
 }
 
 /// For a materialized view, whose nodes begin at `first_node`.
@@ -132,6 +150,7 @@ mod tests {
             (view, "city, sum(n) FROM o JOIN c ON cid = id GROUP BY city", ""),
             (view, "n, city FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id", ""),
             (stream, "n, city FROM o JOIN c ON cid = id", ""),
+            (stream, "b.n FROM o JOIN best FOR SYSTEM_TIME AS OF PROCTIME() b USING (cid)", "an aggregate"),
             (view, "string_agg(cid, ',') FROM best", "does not keep the order"),
             (view, "* FROM best ORDER BY n DESC LIMIT 3", ""),
             (view, "sum(n) FROM best", ""),

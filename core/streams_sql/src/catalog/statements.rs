@@ -33,7 +33,17 @@ pub fn execute_after(
     plan: &mut released::Plan,
     statement: &Statement,
 ) -> Result<Vec<String>> {
-    Plan::edit(plan, |plan| catalog.execute_in(plan, statement))?;
+    Plan::edit(plan, |plan| {
+        catalog.execute_in(plan, statement)?;
+        if super::pitfalls::looks_up_aggregate(plan) {
+            return Err(Error::invalid_arg(
+                "a statement cannot look up an aggregate of the same pipeline, because the rows of \
+                 a backlog would miss its changes: use a regular join, or store the aggregate as a \
+                 query of its own",
+            ));
+        }
+        Ok(())
+    })?;
     Ok(catalog.warnings.clone())
 }
 

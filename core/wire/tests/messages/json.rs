@@ -489,7 +489,7 @@ from_json!(wellhead_wire::messages::write_share_group_state_response::WriteShare
 from_json!(wellhead_wire::messages::write_share_group_state_response::WriteStateResult { topic_id: "topicId", partitions: "partitions" });
 from_json!(wellhead_wire::messages::write_share_group_state_response::PartitionResult { partition: "partition", error_code: "errorCode", error_message: "errorMessage" });
 from_json!(wellhead_wire::messages::write_txn_markers_request::WriteTxnMarkersRequest { markers: "markers" });
-from_json!(wellhead_wire::messages::write_txn_markers_request::WritableTxnMarker { producer_id: "producerId", producer_epoch: "producerEpoch", transaction_result: "transactionResult", topics: "topics", coordinator_epoch: "coordinatorEpoch", transaction_version: "transactionVersion" });
+from_json!(wellhead_wire::messages::write_txn_markers_request::WritableTxnMarker { producer_id: "producerId", producer_epoch: "producerEpoch", transaction_result: "transactionResult", topics: "topics", coordinator_epoch: "coordinatorEpoch", transaction_version: "transactionVersion", timestamp: "timestamp" });
 from_json!(wellhead_wire::messages::write_txn_markers_request::WritableTxnMarkerTopic { name: "name", partition_indexes: "partitionIndexes" });
 from_json!(wellhead_wire::messages::write_txn_markers_response::WriteTxnMarkersResponse { markers: "markers" });
 from_json!(wellhead_wire::messages::write_txn_markers_response::WritableTxnMarkerResult { producer_id: "producerId", topics: "topics" });

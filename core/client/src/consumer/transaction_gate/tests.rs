@@ -1,3 +1,5 @@
+//! The gate, with batches that arrive in any order of their partitions.
+
 use super::*;
 use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
 use wellhead_base::env::Rng;

@@ -4,14 +4,15 @@
 //! It has neither optimizations nor pruned tables. Both depend on the whole plan, so a new
 //! statement could make the stores of the others useless.
 
-use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
+use super::{Compiled, Compiler, QUERY_OPTIONS, parse_backfill, parse_disk, parse_max_ahead, take};
 use crate::catalog::{Job, Member, Object, Pipeline};
 use crate::server::{dead_letters, drops, shadowing};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::{CreatePipeline, Parsed, Statement};
-use wellhead_streams::TableColumns;
 use wellhead_streams::plan::{Plan, Source};
+use wellhead_streams::sql::Options;
+use wellhead_streams::{Scalar, TableColumns};
 use wellhead_streams_sql::{OptimizerVersion, execute_after, inputs, reads};
 
 impl Compiler<'_> {
@@ -22,6 +23,11 @@ impl Compiler<'_> {
             let why = "CREATE PIPELINE needs wellhead.version 5: upgrade all nodes, then run \
                        `wellhead cluster finalize`";
             return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
+        }
+        if let Some(other) = self.session.catalog.named(&name).filter(|o| o.pipeline.is_none()) {
+            shadowing::check_use(self.session.node, self.session.caller, other)?;
+            let why = format!("the {} {name} already exists: use another name", other.kind());
+            return Err(Error::invalid_arg(why));
         }
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
             return Ok(Compiled::Exists(name));
@@ -65,10 +71,16 @@ impl Compiler<'_> {
         self.catalog.plan_once();
         self.catalog.allow_clock_filters();
 
+        let mut removed: Vec<_> =
+            old.iter().flat_map(|old| old.members()).map(|m| &*m.name).collect();
+        for name in statements.iter().filter_map(|parsed| parsed.statement.created_name()) {
+            removed.retain(|old| !old.eq_ignore_ascii_case(name));
+        }
+
         let (mut plan, mut defined) = (Plan::default(), Vec::new());
         while !statements.is_empty() {
             let Parsed { mut statement, position, .. } = statements.remove(0);
-            let added = check_order(&statement, &statements).and_then(|()| {
+            let added = check_inputs(&statement, &statements, &removed).and_then(|()| {
                 let name = self.member_name(object, &mut statement)?;
                 Ok((name, self.add_member(&mut plan, &statement, &running)?))
             });
@@ -83,7 +95,30 @@ impl Compiler<'_> {
         }
         object.uses.retain(|name| members.iter().all(|member| member.name != *name));
         object.pipeline = Some(Pipeline { members, ..Pipeline::default() });
+        old.map_or(Ok(()), |old| self.track_topics(old, object))?;
         Ok(plan)
+    }
+
+    /// The topic of a removed statement stays the pipeline's until another one takes its name.
+    fn track_topics(&self, old: &Object, new: &mut Object) -> Result<()> {
+        let mut former =
+            old.pipeline.iter().flat_map(|p| p.former_topics.clone()).collect::<BTreeMap<_, _>>();
+        let outputs: BTreeSet<String> = new.output_topics().map(str::to_owned).collect();
+        for topic in old.output_topics().filter(|topic| !outputs.contains(*topic)) {
+            if new.created_topics.remove(topic) {
+                former
+                    .extend(drops::topic_id(self.session, topic)?.map(|id| (topic.to_owned(), id)));
+            }
+        }
+        for topic in outputs {
+            if let Some(id) = former.remove(&topic)
+                && drops::topic_id(self.session, &topic)? == Some(id)
+            {
+                new.created_topics.insert(topic);
+            }
+        }
+        new.pipeline.as_mut().expect("it is a pipeline").former_topics = former;
+        Ok(())
     }
 
     /// Checks the name and the options of a statement. A member keeps the spelling of its name.
@@ -94,6 +129,7 @@ impl Compiler<'_> {
             unreachable!("the parser accepts no other statement")
         };
         self.inline_files(with)?;
+        check_member_options(with)?;
         let stored = self.session.catalog.named(name);
         if let Some(other) =
             stored.filter(|o| ![Some(o.id), o.member_of].contains(&Some(pipeline.id)))
@@ -147,8 +183,10 @@ impl Compiler<'_> {
             let mut others = self.session.catalog.live().filter(|o| o.member_of.is_none());
             if let Some(user) = others.find(|other| other.uses.contains(&removed.name)) {
                 let (name, removal) = (&removed.name, drops::removal(&self.session.catalog, user));
-                let why =
-                    format!("{} uses {name}: keep its statement, or {removal} first", user.name);
+                let why = format!(
+                    "{} uses {name}: keep its statement until that is edited, or {removal} first",
+                    user.name
+                );
                 return Err(Error::invalid_arg(why));
             }
         }
@@ -156,12 +194,29 @@ impl Compiler<'_> {
     }
 }
 
-/// Otherwise the name of a later statement could mean its topic.
-fn check_order(statement: &Statement, later: &[Parsed]) -> Result<()> {
+/// A topic that cannot be created would stop all statements.
+fn check_member_options(with: &Options) -> Result<()> {
+    for (option, value) in with {
+        if QUERY_OPTIONS.contains(&option.as_str()) {
+            let why = format!("the option {option} belongs after the name of the pipeline");
+            return Err(Error::invalid_arg(why));
+        } else if option == "partitions" && matches!(value, Scalar::Int(..1)) {
+            return Err(Error::invalid_arg("the option partitions must be at least 1"));
+        }
+    }
+    Ok(())
+}
+
+/// Otherwise the name of a later or removed statement could mean its topic.
+fn check_inputs(statement: &Statement, later: &[Parsed], removed: &[&str]) -> Result<()> {
     let names = later.iter().map(|parsed| &parsed.statement).chain([statement]);
-    for name in names.filter_map(Statement::created_name) {
+    for name in names.filter_map(Statement::created_name).chain(removed.iter().copied()) {
         if let Some((_, at)) = inputs(statement).iter().find(|i| i.0.eq_ignore_ascii_case(name)) {
-            let why = format!("a statement of a pipeline reads only earlier ones, and not {name}");
+            let why = if removed.contains(&name) {
+                format!("the edit removes {name}, but a statement of the pipeline still reads it")
+            } else {
+                format!("a statement of a pipeline reads only earlier ones, and not {name}")
+            };
             return Err(at.annotate(&Error::invalid_arg(why)));
         }
     }

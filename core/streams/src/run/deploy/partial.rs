@@ -8,11 +8,21 @@ use crate::run::commit_metadata::consumed;
 use crate::run::manifest::PartialState;
 use crate::run::ranges::partitions_of;
 use crate::run::source_table::SourceTable;
-use crate::run::table_sinks::table_sinks;
+use crate::run::table_sinks::{evicts_rows, table_sinks};
 use wellhead_base::Result;
-use wellhead_streams_plan::{NodeKind, Source, SourceKind};
+use wellhead_streams_plan::{Checked, NodeKind, Source, SourceKind};
 
 impl Deployer<'_> {
+    pub(super) fn is_pipeline(&self) -> bool {
+        self.connection.cluster.supervision().is_some_and(|node| node.is_pipeline)
+    }
+
+    /// Whether a table's sink gets the rows of its state even if that is partial. The results of a
+    /// pipeline must agree, and its later statements see only the state.
+    pub(super) fn mirrors_state(&self, plan: &Checked, sink: usize) -> bool {
+        self.is_pipeline() && !evicts_rows(plan, plan.sink_input(sink))
+    }
+
     /// Updates `Manifest::partial_state`. An entry stays until its sink is empty or deleted.
     pub(super) fn record_partial_state(
         &self,
@@ -22,6 +32,9 @@ impl Deployer<'_> {
         for (at, sink) in table_sinks(&target.plan) {
             let recorded = target.manifest.partial_state.remove(&sink.topic);
             let Some(&count) = observed.topics.get(&sink.topic) else { continue };
+            if self.mirrors_state(&target.plan, at) {
+                continue;
+            }
             let found = self.partial_state(observed, target, at, &sink.topic)?;
             let Some(partial) = recorded.max(found) else { continue };
             let extents = self.connection.log_extents(partitions_of(&sink.topic, count))?;

@@ -44,15 +44,14 @@ impl<'a> Reconciler<'a> {
     ) -> Reconciler<'a> {
         let (plan, mut sinks) = (&target.plan, BTreeMap::<_, Vec<_>>::new());
         table_sinks(plan).for_each(|(at, sink)| sinks.entry(&sink.topic).or_default().push(at));
-        let node = deployer.connection.cluster.supervision();
-        let is_pipeline = node.is_some_and(|node| node.is_pipeline);
         sinks.retain(|topic, nodes| {
             let rebuilt = target.rebuilt_above(nodes);
             if !rebuilt.is_empty() {
                 // Results from a part of the input must not replace those from all of it.
                 return deployer.config.rebuild != Rebuild::Partial
                     || rebuilt.iter().all(|store| target.is_seeded(store))
-                    || is_pipeline && !observed.recorded.sinks.contains_key(*topic);
+                    || deployer.is_pipeline() && !observed.recorded.sinks.contains_key(*topic)
+                    || nodes.iter().all(|at| deployer.mirrors_state(plan, *at));
             }
             target.outdated_sinks.contains(*topic)
         });

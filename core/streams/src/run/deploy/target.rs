@@ -178,10 +178,9 @@ impl TargetState {
         observed: &ObservedState,
         sample: &mut Sampler<'_>,
     ) -> Result<TargetState> {
-        let rules = MatchRules {
-            is_exact: node.is_some_and(|node| node.is_pipeline && node.backfills),
-            adds_aggregates: node.is_some() && config.rebuild == Rebuild::Partial,
-        };
+        let rules = MatchRules::default()
+            .exact(node.is_some_and(|node| node.is_pipeline && node.backfills))
+            .adding_aggregates(node.is_some() && config.rebuild == Rebuild::Partial);
         let mut target = TargetState::placed(program, observed, rules, sample)?;
         target.may_seed = node.is_some_and(|node| node.is_pipeline) || rules.adds_aggregates;
         // Only now, because a table that has to be repartitioned is an ordinary store.

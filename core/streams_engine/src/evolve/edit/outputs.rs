@@ -1,4 +1,4 @@
-//! Predicts what a deployment does for each result of an edited plan, without a new `state.version`.
+//! Predicts what a deployment does for each result of an edited plan, if `state.version` stays.
 
 use super::{InputChanges, OutputChange, results, source_of};
 use crate::evolve::seeds::{has_all_rows, has_computed_store};
