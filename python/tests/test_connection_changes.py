@@ -242,3 +242,13 @@ def test_a_view_keeps_a_uuid_as_its_key(db):
     assert db.execute("SELECT * FROM v WHERE id = ?", [key.upper()]).fetchall() == [(key, 1)]
     with wellhead.QueryClient(db.bootstrap_servers) as client:
         assert client.get("v", key) == {"id": key, "n": 1}
+
+
+def test_a_row_is_looked_up_by_its_uuid(db):
+    key = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+    db.execute("CREATE TABLE t (id uuid PRIMARY KEY, n int); CREATE TABLE visits (id uuid)")
+    db.execute("INSERT INTO t VALUES (?, 1)", [key])
+    db.execute("""CREATE MATERIALIZED VIEW v AS
+        SELECT n FROM visits JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON visits.id = t.id""")
+    db.execute("INSERT INTO visits VALUES (?)", [key.upper()])
+    assert db.execute("SELECT n FROM v").fetchall() == [(1,)]

@@ -249,7 +249,12 @@ impl CommitLog {
         if self.writable == Some(false) || self.is_writable() && exists {
             return Ok(());
         }
-        let missing = (!exists).then(|| topics::commit_topic(config));
+        let mut missing = (!exists).then(|| topics::commit_topic(config));
+        // The record of a pipeline repeats itself for each statement.
+        let is_pipeline = connection.cluster.supervision().is_some_and(|node| node.is_pipeline);
+        if let Some(topic) = missing.as_mut().filter(|_| is_pipeline) {
+            topic.configs.push(("compression.type".to_owned(), "zstd".to_owned()));
+        }
         let opened = topics::create(connection.cluster, missing.as_slice())
             .and_then(|()| self.send(writer, b"probe", None))
             .and_then(|()| writer.flush())

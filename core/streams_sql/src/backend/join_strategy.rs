@@ -2,7 +2,7 @@
 
 use super::block::Block;
 use super::relation::checked;
-use super::scope::{Demand, Scope, without_coalesce};
+use super::scope::{Demand, Scope, stored_uuid, without_coalesce};
 use super::{Relation, clock};
 use crate::expr::{Expr, PROCTIME, call, case, col, lit};
 use crate::plan::{How, Matches, NodeOp, Plan, TimeAttribute};
@@ -244,6 +244,13 @@ impl JoinPlanner<'_> {
     fn temporal(&mut self, plan: &Plan, scope: &Scope<'_>) -> Result<Strategy> {
         let join = self.clause.join;
         let (name, global) = (&join.right.qualifier, self.right.rows.global);
+        let key = key_of(&self.right.rows.schema);
+        for pair in &mut self.keys {
+            if let Some(stored) = stored_uuid(&pair.right).filter(|e| key.contains(e)) {
+                pair.right = stored.clone();
+            }
+        }
+
         let fail = |why: String| Err(Error::invalid_arg(why));
         if self.left.rows.table && global {
             return fail(format!(

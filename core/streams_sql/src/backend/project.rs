@@ -2,7 +2,7 @@
 
 use super::block::Block;
 use super::relation::{unchanged, unique};
-use super::scope::{Scope, rename, without_coalesce};
+use super::scope::{Scope, rename, stored_uuid, without_coalesce};
 use super::{Items, Relation, sets};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::{NodeOp, Plan, RENAMED_KEY};
@@ -129,9 +129,7 @@ fn free_key_names(plan: &mut Plan, at: &mut Relation, items: &mut [(String, Expr
             None => {}
             Some((_, e)) if *without_coalesce(e) == old => *e = old.clone(),
             // Each reader normalizes a UUID again.
-            Some((_, e)) if arguments(e, "_pg_uuid").is_some_and(|of| of == [old.clone()]) => {
-                *e = old.clone();
-            }
+            Some((_, e)) if stored_uuid(e) == Some(&old) => *e = old.clone(),
             Some(_) => {
                 name = unique(format!("{RENAMED_KEY}{name}"), |n| at.schema.index(n).is_some());
                 for (_, e) in items.iter_mut() {

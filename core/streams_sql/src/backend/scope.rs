@@ -275,3 +275,8 @@ pub(super) fn without_coalesce(e: &Expr) -> &Expr {
         _ => e,
     }
 }
+
+/// The stored text of a UUID, which is a record's key if its column is.
+pub(super) fn stored_uuid(e: &Expr) -> Option<&Expr> {
+    arguments(e, "_pg_uuid")?.first()
+}

@@ -150,7 +150,11 @@ mod tests {
             (view, "city, sum(n) FROM o JOIN c ON cid = id GROUP BY city", ""),
             (view, "n, city FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id", ""),
             (stream, "n, city FROM o JOIN c ON cid = id", ""),
-            (stream, "b.n FROM o JOIN best FOR SYSTEM_TIME AS OF PROCTIME() b USING (cid)", "an aggregate"),
+            (
+                stream,
+                "b.n FROM o JOIN best FOR SYSTEM_TIME AS OF PROCTIME() b USING (cid)",
+                "an aggregate",
+            ),
             (view, "string_agg(cid, ',') FROM best", "does not keep the order"),
             (view, "* FROM best ORDER BY n DESC LIMIT 3", ""),
             (view, "sum(n) FROM best", ""),
