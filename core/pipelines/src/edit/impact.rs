@@ -37,7 +37,7 @@ pub struct Impact {
     pub breaks_schema: bool,
     /// The query for whose sake it is refilled, if that is another one.
     pub refilled_for: Option<Obstacle>,
-    /// What becomes of each statement of a pipeline.
+    /// What becomes of each statement of a pipeline, or what a webhook will post.
     pub details: Vec<String>,
 }
 

@@ -136,6 +136,14 @@ pub fn assess(
         refill::check(session, writers)?;
     }
 
+    for at in 0..jobs.len() {
+        let (reader, posts) = (&jobs[at], |o: &Object| o.is_sink() && !(edit.needs_rows)(o));
+        let changes_rows = |w: &Impact| w.is_table() && w.backfills && w.output.rows;
+        if jobs.iter().any(|w| reader.reads(w) && changes_rows(w)) && posts(&reader.object) {
+            jobs[at].details.push("it posts the earlier rows that the edit changes".to_owned());
+        }
+    }
+
     for job in &jobs {
         let (id, is_replaced) = (job.object.id, cascade.is_replaced(&job.object));
         let obstacle = fallbacks.new_rows_only.get(&id);

@@ -202,3 +202,23 @@ fn a_declined_backfill_can_follow_and_a_partial_one_leaves_the_results_in_agreem
     assert_eq!(user.table("credits"), json!([{"id": 2, "n": 20}]));
     assert_eq!(user.table("total"), json!([{"n": 20}]));
 }
+
+#[test]
+fn a_dry_run_says_that_a_webhook_will_post_earlier_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let receiver = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", receiver.local_addr().unwrap());
+    let properties =
+        [("wellhead.queries.enable", "false"), ("wellhead.connection.pager.url", &url)];
+    let (_broker, user) = open(directory.path(), &properties);
+    let alerts = |columns, limit| {
+        let query = format!("SELECT {columns} FROM credits WHERE n > {limit}");
+        bank("", &[CREDITS, &format!("CREATE TABLE alerts AS {query};")])
+    };
+    let sink = "CREATE SINK paging FROM alerts WITH (connection = 'pager', from = 'earliest')";
+    user.run(&[TRANSFERS, &alerts("id, n", 9), sink].concat());
+
+    let posts = |script| user.run(&format!("EXPLAIN {script}")).message.contains("it posts the");
+    assert!(posts(alerts("id, n", 5)));
+    assert!(!posts(alerts("id, n, n * 2 AS twice", 9)));
+}
