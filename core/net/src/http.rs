@@ -6,6 +6,8 @@
 mod client;
 #[cfg(feature = "http-server")]
 pub mod server;
+#[cfg(feature = "tls")]
+pub mod socket;
 #[cfg(test)]
 mod tests;
 #[cfg(feature = "tls")]

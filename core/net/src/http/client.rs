@@ -1,5 +1,6 @@
 //! An HTTP client for signed binary requests, such as S3's.
 
+use super::socket::SocketConnector;
 use super::{BODY_BYTES_MAX, HttpEndpoint, STEP_TIMEOUT, transport};
 use crate::tls;
 use std::io::{self, ErrorKind, Read};
@@ -7,10 +8,10 @@ use std::time::Duration;
 use ureq::Agent;
 use ureq::http::{Method, Request, Response};
 use ureq::unversioned::resolver::DefaultResolver;
-use ureq::unversioned::transport::{Connector, TcpConnector};
+use ureq::unversioned::transport::Connector;
 use wellhead_base::{Code, Error};
 
-/// The longest wait for the response headers. A store may copy a large object first.
+/// The longest wait for the response headers.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// As many as a bucket has requests in flight, so that none of them has to connect again.
 const IDLE_CONNECTIONS_MAX: usize = 64;
@@ -25,8 +26,14 @@ pub struct HttpClient {
 }
 
 impl HttpClient {
-    /// `timeout` bounds each whole request. Without `trusted`, the system's CAs apply.
-    pub fn new(endpoint: HttpEndpoint, trusted: Option<tls::Client>, timeout: Duration) -> Self {
+    /// `timeout` bounds each whole request. Without it, a request that has connected runs until its
+    /// [`super::socket::Observer`] abandons it. Without `trusted`, the system's CAs apply.
+    pub fn new(
+        endpoint: HttpEndpoint,
+        trusted: Option<tls::Client>,
+        timeout: impl Into<Option<Duration>>,
+    ) -> Self {
+        let timeout = timeout.into();
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .user_agent("wellhead")
@@ -34,11 +41,11 @@ impl HttpClient {
             .max_redirects(0)
             .max_idle_connections(IDLE_CONNECTIONS_MAX)
             .max_idle_connections_per_host(IDLE_CONNECTIONS_MAX)
-            .timeout_connect(Some(STEP_TIMEOUT))
-            .timeout_recv_response(Some(RESPONSE_TIMEOUT))
-            .timeout_global(Some(timeout))
+            .timeout_connect(timeout.and(Some(STEP_TIMEOUT)))
+            .timeout_recv_response(timeout.and(Some(RESPONSE_TIMEOUT)))
+            .timeout_global(timeout)
             .build();
-        let connector = ().chain(TcpConnector::default()).chain(transport::TlsConnector(trusted));
+        let connector = SocketConnector.chain(transport::TlsConnector(trusted));
         let agent = Agent::with_parts(config, connector, DefaultResolver::default());
         HttpClient { endpoint, agent }
     }

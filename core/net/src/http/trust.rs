@@ -21,7 +21,7 @@ pub fn tls_client(ca_location: Option<&str>, settings: ClientSettings) -> Result
 pub fn http_client(
     endpoint: &HttpEndpoint,
     ca_location: Option<&str>,
-    timeout: Duration,
+    timeout: impl Into<Option<Duration>>,
 ) -> Result<HttpClient> {
     let tls = (!endpoint.is_plain()).then(|| tls_client(ca_location, ClientSettings::default()));
     Ok(HttpClient::new(endpoint.clone(), tls.transpose()?, timeout))
