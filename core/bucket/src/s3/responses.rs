@@ -7,12 +7,16 @@ use object_store::client::{
     self, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use std::fmt;
+use std::time::Duration;
 use ureq::http::header::IF_NONE_MATCH;
 use ureq::http::{Method, StatusCode};
 use wellhead_base::{Code, Error};
 
 /// S3's largest object from one upload.
 const OBJECT_BYTES_MAX: u64 = 5 << 30;
+/// Delays the retry of a 429. Cloudflare R2 allows one write per name and second, and the check for
+/// conditional writes makes two.
+const RATE_LIMIT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A transport that returns every unsuccessful response as a [`Rejection`].
 #[derive(Clone, Debug)]
@@ -33,6 +37,10 @@ impl HttpService for CheckedTransport {
         let is_download = method == Method::GET && !is_listing;
         let response = self.0.send(request, is_download.then_some(OBJECT_BYTES_MAX)).await?;
         let status = response.status();
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            tokio::time::sleep(RATE_LIMIT_BACKOFF).await;
+        }
+
         if !status.is_success() {
             let summary = summarize(response.body());
             let rejection = Rejection { method, is_conditional, status, summary };
