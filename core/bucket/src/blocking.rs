@@ -4,8 +4,8 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 use wellhead_base::{Code, Error, Result};
 
-/// The most blocking calls at once. A call cannot be cancelled, so without this bound a hung store
-/// would take every blocking thread of the runtime, which the log also needs.
+/// The most blocking calls at once. A file operation cannot be cancelled, so without this bound a
+/// hung store would take every blocking thread of the runtime, which the log also needs.
 pub const CALLS_MAX: usize = 64;
 
 /// One store's share of the current runtime's blocking threads.

@@ -3,13 +3,17 @@
 //! - `connection`, `options`: the operator's settings, which the sinks share.
 //! - `store`: the implementation of [`Bucket`], over a `folder` or `s3`.
 //! - `blocking`: keeps their work off the runtime's workers.
+//! - `progress`, `drain`: end a call that has stalled, but none that is merely slow.
 
 #[cfg(feature = "folder")]
 mod blocking;
 pub mod connection;
 #[cfg(feature = "folder")]
+mod drain;
+#[cfg(feature = "folder")]
 mod folder;
 pub mod options;
+mod progress;
 #[cfg(feature = "s3")]
 mod s3;
 #[cfg(feature = "folder")]
@@ -19,6 +23,7 @@ mod tests;
 
 #[cfg(feature = "folder")]
 pub use folder::Purpose;
+pub use progress::idle_timeout;
 #[cfg(feature = "folder")]
 pub use store::Store;
 
@@ -27,10 +32,6 @@ pub use futures_core::future::BoxFuture;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-
-/// The longest time for one operation, including its retries and the transfer of a whole object.
-#[cfg(feature = "folder")]
-const OPERATION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(300);
 
 /// Immutable objects with names such as `a/b/c`. Reads and listings see every completed write.
 ///

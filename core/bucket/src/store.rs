@@ -1,14 +1,22 @@
 //! A folder or a bucket: validates names, sets deadlines, and names the object in each error.
 
-use crate::OPERATION_TIMEOUT;
 use crate::blocking::Threads;
+use crate::drain::while_draining;
 use crate::folder::{Folder, Purpose};
 use crate::options::Options;
+use crate::progress::{Progress, idle_timeout};
 use crate::{BoxFuture, Bucket};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+
+/// The longest time without progress for a request to S3.
+#[cfg(feature = "s3")]
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for work that shows no progress: a file operation, or a copy within the store.
+const OPAQUE_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A [`Bucket`] with the additional operations of the Parquet sink.
 pub struct Store {
@@ -49,14 +57,7 @@ impl Store {
     }
 
     pub async fn exists(&self, name: &str) -> Result<bool> {
-        self.run("find", name, |name| async move {
-            match &self.backend {
-                Backend::Folder(f) => self.in_folder(f, move |f| f.exists(&name)).await,
-                #[cfg(feature = "s3")]
-                Backend::S3(s3) => s3.exists(&name).await,
-            }
-        })
-        .await
+        self.run("find", name, |name| self.find(name)).await
     }
 
     /// Renames a file, or copies an object. Succeeds if `from` does not exist.
@@ -98,11 +99,35 @@ impl Store {
     ) -> Result<T> {
         let is_root = verb == "list" && name.is_empty();
         let run = async { operation(if is_root { String::new() } else { validated(name)? }).await };
-        let result = tokio::time::timeout(OPERATION_TIMEOUT, run).await.unwrap_or_else(|_| {
-            let message = format!("the store did not respond within {OPERATION_TIMEOUT:?}");
-            Err(Error::new(Code::TIMED_OUT, message))
+        let limit = match self.backend {
+            Backend::Folder(_) => OPAQUE_IDLE_TIMEOUT,
+            #[cfg(feature = "s3")]
+            Backend::S3(_) if verb == "publish" => OPAQUE_IDLE_TIMEOUT,
+            #[cfg(feature = "s3")]
+            Backend::S3(_) => IDLE_TIMEOUT,
+        };
+
+        let result = idle_timeout(limit, run).await.unwrap_or_else(|| {
+            Err(Error::new(Code::TIMED_OUT, format!("no response within {} s", limit.as_secs())))
         });
         result.map_err(|cause| self.failure(verb, name, &cause))
+    }
+
+    /// Runs a transfer whose progress a buffer may hide.
+    async fn buffered<T>(&self, name: &str, len: u64, transfer: impl Future<Output = T>) -> T {
+        if matches!(self.backend, Backend::Folder(_)) {
+            // The file system gets the whole transfer at once.
+            Progress::current().add_bytes(len);
+        }
+        while_draining(len, transfer, || async { self.find(name.to_owned()).await.is_ok() }).await
+    }
+
+    async fn find(&self, name: String) -> Result<bool> {
+        match &self.backend {
+            Backend::Folder(f) => self.in_folder(f, move |f| f.exists(&name)).await,
+            #[cfg(feature = "s3")]
+            Backend::S3(s3) => s3.exists(&name).await,
+        }
     }
 
     fn failure(&self, verb: &str, name: &str, cause: &Error) -> Error {
@@ -121,13 +146,15 @@ impl Store {
 
 impl Bucket for Store {
     fn create<'a>(&'a self, name: &'a str, content: Bytes) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.run("write", name, move |name| async move {
+        let len = content.len() as u64;
+        let create = move |name: String| async move {
             match &self.backend {
                 Backend::Folder(f) => self.in_folder(f, move |f| f.create(&name, &content)).await,
                 #[cfg(feature = "s3")]
                 Backend::S3(s3) => s3.create(&name, content).await,
             }
-        }))
+        };
+        Box::pin(self.run("write", name, move |valid| self.buffered(name, len, create(valid))))
     }
 
     fn get<'a>(
@@ -135,11 +162,14 @@ impl Bucket for Store {
         name: &'a str,
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(self.run("read", name, move |name| async move {
+        Box::pin(self.run("read", name, move |valid| async move {
             match &self.backend {
-                Backend::Folder(f) => self.in_folder(f, move |f| f.get(&name, range)).await,
+                Backend::Folder(f) => {
+                    let len = range.as_ref().map_or(0, |r| r.end.saturating_sub(r.start));
+                    self.buffered(name, len, self.in_folder(f, move |f| f.get(&valid, range))).await
+                }
                 #[cfg(feature = "s3")]
-                Backend::S3(s3) => s3.get(&name, range).await,
+                Backend::S3(s3) => s3.get(&valid, range).await,
             }
         }))
     }

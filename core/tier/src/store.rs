@@ -1,30 +1,42 @@
-//! A node's bucket, with a deadline on each call and the limits that its archives share.
+//! A node's bucket, with a timeout on each call and the limits that its archives share.
 //!
 //! An upload takes four requests: the chunk, the manifest, a listing, and the deletion of an old
 //! manifest. Local deletion reads each chunk once. A fencing token takes five, and its check two. A
 //! new leader takes five, and a sweep, which lists the chunks and reads the pages. A node runs at
 //! most 32 reads and 16 writes at once, and holds at most 96 MiB of chunks for uploads and
-//! verification. Each request has a deadline of 30 seconds, plus one for each 256 KiB, up to 5
-//! minutes.
+//! verification. Chunks never take all of these slots, so manifests, listings and fencing tokens do
+//! not queue behind them. A request fails after 30 seconds without progress.
+
+#[cfg(test)]
+mod tests;
 
 use crate::cache::Cache;
 use crate::codec::unavailable;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::{OnceCell, Semaphore, SemaphorePermit, oneshot};
-use wellhead_base::Result;
+use tokio::time::Instant;
 use wellhead_base::meter::Counter;
-use wellhead_bucket::{BoxFuture, Bucket};
+use wellhead_base::{Error, Result};
+use wellhead_bucket::{BoxFuture, Bucket, idle_timeout};
 
-/// A transfer may take longer by its size at this rate, in bytes per second.
-const RATE_MIN: u64 = 256 << 10;
-/// A large listing may take as long as this many calls: it has a request for each 1,000 names.
+/// A large listing may take as long as this many calls, since a folder reports no progress.
 const LIST_CALLS: u32 = 10;
 const READS_MAX: usize = 32;
 const WRITES_MAX: usize = 16;
+/// The reads that large downloads may take, and the writes that chunks and pages may take.
+const DOWNLOADS_MAX: usize = 24;
+const UPLOADS_MAX: usize = 12;
+const LARGE_TRANSFER_BYTES: u64 = 64 << 10;
+/// On a slow link, a large upload counts as this many, so that the first ones finish early.
+const SLOW_UPLOAD_WEIGHT: u32 = 3;
+/// The link is slow if an upload takes a second longer than at this rate, in bytes per second.
+const FAST_RATE_MIN: u64 = 1 << 20;
 /// Bounds the threads when all partitions have work at once.
 const BLOCKING_MAX: usize = 8;
 /// Bounds the memory and the threads of searches by key.
@@ -32,7 +44,7 @@ const KEY_SEARCHES_MAX: usize = 16;
 /// The memory for chunks that are being uploaded.
 const UPLOAD_BYTES_MAX: u64 = 96 << 20;
 
-/// The granularity of archives and downloads, and the deadline of a call. Tests lower them.
+/// The granularity of archives and downloads, and the timeout of a call. Tests lower them.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
     /// A block ends with the batch that takes it to this size.
@@ -40,6 +52,7 @@ pub struct Limits {
     /// The size of a sequential reader's downloads.
     pub range_bytes: u64,
     pub page_chunks: usize,
+    /// The longest time without progress.
     pub call_timeout: Duration,
 }
 
@@ -79,9 +92,14 @@ pub struct Store {
     pub(crate) key_searches: Semaphore,
     reads: Semaphore,
     writes: Semaphore,
+    downloads: Semaphore,
+    uploads: Semaphore,
+    /// According to the last large upload. True before the first.
+    is_link_slow: AtomicBool,
     upload_bytes: Semaphore,
     blocking_calls: Semaphore,
     has_conditional_writes: OnceCell<()>,
+    deletion_error: Mutex<Option<Error>>,
 }
 
 impl Store {
@@ -104,9 +122,13 @@ impl Store {
             key_searches: Semaphore::new(KEY_SEARCHES_MAX),
             reads: Semaphore::new(READS_MAX),
             writes: Semaphore::new(WRITES_MAX),
+            downloads: Semaphore::new(DOWNLOADS_MAX),
+            uploads: Semaphore::new(UPLOADS_MAX),
+            is_link_slow: AtomicBool::new(true),
             upload_bytes: Semaphore::new(UPLOAD_BYTES_MAX as usize),
             blocking_calls: Semaphore::new(BLOCKING_MAX),
             has_conditional_writes: OnceCell::new(),
+            deletion_error: Mutex::new(None),
         }
     }
 
@@ -132,15 +154,35 @@ impl Store {
         self.indexes.bytes() + self.batches.bytes()
     }
 
+    /// Why the last deletion failed, unless one has succeeded since.
+    pub fn deletion_error(&self) -> Option<Error> {
+        self.deletion_error.lock().clone()
+    }
+
     /// The name within the connection, as messages show it.
     pub(crate) fn path(&self, name: &str) -> String {
         if name.is_empty() { (self.root)() } else { format!("{}/{name}", (self.root)()) }
     }
 
-    /// Returns false if the name exists.
+    /// Returns false if the name exists. Only the objects of a data folder queue as uploads.
     pub(crate) async fn create(&self, name: &str, content: Bytes) -> Result<bool> {
         self.check_conditional_writes().await?;
-        self.put(name, content).await
+        if !name.contains("/data/") {
+            return self.put(name, content).await;
+        }
+
+        let len = content.len() as u64;
+        let is_large = len > LARGE_TRANSFER_BYTES;
+        let is_slow = is_large && self.is_link_slow.load(Relaxed);
+        let _slots = self.uploads.acquire_many(if is_slow { SLOW_UPLOAD_WEIGHT } else { 1 }).await;
+        let start = Instant::now();
+        let is_new = self.put(name, content).await?;
+
+        if is_large {
+            let fast_time = Duration::from_secs(1 + len / FAST_RATE_MIN);
+            self.is_link_slow.store(start.elapsed() > fast_time, Relaxed);
+        }
+        Ok(is_new)
     }
 
     pub(crate) async fn check_conditional_writes(&self) -> Result<()> {
@@ -150,7 +192,7 @@ impl Store {
     async fn put(&self, name: &str, content: Bytes) -> Result<bool> {
         let (path, len) = (self.path(name), content.len() as u64);
         let call = || self.bucket.create(&path, content);
-        let is_new = self.call(&self.writes, ("write", &path), self.timeout(len), call).await?;
+        let is_new = self.call(&self.writes, ("write", &path), self.timeout(), call).await?;
         self.metrics.uploaded_bytes.add(len);
         Ok(is_new)
     }
@@ -164,28 +206,31 @@ impl Store {
         }
         Err(unavailable(
             "the store ignores conditional writes (If-None-Match), which tiered storage needs: \
-             upgrade it, or use another store"
+             use a store that supports them, such as Amazon S3 or a current MinIO. Google Cloud \
+             Storage does not"
                 .to_owned(),
         ))
     }
 
     pub(crate) async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+        let len = range.as_ref().map_or(0, |range| range.end.saturating_sub(range.start));
+        let _slot = self.downloads.acquire_many(u32::from(len > LARGE_TRANSFER_BYTES)).await;
+
         let path = self.path(name);
-        let limit = self.timeout(range.as_ref().map_or(0, |range| range.end - range.start));
         let call = || self.bucket.get(&path, range);
-        let content = self.call(&self.reads, ("read", &path), limit, call).await?;
+        let content = self.call(&self.reads, ("read", &path), self.timeout(), call).await?;
         self.metrics.downloaded_bytes.add(content.as_ref().map_or(0, |bytes| bytes.len() as u64));
         Ok(content)
     }
 
     /// Sorted.
     pub(crate) async fn list(&self, folder: &str) -> Result<Vec<String>> {
-        self.list_within(folder, self.timeout(0)).await
+        self.list_within(folder, self.timeout()).await
     }
 
     /// For a folder that may have very many objects.
     pub(crate) async fn list_large(&self, folder: &str) -> Result<Vec<String>> {
-        self.list_within(folder, self.timeout(0) * LIST_CALLS).await
+        self.list_within(folder, self.timeout() * LIST_CALLS).await
     }
 
     async fn list_within(&self, folder: &str, limit: Duration) -> Result<Vec<String>> {
@@ -201,9 +246,23 @@ impl Store {
         let delete = |name: String| async move {
             let path = self.path(&format!("{folder}/{name}"));
             let call = || self.bucket.delete(&path);
-            self.call(&self.writes, ("delete", &path), self.timeout(0), call).await
+            let result = self.call(&self.writes, ("delete", &path), self.timeout(), call).await;
+            self.record_deletion(&result);
+            result
         };
         stream::iter(names).map(delete).buffered(WRITES_MAX / 2).try_collect().await
+    }
+
+    /// Most callers ignore a failed deletion, since a later one removes the object.
+    fn record_deletion(&self, result: &Result<()>) {
+        let previous = std::mem::replace(&mut *self.deletion_error.lock(), result.clone().err());
+        if let (None, Err(error)) = (previous, result) {
+            tracing::warn!(
+                "{}. Obsolete objects accumulate in the bucket until deletions succeed: check that \
+                 the connection may delete objects (s3:DeleteObject)",
+                error.message()
+            );
+        }
     }
 
     /// Deletes all objects of a folder, and what interrupted writes have left in it.
@@ -211,7 +270,7 @@ impl Store {
         self.delete(folder, self.list_large(folder).await?).await?;
         let path = self.path(folder);
         let call = || self.bucket.abort_writes(&path);
-        self.call(&self.writes, ("clean", &path), self.timeout(0), call).await
+        self.call(&self.writes, ("clean", &path), self.timeout(), call).await
     }
 
     async fn call<'a, T>(
@@ -223,20 +282,20 @@ impl Store {
     ) -> Result<T> {
         let _permit = permits.acquire().await;
         self.metrics.requests.add(1);
-        let reason = match tokio::time::timeout(limit, call()).await {
-            Ok(Ok(value)) => {
+        let reason = match idle_timeout(limit, call()).await {
+            Some(Ok(value)) => {
                 self.metrics.responses.add(1);
                 return Ok(value);
             }
-            Ok(Err(error)) => error.message().to_owned(),
-            Err(_) => format!("cannot {verb} {path}: no response within {} s", limit.as_secs()),
+            Some(Err(error)) => error.message().to_owned(),
+            None => format!("cannot {verb} {path}: no response within {} s", limit.as_secs()),
         };
         self.metrics.errors.add(1);
         Err(unavailable(reason))
     }
 
-    fn timeout(&self, bytes: u64) -> Duration {
-        self.limits.call_timeout + Duration::from_secs(bytes / RATE_MIN)
+    fn timeout(&self) -> Duration {
+        self.limits.call_timeout
     }
 
     /// Waits until there is memory for a chunk of this size.

@@ -87,7 +87,7 @@ impl Credentials {
                 Ok(Arc::new(FileProvider { path: path.clone(), threads: threads.clone() }))
             }
             Credentials::Renewed { builder, url } => {
-                let transport = Transport::new(url, ca_location, REQUEST_TIMEOUT, threads)?;
+                let transport = Transport::new(url, ca_location, Some(REQUEST_TIMEOUT), threads)?;
                 let store = builder.clone().with_http_connector(transport).build();
                 let store = store.map_err(|e| Error::invalid_arg(e.to_string()))?;
                 Ok(Arc::new(CheckedProvider {

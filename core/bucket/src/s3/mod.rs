@@ -15,6 +15,7 @@
 //! | With versioning, a DELETE adds a marker. The name is free again, and markers slow down listings. | The listing after each commit detects a reused name. A lifecycle rule must remove the markers. |
 //! | Object Lock needs a checksum with each PUT. It protects versions, and permits markers. | Each PUT has `Content-MD5`. Deleted records remain as versions until their lock ends. |
 //! | 503 `SlowDown`, 500 and 400 `RequestTimeout` are transient. | A request is retried twice. Then the partition backs off for up to 15 seconds. |
+//! | R2 gives 429 for two writes of a name within a second. | A 429 is retried after a second. |
 //! | An object in an archive storage class gives 403 `InvalidObjectState`. | The error names the lifecycle rule as the cause. |
 
 mod buffers;
@@ -22,10 +23,10 @@ mod credentials;
 mod responses;
 mod transport;
 
-use crate::OPERATION_TIMEOUT;
 use crate::blocking::{Threads, poll_off_workers};
 use crate::connection::is_plain_name;
 use crate::options::Options;
+use crate::progress::Progress;
 use crate::{BoxFuture, with_causes};
 use bytes::Bytes;
 use credentials::{Credentials, is_header_text};
@@ -166,7 +167,9 @@ impl S3 {
             (self.client.lock().clone(), self.config.clone(), self.threads.clone());
         let open = || self.threads.run(move || Client::new(config, &threads).map(Arc::new));
         let client = cell.get_or_try_init(open).await?.clone();
-        let request: BoxFuture<'_, _> = Box::pin(request(client, self.config.path(name)?));
+
+        let request = request(client, self.config.path(name)?);
+        let request: BoxFuture<'_, _> = Box::pin(Progress::current().scope(request));
         let result = poll_off_workers(request).await?.map_err(|e| to_error(&e));
         if result.as_ref().is_err_and(|e| e.code == Code::SSL) {
             *self.client.lock() = Arc::default();
@@ -221,7 +224,7 @@ impl Client {
     /// Reads the CA certificates.
     fn new(config: Arc<Config>, threads: &Threads) -> Result<Client> {
         let ca_location = config.ca_location.as_deref();
-        let transport = Transport::new(&config.url, ca_location, OPERATION_TIMEOUT, threads)?;
+        let transport = Transport::new(&config.url, ca_location, None, threads)?;
         let store = (config.builder.clone())
             .with_credentials(config.credentials.provider(ca_location, threads)?)
             .with_http_connector(CheckedTransport(transport.clone()))

@@ -19,7 +19,7 @@ pub struct Request<'a> {
     pub method: String,
     pub target: String,
     headers: BTreeMap<String, String>,
-    stream: &'a mut BufReader<TcpStream>,
+    pub stream: &'a mut BufReader<TcpStream>,
 }
 
 pub struct Response {

@@ -3,6 +3,7 @@
 mod folder;
 mod mock;
 mod s3;
+mod slow_link;
 
 use crate::{Bucket, open};
 use bytes::Bytes;

@@ -2,16 +2,16 @@
 
 use super::mock::{Objects, Request, Response, Server, error, response, serve};
 use super::*;
-use crate::OPERATION_TIMEOUT;
 use parking_lot::Mutex;
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
 fn with_credentials(server: &Server, keys: &str) -> Arc<dyn Bucket> {
     try_open(&format!("url=s3://bucket/prefix endpoint={} {keys}", server.url)).unwrap()
 }
 
-fn connect(server: &Server) -> Arc<dyn Bucket> {
+pub fn connect(server: &Server) -> Arc<dyn Bucket> {
     with_credentials(server, "access.key.id=ann secret.access.key=SECRET session.token=SECRET")
 }
 
@@ -129,21 +129,19 @@ async fn concurrent_calls_reuse_their_connections() {
 }
 
 #[tokio::test]
-async fn a_stalled_call_ends_at_its_deadline() {
-    let (arrived, release) = (Arc::new(tokio::sync::Notify::new()), Arc::new(Barrier::new(2)));
-    let (notify, released) = (arrived.clone(), release.clone());
-    let bucket = always(move || {
-        notify.notify_one();
-        released.wait();
-        response(200, "")
-    });
-    let (result, ()) = tokio::join!(bucket.get("a", None), async {
-        arrived.notified().await;
-        tokio::time::pause();
-        tokio::time::advance(OPERATION_TIMEOUT * 2).await;
-    });
-    release.wait();
-    assert_eq!(result.unwrap_err().code, Code::TIMED_OUT);
+async fn a_name_can_be_written_twice_although_the_store_allows_one_write_per_second() {
+    let (objects, last_write) = (Objects::default(), Mutex::new(None));
+    let bucket = connect(&serve(move |request| {
+        let previous = last_write.lock().replace(Instant::now());
+        if previous.is_some_and(|at| at.elapsed() < Duration::from_secs(1)) {
+            request.body();
+            return error(429, "TooManyRequests");
+        }
+        objects.handle(request)
+    }));
+
+    assert_eq!(bucket.create("probe", "1".into()).await, Ok(true));
+    assert_eq!(bucket.create("probe", "1".into()).await, Ok(false));
 }
 
 #[tokio::test]
