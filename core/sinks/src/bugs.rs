@@ -31,6 +31,10 @@ pub enum Bug {
     UnsentRowsCommitted,
     /// Any error status of a webhook rejects the rows.
     OutageRejectsRows,
+    /// A record after a restore gets the webhook id of the lost record at its offset.
+    IdsReused,
+    /// A refill does not notice a truncation beyond its position.
+    TruncationAheadMissed,
 }
 
 #[cfg(not(test))]

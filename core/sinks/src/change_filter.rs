@@ -12,6 +12,7 @@
 //! column, a row that only fills it in is unchanged. After a rename, unsent rows with the old name
 //! give way to the latest row of their key, with a warning.
 
+use crate::history::RESTORE_EPOCH_SKIP;
 use crate::relation::Relation;
 use crate::rows::Rows;
 use crate::target::{AddedColumns, Checkpoint};
@@ -49,6 +50,8 @@ pub struct ChangeFilter {
 #[derive(Clone, Copy, PartialEq)]
 struct Sent {
     partition: i32,
+    /// How many preceded the record. After another one, the receiver may have a lost record's row.
+    restores: i32,
     value: Digest,
     /// A bit for each of the added columns that is null.
     nulls: u64,
@@ -153,7 +156,7 @@ impl ChangeFilter {
             let previous = latest.insert(key, sent).or_else(|| *self.get(key)?);
             let is_unchanged = previous.is_some_and(|previous| {
                 previous == sent
-                    || previous.partition == sent.partition
+                    || (previous.partition, previous.restores) == (sent.partition, sent.restores)
                         && self.is_rewritten(rows.partition, rows.metadata[row].offset)
                         && previous.value == self.value_digest(rows, row, previous.nulls, &mut text)
             });
@@ -165,13 +168,14 @@ impl ChangeFilter {
     }
 
     fn digests(&self, rows: &Rows) -> Vec<(Digest, Sent)> {
+        let (partition, restores) = (rows.partition, rows.leader_epoch / RESTORE_EPOCH_SKIP);
         let mut text = Vec::new();
         let all = (0..rows.metadata.len()).map(|row| {
             let added = self.added.iter().enumerate();
             let nulls = added.map(|(bit, i)| u64::from(rows.columns[*i].is_null(row)) << bit).sum();
             let value = self.value_digest(rows, row, nulls, &mut text);
             self.encode(rows, row, 0..self.key_columns, &mut text);
-            (self.hasher.hash_one(&text), Sent { partition: rows.partition, value, nulls })
+            (self.hasher.hash_one(&text), Sent { partition, restores, value, nulls })
         });
         all.collect()
     }
@@ -249,6 +253,10 @@ mod tests {
 
         [1, 0, 0].into_iter().for_each(|p| filter.restore(&row(p, "b", &p.to_string()), 1..1));
         assert!(sends(filter, &row(0, "b", "0")), "the other partition may have the later row");
+
+        filter.record_sent(&old);
+        let restored = Rows { leader_epoch: RESTORE_EPOCH_SKIP, ..row(0, "a", "old") };
+        assert!(sends(filter, &restored), "the receiver may have the row of a lost record");
 
         filter.record_sent(&old);
         (0..8).for_each(|key| filter.record_sent(&row(0, &key.to_string(), "")));

@@ -1,16 +1,18 @@
 //! What a sink has read of a partition, to detect a log that was truncated and has grown again.
 //!
 //! Leader epochs give the exact offset at which two logs diverge (KIP-320). But a single node keeps
-//! its epoch through a power failure, and a cluster that is restored from a backup reuses epochs.
-//! Checksums of a few records detect those cases, and bound the divergence from below.
+//! its epoch through a power failure, and a copy of a data directory reuses epochs. Checksums of a
+//! few records detect those cases, and bound the divergence from below. They miss a truncation if
+//! the offset of the sink's last record now has none, as after compaction.
 //!
-//! A truncation is missed if the offset of the sink's last record now has none, as after
-//! compaction.
+//! A restore from tiered storage keeps a prefix of the log, and continues with a much later epoch.
 
 use crate::rows::Rows;
 use serde::{Deserialize, Serialize};
 use wellhead_base::Result;
 
+/// A restore from tiered storage raises the leader epoch by at least this much.
+pub const RESTORE_EPOCH_SKIP: i32 = 10_000;
 const EPOCHS_MAX: usize = 16;
 /// A gap between samples is at most this multiple of its distance from the last record, or one
 /// fetch. So their number is logarithmic: under 30 for a billion records.
@@ -24,6 +26,9 @@ pub struct History {
     samples: Vec<(i64, u32)>,
     /// The same for the last record before the position, if known. Each seek reads it again.
     pub last: Option<(i64, u32)>,
+    /// The records of this and later leader epochs were written after a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_epoch: Option<i32>,
 }
 
 impl History {
@@ -31,7 +36,26 @@ impl History {
         self.epochs.last().map(|(epoch, _)| *epoch)
     }
 
+    /// The offset after the last record that was read.
+    pub fn end_offset(&self) -> i64 {
+        self.epochs.last().map_or(0, |(_, end)| *end)
+    }
+
+    /// Whether the records of this leader epoch follow any restore, so that lost records may have
+    /// had their offsets.
+    pub fn may_reuse_offsets(&self, leader_epoch: i32) -> bool {
+        leader_epoch >= self.restored_epoch.unwrap_or(self.next_restored_epoch())
+    }
+
+    fn next_restored_epoch(&self) -> i32 {
+        self.leader_epoch().unwrap_or(0).saturating_add(RESTORE_EPOCH_SKIP)
+    }
+
     pub fn record(&mut self, rows: &Rows) {
+        if self.restored_epoch.is_none() && self.may_reuse_offsets(rows.leader_epoch) {
+            self.restored_epoch = Some(self.next_restored_epoch());
+        }
+
         self.epochs.retain(|(epoch, _)| *epoch < rows.leader_epoch);
         self.epochs.push((rows.leader_epoch, rows.span.end));
         self.epochs.drain(..self.epochs.len().saturating_sub(EPOCHS_MAX));
@@ -52,6 +76,7 @@ impl History {
         mut end_of_epoch: impl FnMut(i32) -> Result<Option<(i32, i64)>>,
     ) -> Result<Option<i64>> {
         let Some(&(last_epoch, read_end)) = self.epochs.last() else { return Ok(None) };
+        let mut earlier = (0, 0);
         for &(epoch, own_end) in self.epochs.iter().rev() {
             let Some((found, end)) = end_of_epoch(epoch)? else { return Ok(None) };
             // A replica that copied a compacted log may lack an epoch without having diverged.
@@ -60,8 +85,26 @@ impl History {
             } else if found == epoch {
                 return Ok(Some(end.min(own_end)).filter(|offset| *offset < read_end));
             }
+            earlier = (found, end);
         }
-        Ok(Some(0))
+
+        // The log has none of these epochs. Only a restored one is known to be a prefix.
+        let (found, end) = earlier;
+        let is_restored = end < read_end
+            && end_of_epoch(found.saturating_add(RESTORE_EPOCH_SKIP - 1))? == Some(earlier);
+        Ok(Some(if is_restored { end } else { 0 }))
+    }
+
+    /// Where a restored log continues, if there was a restore since the last record that was read.
+    pub fn restored_end(
+        &self,
+        end_of_epoch: impl FnOnce(i32) -> Result<Option<(i32, i64)>>,
+    ) -> Result<Option<i64>> {
+        if self.epochs.is_empty() {
+            return Ok(None);
+        }
+        let end = end_of_epoch(self.next_restored_epoch() - 1)?;
+        Ok(end.map(|(_, end)| end.max(self.end_offset())))
     }
 
     /// Forgets the records from `offset` on.
@@ -97,5 +140,15 @@ mod tests {
         assert_eq!(diverges(3, 15), Ok(Some(10)));
         assert_eq!(diverges(1, 25), Ok(Some(10)));
         assert_eq!(diverges(3, 25), Ok(None));
+    }
+
+    #[test]
+    fn a_restore_to_a_forgotten_epoch_diverges_at_the_restored_end() {
+        let history = History { epochs: vec![(20, 90), (21, 100)], ..History::default() };
+        let diverges = |leader_epoch| {
+            history.divergence(None, |epoch| Ok((epoch < leader_epoch).then_some((1, 50))))
+        };
+        assert_eq!(diverges(1 + RESTORE_EPOCH_SKIP), Ok(Some(50)));
+        assert_eq!(diverges(22), Ok(Some(0)), "an unclean leader may have diverged earlier");
     }
 }

@@ -48,6 +48,11 @@ pub enum WriteMode {
 }
 
 impl Policy {
+    /// Whether the target is kept equal to a table.
+    pub fn is_mirror(&self) -> bool {
+        self.is_table && self.mode == WriteMode::Upsert
+    }
+
     pub fn check_may_lose(&self, cause: &str) -> Result<()> {
         if !self.strict {
             return Ok(());

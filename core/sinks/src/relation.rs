@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use wellhead_base::Result;
-use wellhead_expr::expr::{Expr, lit};
+use wellhead_expr::expr::{Expr, col, lit};
 use wellhead_expr::logical::SqlType;
-use wellhead_expr::{Field, Schema};
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_formats::format::SourceSchema;
 
 #[derive(Clone, Debug)]
@@ -54,6 +54,14 @@ impl Relation {
             relation.details.metadata_columns.push(("_row".to_owned(), lit(1)));
         }
         relation
+    }
+
+    /// The METADATA column that has exactly this pseudo-column, such as `_offset`.
+    pub(crate) fn metadata_column(&self, pseudo: &str) -> Option<&str> {
+        let is_shadowed = self.stored_fields().iter().any(|field| field.name == pseudo);
+        let forms = [col(pseudo), col(pseudo).cast(Type::Int)];
+        let found = self.details.metadata_columns.iter().find(|(_, value)| forms.contains(value));
+        found.filter(|_| !is_shadowed).map(|(name, _)| name.as_str())
     }
 
     /// The stored columns, then the METADATA columns.

@@ -61,6 +61,8 @@ pub struct RowMetadata {
     pub event_time_ms: i64,
     pub is_tombstone: bool,
     pub has_key: bool,
+    /// Of its leader epoch, timestamp, key and value. See [`RowDecoder::hashes_records`].
+    pub hash: u64,
 }
 
 pub struct RowDecoder {
@@ -76,6 +78,8 @@ pub struct RowDecoder {
     pub partitions: u32,
     /// See [`crate::policy::Policy::timestamp_max_ms`].
     pub timestamp_max_ms: Option<u64>,
+    /// Without it, each record's hash is 0.
+    pub hashes_records: bool,
 }
 
 impl RowDecoder {
@@ -105,6 +109,7 @@ impl RowDecoder {
             check,
             partitions: 1,
             timestamp_max_ms: None,
+            hashes_records: false,
         })
     }
 
@@ -176,6 +181,7 @@ impl RowDecoder {
             }
         }
 
+        let hash = |row: usize| record_hash(leader_epoch, timestamps[row], keys[row], values[row]);
         let deleted = self.value.deleted();
         let metadata = (0..offsets.len())
             .filter(is_readable)
@@ -185,6 +191,7 @@ impl RowDecoder {
                 event_time_ms: timestamps[row],
                 has_key: keys[row].is_some(),
                 is_tombstone: values[row].is_none() || deleted.binary_search(&row).is_ok(),
+                hash: if self.hashes_records { hash(row) } else { 0 },
             })
             .collect();
 
@@ -209,6 +216,13 @@ impl RowDecoder {
         self.compute(&mut rows)?;
         Ok(rows)
     }
+}
+
+/// Receivers store it in webhook ids, so it must not change between releases.
+fn record_hash(epoch: i32, timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
+    let [key_len, value_len] = [key, value].map(|part| part.map_or(-1, |bytes| bytes.len() as i64));
+    let header = [epoch.into(), timestamp_ms, key_len, value_len].map(i64::to_be_bytes);
+    fnv::hash(&[header.as_flattened(), key.unwrap_or_default(), value.unwrap_or_default()])
 }
 
 /// The rows that have a timestamp further than this from the epoch, at any depth.

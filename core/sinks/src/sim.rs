@@ -3,13 +3,14 @@
 //!
 //! Any request can fail, take effect while reporting an error, take effect long after its error,
 //! or stall while other instances run. Instances crash or live on as zombies. The topic gains
-//! partitions, loses records to retention, is truncated and is recreated. `WELLHEAD_SINK_SEEDS`
-//! sets the number of seeds.
+//! partitions, loses records to retention, and is truncated, restored and recreated.
+//! `WELLHEAD_SINK_SEEDS` sets the number of seeds.
 //!
 //! A store may acknowledge a write that it has lost. A webhook rejects some records until it is
 //! repaired, and instances replay their dead letters.
 
 use crate::bugs::{Bug, PLANTED};
+use crate::history::RESTORE_EPOCH_SKIP;
 use crate::parquet::commit::ParquetTarget;
 use crate::parquet::file::{FileFormat, Layout, Partitioning};
 use crate::parquet::folder::Folder;
@@ -17,7 +18,7 @@ use crate::policy::{BACKOFF_MAX_MS, Policy, WriteMode};
 use crate::relation::Relation;
 use crate::rows::{RowDecoder, Rows};
 use crate::source::{Input, Source, Topic};
-use crate::target::{Appended, Checkpoint, Target, conflict};
+use crate::target::{Appended, Checkpoint, NextRows, RepairCause, Target, conflict};
 use crate::task::{State, Task};
 use crate::transactions::Boundary;
 use crate::webhook::backoff::Backoff;
@@ -36,6 +37,7 @@ use wellhead_formats::format::{Format, SourceSchema};
 const EVENTS: u64 = 400;
 /// Many commits span two date folders.
 const RECORD_INTERVAL_MS: i64 = 3_600_000;
+const KEYS_PER_PARTITION: i64 = 24;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
@@ -43,6 +45,8 @@ enum Kind {
     ParquetByDay,
     Webhook,
     Database,
+    /// A database that mirrors a table, whose topic has no retention.
+    Mirror,
     /// A planted bug: the database commits rows and offsets separately.
     DatabaseWithTwoCommits,
 }
@@ -55,6 +59,8 @@ enum Loss {
     UncleanElection,
     /// The log is truncated within its leader epoch, and all consumers are disconnected.
     Restore,
+    /// All partitions are truncated, and continue with a much later leader epoch.
+    TieredRestore,
 }
 
 struct World {
@@ -102,10 +108,25 @@ struct Partition {
     headers: Vec<(i32, i64)>,
 }
 
+impl Partition {
+    fn lose_last(&mut self, records: usize) {
+        self.records.truncate(self.records.len().saturating_sub(records).max(self.start));
+        self.headers.truncate(self.records.len());
+    }
+}
+
+/// A mirror's key, which consists of the partition and a part of the record's number.
+type Key = (i32, i64);
+
+fn keyed(partition: i32, number: i64) -> (Key, i64) {
+    ((partition, number % KEYS_PER_PARTITION), number)
+}
+
 #[derive(Default)]
 struct Storage {
     files: BTreeMap<String, Vec<u8>>,
     rows: Vec<i64>,
+    mirror: BTreeMap<Key, i64>,
     /// The id and number of each row that the webhook accepted.
     received: Vec<(String, i64)>,
     checkpoint: Option<Checkpoint>,
@@ -146,14 +167,17 @@ impl World {
         let partition = &mut log.partitions[index];
         match self.below(60) {
             0 => log.partitions.push(Partition::default()),
+            1 if self.kind == Kind::Mirror => {}
             1 => partition.start = partition.records.len(),
             5..8 => log.leader_epoch += i32::from(self.loss != Loss::Restore),
             2..5 if matches!(self.loss, Loss::UncleanElection | Loss::Restore) => {
-                let end = partition.records.len().saturating_sub(self.below(20));
-                partition.records.truncate(end.max(partition.start));
-                partition.headers.truncate(partition.records.len());
+                partition.lose_last(self.below(20));
                 log.leader_epoch += i32::from(self.loss == Loss::UncleanElection);
                 log.restores += u64::from(self.loss == Loss::Restore);
+            }
+            2..5 if self.loss == Loss::TieredRestore => {
+                log.partitions.iter_mut().for_each(|partition| partition.lose_last(self.below(20)));
+                log.leader_epoch += RESTORE_EPOCH_SKIP;
             }
             2..5 if self.loss == Loss::Recreation => {
                 (log.id, log.partitions) = (log.id + 1, vec![Partition::default()]);
@@ -197,14 +221,20 @@ impl World {
                 let backoff = Backoff::new(Rng::seeded(writer), BACKOFF_MAX_MS);
                 Box::new(WebhookTarget::new(Box::new(world), database, format, backoff))
             }
+            Kind::Mirror => {
+                mode = WriteMode::Upsert;
+                database
+            }
             _ => database,
         };
 
-        let decoder = RowDecoder::new(&relation).unwrap();
+        let mut decoder = RowDecoder::new(&relation).unwrap();
+        decoder.hashes_records = true;
         let (positions, started, restores) = Default::default();
         let source = Consumer { world: self.clone(), decoder, positions, started, restores };
         let policy = Policy {
             topic: relation.schema.topic,
+            is_table: self.kind == Kind::Mirror,
             mode,
             commit_interval_ms: 300,
             commit_bytes: 1 << 20,
@@ -287,6 +317,10 @@ fn numbers(column: &ArrayRef) -> &[i64] {
     column.as_primitive::<Int64Type>().values()
 }
 
+fn keyed_rows(rows: &Rows) -> impl Iterator<Item = (Key, i64)> {
+    numbers(&rows.columns[0]).iter().map(|number| keyed(rows.partition, *number))
+}
+
 impl Folder for Rc<World> {
     fn list(&mut self, subfolder: &str) -> Result<Vec<String>> {
         let paths: Vec<String> = self.request(|s| s.files.keys().cloned().collect())?;
@@ -355,7 +389,7 @@ impl CheckpointStore for Database {
 
 struct Database {
     world: Rc<World>,
-    rows: Vec<i64>,
+    rows: Vec<(Key, i64)>,
     stored: Option<Checkpoint>,
 }
 
@@ -366,8 +400,8 @@ impl Target for Database {
         Ok(self.stored.clone())
     }
 
-    fn append(&mut self, rows: &Rows, _: &str) -> Result<Appended> {
-        self.rows.extend(numbers(&rows.columns[0]));
+    fn append(&mut self, rows: &Rows, _: &Checkpoint) -> Result<Appended> {
+        self.rows.extend(keyed_rows(rows));
         Ok(Appended::Accepted)
     }
 
@@ -376,9 +410,28 @@ impl Target for Database {
     }
 
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()> {
+        self.commit_with(next, None)
+    }
+
+    fn commit_retaining(
+        &mut self,
+        next: &mut Checkpoint,
+        _: RepairCause,
+        topic: NextRows<'_>,
+    ) -> Result<()> {
+        let mut keys = BTreeSet::new();
+        while let Some(rows) = topic(next)? {
+            keys.extend(keyed_rows(&rows).map(|(key, _)| key));
+        }
+        self.commit_with(next, Some(keys))
+    }
+}
+
+impl Database {
+    fn commit_with(&mut self, next: &Checkpoint, retained: Option<BTreeSet<Key>>) -> Result<()> {
         if let Kind::DatabaseWithTwoCommits = self.world.kind {
             let rows = std::mem::take(&mut self.rows);
-            self.world.request(|s| s.rows.extend(rows))?;
+            self.world.request(|s| s.rows.extend(rows.into_iter().map(|(_, number)| number)))?;
         }
         let (rows, next) = (std::mem::take(&mut self.rows), next.clone());
         let expected = self.stored.replace(next.clone());
@@ -386,7 +439,9 @@ impl Target for Database {
             if s.checkpoint != expected {
                 return Err(conflict());
             }
-            s.rows.extend(rows);
+            s.rows.extend(rows.iter().map(|(_, number)| number));
+            s.mirror.retain(|key, _| retained.as_ref().is_none_or(|keys| keys.contains(key)));
+            s.mirror.extend(rows);
             s.checkpoint = Some(next);
             Ok(())
         })?
@@ -502,13 +557,22 @@ impl Source for Consumer {
 
 /// Returns the violated guarantee, if any.
 fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
+    let losses: &[Loss] = match kind {
+        Kind::Mirror => &[Loss::UncleanElection, Loss::TieredRestore],
+        _ => &[
+            Loss::None,
+            Loss::Recreation,
+            Loss::UncleanElection,
+            Loss::Restore,
+            Loss::TieredRestore,
+        ],
+    };
     let world = Rc::new(World {
         kind,
         rng: Rng::seeded(seed).into(),
         now_ms: 0.into(),
         events_left: 0.into(),
-        loss: [Loss::None, Loss::Recreation, Loss::UncleanElection, Loss::Restore]
-            [seed as usize % 4],
+        loss: losses[seed as usize % losses.len()],
         is_repaired: false.into(),
         replay_token: 0.into(),
         log: Log { partitions: vec![Partition::default()], ..Log::default() }.into(),
@@ -520,6 +584,9 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
     world.start_instance();
     world.step();
     world.run_with_faults(EVENTS);
+    if kind == Kind::Mirror {
+        return check_mirror(&world);
+    }
     // In a recreated topic, a sink may read from its old offsets until it checks the id.
     if kind == Kind::Webhook && world.loss == Loss::None && !world.is_ordered() {
         return Some("records were sent out of order");
@@ -536,6 +603,14 @@ fn simulate(kind: Kind, seed: u64) -> Option<&'static str> {
         world.run_with_faults(EVENTS / 8);
         check(&world)
     })
+}
+
+fn check_mirror(world: &World) -> Option<&'static str> {
+    let mut table = BTreeMap::new();
+    for (index, partition) in (0..).zip(&world.log.borrow().partitions) {
+        table.extend(partition.records.iter().flatten().map(|number| keyed(index, *number)));
+    }
+    (world.storage.borrow().mirror != table).then_some("the mirror differs from its topic")
 }
 
 fn check(world: &World) -> Option<&'static str> {
@@ -558,12 +633,15 @@ fn check(world: &World) -> Option<&'static str> {
     let is_sent = world.kind == Kind::Webhook;
     // A replay clears the warning.
     let has_replayed = world.replay_token.get() > 0;
-    let truncates = matches!(world.loss, Loss::UncleanElection | Loss::Restore);
+    let truncates = !matches!(world.loss, Loss::None | Loss::Recreation);
     let in_log: BTreeSet<i64> =
         log.partitions.iter().flat_map(|p| &p.records).flatten().copied().collect();
     let has_duplicates = unique.len() < output.len();
     let must_warn =
         log.id > 0 || status.dropped > 0 || has_duplicates || !unique.is_subset(&in_log);
+
+    let by_id: BTreeMap<_, _> = storage.received.iter().cloned().collect();
+    let has_unique_ids = storage.received.iter().all(|(id, number)| by_id[id] == *number);
 
     let guarantees = [
         (status.state == State::Running, "the sink did not recover"),
@@ -572,6 +650,10 @@ fn check(world: &World) -> Option<&'static str> {
             "a record was written twice",
         ),
         (retained.all(|n| unique.contains(&n)), "a record was lost"),
+        (
+            has_unique_ids || !matches!(world.loss, Loss::None | Loss::TieredRestore),
+            "two rows have the same id",
+        ),
         (is_sent || status.written == output.len() as u64, "the written records are miscounted"),
         (
             log.id > 0 || truncates || status.written + status.dropped == log.produced as u64,
@@ -591,10 +673,10 @@ fn check(world: &World) -> Option<&'static str> {
 
 #[test]
 fn every_record_is_written_once_or_reported() {
-    let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(40, |n| n.parse().unwrap());
+    let seeds = std::env::var("WELLHEAD_SINK_SEEDS").map_or(50, |n| n.parse().unwrap());
     for seed in 0..seeds {
         let parquet = if seed % 3 == 0 { Kind::ParquetByDay } else { Kind::Parquet };
-        for kind in [parquet, Kind::Database, Kind::Webhook] {
+        for kind in [parquet, Kind::Database, Kind::Mirror, Kind::Webhook] {
             assert_eq!(simulate(kind, seed), None, "{kind:?}, seed {seed}");
         }
     }
@@ -621,6 +703,8 @@ fn planted_bugs_are_detected() {
         (Kind::Database, Some(Bug::ReplayedLetterKept), "dead letters remain"),
         (Kind::Webhook, Some(Bug::UnsentRowsCommitted), LOST),
         (Kind::Webhook, Some(Bug::OutageRejectsRows), LOST),
+        (Kind::Webhook, Some(Bug::IdsReused), "two rows have the same id"),
+        (Kind::Mirror, Some(Bug::TruncationAheadMissed), "the mirror differs from its topic"),
     ] {
         PLANTED.set(bug);
         assert!((0..100).any(|seed| simulate(kind, seed) == Some(violation)), "{kind:?}, {bug:?}");

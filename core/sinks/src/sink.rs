@@ -121,6 +121,7 @@ impl Sink {
         };
         let mut source = TopicSource::new(&self.source, client, inspector, memory_bytes / 8)?;
         source.decoder.timestamp_max_ms = policy.timestamp_max_ms;
+        source.decoder.hashes_records = !self.stores_rows();
         let sends_table = policy.is_table && matches!(policy.mode, WriteMode::Send { .. });
         let filter =
             sends_table.then(|| ChangeFilter::new(&self.source, memory_bytes / 2)).transpose()?;

@@ -53,7 +53,10 @@ pub trait Destination: Display + Send + Sync {
 pub trait Target {
     /// Discards the buffered rows, finishes an interrupted commit, and reads the checkpoint.
     fn load(&mut self) -> Result<Option<Checkpoint>>;
-    fn append(&mut self, rows: &Rows, topic_id: &str) -> Result<Appended>;
+    fn append(&mut self, rows: &Rows, at: &Checkpoint) -> Result<Appended>;
+    /// The next commit removes the rows that were appended from this offset on, if the target can
+    /// tell them.
+    fn truncate(&mut self, _partition: i32, _offset: i64) {}
     fn buffered_bytes(&self) -> usize;
     /// Frees the buffered rows that a later one of their key replaces.
     fn discard_superseded(&mut self) {}
@@ -61,8 +64,13 @@ pub trait Target {
     /// instance loaded or committed it. Rejected rows are recorded in `next` first.
     fn commit(&mut self, next: &mut Checkpoint) -> Result<()>;
     /// Like `commit`, and deletes the rows whose keys have no value in the whole `topic`, or warns.
-    fn commit_retaining(&mut self, next: &mut Checkpoint, _topic: NextRows<'_>) -> Result<()> {
-        next.warn_of_deleted_rows("it cannot delete rows");
+    fn commit_retaining(
+        &mut self,
+        next: &mut Checkpoint,
+        cause: RepairCause,
+        _topic: NextRows<'_>,
+    ) -> Result<()> {
+        next.warn_of_stale_rows(cause, "it cannot delete rows");
         self.commit(next)
     }
     /// The next commit starts a replay. This concerns a target that stores rejected rows itself.
@@ -77,8 +85,16 @@ pub trait Target {
     }
 }
 
-/// Returns None at the end.
-pub type NextRows<'a> = &'a mut dyn FnMut() -> Result<Option<Rows>>;
+/// Returns None at the end. It records what it has read in the checkpoint that is being committed.
+pub type NextRows<'a> = &'a mut dyn FnMut(&mut Checkpoint) -> Result<Option<Rows>>;
+
+/// Why a target may have rows that the topic no longer has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RepairCause {
+    ExpiredTombstones,
+    Truncation,
+}
 
 pub enum Appended {
     Accepted,
@@ -119,6 +135,10 @@ pub struct Checkpoint {
     pub offsets: BTreeMap<i32, i64>,
     #[serde(default)]
     pub histories: BTreeMap<i32, History>,
+    /// What a mirror has read beyond `offsets`, before a refill or in a repair. Its rows depend on
+    /// those records too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub histories_ahead: BTreeMap<i32, History>,
     pub written: u64,
     pub dropped: u64,
     pub warning: Option<String>,
@@ -141,6 +161,9 @@ pub struct Checkpoint {
     /// Whether the topic must be read again from its start.
     #[serde(default)]
     pub needs_refill: bool,
+    /// Whether a mirror must delete the keys that the topic lacks, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_repair: Option<RepairCause>,
     #[serde(default)]
     pub dead_letters: DeadLetters,
     /// The token of the last REPLAY statement that took effect.
@@ -170,12 +193,18 @@ impl Checkpoint {
     }
 
     /// `why` says what keeps the sink from deleting them.
-    pub fn warn_of_deleted_rows(&mut self, why: &str) {
-        self.warn(&format!(
-            "the target may keep deleted rows, because tombstones of {} may have expired unread: \
-             raise its delete.retention.ms, and fill a new target. They stay because {why}",
-            self.topic
-        ));
+    pub fn warn_of_stale_rows(&mut self, cause: RepairCause, why: &str) {
+        let topic = &self.topic;
+        let problem = match cause {
+            RepairCause::ExpiredTombstones => format!(
+                "deleted rows, because tombstones of {topic} may have expired unread: raise its \
+                 delete.retention.ms, and fill a new target"
+            ),
+            RepairCause::Truncation => {
+                format!("rows of lost records, because {topic} was truncated, and some may repeat")
+            }
+        };
+        self.warn(&format!("the target may keep {problem}. They stay because {why}"));
     }
 
     /// Counts records that are not in the target.

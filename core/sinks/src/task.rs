@@ -4,9 +4,11 @@
 //! only decide which instance continues: the last one that claimed the target.
 
 mod alignment;
+mod repair;
 mod replay;
 mod restore;
 mod tombstones;
+mod truncation;
 
 use self::alignment::Alignment;
 use self::restore::Restore;
@@ -14,6 +16,7 @@ use self::tombstones::SyncPoint;
 use crate::bugs::{self, Bug};
 use crate::change_filter::ChangeFilter;
 use crate::dead_letters::DeadLetters;
+use crate::history::History;
 use crate::placement::Placement;
 use crate::policy::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, Policy, WriteMode};
 use crate::rows::Rows;
@@ -91,8 +94,6 @@ pub struct Task {
     alignment: Alignment,
     /// The next one that the sink will pass.
     sync_point: Option<SyncPoint>,
-    /// Whether the uncommitted offsets may lack a tombstone.
-    needs_repair: bool,
 }
 
 /// The uncommitted progress, which any error discards.
@@ -132,7 +133,6 @@ impl Task {
             restore: None,
             alignment: Alignment::default(),
             sync_point: None,
-            needs_repair: false,
         }
     }
 
@@ -228,7 +228,7 @@ impl Task {
 
     /// Loads the checkpoint, claims the target if necessary, and seeks to the stored offsets.
     fn recover(&mut self, now_ms: i64) -> Result<Session> {
-        (self.alignment.is_needed, self.needs_repair) = (false, false);
+        self.alignment.is_needed = false;
         self.alignment.restart();
         // The topic comes first, so that a sink which may not read it leaves the target alone.
         self.source.describe()?;
@@ -329,6 +329,8 @@ impl Task {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
             next.offsets.clear();
             next.histories.clear();
+            next.histories_ahead.clear();
+            next.pending_repair = None;
             next.renamed_at.clear();
             next.refill_ends.clear();
             (next.added_columns, next.synced_ms, self.sync_point) = (None, None, None);
@@ -450,17 +452,20 @@ impl Task {
     /// Returns false if the input does not continue what was read, so that a seek is needed.
     fn accept(&mut self, next: &mut Checkpoint, input: &Input) -> Result<bool> {
         let partition = input.partition();
-        let position = next.offsets.entry(partition).or_default();
-        let history = next.histories.entry(partition).or_default();
+        let read_epoch = next.histories.get(&partition).and_then(History::leader_epoch);
         let is_first = self.unvalidated.contains(&partition);
 
         let (needs_epoch_check, fetched_epoch) = match input {
-            Input::Rows(Rows { leader_epoch, .. }) => {
-                (history.leader_epoch() != Some(*leader_epoch), Some(*leader_epoch))
-            }
+            Input::Rows(rows) => (read_epoch != Some(rows.leader_epoch), Some(rows.leader_epoch)),
             Input::Position { .. } => (is_first, None),
             Input::OutOfRange { .. } => (true, None),
         };
+        if needs_epoch_check || matches!(input, Input::Position { .. }) {
+            self.check_history_ahead(next, partition, fetched_epoch)?;
+        }
+
+        let position = next.offsets.entry(partition).or_default();
+        let history = next.histories.entry(partition).or_default();
         if needs_epoch_check
             && !bugs::on(Bug::LeaderEpochUnchecked)
             && let Some(offset) =
@@ -468,6 +473,16 @@ impl Task {
         {
             history.truncate(offset);
             return self.reset_offset(next, partition, offset).map(|()| false);
+        }
+        if is_first
+            && let Some(end) = history.restored_end(|e| self.source.end_of_epoch(partition, e))?
+        {
+            // No row is lost, but the position may have passed lost markers or aborted records.
+            let end = end.max(self.source.bounds(partition)?.start);
+            if end < *position {
+                *position = end;
+                return Ok(false);
+            }
         }
 
         let reset_to = match (input, history.last) {
@@ -568,7 +583,7 @@ impl Task {
     fn deliver(&mut self, rows: &Rows, next: &Checkpoint) -> Result<Appended> {
         let (partition, records) = (rows.partition, &rows.metadata[..]);
         let sends = matches!(self.policy.mode, WriteMode::Send { .. });
-        let error = match self.target.append(rows, &next.topic_id) {
+        let error = match self.target.append(rows, next) {
             Err(error) if sends && error.code != Code::DESTROY => error,
             other => return other,
         };
@@ -584,34 +599,10 @@ impl Task {
 
     /// Once a key may be in two partitions, the target needs the version of every row.
     fn observe_placement(&self, next: &mut Checkpoint, placement: Placement) {
-        let upserts_table = self.policy.is_table && self.policy.mode == WriteMode::Upsert;
-        if upserts_table && next.placement != Placement::ARBITRARY {
+        if self.policy.is_mirror() && next.placement != Placement::ARBITRARY {
             next.placement = next.placement.and(placement);
             next.needs_refill |= next.placement == Placement::ARBITRARY;
         }
-    }
-
-    /// Moves a position to `offset`, or to the log start offset if that is higher.
-    fn reset_offset(&mut self, next: &mut Checkpoint, partition: i32, offset: i64) -> Result<()> {
-        let to = offset.max(self.source.bounds(partition)?.start);
-        let from = next.offsets.insert(partition, to).unwrap_or_default();
-        let change = match to.cmp(&from) {
-            std::cmp::Ordering::Equal if offset == from => return Ok(()),
-            std::cmp::Ordering::Greater => format!(
-                "offsets {from} to {} were deleted before the sink wrote them; raise the topic's \
-                 retention",
-                to - 1
-            ),
-            _ => format!(
-                "the log was truncated: the sink continues at offset {to}, and the rows that it \
-                 wrote from there on stay in the target"
-            ),
-        };
-        let cause = format!("{} [{partition}]: {change}", self.policy.topic);
-        self.policy.check_may_lose(&cause)?;
-        next.dead_letters.truncate(partition, to);
-        next.record_dropped((to - from).max(0) as u64, &cause);
-        Ok(())
     }
 
     /// Fails if the topic was recreated, and starts to read its new partitions.
@@ -636,8 +627,10 @@ impl Task {
         debug_assert_eq!(next.writer, self.writer);
         next.version += 1;
         self.advance_sync_time(next);
-        if std::mem::take(&mut self.needs_repair) {
-            self.commit_with_repair(next)?;
+        next.histories_ahead.retain(|p, ahead| next.offsets.get(p) < Some(&ahead.end_offset()));
+        // The buffer may have rows of lost records, so the repair waits for the refill's commit.
+        if let Some(cause) = next.pending_repair.take_if(|_| !next.needs_refill) {
+            self.commit_with_repair(next, cause)?;
         } else {
             self.target.commit(next)?;
         }

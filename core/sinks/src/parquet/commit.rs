@@ -232,7 +232,7 @@ impl Target for ParquetTarget {
         Ok(Some(manifest.checkpoint))
     }
 
-    fn append(&mut self, rows: &Rows, _: &str) -> Result<Appended> {
+    fn append(&mut self, rows: &Rows, _: &Checkpoint) -> Result<Appended> {
         let new = || FileWriter::new(self.format.clone(), self.layout);
         self.files.get_or_insert_with(new).append(rows).map_err(encoding_error)?;
         Ok(Appended::Accepted)

@@ -113,6 +113,15 @@ impl Changes {
         }
     }
 
+    /// Discards a partition's changes from `offset` on, and returns their number.
+    pub fn truncate(&mut self, partition: i32, offset: i64) -> u64 {
+        let is_kept = |change: &Change| change.partition != partition || change.offset < offset;
+        let before = self.valid.len() + self.invalid.len();
+        self.valid.retain(is_kept);
+        self.invalid.retain(|(change, _)| is_kept(change));
+        (before - self.valid.len() - self.invalid.len()) as u64
+    }
+
     /// Keeps a key's last complete change in each partition, and the patches after it.
     pub fn discard_superseded(&mut self) {
         let mut replaced = HashSet::new();

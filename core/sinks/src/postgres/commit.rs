@@ -10,7 +10,7 @@ use crate::io::Io;
 use crate::placement::Placement;
 use crate::policy::Policy;
 use crate::rows::Rows;
-use crate::target::{Appended, Checkpoint, NextRows, Replay, Target};
+use crate::target::{Appended, Checkpoint, NextRows, RepairCause, Replay, Target};
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 use wellhead_base::{Code, Error, Result};
@@ -21,6 +21,7 @@ const RETRY_ROWS_MAX: usize = 16_384;
 /// Into how many parts a rejected batch is split. With halves, a batch of bad rows would be sent
 /// many times over.
 const SPLIT_PARTS: usize = 16;
+const HAS_OTHER_ROWS: &str = "the table also has rows of other origin";
 
 pub struct PostgresTarget {
     io: Io,
@@ -37,6 +38,16 @@ pub struct PostgresTarget {
     loaded_columns: Option<BTreeMap<String, String>>,
     replay: Option<Replay>,
     retry_rows: usize,
+    truncation: Truncation,
+}
+
+/// The lost records of a table with `position_columns`, until the next commit.
+#[derive(Default)]
+struct Truncation {
+    /// The first one of each partition.
+    offsets: BTreeMap<i32, i64>,
+    /// How many of their rows were still buffered.
+    discarded_rows: u64,
 }
 
 impl PostgresTarget {
@@ -54,6 +65,7 @@ impl PostgresTarget {
             loaded_columns,
             replay,
             retry_rows: RETRY_ROWS_MIN,
+            truncation: Truncation::default(),
         }
     }
 
@@ -86,13 +98,12 @@ impl PostgresTarget {
         match self.replay.take() {
             Some(Replay::DeadLetters) => failures::replay(session, table, next)?,
             Some(Replay::Topic) => {
-                failures::forget(session, table, next)?;
+                failures::forget(session, table, &next.offsets.clone(), next)?;
                 versions::forget(session, table)?;
             }
             None => {}
         }
-        next.rejected = failures::count(session, table, "rejected")?.unwrap_or(next.rejected);
-        next.deferred = failures::count(session, table, "retries")?.unwrap_or(next.deferred);
+        count_failures(session, table, next)?;
         // Release 0.3 stored no columns, and may have written past a deferred row of the same key.
         let is_stale = old_columns.is_empty() && (is_altered || next.deferred > 0);
         next.needs_refill |= is_stale && !table.key.is_empty();
@@ -116,17 +127,23 @@ impl PostgresTarget {
         Ok(statements)
     }
 
-    /// With `topic`, it first deletes the rows whose keys are not there.
-    fn commit_with(&mut self, next: &mut Checkpoint, topic: Option<NextRows<'_>>) -> Result<()> {
+    /// With `repair`, it first deletes the rows whose keys are not in the topic.
+    fn commit_with(
+        &mut self,
+        next: &mut Checkpoint,
+        repair: Option<(RepairCause, NextRows<'_>)>,
+    ) -> Result<()> {
         self.transaction(|target, session| {
             target.offsets.store(session, &target.table, next)?;
             target.offsets.verify(session, &target.table, next)?;
             target.resume(session, next)?;
             let statements = target.statements(session)?;
-            if let Some(topic) = topic {
-                target.repair(session, topic, next)?;
+            if let Some((cause, topic)) = repair {
+                target.repair(session, cause, topic, next)?;
             }
+            let removed_rows = target.remove_truncated(session, next)?;
             target.write(session, &statements, next)?;
+            next.written = next.written.saturating_sub(removed_rows);
             // This also fails if the table was replaced before the rows locked it.
             target.offsets.store(session, &target.table, next)
         })
@@ -135,16 +152,35 @@ impl PostgresTarget {
     fn repair(
         &self,
         session: &mut Session,
+        cause: RepairCause,
         topic: NextRows<'_>,
         next: &mut Checkpoint,
     ) -> Result<()> {
         if !self.offsets.owns_rows(session, &self.table)? {
-            next.warn_of_deleted_rows("the table also has rows of other origin");
+            next.warn_of_stale_rows(cause, HAS_OTHER_ROWS);
             return Ok(());
         }
-        repair::delete_vanished_rows(session, &self.table, &self.attributes, topic, next)?;
+        repair::delete_vanished_rows(session, &self.table, &self.attributes, cause, topic, next)?;
         next.deferred = failures::count(session, &self.table, "retries")?.unwrap_or(next.deferred);
         Ok(())
+    }
+
+    /// Returns how many rows that count as written are no longer in the table or the buffer.
+    fn remove_truncated(&mut self, session: &mut Session, next: &mut Checkpoint) -> Result<u64> {
+        let (Truncation { offsets, discarded_rows }, table) =
+            (take(&mut self.truncation), &self.table);
+        if offsets.is_empty() {
+            return Ok(0);
+        }
+        // The rows of a former topic have the same partitions and offsets.
+        if next.former_topic_id.is_some() || !self.offsets.owns_rows(session, table)? {
+            next.warn_of_stale_rows(RepairCause::Truncation, HAS_OTHER_ROWS);
+            return Ok(discarded_rows);
+        }
+
+        failures::forget(session, table, &offsets, next)?;
+        count_failures(session, table, next)?;
+        Ok(discarded_rows + repair::delete_truncated_rows(session, table, &offsets, next)?)
     }
 
     fn write(
@@ -279,6 +315,12 @@ impl PostgresTarget {
     }
 }
 
+fn count_failures(session: &mut Session, table: &Table, next: &mut Checkpoint) -> Result<()> {
+    next.rejected = failures::count(session, table, "rejected")?.unwrap_or(next.rejected);
+    next.deferred = failures::count(session, table, "retries")?.unwrap_or(next.deferred);
+    Ok(())
+}
+
 /// The last change of each key in a commit.
 type LastChanges<'a> = HashMap<&'a str, &'a Change>;
 
@@ -305,7 +347,7 @@ fn execute(session: &mut Session, statements: &Statements, changes: &[Change]) -
 
 impl Target for PostgresTarget {
     fn load(&mut self) -> Result<Option<Checkpoint>> {
-        self.changes = Changes::default();
+        (self.changes, self.truncation) = Default::default();
         let loaded = self.transaction(|target, session| {
             failures::create_rejected(session, &target.table)?;
             schema::name_rank(session, &mut target.table)?;
@@ -318,9 +360,17 @@ impl Target for PostgresTarget {
         Ok(loaded)
     }
 
-    fn append(&mut self, rows: &Rows, _: &str) -> Result<Appended> {
+    fn append(&mut self, rows: &Rows, _: &Checkpoint) -> Result<Appended> {
         self.changes.append(&self.table, &self.attributes, rows, self.policy.strict);
         Ok(Appended::Accepted)
+    }
+
+    fn truncate(&mut self, partition: i32, offset: i64) {
+        if self.table.position_columns.is_some() {
+            let first_lost = self.truncation.offsets.entry(partition).or_insert(offset);
+            *first_lost = offset.min(*first_lost);
+            self.truncation.discarded_rows += self.changes.truncate(partition, offset);
+        }
     }
 
     fn buffered_bytes(&self) -> usize {
@@ -335,8 +385,13 @@ impl Target for PostgresTarget {
         self.commit_with(next, None)
     }
 
-    fn commit_retaining(&mut self, next: &mut Checkpoint, topic: NextRows<'_>) -> Result<()> {
-        self.commit_with(next, Some(topic))
+    fn commit_retaining(
+        &mut self,
+        next: &mut Checkpoint,
+        cause: RepairCause,
+        topic: NextRows<'_>,
+    ) -> Result<()> {
+        self.commit_with(next, Some((cause, topic)))
     }
 
     fn is_empty(&mut self) -> Result<bool> {

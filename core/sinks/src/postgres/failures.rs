@@ -14,6 +14,7 @@ use super::session::{CONFLICT_PATTERN, Session};
 use super::table::Table;
 use crate::policy::Policy;
 use crate::target::{Checkpoint, shorten};
+use std::collections::BTreeMap;
 use wellhead_base::{Code, Result};
 
 /// After this time, a deferred row becomes a dead letter.
@@ -165,9 +166,14 @@ pub fn replay(session: &mut Session, table: &Table, next: &mut Checkpoint) -> Re
     Ok(())
 }
 
-/// Deletes the failures of the records that the sink is about to read again.
-pub fn forget(session: &mut Session, table: &Table, next: &mut Checkpoint) -> Result<()> {
-    let offsets = serde_json::to_string(&next.offsets).expect("plain data");
+/// Deletes the failures from these offsets on, which the sink is about to read again.
+pub fn forget(
+    session: &mut Session,
+    table: &Table,
+    offsets: &BTreeMap<i32, i64>,
+    next: &mut Checkpoint,
+) -> Result<()> {
+    let offsets = serde_json::to_string(offsets).expect("plain data");
     let mut delete = |which| -> Result<u64> {
         let name = table.sibling(which);
         if !schema::is_usable(session, &name)? {

@@ -4,7 +4,7 @@
 //! - `table`: the sink's table and its SQL. `schema` creates, alters and describes it.
 //! - `changes`: buffered rows, whose `values` are encoded for their columns.
 //! - `commit`: one transaction with the rows, their `offsets`, `failures` and `versions`.
-//! - `exchange`: rows that swap unique values. `repair`: rows whose tombstones have expired.
+//! - `exchange`: rows that swap unique values. `repair`: rows that the topic no longer has.
 
 mod changes;
 mod commit;

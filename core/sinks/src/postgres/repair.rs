@@ -1,4 +1,4 @@
-//! Deletes the rows whose keys the topic no longer has, after their tombstones have expired unread.
+//! Deletes the rows that the topic no longer has, after a truncation or expired tombstones.
 //!
 //! The topic's keys go into a temporary table, so their number does not depend on the sink's
 //! memory. A table does not record who wrote a row. So the deleted ones are kept in
@@ -8,8 +8,9 @@ use super::changes::{Change, Changes, Operation};
 use super::failures::OWN;
 use super::schema;
 use super::session::{ROW_ERRORS, ROW_REJECTED, Session};
-use super::table::{Attributes, Table};
-use crate::target::{Checkpoint, NextRows};
+use super::table::{Attributes, Table, quote};
+use crate::target::{Checkpoint, NextRows, RepairCause};
+use std::collections::BTreeMap;
 use wellhead_base::Result;
 
 const KEYS: &str = "pg_temp.wellhead_sink_keys";
@@ -19,22 +20,18 @@ pub fn delete_vanished_rows(
     session: &mut Session,
     table: &Table,
     attributes: &Attributes,
+    cause: RepairCause,
     topic: NextRows<'_>,
     next: &mut Checkpoint,
 ) -> Result<()> {
-    let removed = table.sibling("removed");
     let outcome = session.savepoint(|session| {
-        let create = format!(
-            "CREATE TABLE IF NOT EXISTS {removed}
-             (removed_at timestamptz DEFAULT now(), target text, topic text, data text)"
-        );
-        schema::create_if_missing(session, &removed, &create)?;
+        create_removed(session, table)?;
         let key_columns = table.typed_names(&table.key, attributes);
         session.script(&format!("CREATE TEMP TABLE {KEYS} ({key_columns}) ON COMMIT DROP"))?;
         let insert = format!(
             "INSERT INTO {KEYS} SELECT DISTINCT * FROM json_to_recordset($1::json) r({key_columns})"
         );
-        while let Some(rows) = topic()? {
+        while let Some(rows) = topic(next)? {
             let mut changes = Changes::default();
             changes.append(table, attributes, &rows, true);
             changes.valid.retain(|change| change.operation != Operation::Delete);
@@ -44,18 +41,62 @@ pub fn delete_vanished_rows(
         delete_other_keys(session, table, &key_columns)
     })?;
     match outcome {
-        Ok(0) => {}
-        Ok(rows) => next.warn(&format!(
-            "tombstones of {} have expired unread, so the sink moved {rows} row(s) that the topic \
-             no longer has to {removed}",
-            table.topic
-        )),
+        Ok(rows) => warn_of_removal(table, cause, rows, next),
         Err(e) if ROW_ERRORS.contains(&e.code) => {
-            next.warn_of_deleted_rows(&format!("of an error from {}", e.message()));
+            next.warn_of_stale_rows(cause, &format!("of an error from {}", e.message()));
         }
         Err(e) => return Err(e),
     }
     Ok(())
+}
+
+/// Deletes the appended rows from these offsets on, and returns their number. Warns instead after
+/// any error, since the scan of a large table may exceed the statement timeout at every attempt.
+pub fn delete_truncated_rows(
+    session: &mut Session,
+    table: &Table,
+    offsets: &BTreeMap<i32, i64>,
+    next: &mut Checkpoint,
+) -> Result<u64> {
+    let Some(columns) = &table.position_columns else { return Ok(0) };
+    let [partition, offset] = columns.each_ref().map(|name| quote(name));
+    let is_lost =
+        |(p, from)| format!("t.{partition}::bigint = {p} AND t.{offset}::bigint >= {from}");
+    let is_lost = offsets.iter().map(is_lost).collect::<Vec<_>>().join(" OR ");
+
+    let outcome = session.savepoint(|session| {
+        create_removed(session, table)?;
+        move_rows(session, table, &is_lost)
+    })?;
+    let cause = RepairCause::Truncation;
+    match &outcome {
+        Ok(rows) => warn_of_removal(table, cause, *rows, next),
+        Err(e) => next.warn_of_stale_rows(cause, &format!("of an error from {}", e.message())),
+    }
+    Ok(outcome.unwrap_or(0))
+}
+
+fn create_removed(session: &mut Session, table: &Table) -> Result<()> {
+    let removed = table.sibling("removed");
+    let create = format!(
+        "CREATE TABLE IF NOT EXISTS {removed}
+         (removed_at timestamptz DEFAULT now(), target text, topic text, data text)"
+    );
+    schema::create_if_missing(session, &removed, &create)
+}
+
+fn warn_of_removal(table: &Table, cause: RepairCause, rows: u64, next: &mut Checkpoint) {
+    let event = match cause {
+        _ if rows == 0 => return,
+        RepairCause::ExpiredTombstones => {
+            format!("tombstones of {} have expired unread", table.topic)
+        }
+        RepairCause::Truncation => format!("{} was truncated", table.topic),
+    };
+    next.warn(&format!(
+        "{event}, so the sink moved {rows} row(s) that the topic no longer has to {}",
+        table.sibling("removed")
+    ));
 }
 
 /// Leaves out the keys that the columns cannot hold, because no row has them.
@@ -74,7 +115,7 @@ fn insert_keys(session: &mut Session, sql: &str, changes: &[Change]) -> Result<(
 
 /// Also deletes the deferred rows of those keys. Returns the number of the table's deleted rows.
 fn delete_other_keys(session: &mut Session, table: &Table, key_columns: &str) -> Result<u64> {
-    let [removed, retries] = ["removed", "retries"].map(|which| table.sibling(which));
+    let retries = table.sibling("retries");
     let [stored, kept] = ["t.", "k."].map(|prefix| table.names(&table.key, prefix));
     // A key with a null equals no other, so it is compared as text.
     let is_gone = format!(
@@ -91,8 +132,14 @@ fn delete_other_keys(session: &mut Session, table: &Table, key_columns: &str) ->
         );
         session.query(&sql, &table.id())?;
     }
+    move_rows(session, table, &is_gone)
+}
+
+/// Moves the rows `t` that meet a condition to `wellhead_sink_removed`, and returns their number.
+fn move_rows(session: &mut Session, table: &Table, condition: &str) -> Result<u64> {
+    let removed = table.sibling("removed");
     let sql = format!(
-        "WITH deleted AS (DELETE FROM {} t WHERE {is_gone} RETURNING to_json(t.*)::text AS data),
+        "WITH deleted AS (DELETE FROM {} t WHERE {condition} RETURNING to_json(t.*)::text AS data),
          copied AS (INSERT INTO {removed} (target, topic, data) SELECT $1, $2, data FROM deleted)
          SELECT count(*)::text FROM deleted",
         table.qualified

@@ -27,6 +27,8 @@ pub struct Table {
     /// The indexes of the primary key's columns. Without any, rows are appended.
     pub key: Vec<usize>,
     pub is_stream: bool,
+    /// The columns with the partition and the offset of each appended row, if it has both.
+    pub position_columns: Option<[String; 2]>,
     /// A column that the source loses is dropped, with its values.
     pub drops_columns: bool,
     /// The quoted, schema-qualified name.
@@ -70,10 +72,16 @@ impl Table {
                  the only copy of a stream's rows: remove it, and drop the columns in PostgreSQL",
             ));
         }
+
+        let position =
+            relation.metadata_column("_partition").zip(relation.metadata_column("_offset"));
         Ok(Table {
             name: name.to_owned(),
             topic: source.topic.clone(),
             is_stream: source.is_stream,
+            position_columns: position
+                .filter(|_| key.is_empty())
+                .map(|(p, o)| [p.into(), o.into()]),
             drops_columns,
             key,
             hidden_rank: (source.key.iter().position(|field| field.name == HIDDEN_RANK))

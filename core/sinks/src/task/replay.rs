@@ -4,7 +4,7 @@ use super::Task;
 use crate::bugs::{self, Bug};
 use crate::policy::WriteMode;
 use crate::source::Input;
-use crate::target::{AddedColumns, Checkpoint, Replay};
+use crate::target::{AddedColumns, Checkpoint, RepairCause, Replay};
 use wellhead_base::{Error, Result};
 
 impl Task {
@@ -109,7 +109,18 @@ impl Task {
             let read_again = next.dead_letters.truncate(partition, *position);
             next.dropped = next.dropped.saturating_sub(read_again);
         }
-        next.histories.clear();
+
+        let histories = std::mem::take(&mut next.histories);
+        if next.pending_repair == Some(RepairCause::Truncation) {
+            // Other records take the offsets that were read.
+            next.refill_ends.clear();
+            next.histories_ahead.clear();
+        } else if self.policy.is_mirror() {
+            for (partition, history) in histories {
+                next.histories_ahead.entry(partition).or_insert(history);
+            }
+        }
+
         (next.needs_refill, next.written) = (false, 0);
         self.target.prepare(Replay::Topic);
         Ok(())

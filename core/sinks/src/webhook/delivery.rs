@@ -2,10 +2,12 @@
 
 use super::backoff::Backoff;
 use crate::bugs::{self, Bug};
+use crate::history::History;
 use crate::relation::Column;
-use crate::rows::Rows;
+use crate::rows::{RowMetadata, Rows};
 use crate::target::{Appended, Checkpoint, Target};
-use wellhead_base::{Code, Error, Result};
+use std::fmt::Write;
+use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_expr::Field;
 use wellhead_formats::format::{write_json, write_json_text};
 
@@ -44,9 +46,8 @@ impl BodyFormat {
     }
 
     /// Returns the request's id and body. Requests with equal ids span the same offsets.
-    fn encode(&self, rows: &Rows, topic_id: &str) -> (String, Vec<u8>) {
+    fn encode(&self, rows: &Rows, at: &Checkpoint) -> (String, Vec<u8>) {
         assert!(self.is_batch || rows.metadata.len() == 1, "the task polls one request's rows");
-        let id = |offset| format!("{topic_id}_{}_{offset}", rows.partition);
         let mut body = Vec::new();
         for (row, record) in rows.metadata.iter().enumerate() {
             body.extend(self.is_batch.then_some(if row == 0 { b'[' } else { b',' }));
@@ -61,16 +62,32 @@ impl BodyFormat {
             }
             if self.is_batch {
                 body.extend_from_slice(br#","_id":"#);
-                write_json_text(&id(record.offset), &mut body);
+                write_json_text(&id(rows, &rows.metadata[row..=row], at), &mut body);
             }
             body.push(b'}');
         }
         body.extend(self.is_batch.then_some(b']'));
-        match &rows.metadata[..] {
-            [first, .., last] => (format!("{}_{}", id(first.offset), last.offset), body),
-            one => (id(one[0].offset), body),
-        }
+        (id(rows, &rows.metadata, at), body)
     }
+}
+
+/// The id of one or more of the records.
+///
+/// After a restore, new records take the offsets of lost ones, so their ids end with a hash. The
+/// leader epoch alone would not do, because two restores of one backup continue with the same one.
+fn id(rows: &Rows, records: &[RowMetadata], at: &Checkpoint) -> String {
+    let mut id = format!("{}_{}_{}", at.topic_id, rows.partition, records[0].offset);
+    if let [_, .., last] = records {
+        let _ = write!(id, "_{}", last.offset);
+    }
+
+    let unread = History::default();
+    let history = at.histories.get(&rows.partition).unwrap_or(&unread);
+    if history.may_reuse_offsets(rows.leader_epoch) && !bugs::on(Bug::IdsReused) {
+        let hashes: Vec<_> = records.iter().map(|record| record.hash.to_be_bytes()).collect();
+        let _ = write!(id, "-{:016x}", fnv::hash(&[hashes.as_flattened()]));
+    }
+    id
 }
 
 pub struct WebhookTarget {
@@ -97,8 +114,8 @@ impl Target for WebhookTarget {
         self.checkpoints.load()
     }
 
-    fn append(&mut self, rows: &Rows, topic_id: &str) -> Result<Appended> {
-        let (id, body) = self.format.encode(rows, topic_id);
+    fn append(&mut self, rows: &Rows, at: &Checkpoint) -> Result<Appended> {
+        let (id, body) = self.format.encode(rows, at);
         let response = self.endpoint.post(&id, body);
         let outcome = response.as_ref().map_err(Error::clone).and_then(|r| classify(r.status));
         match outcome {
@@ -135,4 +152,68 @@ fn classify(status: u16) -> Result<Appended> {
         _ => "",
     };
     Err(Error::new(Code::TRANSPORT, reason + hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::relation::Relation;
+    use crate::rows::RowDecoder;
+    use wellhead_expr::Type;
+    use wellhead_formats::format::{Format, SourceSchema};
+
+    /// Records from offset 7 on.
+    fn rows(leader_epoch: i32, values: &[&str]) -> Rows {
+        let relation = Relation::from(SourceSchema {
+            topic: "t".into(),
+            is_stream: true,
+            key: Vec::new(),
+            key_format: Format::Text,
+            fields: vec![Field::new("v", Type::String)],
+            format: Format::Text,
+            time: None,
+        });
+        let mut decoder = RowDecoder::new(&relation).unwrap();
+        decoder.hashes_records = true;
+
+        let offsets: Vec<_> = (7..).take(values.len()).collect();
+        let values: Vec<_> = values.iter().map(|value| Some(value.as_bytes())).collect();
+        decoder.decode(0, leader_epoch, &offsets, &offsets, &values, &values).unwrap()
+    }
+
+    /// `history` is as a checkpoint stores it.
+    fn id_after(history: &str, rows: &Rows) -> String {
+        let histories = [(0, serde_json::from_str(history).unwrap())].into();
+        id(rows, &rows.metadata, &Checkpoint { topic_id: "T".into(), histories, ..<_>::default() })
+    }
+
+    fn history(leader_epochs: &[i32]) -> String {
+        let mut history = History::default();
+        leader_epochs.iter().for_each(|epoch| history.record(&rows(*epoch, &["earlier"])));
+        serde_json::to_string(&history).unwrap()
+    }
+
+    #[test]
+    fn an_id_has_no_hash_without_a_restore() {
+        assert_eq!(id_after(&history(&[]), &rows(0, &["a"])), "T_0_7");
+        assert_eq!(id_after(&history(&[0]), &rows(3, &["a", "b"])), "T_0_7_8");
+        assert_eq!(id_after(&history(&[6_000, 12_000]), &rows(12_001, &["a"])), "T_0_7");
+
+        let of_release_4 = r#"{"epochs": [[10000, 7]], "samples": [], "last": [6, 1]}"#;
+        assert_eq!(id_after(of_release_4, &rows(10_000, &["a"])), "T_0_7");
+    }
+
+    #[test]
+    fn a_record_after_a_restore_has_one_id_of_its_own() {
+        let record = rows(10_002, &["a"]);
+        for read in [&[][..], &[2], &[2, 10_002], &[2, 10_005], &[2, 10_002, 20_002]] {
+            assert_eq!(id_after(&history(read), &record), "T_0_7-6621f4a7dc2b5a72", "{read:?}");
+        }
+        assert_eq!(id_after(&history(&[2, 10_002]), &rows(2, &["a"])), "T_0_7", "a replay");
+
+        let id = |epoch, values| id_after(&history(&[2]), &rows(epoch, values));
+        assert_ne!(id(10_002, &["a"]), id(20_002, &["a"]), "a second restore");
+        assert_ne!(id(10_002, &["a"]), id(10_002, &["b"]), "the same backup again");
+        assert_ne!(id(10_002, &["a", "b", "c"]), id(10_002, &["a", "x", "c"]));
+    }
 }
