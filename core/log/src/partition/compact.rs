@@ -540,8 +540,7 @@ fn clean_batch(
     let obsolete_marker =
         producers.observe(h) || h.is_marker() && bugs::on(Bug::MarkerExpiresEarly);
     // Readers need the run's last batch to reach its end (KAFKA-17076).
-    let needed =
-        producers.is_last_of_producer(h) || h.is_transactional() && h.next_offset() == map.end;
+    let needed = producers.is_last_of_producer(h) || h.next_offset() == map.end;
     if h.base_offset >= map.end || h.is_control() && (needed || !obsolete_marker) {
         return Ok(CleanedBatch::Same);
     }

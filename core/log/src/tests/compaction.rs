@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
-use wellhead_record::{Batches, BuilderOptions, Codec};
+use wellhead_record::{BatchBuilder, Batches, BuilderOptions, Codec};
 
 const DAY: i64 = 86_400_000;
 
@@ -110,6 +110,25 @@ fn tombstones_stay_for_their_time_and_then_go() {
     assert_eq!(pairs(&p), kept(&[(1, "b", Some("1")), (2, "a", None)]), "one millisecond early");
     assert!(again(NOW + DAY).ran);
     assert_eq!(pairs(&p), kept(&[(1, "b", Some("1"))]));
+}
+
+#[test]
+fn an_empty_batch_stays_while_readers_need_it_to_reach_the_end() {
+    let f = Fixture::real();
+    let dir = f.open();
+    let p = log(&dir, LogConfig { max_compaction_lag_ms: 1, ..config() });
+    put(&p, &[("a", Some("1")), ("a", Some("2"))]);
+    // A restore puts one in the place of a transaction's marker.
+    let mut empty = BatchBuilder::new(BuilderOptions { base_offset: 2, ..Default::default() });
+    empty.set_last_offset_delta(0).unwrap();
+    let mut bytes = Vec::new();
+    empty.finish_into(&mut bytes).unwrap();
+    p.append_as_follower(&mut bytes, 0).unwrap();
+    p.flush().unwrap();
+
+    assert_eq!(p.compact(NOW + 10).unwrap().records_removed, 1);
+    let bytes = p.read(2, 1, ReadUpTo::HighWatermark, true).unwrap().to_bytes().unwrap();
+    assert_eq!(Batches::new(&bytes).next().unwrap().unwrap().last_offset(), 2);
 }
 
 #[test]
