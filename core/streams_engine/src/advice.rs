@@ -42,6 +42,15 @@ impl FrontEnd {
         self.choose(for_program, "Replace it WITH (backfill = false), or DROP it with DELETE TOPIC")
     }
 
+    /// The remedy for results whose state and input are both gone.
+    pub fn keep_results(&self, for_program: &str) -> String {
+        self.choose(
+            for_program,
+            "Its results remain readable, but cannot continue. Create the query again under \
+             another name, and combine the two",
+        )
+    }
+
     pub(crate) fn check_disk(&self, for_program: &str) -> String {
         self.choose(for_program, "Check the disk of the node's data directory, and its free space")
     }

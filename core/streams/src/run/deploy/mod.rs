@@ -45,6 +45,7 @@ use target::{ObservedState, TargetState};
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::TopicPartitionOffset;
+use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::{Engine, EngineOptions, RepartitionMode};
 use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_engine::state::spill::{DiskBudget, MemoryBudget};
@@ -561,16 +562,31 @@ impl Deployer<'_> {
         changelogs.peek().is_some() && changelogs.all(|o| o.offset == 0)
     }
 
-    fn rebuild_error(&self, (store, reason): (&String, &String), obstacle: &str) -> Error {
-        let application = &self.config.application;
+    fn rebuild_error(
+        &self,
+        observed: &ObservedState,
+        (store, reason): (&String, &String),
+        obstacle: &str,
+    ) -> Error {
+        let (application, front_end) =
+            (&self.config.application, self.connection.cluster.front_end());
+        // As after a restore without its internal topics.
+        let has_lost_state = observed.has_state()
+            && observed.recorded.stores.is_empty()
+            && observed.active.is_none();
+        let advise =
+            if has_lost_state { FrontEnd::keep_results } else { FrontEnd::rebuild_partially };
         let text = format!(
             "the store {store} of {application} must be rebuilt from its source topics: \
              {reason}. But {obstacle}. The state is unchanged. {}",
-            self.connection.cluster.front_end().rebuild_partially(&format!(
-                "Run the previous topology, set state.rebuild=partial to rebuild from the \
+            advise(
+                &front_end,
+                &format!(
+                    "Run the previous topology, set state.rebuild=partial to rebuild from the \
                  remaining records, run `wellhead streams reset {application}`, or use another \
                  application.id"
-            ))
+                )
+            )
         );
         Error::new(Code::STATE, text)
     }
@@ -586,7 +602,8 @@ impl Deployer<'_> {
                 Rebuild::Never => Some("state.rebuild is never".to_owned()),
                 Rebuild::Partial => None,
             };
-            obstacle.map_or(Ok(()), |obstacle| Err(self.rebuild_error(rebuild, &obstacle)))?;
+            obstacle
+                .map_or(Ok(()), |obstacle| Err(self.rebuild_error(observed, rebuild, &obstacle)))?;
         }
         Ok(())
     }

@@ -240,9 +240,11 @@ impl Deployer<'_> {
                 && self.connection.cleanup_policy(&source.topic)?.compacts
                 && self.may_lack_records(observed, &source.topic)?
             {
-                return Err(
-                    self.rebuild_error(rebuild, &format!("{} has been compacted", source.topic))
-                );
+                return Err(self.rebuild_error(
+                    observed,
+                    rebuild,
+                    &format!("{} has been compacted", source.topic),
+                ));
             }
         }
         Ok(())
