@@ -232,8 +232,6 @@ const BROKER_LAYERS: &[&str] = &[
     "replication",
     "cluster",
     "cluster::commands",
-    "tier",
-    "repair",
     "coordinator",
     "coordinator::runtime",
     "coordinator::group",
@@ -242,6 +240,8 @@ const BROKER_LAYERS: &[&str] = &[
     "coordinator::schema_registry",
     "coordinator::catalog",
     "coordinator::share",
+    "tier",
+    "repair",
     "share",
     "node",
     "authentication",
@@ -424,9 +424,11 @@ fn tests_named(path: &str, text: &str) -> Result<Vec<String>, Vec<String>> {
 /// The files that may read the system's time or randomness: the Env seam and the outermost layers.
 const ENV_RIM: &[&str] = &[
     "core/base/src/env.rs",
-    "core/base/src/lock.rs", // waits until a time that the rim gave
-    "core/quorum/src/",      // on the clock of tokio's runtime, which its simulation stops
-    "core/tier/src/",        // the same
+    "core/base/src/lock.rs",       // waits until a time that the rim gave
+    "core/quorum/src/",            // on the clock of tokio's runtime, which its simulation stops
+    "core/tier/src/",              // the same
+    "core/bucket/src/drain.rs",    // the same
+    "core/bucket/src/progress.rs", // the same
     "core/net/src/",
     "core/bucket/src/folder.rs",
     "core/broker/src/",

@@ -160,6 +160,12 @@ groups:
         annotations:
           summary: "Records of {{ $labels.topic }} are ten minutes late for the bucket."
           description: "The disk keeps them. Read the node's log, and look for open transactions."
+      - alert: WellheadRestorePointOld
+        expr: wellhead_tier_restore_point_age_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest restore point is over an hour old."
+          description: "A restore would repeat that much work. `cluster status` names the cause."
       - alert: WellheadTierFailing
         expr: wellhead_tier_partitions_failing > 0 or wellhead_tier_setup_failing > 0
         for: 5m

@@ -53,6 +53,7 @@ CASES: list[tuple[dict[str, str], list[str]]] = [
     ({"topic_oldest_transaction_age_seconds": "601+0"}, ["TransactionBlocksConsumers"]),
     ({"hanging_transactions_aborted_total": "0+1"}, ["HangingTransactionAborted"]),
     ({"tier_upload_age_seconds": "1201+0"}, ["TierUploadsLate"]),
+    ({"tier_restore_point_age_seconds": "3601+0"}, ["RestorePointOld"]),
     ({"tier_partitions_failing": "1+0"}, ["TierFailing"]),
     ({"tier_setup_failing": "1+0"}, ["TierFailing"]),
 ]

@@ -202,6 +202,8 @@ pub enum Bug {
     MissingChunkOutOfRange,
     /// A chunk lists only the aborted transactions whose markers it contains.
     ChunkOmitsLaterAborts,
+    /// A restore point is cut while markers are being written.
+    PointSplitsTransactions,
 }
 
 /// Single-node bugs, by name.
@@ -344,6 +346,7 @@ pub const TIER: &[(&str, Bug)] = &[
     ("local-fetch-needs-bucket", Bug::LocalFetchNeedsBucket),
     ("missing-chunk-out-of-range", Bug::MissingChunkOutOfRange),
     ("chunk-omits-later-aborts", Bug::ChunkOmitsLaterAborts),
+    ("point-splits-transactions", Bug::PointSplitsTransactions),
 ];
 
 #[cfg(feature = "bugs")]

@@ -33,6 +33,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
+/// Whether [`open`] can succeed in this build.
+pub const HAS_STORES: bool = cfg!(feature = "folder");
+
 /// Immutable objects with names such as `a/b/c`. Reads and listings see every completed write.
 ///
 /// After an error or a dropped future, a write may have been applied, or may still be. No call

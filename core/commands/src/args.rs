@@ -235,9 +235,11 @@ pub enum Cluster {
     },
     /// Recover a cluster from a surviving node after a majority was lost, or from a copy
     Recover(recover::Recover),
-    /// Restore a cluster's records, but no query state, from its bucket (docs/guides/restore.md)
+    /// Restore a cluster and its applications from its bucket (docs/guides/restore.md)
     #[command(after_long_help = include_str!("args/help/restore.txt"))]
     Restore(restore::ClusterRestore),
+    /// Read a cluster's backup in the bucket, and report what a restore would lack
+    Verify(restore::Verify),
     /// Let a recovered or moved cluster write to its bucket again
     Claim(restore::Claim),
     /// Show the nodes, replication health, and the effect of one more failure

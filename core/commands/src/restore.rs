@@ -1,7 +1,7 @@
-//! `wellhead topic restore`, `cluster restore` and `cluster claim`. The controller does the work.
+//! `wellhead topic restore`, `cluster restore`, `verify` and `claim`. The controller does the work.
 
 use crate::args::OwnerArgs;
-use crate::args::restore::{Claim, ClusterRestore, Restore, Target, TopicRestore};
+use crate::args::restore::{Claim, ClusterRestore, Restore, Source, Target, TopicRestore, Verify};
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure, Result};
 use crate::global::Global;
@@ -17,12 +17,16 @@ use wellhead::streams::calendar;
 use wellhead::{Admin, Code, TopicPartition};
 use wellhead_broker::restore::{Candidate, Options, Plan, Request, Status};
 use wellhead_session::stored::Client;
+use wellhead_session::stored::protocol::PREFIX;
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 /// How often progress is printed where there is no terminal.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+const DAMAGE_LINES_MAX: usize = 20;
 const DRY_RUN: &str = "Nothing was changed; add --execute to do it.";
+const DAMAGED: &str = "The restore fails without those objects. Put them back, or add --salvage.";
+const SALVAGED: &str = "Their records are left out, and the others keep their offsets.";
 const TRIMMED: &str = "The topic's first records were deleted, so the rebuilt results lack them. To \
                        keep today's results, copy them first, or add --as NEW.";
 
@@ -32,7 +36,40 @@ pub fn topic(global: &Global, args: TopicRestore) -> CommandResult {
 }
 
 pub fn cluster(global: &Global, args: ClusterRestore) -> CommandResult {
-    run(global, args.restore, Options { without: args.without, ..Options::default() })
+    let ClusterRestore { without, resume, restore } = args;
+    run(global, restore, Options { without, resume, ..Options::default() })
+}
+
+pub fn verify(global: &Global, Verify { source, target }: Verify) -> CommandResult {
+    let Source { from, cluster } = source;
+    let options = Options { connection: from, cluster, verify: true, ..Options::default() };
+    let (connection, mut out) = (Connection::open(global, target)?, Out::stdout(global.json));
+    let (_, status) = connection.plan(&options)?;
+    let Some(plan) = status.plan else { return list(&mut out, &status.candidates) };
+
+    let (topics, bytes) =
+        (plan.topics.iter().filter(|t| t.archive.is_some()).count(), bytes(&plan));
+    if out.json {
+        let Plan { cluster, notes, point_ms, damage, .. } = &plan;
+        out.value(&json!({
+            "cluster": cluster, "topics": topics, "bytes": bytes,
+            "restore_point_ms": point_ms, "damage": damage, "notes": notes,
+        }))?;
+    } else {
+        let (cluster, bytes) = (&plan.cluster, grouped(bytes));
+        out.line(&format!("Read {topics} topic(s) of cluster {cluster}, with {bytes} bytes."))?;
+        describe_notes(&mut out, &plan)?;
+        if plan.damage.is_empty() {
+            out.line("All objects are intact.")?;
+        }
+    }
+    out.flush()?;
+
+    if plan.damage.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(format!("{} object(s) are missing or damaged", plan.damage.len()))
+        .hint("A restore with --salvage brings back the other records."))
 }
 
 pub fn claim(global: &Global, Claim { execute, target }: Claim) -> CommandResult {
@@ -56,7 +93,9 @@ pub fn claim(global: &Global, Claim { execute, target }: Claim) -> CommandResult
 }
 
 fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
-    let Restore { from, cluster, until, replication_factor, configs, execute, target } = args;
+    let Restore { source, until, replication_factor, configs, download, salvage, execute, target } =
+        args;
+    let Source { from, cluster } = source;
     let until_ms = until.as_deref().map(time::given).transpose()?;
     let options = Options {
         connection: from,
@@ -64,14 +103,14 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
         until_ms,
         replication_factor,
         configs,
+        download,
+        salvage,
         execute,
         ..options
     };
 
     let (connection, mut out) = (Connection::open(global, target)?, Out::stdout(global.json));
-    let job = connection.request(&Request::Start(Box::new(options.clone())))?;
-    let job = serde_json::from_slice(&job).map_err(|e| unexpected(&e))?;
-    let status = connection.poll(job, true, &mut |status| status.plan.is_some())?;
+    let (job, status) = connection.plan(&options)?;
     let Some(mut plan) = status.plan else { return list(&mut out, &status.candidates) };
 
     let topic = options.new_name.as_ref().or(options.topic.as_ref());
@@ -84,13 +123,16 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
         }
     }
 
+    if !plan.damage.is_empty() {
+        plan.notes.push(if salvage { SALVAGED } else { DAMAGED }.to_owned());
+    }
+
     if !out.json {
         describe(&mut out, &plan, &options)?;
         out.flush()?;
     }
 
-    let partitions = plan.topics.iter().flat_map(|topic| &topic.partitions);
-    let bytes = partitions.map(|partition| partition.bytes).sum();
+    let bytes = bytes(&plan);
     if execute {
         let mut copied = Progress::new("bytes copied", bytes);
         connection.poll(job, false, &mut |status| {
@@ -105,10 +147,11 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
     }
 
     if out.json {
-        let Plan { cluster, topics, notes } = plan;
-        out.value(
-            &json!({ "executed": execute, "cluster": cluster, "topics": topics, "notes": notes }),
-        )?;
+        let Plan { cluster, topics, notes, point_ms, damage } = plan;
+        out.value(&json!({
+            "executed": execute, "cluster": cluster, "topics": topics,
+            "restore_point_ms": point_ms, "damage": damage, "notes": notes,
+        }))?;
     } else if execute {
         let (topics, bytes) = (plan.topics.len(), grouped(bytes));
         out.line(&format!("Restored {topics} topic(s) with {bytes} bytes."))?;
@@ -150,6 +193,21 @@ impl Connection {
             Code::CLUSTER_AUTHORIZATION_FAILED => error.into(),
             _ => self.cluster.failure(&error),
         })
+    }
+
+    /// Starts a job, and waits for its plan or its candidates.
+    fn plan(&self, options: &Options) -> Result<(u64, Status)> {
+        let job = self.request(&Request::Start(Box::new(options.clone())))?;
+        let job = serde_json::from_slice(&job).map_err(|e| unexpected(&e))?;
+        let mut reported_at = Instant::now();
+        let status = self.poll(job, true, &mut |status| {
+            if status.copied_bytes > 0 && reported_at.elapsed() >= REPORT_INTERVAL {
+                reported_at = Instant::now();
+                print_status(format_args!("{} bytes verified", grouped(status.copied_bytes)));
+            }
+            status.plan.is_some()
+        })?;
+        Ok((job, status))
     }
 
     /// Waits until the job has ended, or has the awaited status.
@@ -271,7 +329,8 @@ fn describe(out: &mut Out, plan: &Plan, options: &Options) -> CommandResult {
         }
         _ => format!("The source is cluster {cluster}, with {} topic(s).", plan.topics.len()),
     })?;
-    for topic in &plan.topics {
+    let is_listed = |name: &str| options.topic.is_some() || !name.starts_with(PREFIX);
+    for topic in plan.topics.iter().filter(|topic| is_listed(&topic.name)) {
         for (index, partition) in topic.partitions.iter().enumerate() {
             // Most partitions of the internal topics are empty.
             if partition.end_offset > 0 || topic.archive.is_some() && !topic.name.starts_with("__")
@@ -289,7 +348,24 @@ fn describe(out: &mut Out, plan: &Plan, options: &Options) -> CommandResult {
         }
     }
     out.table(&["TOPIC", "PARTITION", "REPLICAS", "START", "END", "LAST RECORD", "BYTES"], &rows)?;
+    describe_notes(out, plan)
+}
+
+fn describe_notes(out: &mut Out, plan: &Plan) -> CommandResult {
+    if let Some(ms) = plan.point_ms {
+        out.line(&format!("Applications continue from the restore point of {}.", time_text(ms)))?;
+    }
+    for line in plan.damage.iter().take(DAMAGE_LINES_MAX) {
+        out.line(&format!("{line}."))?;
+    }
+    if let Some(more @ 1..) = plan.damage.len().checked_sub(DAMAGE_LINES_MAX) {
+        out.line(&format!("So are {more} more objects, which --json lists."))?;
+    }
     plan.notes.iter().try_for_each(|note| out.line(note))
+}
+
+fn bytes(plan: &Plan) -> u64 {
+    plan.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.bytes).sum()
 }
 
 fn list(out: &mut Out, candidates: &[Candidate]) -> CommandResult {
@@ -302,12 +378,14 @@ fn list(out: &mut Out, candidates: &[Candidate]) -> CommandResult {
                 vec![c.cluster.clone(), c.partitions.to_string(), time_text(c.uploaded_ms)];
             if let Some(archive) = &c.archive {
                 row.extend([archive.clone(), if c.is_deleted { "yes" } else { "no" }.to_owned()]);
+            } else {
+                row.push(c.restored_from.clone().unwrap_or_else(|| "-".to_owned()));
             }
             row
         };
-        let head = ["CLUSTER", "PARTITIONS", "UPLOADED", "ARCHIVE", "DELETED"];
+        let last: &[_] = if is_topic { &["ARCHIVE", "DELETED"] } else { &["RESTORED FROM"] };
         let rows: Vec<_> = candidates.iter().map(row).collect();
-        out.table(&head[..if is_topic { 5 } else { 3 }], &rows)?;
+        out.table(&[&["CLUSTER", "PARTITIONS", "UPLOADED"], last].concat(), &rows)?;
     }
     out.flush()?;
     let (what, flag) = if is_topic { ("archives", "--archive") } else { ("clusters", "--cluster") };

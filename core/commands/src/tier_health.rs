@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::time::Duration;
 use wellhead::{Admin, Metadata};
-use wellhead_broker::restore::{NodeHealth, Request};
+use wellhead_broker::restore::{NodeHealth, PointStatus, Request};
 
 /// How long an upload may take after its interval.
 const DELAY_MAX_MS: i64 = 60_000;
@@ -54,8 +54,34 @@ impl TierHealth {
             self.nodes(|health| !health.is_read_only && health.upload_delay_ms > DELAY_MAX_MS),
             "A slow bucket or an open transaction can cause that.",
         );
+        add(
+            false,
+            "cannot delete objects",
+            self.nodes(|health| health.cannot_delete),
+            "The bucket keeps growing. Give the connection the permission to delete.",
+        );
         add(false, "has not reported its state", self.silent(), "The node may be overloaded.");
+
+        if let Some(point) = self.point().filter(|point| point.delay_ms > DELAY_MAX_MS) {
+            let (seconds, obstacle) = (point.delay_ms / 1000, point.obstacle.as_deref());
+            let cause = obstacle.map(|obstacle| format!(": {obstacle}")).unwrap_or_default();
+            let what = format!("is {seconds} s late with its restore point{cause}");
+            found.push(Finding {
+                is_failure: false,
+                what,
+                advice: "A restore would repeat more work.",
+            });
+        }
         found
+    }
+
+    /// None without a point, or without the controller's response.
+    pub fn point_age_ms(&self) -> Option<i64> {
+        self.point()?.age_ms
+    }
+
+    fn point(&self) -> Option<&PointStatus> {
+        self.0.iter().find_map(|(_, health)| health.as_ref()?.point.as_ref())
     }
 
     pub fn to_json(&self) -> Value {
@@ -64,6 +90,7 @@ impl TierHealth {
             "read_only_nodes": self.read_only(),
             "unresponsive_nodes": self.silent(),
             "upload_delay_ms": self.upload_delay_ms(),
+            "restore_point_age_ms": self.point_age_ms(),
         })
     }
 

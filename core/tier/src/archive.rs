@@ -1,13 +1,14 @@
 //! One partition's objects: `ARCHIVE/PARTITION/manifests/NUMBER`, and chunks and pages in `data/`.
 
 use crate::cache::{Download, Key, Value};
-use crate::codec::{self, damaged, unavailable};
+use crate::codec::{self, Intact, damaged, unavailable};
 use crate::manifest::{Entry, Manifest, ObjectId, covers};
 use crate::reader::Reader;
 use crate::store::Store;
 use crate::unfinished_searches::UnfinishedSearches;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,6 +28,8 @@ pub struct Archive {
     manifest: Mutex<Option<Arc<Manifest>>>,
     /// A reader has missed an object, which a newer manifest may explain.
     is_stale: AtomicBool,
+    /// The last load has found no manifest.
+    is_absent: AtomicBool,
     read_error: Mutex<Option<(Instant, Error)>>,
     pub(crate) unfinished_searches: UnfinishedSearches,
     /// Called when the manifest has changed or a download has ended.
@@ -40,13 +43,14 @@ impl Archive {
         partition: i32,
         on_change: Arc<dyn Fn() + Send + Sync>,
     ) -> Arc<Archive> {
-        let (manifest, is_stale, read_error, unfinished_searches) = Default::default();
+        let (manifest, is_stale, is_absent, read_error, unfinished_searches) = Default::default();
         let folder = format!("{id}/{partition}");
         Arc::new(Archive {
             store,
             folder,
             manifest,
             is_stale,
+            is_absent,
             read_error,
             unfinished_searches,
             on_change,
@@ -67,6 +71,11 @@ impl Archive {
         self.is_stale.load(Ordering::Relaxed) || self.manifest.lock().is_none()
     }
 
+    /// Whether the bucket has answered the last load, and has no manifest.
+    pub fn is_absent(&self) -> bool {
+        self.is_absent.load(Ordering::Relaxed)
+    }
+
     /// The error of a read that has failed recently.
     pub fn read_error(&self) -> Option<Error> {
         let (at, error) = self.read_error.lock().clone()?;
@@ -80,29 +89,43 @@ impl Archive {
 
     /// Reads the current manifest.
     pub async fn load(&self) -> Result<Arc<Manifest>> {
+        self.try_load().await?
+    }
+
+    pub(crate) async fn try_load(&self) -> Result<Intact<Arc<Manifest>>> {
+        self.is_absent.store(false, Ordering::Relaxed);
         for _ in 0..LOAD_ATTEMPTS {
             let Some(number) = self.manifest_numbers().await?.pop() else { continue };
-            let name = self.manifest_name(number);
-            let Some(bytes) = self.store.get(&name, None).await? else { continue };
-            let manifest: Manifest = codec::decode(&self.store.path(&name), &bytes)?;
-            if manifest.number != number || !manifest.is_valid() {
-                return Err(damaged(&self.store.path(&name), "it is not a valid manifest"));
-            }
-            self.is_stale.store(false, Ordering::Relaxed);
-            return Ok(self.publish(manifest));
+            let Some(manifest) = self.read_manifest(number).await? else { continue };
+            return Ok(manifest.map(|manifest| {
+                self.is_stale.store(false, Ordering::Relaxed);
+                self.publish(manifest)
+            }));
         }
-        Err(unavailable(format!(
+        self.is_absent.store(true, Ordering::Relaxed);
+        Ok(Err(unavailable(format!(
             "{} has no manifest: the connection may name another bucket or prefix than before, or \
              the objects were deleted",
             self.path()
-        )))
+        ))))
+    }
+
+    /// None if it does not exist.
+    pub(crate) async fn read_manifest(&self, number: u64) -> Result<Option<Intact<Manifest>>> {
+        let name = self.manifest_name(number);
+        let Some(bytes) = self.store.get(&name, None).await? else { return Ok(None) };
+        let path = self.store.path(&name);
+        Ok(Some(codec::decode(&path, &bytes).and_then(|manifest: Manifest| {
+            let is_valid = manifest.number == number && manifest.is_valid();
+            is_valid.then_some(manifest).ok_or_else(|| damaged(&path, "it is not a valid manifest"))
+        })))
     }
 
     /// Deletes all partitions of an archive. The manifests go first, so that a restore never sees
     /// a part.
     pub async fn delete_all(store: &Store, id: TopicId) -> Result<()> {
         let partitions = store.list(&id.to_string()).await?;
-        for kind in ["manifests", "data"] {
+        for kind in ["manifests", "progress", "data"] {
             for partition in &partitions {
                 store.delete_folder(&format!("{id}/{partition}/{kind}")).await?;
             }
@@ -127,6 +150,11 @@ impl Archive {
 
     fn manifest_name(&self, number: u64) -> String {
         format!("{}/{number:012}", self.manifests_folder())
+    }
+
+    /// Where a restore records how far it has copied.
+    pub(crate) fn progress_folder(&self) -> String {
+        format!("{}/progress", self.folder)
     }
 
     pub(crate) fn data_folder(&self) -> String {
@@ -185,6 +213,30 @@ impl Archive {
     pub(crate) async fn get_page(&self, page: &Entry) -> Result<Vec<Entry>> {
         let key = self.key(page.object, page.index.clone());
         decode_page(&self.store.path(&key.name), &self.get(&key).await?, page)
+    }
+
+    pub(crate) async fn try_get_page(&self, page: &Entry) -> Result<Intact<Vec<Entry>>> {
+        let bytes =
+            self.store.get(&self.object_name(page.object), Some(page.index.clone())).await?;
+        let bytes = bytes.ok_or_else(|| self.missing(page));
+        Ok(bytes.and_then(|bytes| decode_page(&self.chunk_path(page), &bytes, page)))
+    }
+
+    pub(crate) fn chunk_path(&self, chunk: &Entry) -> String {
+        self.store.path(&self.object_name(chunk.object))
+    }
+
+    pub(crate) fn missing(&self, entry: &Entry) -> Error {
+        let (path, Range { start, end }) = (self.chunk_path(entry), &entry.offsets);
+        unavailable(format!(
+            "the object {path} with the offsets from {start} to {end} is missing. Put it back"
+        ))
+    }
+
+    /// The chunks and pages that exist.
+    pub(crate) async fn list_objects(&self) -> Result<BTreeSet<ObjectId>> {
+        let names = self.store.list_large(&self.data_folder()).await?;
+        Ok(names.iter().filter_map(|name| ObjectId::parse(name)).collect())
     }
 
     /// A download for the cache. `decode` gets the object's path and the range's bytes.

@@ -3,8 +3,9 @@
 //! The footer divides the batches into *blocks* of 256 KiB, each with its last offset, largest
 //! timestamp and a CRC-32C, since a batch's own CRC omits its offset. It also lists all aborted
 //! transactions that overlap the chunk (KAFKA-16780). The key table is there with
-//! `wellhead.key.index`.
+//! `wellhead.key.index`. The footer also has the arrivals that the timestamps do not show.
 
+use crate::arrival::{Arrival, arrival_ms};
 use crate::codec;
 use crate::key_table::KeyTableBuilder;
 use crate::manifest::{Aborted, Entry, ObjectId, OpenTransactions};
@@ -34,6 +35,8 @@ pub(crate) struct Footer {
     pub aborted: Vec<Aborted>,
     /// The transactions that are open before the first batch.
     pub open: OpenTransactions,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arrivals: Vec<Arrival>,
 }
 
 impl Footer {
@@ -74,6 +77,8 @@ pub(crate) struct NewChunk {
     pub open: OpenTransactions,
     /// The end of the last batch with records that are not aborted.
     pub data_end: Option<i64>,
+    /// Some offsets have no record, as after compaction.
+    pub has_gaps: bool,
 }
 
 /// What a chunk needs besides its batches.
@@ -86,18 +91,20 @@ pub(crate) struct ChunkContext {
     pub has_key_table: bool,
     /// Dates batches without a timestamp.
     pub now_ms: i64,
+    pub arrivals: Vec<Arrival>,
 }
 
 impl ChunkContext {
     /// Verifies and indexes those `batches` that lie below `limit`. None if there are none.
     pub fn build(
-        self,
+        mut self,
         mut batches: Vec<u8>,
         limit: i64,
         aborted_within: &dyn Fn(Range<i64>) -> Vec<Aborted>,
     ) -> Result<Option<NewChunk>, BatchError> {
         let (mut blocks, mut epochs) = (Vec::<Block>::new(), Vec::<(i32, i64)>::new());
         let (mut open, mut newest_ms, mut last_crc, mut len) = (self.open.clone(), -1, None, 0);
+        let (mut arrived_ms, mut is_plain, mut records) = (None, true, 0);
         for batch in Batches::new(&batches) {
             let batch = batch?;
             if batch.last_offset() >= limit {
@@ -120,6 +127,9 @@ impl ChunkContext {
             }
             track_transaction(&mut open, &batch);
             (newest_ms, last_crc) = (newest_ms.max(max_timestamp(&batch)), Some(batch.crc()));
+            arrived_ms = arrived_ms.max(Some(arrival_ms(&batch, &self.arrivals)));
+            is_plain &= !batch.is_transactional();
+            records += i64::from(batch.record_count());
         }
 
         let Some(end) = blocks.last().map(|block| block.end) else { return Ok(None) };
@@ -127,7 +137,9 @@ impl ChunkContext {
             block.crc = crc32c(&batches[block.bytes.start as usize..block.bytes.end as usize]);
         }
         let max_timestamp = blocks.iter().map(|block| block.max_timestamp).max().unwrap_or(-1);
-        let footer = Footer { blocks, aborted: aborted_within(self.start..end), open: self.open };
+        self.arrivals.retain(|a| a.offsets.start < end && a.offsets.end > self.start);
+        let aborted = aborted_within(self.start..end);
+        let footer = Footer { blocks, aborted, open: self.open, arrivals: self.arrivals };
 
         batches.truncate(len as usize);
         let data_end = data_end(&batches, &footer.aborted);
@@ -146,8 +158,11 @@ impl ChunkContext {
             newest_ms: if newest_ms < 0 { self.now_ms } else { newest_ms },
             last_crc,
             is_page: false,
+            arrived_ms,
+            is_plain,
         };
-        Ok(Some(NewChunk { content: batches.into(), entry, epochs, open, data_end }))
+        let has_gaps = records < end - self.start;
+        Ok(Some(NewChunk { content: batches.into(), entry, epochs, open, data_end, has_gaps }))
     }
 }
 

@@ -10,6 +10,10 @@ use wellhead_record::crc32c;
 const MAGIC: &str = "wellhead-tier";
 const FORMAT: &str = "1";
 
+/// What the bucket has answered: the content, or how the object is missing or damaged. A failed
+/// request, which a retry may overcome, is the error of an enclosing `Result`.
+pub(crate) type Intact<T> = Result<T>;
+
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value).expect("all map keys are strings");
     [format!("{MAGIC} {FORMAT} {:08x}\n", crc32c(&json)).as_bytes(), &json].concat().into()
@@ -25,9 +29,11 @@ fn verified_json<'a>(name: &str, bytes: &'a [u8]) -> Result<&'a [u8]> {
     let header = String::from_utf8_lossy(header);
     match header.split_whitespace().collect::<Vec<_>>()[..] {
         [MAGIC, FORMAT, crc] if u32::from_str_radix(crc, 16) == Ok(crc32c(json)) => Ok(json),
-        [MAGIC, format, _] if format != FORMAT => Err(unavailable(format!(
-            "the object {name} has the format {format:.8}, which needs a later version of Wellhead"
-        ))),
+        [MAGIC, format, _] if format != FORMAT && format.parse::<u32>().is_ok() => {
+            Err(unavailable(format!(
+                "the object {name} has the format {format:.8}, which needs a later version of Wellhead"
+            )))
+        }
         _ => Err(damaged(name, "its checksum does not match")),
     }
 }

@@ -11,7 +11,8 @@
 //! |---|---|
 //! | `writer` | claims an archive, uploads, expires and sweeps |
 //! | `reader`, `lookup`, `key_search` | reads by offset, by time and by key |
-//! | `restore` | copies an archive, and downloads it into a log |
+//! | `restore` | restore points; verifies and copies an archive, and downloads it into a log |
+//! | `arrival` | when the records reached the leader |
 //! | `fence` | the tokens that say which copy of a cluster may write |
 //! | `archive` | one partition's objects |
 //! | `cache` | downloads that readers share, bounded in bytes |
@@ -19,6 +20,7 @@
 //! | `manifest`, `chunk`, `key_table`, `codec` | the formats and decisions, without I/O |
 
 mod archive;
+mod arrival;
 mod cache;
 mod chunk;
 mod codec;
@@ -34,11 +36,12 @@ mod unfinished_searches;
 mod writer;
 
 pub use archive::Archive;
+pub use arrival::Arrivals;
 pub use fence::{Fence, FencingToken};
 pub use manifest::{Manifest, Retention, TopicDescription};
 pub use reader::{ArchivedBatches, Reader};
 pub use store::{Limits, RunBlocking, Store, StoreMetrics};
-pub use writer::{Writer, WriterSettings};
+pub use writer::{Pins, Writer, WriterSettings};
 
 #[cfg(test)]
 mod tests;

@@ -19,6 +19,9 @@ pub struct TopicDescription {
     /// The declared purposes, without which the default retention would delete a restored topic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purposes: Option<String>,
+    /// The pieces of the stored schema. Only the first partition has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schema: Vec<String>,
 }
 
 /// The name of a chunk or a page.
@@ -60,6 +63,12 @@ pub(crate) struct Entry {
     pub last_crc: Option<u32>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_page: bool,
+    /// When its last batch arrived. Release 0.4 does not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arrived_ms: Option<i64>,
+    /// It is known to have no batch of a transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_plain: bool,
 }
 
 /// An aborted transaction, from its first record to its marker.
@@ -97,6 +106,16 @@ pub struct Manifest {
     pub(crate) aborted: Vec<Aborted>,
     /// The objects of these manifest numbers are never swept: they have diverged records.
     pub(crate) kept: Vec<Range<u64>>,
+    /// Since when its leaders have recorded arrivals. Release 0.4 removes it.
+    #[serde(default)]
+    pub observed_since_ms: Option<i64>,
+    /// Compaction may have removed records in favor of those below this offset. So the archive
+    /// cannot show the state at an earlier one.
+    #[serde(default)]
+    pub compacted_to: i64,
+    /// The log's cleaner offset at the last rewrite. What it has erased since is still here.
+    #[serde(default)]
+    pub(crate) cleaned_to: i64,
 }
 
 /// `retention.ms` and `retention.bytes` at one time.
@@ -157,6 +176,16 @@ impl Manifest {
         })
     }
 
+    /// When the oldest chunk's last record arrived.
+    pub fn first_arrival_ms(&self) -> Option<i64> {
+        self.entries.first()?.arrived_ms
+    }
+
+    /// Whether a transaction may have a batch at or after `offset`.
+    pub fn has_transactions_from(&self, offset: i64) -> bool {
+        self.entries.iter().any(|entry| entry.offsets.end > offset && !entry.is_plain)
+    }
+
     pub(crate) fn is_valid(&self) -> bool {
         let is_chunk = |entry: Option<&Entry>| entry.is_none_or(|e| !e.is_page);
         self.start >= 0
@@ -168,7 +197,7 @@ impl Manifest {
 
     /// Empties the archive.
     pub(crate) fn restart_at(&mut self, offset: i64) {
-        (self.start, self.end) = (offset, offset);
+        (self.start, self.end, self.compacted_to) = (offset, offset, 0);
         self.entries.clear();
         self.epochs.clear();
         self.open.clear();
@@ -249,6 +278,8 @@ impl Entry {
             newest_ms: chunks.iter().map(|chunk| chunk.newest_ms).max().unwrap_or(-1),
             last_crc: None,
             is_page: true,
+            arrived_ms: chunks.iter().map(|c| c.arrived_ms.unwrap_or(c.max_timestamp)).max(),
+            is_plain: chunks.iter().all(|chunk| chunk.is_plain),
         }
     }
 }

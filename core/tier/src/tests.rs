@@ -96,6 +96,8 @@ struct Fixture {
     dir: LogDir,
     settings: WriterSettings,
     rng: Mutex<Rng>,
+    /// That of the writers.
+    clock: Arc<ManualClock>,
     _folder: tempfile::TempDir,
 }
 
@@ -123,6 +125,7 @@ impl Fixture {
                 unclean_epoch: -1,
             },
             rng: Mutex::new(Rng::seeded(1)),
+            clock: Arc::new(ManualClock::at(1)),
             _folder: folder,
         }
     }
@@ -141,14 +144,7 @@ impl Fixture {
         if archive.load().await.is_err() {
             archive.initialize(&Manifest::first(TopicDescription::default(), 0)).await.unwrap();
         }
-        Writer::new(
-            archive,
-            log.clone(),
-            epoch,
-            Arc::new(|| true),
-            Arc::new(ManualClock::at(1)),
-            rng,
-        )
+        Writer::new(archive, log.clone(), epoch, Arc::new(|| true), self.clock.clone(), rng)
     }
 
     async fn upload_all(&self, writer: &mut Writer, log: &PartitionLog) {

@@ -184,5 +184,7 @@ fn a_damaged_chunk_is_uploaded_again_before_the_log_deletes_its_records() {
     node.wait_until_cold("t");
     assert_eq!(node.metric("wellhead_tier_objects_repaired_total"), 1);
     assert_eq!(node.read("t", 0), rows(0..200));
-    assert!(chunks[0].exists() && !chunks[2].exists());
+    // The previous restore point keeps it.
+    wait_until("the damaged chunk's deletion", || !chunks[2].exists());
+    assert!(chunks[0].exists());
 }

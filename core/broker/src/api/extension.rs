@@ -4,7 +4,8 @@
 
 use super::range_digests;
 use super::request::RequestContext;
-use crate::node::extension::{Caller, Identity, encode_result, no_extension};
+use crate::inter_broker::result::encode_result;
+use crate::node::extension::{Caller, Identity, no_extension};
 use crate::node::{Node, StaleMetadata};
 use crate::security::quotas::{Quota, QuotaType};
 use bytes::Bytes;

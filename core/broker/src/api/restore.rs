@@ -1,8 +1,9 @@
 //! Wellhead's Restore API. The receiving node authorizes a request, and the controller handles it.
 //! `tier::restore::protocol` has the messages.
 
+use crate::inter_broker::result::{decode_result, encode_result};
 use crate::node::Node;
-use crate::node::extension::{decode_result, encode_result};
+use crate::tier::NodeRequest;
 use crate::tier::restore::Call;
 use crate::tier::restore::protocol::Request;
 use bytes::Bytes;
@@ -25,7 +26,18 @@ pub(super) async fn run(node: &Node, peer: &Peer, body: &[u8]) -> Result<Vec<u8>
     }
 }
 
+impl Node {
+    /// A request of the Restore API without a connection, for simulations.
+    #[doc(hidden)]
+    pub async fn handle_restore(&self, request: Request) -> Result<Vec<u8>> {
+        self.tier.handle_restore(Call { principal: String::new(), request }).await
+    }
+}
+
 pub(super) async fn handle_forwarded(node: Arc<Node>, message: Bytes) -> Bytes {
+    if let Ok(request) = serde_json::from_slice::<NodeRequest>(&message) {
+        return encode_result(&node.tier.handle_node_request(request).await);
+    }
     encode_result(&match serde_json::from_slice(&message) {
         Ok(call) => node.tier.handle_restore(call).await,
         Err(e) => Err(malformed(&e)),
@@ -36,7 +48,7 @@ fn authorize(node: &Node, peer: &Peer, Call { principal, request }: &Call) -> Re
     // A job answers only its own principal, even if the restored ACLs deny that one everything.
     let (event, execute) = match request {
         Request::Poll { .. } | Request::Create { .. } => return Ok(()),
-        Request::Health => {
+        Request::Health | Request::Untiered => {
             let permissions = &[(Operation::Describe, Kind::Cluster)];
             let authorizer = node.config.authorizer.for_peer(&node.metadata, peer, permissions);
             return authorizer.cluster(Operation::Describe).map_err(Error::code);

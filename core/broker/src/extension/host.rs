@@ -3,7 +3,8 @@
 use super::impersonation::{self, ClientAccess};
 use crate::cluster::join::block_on;
 use crate::inter_broker::links::{LinkError, RpcKind};
-use crate::node::extension::{Caller, CredentialKind, Identity, decode_result, no_extension};
+use crate::inter_broker::result::decode_result;
+use crate::node::extension::{Caller, CredentialKind, Identity, no_extension};
 use crate::node::{Node, StaleMetadata};
 use crate::security::authorizer::{ANY_PERMISSION, RequestAuthorizer};
 use bytes::Bytes;

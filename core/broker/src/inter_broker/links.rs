@@ -68,7 +68,7 @@ pub(crate) enum RpcKind {
     Ping = 16,
     /// A leader's request for the leader epoch that a replica follows.
     FollowedEpoch = 17,
-    /// An authorized request of the Restore API, for the controller.
+    /// An authorized request of the Restore API for the controller, or a step of a restore point.
     Restore = 18,
 }
 

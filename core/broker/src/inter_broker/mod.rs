@@ -5,6 +5,7 @@ mod error;
 pub mod handshake;
 pub mod links;
 pub mod quorum;
+pub(crate) mod result;
 pub mod secret;
 pub mod secret_file;
 

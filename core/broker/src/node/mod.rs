@@ -102,14 +102,15 @@ impl Node {
         let slots = local.config.int("max.incremental.fetch.session.cache.slots").max(0) as usize;
         let sasl_exchanges = SaslExchanges::new(local.rng.lock().bytes());
         let membership = Arc::new(Membership::new(local.clone()));
-        let tier = Tier::new(&membership, tier);
+        let transactions = TransactionCoordinator::new(&membership);
+        let tier = Tier::new(&membership, transactions.clone(), tier);
         Arc::new(Node {
             sessions: Mutex::new(FetchSessionCache::new(slots)),
             started_ms: local.clock.mono_ms(),
             new_connections: Mutex::default(),
             has_new_connections: AtomicBool::new(false),
             coordinator: GroupCoordinator::new(&membership),
-            transactions: TransactionCoordinator::new(&membership),
+            transactions,
             shares: ShareManager::new(&membership, tier.clone()),
             schemas: SchemaRegistry::new(&membership),
             catalog: Catalog::new(&membership),
@@ -207,6 +208,7 @@ impl Node {
         self: &Arc<Self>,
         topics: Vec<DeleteTopic>,
     ) -> Result<Vec<DeletedTopic>> {
+        self.tier.upload_before_deletion(&topics).await;
         self.command(move |image, _| image.delete_topics(&topics)).await
     }
 

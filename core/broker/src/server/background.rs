@@ -354,6 +354,7 @@ fn compact(node: &Node, partition: &Arc<Partition>, keep_from: i64) -> (u64, boo
         .image()
         .partition(log.topic(), log.partition())
         .is_some_and(|p| p.isr.len() == p.replicas.len());
+    let keep_from = keep_from.min(node.tier.compaction_limit(partition));
     match log.compact_replica(now_ms, if in_sync { visible } else { 0 }, keep_from) {
         Ok(done) => {
             if done.ran {

@@ -223,6 +223,9 @@ impl Node {
             // If all nodes stop at once, no successor uploads these records.
             self.tier.finish().await;
             cluster.controlled_shutdown().await;
+        } else if self.transactions.open_transactions() > 0 {
+            // The stop may interrupt a transaction's markers, and then no point can follow it.
+            self.tier.finish().await;
         }
     }
 
@@ -230,7 +233,7 @@ impl Node {
     pub async fn close(self: &Arc<Self>, tasks: &[Task<()>]) -> Result<(), LogError> {
         self.tier.finish().await;
         let tier = self.tier.clone();
-        let _ = self.spawn_blocking(move || tier.store_starts()).await;
+        let _ = self.spawn_blocking(move || tier.store_archives()).await;
         tasks.iter().for_each(Task::abort);
         self.tier.stop();
         tokio::join!(

@@ -38,7 +38,7 @@ type Key = (TopicId, i32);
 pub(super) struct State {
     /// [`Tier::run_catch_ups`], from [`Tier::open`] until the node's other tasks start.
     pub early_task: Mutex<Option<Task<()>>>,
-    /// With the archive's id and the leader epoch. The next term begins with that manifest.
+    /// The next term begins with that manifest.
     pub loaded: Mutex<BTreeMap<Key, LoadedManifest>>,
     /// The partitions that stay held after an error.
     pub failing: Mutex<BTreeSet<Key>>,
@@ -46,7 +46,13 @@ pub(super) struct State {
     pub was_behind: AtomicBool,
 }
 
-type LoadedManifest = ((TopicId, i32), Arc<Manifest>);
+pub(super) struct LoadedManifest {
+    pub archive: TopicId,
+    pub leader_epoch: i32,
+    pub manifest: Arc<Manifest>,
+    /// Set if the last run has saved it, so that it needs no claim.
+    pub audited_ms: Option<i64>,
+}
 
 impl Tier {
     /// Precedes the opening of any partition. A member holds its replicas as they get their roles.
@@ -155,11 +161,20 @@ impl Tier {
         *lacks_records |= self.replaces_longer_log(log, &settings);
 
         let archive = Archive::unobserved(&self.store, settings.archive.id, log.partition());
-        let manifest = self.load_unless_silent(&archive).await?;
-        let loaded = ((settings.archive.id, epoch), manifest.clone());
+        let saved = self.take_saved(settings.archive.id, log).await;
+        let (manifest, audited_ms) = match saved.filter(|(saved, _)| saved.leader_epoch == epoch) {
+            Some((manifest, audited_ms)) => (manifest, Some(audited_ms)),
+            None => (self.unless_silent(archive.load()).await?, None),
+        };
+        let loaded = LoadedManifest {
+            archive: settings.archive.id,
+            leader_epoch: epoch,
+            manifest: manifest.clone(),
+            audited_ms,
+        };
         self.catch_ups.loaded.lock().insert((log.topic_id(), log.partition()), loaded);
         // Epochs must not fall within a log. The term reports this one.
-        if manifest.epoch_of(manifest.end - 1) > epoch {
+        if manifest.epoch_of(manifest.end - 1) > epoch || audited_ms.is_some() {
             return Ok(());
         }
         *lacks_records |= log.ends_below(manifest.end);
@@ -209,8 +224,11 @@ impl Tier {
     }
 
     /// It keeps waiting while the manifests of other partitions arrive.
-    async fn load_unless_silent(&self, archive: &Archive) -> Result<Arc<Manifest>> {
-        let (mut load, metrics) = (std::pin::pin!(archive.load()), &self.store.metrics);
+    pub(super) async fn unless_silent<T>(
+        &self,
+        load: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let (mut load, metrics) = (std::pin::pin!(load), &self.store.metrics);
         loop {
             let before = metrics.responses.get();
             if let Ok(result) = timeout(SILENCE_MAX, &mut load).await {

@@ -5,7 +5,10 @@
 
 use super::Tier;
 use super::fence::{FenceAction, demotion};
-use super::settings::{CONNECTION, HOME, READ_ONLY, describe, has_moved, is_read_only};
+use super::role::Role;
+use super::settings::{
+    CONNECTION, DELETED_RETENTION, HOME, READ_ONLY, describe, has_moved, is_read_only,
+};
 use crate::cluster::commands;
 use crate::config::{dynamic_int, topic_value};
 use crate::local::LocalNode;
@@ -40,17 +43,20 @@ impl Tier {
 
     pub(super) async fn run_controller(self: Arc<Self>) {
         loop {
-            let pause =
-                if self.control().await { self.tick() } else { self.tick().max(RETRY_INTERVAL) };
+            let pause = if self.control(false).await {
+                self.tick()
+            } else {
+                self.tick().max(RETRY_INTERVAL)
+            };
             tokio::time::sleep(pause).await;
         }
     }
 
-    /// One round. Returns whether it succeeded.
-    pub(super) async fn control(&self) -> bool {
+    /// One round. Returns whether it succeeded. After an urgent one, the bucket has the metadata.
+    pub(super) async fn control(&self, is_urgent: bool) -> bool {
         let _round = self.controller.round.lock().await;
         let result = if self.is_controller() {
-            self.reconcile().await
+            self.reconcile(is_urgent).await
         } else {
             self.update_fence(FenceAction::None).await.map(drop)
         };
@@ -65,7 +71,7 @@ impl Tier {
         last.is_none()
     }
 
-    async fn reconcile(&self) -> Result<()> {
+    async fn reconcile(&self, is_urgent: bool) -> Result<()> {
         let (local, has_connection) = (self.local.clone(), self.has_connection);
         let changes =
             move |image: &MetadataImage, rng: &mut Rng| changes(&local, has_connection, image, rng);
@@ -75,7 +81,12 @@ impl Tier {
                     "the data directory was copied or moved, so {READ_ONLY} is now true"
                 );
             }
+            let releases = !self.local.metadata.image().release_archives(0).is_empty();
             self.decide(changes).await?;
+            if releases {
+                // A restore to the previous point could bring deleted state back.
+                self.want_point();
+            }
         }
 
         let may_write = self.update_fence(FenceAction::None).await?;
@@ -106,7 +117,7 @@ impl Tier {
             self.initialize(uninitialized).await?;
         }
         self.abandon_copies().await?;
-        if may_write { self.back_up_metadata().await } else { Ok(()) }
+        if may_write { self.back_up_metadata(is_urgent).await } else { Ok(()) }
     }
 
     /// Writes the first manifests of new partitions, and then records that they exist.
@@ -189,7 +200,7 @@ impl Tier {
     fn expired_archive(&self) -> Option<DeletedArchive> {
         let now_ms = self.local.clock.expiry_ms().filter(|_| self.is_controller())?;
         let image = self.local.metadata.image();
-        let keep_ms = dynamic_int(&self.local.config, &image, "wellhead.tier.deleted.retention.ms");
+        let keep_ms = dynamic_int(&self.local.config, &image, DELETED_RETENTION);
         let expired = image.deleted_archives().find(|a| {
             a.is_abandoned() || keep_ms >= 0 && now_ms.saturating_sub(a.deleted_ms) >= keep_ms
         });
@@ -205,6 +216,33 @@ impl Tier {
     }
 }
 
+/// Whether each partition that should have an archive has one.
+pub(super) fn is_settled(local: &LocalNode, image: &MetadataImage) -> bool {
+    image.topics().all(|topic| match image.archive(topic.id) {
+        Some(archive) => archive.partitions as usize >= topic.partitions.len(),
+        None => !wants_archive(local, true, image, topic),
+    })
+}
+
+/// Whether the replicas keep all records, and the archive is only their backup.
+pub(super) fn keeps_local(topic: &Topic, is_compacted: bool) -> bool {
+    is_compacted || is_system(topic) || Role::of(&topic.name) == Role::Repartition
+}
+
+/// Without a connection and a tiered topic, the internal topics are not backed up either.
+fn release_system_archives(image: &MetadataImage, now_ms: i64) -> Vec<Record> {
+    let is_unused =
+        image.archives().all(|(id, _)| image.topic_by_id(id).is_some_and(|t| is_system(t)));
+    let archives = image.archives().filter(|_| is_unused);
+    let release = |(topic, archive): (_, TopicArchive)| {
+        [
+            TopicArchive::removal(topic),
+            DeletedArchive { id: archive.id, deleted_ms: now_ms }.record(),
+        ]
+    };
+    archives.flat_map(release).collect()
+}
+
 /// The records that bring the archives in line with the topics and their settings.
 fn changes(
     local: &LocalNode,
@@ -213,6 +251,9 @@ fn changes(
     rng: &mut Rng,
 ) -> Vec<Record> {
     let mut records = image.release_archives(local.clock.wall_ms());
+    if !has_connection && records.is_empty() {
+        return release_system_archives(image, local.clock.wall_ms());
+    }
     if !has_connection || image.check_tier_supported().is_err() {
         return records;
     }
@@ -224,9 +265,8 @@ fn changes(
     }
     for topic in image.topics().filter(|_| !is_read_only(local, image)) {
         let keeps_local = || {
-            is_system(topic)
-                || topic_value(&local.config, image, Some(topic), "cleanup.policy")
-                    .contains("compact")
+            let policy = topic_value(&local.config, image, Some(topic), "cleanup.policy");
+            keeps_local(topic, policy.contains("compact"))
         };
         match image.archive(topic.id) {
             None if wants_archive(local, has_connection, image, topic) => {
@@ -259,8 +299,6 @@ fn wants_archive(
         _ if &*topic.name == TRANSACTIONS_TOPIC => false,
         Some(value) => value == "true",
         None if is_system(topic) => has_connection,
-        // Streams purge these all the time, and can write them again.
-        None if topic.name.ends_with("-repartition") => false,
         None => topic_value(&local.config, image, None, ENABLE) == "true",
     }
 }

@@ -29,7 +29,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::{Code, Error, Result, fnv};
 use wellhead_state::image::{Decision, MetadataImage, Record, Resource};
-use wellhead_tier::{Archive, Fence, FencingToken};
+use wellhead_tier::{Archive, Fence, FencingToken, Store};
 
 /// The controller state that lets the next token replace any other, once nothing is read-only.
 const TAKEOVER: &str = "tier/takeover";
@@ -51,6 +51,8 @@ pub(super) struct State {
     /// Whether this node may write. The terms share it.
     pub is_confirmed: Arc<AtomicBool>,
     is_demoted: AtomicBool,
+    /// The last one that this process has written.
+    token: Mutex<Option<FencingToken>>,
     progress: tokio::sync::Mutex<Progress>,
 }
 
@@ -80,6 +82,10 @@ struct Intent {
 impl State {
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Relaxed)
+    }
+
+    pub fn own_token(&self) -> Option<FencingToken> {
+        self.token.lock().filter(|_| self.is_confirmed())
     }
 
     /// Whether this process has made the cluster read-only.
@@ -149,6 +155,7 @@ impl Tier {
         } else if was_read_only && !is_read_only {
             // Another copy may have changed every manifest, and the snapshot.
             self.forget_snapshot();
+            self.forget_points();
             self.end_terms();
         }
         is_read_only
@@ -182,6 +189,11 @@ impl Tier {
             }
         }
 
+        if current.is_none() {
+            // The bucket may have been emptied.
+            self.forget_snapshot();
+            self.forget_points();
+        }
         if advances || current.is_none() || fence.is_challenged() {
             let writer = fnv::hash(&[&self.local.incarnation.0]);
             let intend = move |image: &MetadataImage, _: &mut _| intend(image, current, writer);
@@ -190,7 +202,9 @@ impl Tier {
                 // The token is ours, and uploads may be what frees the metadata's disk.
                 self.confirm();
             }
-            fence.advance(next?).await?;
+            let next = next?;
+            fence.advance(next).await?;
+            *self.fence.token.lock() = Some(next);
             progress.advanced_in = Some(term);
         }
         progress.checked_at = Some(Instant::now());
@@ -308,6 +322,12 @@ impl Tier {
             self.local.blocking.in_place(|| file.adopt());
         }
     }
+}
+
+/// Whether this node's connection names the bucket that the controller writes to.
+pub(super) async fn has_own_token(local: &LocalNode, store: &Store) -> Result<bool> {
+    let current = Fence::load(store).await?.current;
+    Ok(current.is_some_and(|token| is_known(&local.metadata.image(), token)))
 }
 
 /// The records that stop a copy of a cluster from writing to the bucket, until it is claimed.

@@ -19,13 +19,17 @@ mod failure_log;
 mod fence;
 mod known_starts;
 mod origin;
+mod point;
 pub(crate) mod restore;
+mod role;
+mod saved;
 mod settings;
 mod status;
 mod term;
 
 use crate::cluster::Membership;
 use crate::config::{Config, memory};
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::local::LocalNode;
 use crate::partition::Partition;
 use crate::task::waiters::Wait;
@@ -33,6 +37,7 @@ use bytes::Bytes;
 pub(crate) use fence::read_only;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+pub(crate) use point::NodeRequest;
 pub(crate) use settings::RetentionRequest;
 use settings::{CONNECTION, TopicSettings, is_read_only};
 pub(crate) use status::TopicStatus;
@@ -52,11 +57,18 @@ use wellhead_net::task::{Task, block_on};
 use wellhead_state::image::{Topic, TopicArchive};
 use wellhead_tier::{Limits, Reader, Store};
 
+/// False in a build that can have no bucket, which then compiles neither points nor restores. The
+/// simulation of clusters brings its own bucket.
+const MAY_HAVE_BUCKET: bool = wellhead_bucket::HAS_STORES || cfg!(feature = "cluster");
 /// How often a node looks for work, with and without a connection.
 const TICK: Duration = Duration::from_millis(500);
 const IDLE_TICK: Duration = Duration::from_secs(60);
 /// How long a shutdown waits for the last uploads.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long it then waits for a restore point.
+const LAST_POINT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the purge of a repartition topic waits for a pending restore point.
+const PURGE_WAIT: Duration = Duration::from_secs(1);
 
 /// A bucket in place of `wellhead.tier.connection`, for simulations.
 #[derive(Clone)]
@@ -87,6 +99,7 @@ pub(crate) enum History {
 pub(crate) struct Tier {
     local: Arc<LocalNode>,
     membership: Arc<Membership>,
+    transactions: Arc<TransactionCoordinator>,
     pub store: Arc<Store>,
     has_connection: bool,
     terms: Mutex<BTreeMap<(TopicId, i32), Arc<Term>>>,
@@ -98,10 +111,16 @@ pub(crate) struct Tier {
     restore: restore::State,
     fence: fence::State,
     catch_ups: catch_up::State,
+    points: point::State,
+    saved: saved::State,
 }
 
 impl Tier {
-    pub fn new(membership: &Arc<Membership>, env: Option<TierEnv>) -> Arc<Tier> {
+    pub fn new(
+        membership: &Arc<Membership>,
+        transactions: Arc<TransactionCoordinator>,
+        env: Option<TierEnv>,
+    ) -> Arc<Tier> {
         let (local, has_connection) = (membership.local.clone(), env.is_some());
         let TierEnv { bucket, limits } = env.unwrap_or_else(|| TierEnv {
             bucket: Arc::new(NoConnection),
@@ -124,6 +143,9 @@ impl Tier {
         let tier = Arc::new(Tier {
             fence: fence::State::default(),
             catch_ups: catch_up::State::default(),
+            points: point::State::default(),
+            saved: saved::State::default(),
+            transactions,
             has_finish_failed: AtomicBool::new(false),
             failure_log: Arc::default(),
             known_starts: known_starts::KnownStarts::read(&local),
@@ -153,6 +175,7 @@ impl Tier {
             && self.local.metadata.image().has_archives();
         *self.fence.origin.lock() = origin::OriginFile::read(dir, was_copied);
         if !self.membership.is_member() {
+            self.read_saved_archives();
             let (runtime, tier) = (&self.local.runtime, self.clone());
             let task = || Task::spawn_on(runtime, self.clone().run_catch_ups());
             self.catch_ups.early_task.lock().get_or_insert_with(task);
@@ -168,8 +191,9 @@ impl Tier {
             Task::spawn_on(runtime, self.clone().run_controller()),
             Task::spawn_on(runtime, self.clone().run_downloads()),
         ];
-        if self.has_connection {
+        if MAY_HAVE_BUCKET && self.has_connection {
             tasks.push(Task::spawn_on(runtime, self.clone().run_purges()));
+            tasks.push(Task::spawn_on(runtime, self.clone().run_points()));
             let early = self.catch_ups.early_task.lock().take();
             tasks.push(
                 early.unwrap_or_else(|| Task::spawn_on(runtime, self.clone().run_catch_ups())),
@@ -191,6 +215,7 @@ impl Tier {
                     term.schedule(&self.local, &topic, archive);
                 }
             }
+            self.abort_silent_attempt();
             let _ = timeout(self.tick(), self.has_work.notified()).await;
         }
     }
@@ -323,7 +348,7 @@ impl Tier {
         let Some(archive) = archive else { return Ok(None) };
         let term = self.term(partition, archive).ok_or(Code::NOT_LEADER_OR_FOLLOWER)?;
         let manifest = term.archive.manifest().ok_or(Code::KAFKA_STORAGE_ERROR)?;
-        Ok(Some(manifest.start..manifest.end))
+        Ok(Some(manifest.start..term.reported_end(&manifest)))
     }
 
     /// Takes over the retention of a tiered partition, which needs the bucket. Returns false if the
@@ -356,9 +381,24 @@ impl Tier {
         term.settled_end()
     }
 
+    /// The offset from which compaction must leave the log alone, for a pending restore point.
+    pub fn compaction_limit(&self, partition: &Partition) -> i64 {
+        self.point_hold(partition).unwrap_or(i64::MAX)
+    }
+
+    fn point_hold(&self, partition: &Partition) -> Option<i64> {
+        let key = (partition.log.topic_id(), partition.log.partition());
+        let term = self.terms.lock().get(&key).cloned();
+        term?.point_hold()
+    }
+
     /// Deletes the archive's records below `offset`. Returns false if there is no archive.
     pub async fn delete_records(&self, partition: &Arc<Partition>, offset: i64) -> Result<bool> {
         let settings = self.settings(partition).filter(|s| s.has_manifest);
+        if settings.as_ref().is_some_and(TopicSettings::uploads_only_for_points) {
+            // The archive follows the log's start later, so a purge needs no request.
+            return self.wait_for_cut(partition).await.map(|()| true);
+        }
         let Some(settings) = settings.filter(|_| !bugs::on(Bug::TierStartNotRaised)) else {
             return Ok(false);
         };
@@ -373,34 +413,72 @@ impl Tier {
         term.raise_start(&settings, offset).await.map(|()| true)
     }
 
-    /// Uploads what remains before a shutdown. After one failure, it does not wait again.
-    pub async fn finish(self: &Arc<Self>) {
-        if self.has_connection
-            && !self.has_finish_failed.load(Ordering::Relaxed)
-            && !is_read_only(&self.local, &self.local.metadata.image())
-        {
-            let finished = timeout(FINISH_TIMEOUT, async {
-                self.control().await;
-                let terms = self.refresh_terms();
-                if !self.fence.is_confirmed() {
-                    return terms.iter().all(|(term, ..)| term.is_uploaded())
-                        || is_read_only(&self.local, &self.local.metadata.image());
-                }
-                let uploads = join_all(terms.iter().map(|(term, ..)| term.finish(&self.local)));
-                let is_uploaded = uploads.await.iter().all(|ok| *ok);
-                if is_uploaded && !self.membership.is_member() {
-                    // This fences the snapshots that were taken while the node ran.
-                    let _ = self.update_fence(fence::FenceAction::Advance).await;
-                }
-                is_uploaded
-            });
-            if finished.await != Ok(true) {
-                self.has_finish_failed.store(true, Ordering::Relaxed);
-                tracing::warn!(
-                    "some records are not in the bucket yet; the next start uploads them"
-                );
+    async fn wait_for_cut(&self, partition: &Partition) -> Result<()> {
+        let deadline = Instant::now() + PURGE_WAIT;
+        while self.point_hold(partition).is_some() {
+            if Instant::now() >= deadline {
+                let reason = "a restore point needs them, and is not uploaded yet";
+                return Err(Error::new(Code::REQUEST_TIMED_OUT, reason));
             }
+            tokio::time::sleep(PURGE_WAIT / 100).await;
         }
+        Ok(())
+    }
+
+    /// Uploads what remains before a shutdown, and a restore point. After one failure, it does not
+    /// wait again.
+    pub async fn finish(self: &Arc<Self>) {
+        if !self.has_connection
+            || self.has_finish_failed.load(Ordering::Relaxed)
+            || is_read_only(&self.local, &self.local.metadata.image())
+        {
+            return;
+        }
+        if timeout(FINISH_TIMEOUT, self.finish_uploads()).await != Ok(true) {
+            self.has_finish_failed.store(true, Ordering::Relaxed);
+            tracing::warn!("some records are not in the bucket yet; the next start uploads them");
+            return;
+        }
+
+        // A member has asked for its point before it has handed over its partitions.
+        let is_member = self.membership.is_member();
+        if !self.fence.is_confirmed() || is_member && self.local.stopping() {
+            return;
+        }
+        let is_last = is_member || self.local.stopping();
+        let limit = if is_last { LAST_POINT_TIMEOUT } else { LAST_POINT_TIMEOUT / 2 };
+        if let Err(error) = self.request_point(limit).await
+            && is_last
+        {
+            tracing::warn!("a restore would use an earlier restore point: {}", error.message());
+        }
+
+        let clean_up = async {
+            let terms = self.refresh_terms();
+            join_all(terms.iter().map(|(term, ..)| term.collect_garbage())).await;
+            if !is_member && self.local.stopping() {
+                // This fences the snapshots that were taken while the node ran.
+                let _ = self.update_fence(fence::FenceAction::Advance).await;
+            }
+        };
+        let _ = timeout(LAST_POINT_TIMEOUT, clean_up).await;
+    }
+
+    async fn finish_uploads(&self) -> bool {
+        self.control(true).await;
+        let terms = self.refresh_terms();
+        if !self.fence.is_confirmed() {
+            return terms.iter().all(|(term, ..)| term.is_uploaded())
+                || is_read_only(&self.local, &self.local.metadata.image());
+        }
+        let uploads = join_all(terms.iter().map(|(term, ..)| term.finish(&self.local)));
+        uploads.await.iter().all(|ok| *ok)
+    }
+
+    /// Leaves what this run knows of the archives to the next. Blocks on the disk.
+    pub fn store_archives(&self) {
+        self.store_starts();
+        self.save_archives();
     }
 
     /// Ends all terms, after the tasks have been aborted.

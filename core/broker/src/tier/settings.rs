@@ -1,5 +1,6 @@
 //! The settings of a tiered partition.
 
+use super::role::Role;
 use crate::config::{dynamic_int, dynamic_text, rules, topic_value};
 use crate::local::LocalNode;
 use crate::partition::Partition;
@@ -10,6 +11,8 @@ use wellhead_tier::{TopicDescription, WriterSettings};
 
 pub(super) const CONNECTION: &str = "wellhead.tier.connection";
 pub(super) const READ_ONLY: &str = "wellhead.tier.read.only";
+pub(super) const INTERVAL: &str = "wellhead.tier.interval.ms";
+pub(super) const DELETED_RETENTION: &str = "wellhead.tier.deleted.retention.ms";
 /// The controller state with the path at which a single node has last used its archives.
 pub(super) const HOME: &str = "tier/home";
 
@@ -20,6 +23,9 @@ pub(super) struct TopicSettings {
     pub is_read_only: bool,
     pub is_copy_disabled: bool,
     pub interval_ms: i64,
+    /// That of the cluster's restore points.
+    pub point_interval_ms: i64,
+    pub role: Role,
     pub writer: WriterSettings,
     local_retention_ms: i64,
     local_retention_bytes: i64,
@@ -44,9 +50,11 @@ impl TopicSettings {
             has_manifest: partition < archive.partitions,
             is_read_only: is_read_only(local, &image),
             is_copy_disabled: text("remote.log.copy.disable") == "true",
-            interval_ms: int("wellhead.tier.interval.ms").min(interval_max_ms),
+            interval_ms: int(INTERVAL).min(interval_max_ms),
+            point_interval_ms: dynamic_int(config, &image, INTERVAL),
+            role: Role::of(&topic.name),
             writer: WriterSettings {
-                topic: describe(topic, image.declared_purposes(topic.id)),
+                topic: describe_in(&image, topic, partition),
                 chunk_bytes: dynamic_int(config, &image, "wellhead.tier.chunk.bytes").max(1) as u64,
                 keeps_local: archive.keeps_local,
                 allows_unclean: rules(config, &image, topic).unclean,
@@ -56,6 +64,11 @@ impl TopicSettings {
             local_retention_bytes: int("local.retention.bytes"),
             local_age_min_ms: if is_replicated { age_min_ms } else { 0 },
         })
+    }
+
+    /// Most records of a repartition topic are purged before any restore point needs them.
+    pub fn uploads_only_for_points(&self) -> bool {
+        self.role == Role::Repartition && self.archive.keeps_local
     }
 
     pub fn has_local_retention(&self) -> bool {
@@ -90,12 +103,35 @@ impl TopicSettings {
     }
 }
 
+pub(super) fn describe_in(
+    image: &MetadataImage,
+    topic: &Topic,
+    partition: i32,
+) -> TopicDescription {
+    let mut described = describe(topic, image.declared_purposes(topic.id));
+    if partition == 0 {
+        described.schema = stored_schema(image, topic);
+    }
+    described
+}
+
+pub(super) fn stored_schema(image: &MetadataImage, topic: &Topic) -> Vec<String> {
+    let pieces = image.topic_schema(&topic.name).into_iter().flat_map(|(_, pieces)| pieces);
+    pieces.map(str::to_owned).collect()
+}
+
 pub(super) fn describe(topic: &Topic, purposes: Option<&str>) -> TopicDescription {
     let mut configs = topic.configs.clone();
     configs.retain(|name, _| !name.ends_with(".throttled.replicas"));
     let (name, id) = (topic.name.to_string(), topic.id.to_string());
     let purposes = purposes.map(str::to_owned);
-    TopicDescription { name, id, partitions: topic.partitions.len(), configs, purposes }
+    let partitions = topic.partitions.len();
+    TopicDescription { name, id, partitions, configs, purposes, schema: Vec::new() }
+}
+
+/// How often what keeps changing in the bucket is checked: every six hours by default.
+pub(super) fn audit_period_ms(interval_ms: i64) -> i64 {
+    interval_ms.saturating_mul(36).clamp(5_000, 86_400_000)
 }
 
 /// A copy's own properties count even if the copied metadata says otherwise.

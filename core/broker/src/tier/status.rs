@@ -30,7 +30,13 @@ impl Tier {
     /// None unless the partition is tiered, and this node leads it.
     pub fn upload_backlog(&self, partition: &Arc<Partition>) -> Option<UploadBacklog> {
         let term = self.term(partition, self.archive_of(partition)?)?;
-        Some(term.backlog(self.local.clock.mono_ms()))
+        let mut backlog = term.backlog(self.local.clock.mono_ms());
+        if let Some(manifest) = term.archive.manifest()
+            && term.reported_end(&manifest) < manifest.end
+        {
+            backlog.first_offset = term.reported_end(&manifest);
+        }
+        Some(backlog)
     }
 
     pub fn topic_statuses(&self) -> BTreeMap<String, TopicStatus> {
@@ -38,13 +44,13 @@ impl Tier {
         let mut topics = BTreeMap::<String, TopicStatus>::new();
         for ((topic, partition), term) in terms {
             let Some(settings) = TopicSettings::of(&self.local, topic, partition) else { continue };
-            let status = topics.entry(settings.writer.topic.name).or_default();
-            if !settings.is_copy_disabled {
+            let status = topics.entry(settings.writer.topic.name.clone()).or_default();
+            if !settings.is_copy_disabled && !settings.uploads_only_for_points() {
                 status.upload_age_ms = status.upload_age_ms.max(term.backlog(now_ms).age_ms);
             }
             status.interval_ms = settings.interval_ms;
             status.archived_bytes += term.archive.manifest().map_or(0, |manifest| manifest.bytes());
-            let error = term.error().or_else(|| term.archive.read_error());
+            let error = term.error().or_else(|| term.archive.read_error()).or_else(|| term.loss());
             status.failing_partitions += usize::from(error.is_some());
         }
         let held = self.catch_ups.failing.lock().clone();
@@ -57,9 +63,12 @@ impl Tier {
     pub fn health(&self) -> NodeHealth {
         let (topics, is_setup_failing) = (self.topic_statuses(), self.is_setup_failing());
         let delays = topics.values().map(|topic| topic.upload_age_ms - topic.interval_ms);
+        let point = self.point_status();
         let image = self.local.metadata.image();
         NodeHealth {
-            is_used: self.has_connection || is_setup_failing || image.has_archives(),
+            is_used: self.has_connection || is_setup_failing || image.archives().next().is_some(),
+            cannot_delete: self.store.deletion_error().is_some(),
+            point,
             is_read_only: is_read_only(&self.local, &image),
             is_setup_failing,
             failing_partitions: topics.values().map(|topic| topic.failing_partitions).sum(),

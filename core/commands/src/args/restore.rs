@@ -1,4 +1,4 @@
-//! The arguments of `wellhead topic restore`, `cluster restore` and `cluster claim`.
+//! The arguments of `wellhead topic restore`, `cluster restore`, `verify` and `claim`.
 
 use crate::global::pair;
 use clap::Args;
@@ -21,22 +21,39 @@ pub struct TopicRestore {
 
 #[derive(Args, Debug)]
 pub struct ClusterRestore {
-    /// Create this topic empty, for example if its archive is damaged; may be repeated
+    /// Create this topic empty; may be repeated
     #[arg(long, value_name = "TOPIC")]
     pub without: Vec<String>,
+    /// Let the stored queries and sinks run at once; without this flag they are paused
+    #[arg(long)]
+    pub resume: bool,
     #[command(flatten)]
     pub restore: Restore,
 }
 
 #[derive(Args, Debug)]
-pub struct Restore {
+pub struct Verify {
+    #[command(flatten)]
+    pub source: Source,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+#[derive(Args, Debug)]
+pub struct Source {
     /// The broker's connection to read [default: its wellhead.tier.connection]
     #[arg(long, value_name = "CONNECTION")]
     pub from: Option<String>,
     /// The source cluster's id, if the bucket has several
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub cluster: Option<String>,
-    /// End each partition before its first batch with a later record, such as 2026-01-31T12:00Z
+}
+
+#[derive(Args, Debug)]
+pub struct Restore {
+    #[command(flatten)]
+    pub source: Source,
+    /// Restore what had arrived by this time, such as 2026-01-31T12:00Z
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
     /// Replicas of each partition [default: as before, but at most one on each node]
@@ -45,6 +62,12 @@ pub struct Restore {
     /// Set a topic property; may be repeated
     #[arg(long = "config", short = 'c', value_name = "PROPERTY=VALUE", value_parser = pair)]
     pub configs: Vec<(String, String)>,
+    /// Keep all records on the disks too, so that tiered storage can be turned off
+    #[arg(long)]
+    pub download: bool,
+    /// Leave out the records of missing or damaged objects, and restore the others
+    #[arg(long)]
+    pub salvage: bool,
     /// Restore; without this flag the command only shows its plan
     #[arg(long)]
     pub execute: bool,

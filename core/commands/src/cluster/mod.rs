@@ -30,6 +30,7 @@ pub fn run(global: &Global, command: Asked) -> CommandResult {
         }
         Asked::Recover(args) => recover::run(&mut out, args)?,
         Asked::Restore(args) => crate::restore::cluster(global, args)?,
+        Asked::Verify(args) => crate::restore::verify(global, args)?,
         Asked::Claim(args) => crate::restore::claim(global, args)?,
         Asked::Status { data } => {
             let (cluster, admin) = connect(global, data)?;

@@ -201,11 +201,16 @@ impl Status<'_> {
 }
 
 fn tier_lines(health: &TierHealth) -> Vec<String> {
-    let findings = health.findings();
-    if findings.is_empty() {
-        return vec!["Tiered storage works, and no upload is late.".to_owned()];
+    let findings = health.findings().into_iter();
+    let mut lines: Vec<String> =
+        findings.map(|f| format!("Tiered storage {}. {}", f.what, f.advice)).collect();
+    if lines.is_empty() {
+        lines.push("Tiered storage works, and no upload is late.".to_owned());
     }
-    findings.iter().map(|f| format!("Tiered storage {}. {}", f.what, f.advice)).collect()
+    lines.extend(
+        health.point_age_ms().map(|ms| format!("The newest restore point is {} s old.", ms / 1000)),
+    );
+    lines
 }
 
 /// Counts of partitions whose replicas are not where they should be.

@@ -22,6 +22,7 @@ use crate::txn_index::AbortedTxn;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_base::env::{DiskFile, OpenMode};
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -114,6 +115,8 @@ impl PartitionLog {
         let mut producers = ProducerRetention::new(last_records, &self.snapshot_view()?.segments);
         let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan, &producers)? };
 
+        self.cleaning_end.fetch_max(map.end, Ordering::SeqCst);
+
         let mut done =
             CompactionStats { ran: true, more: map.end < plan.end, ..CompactionStats::default() };
         let segments: Vec<_> =
@@ -149,6 +152,13 @@ impl PartitionLog {
     /// The offset up to which this replica has compacted its log.
     pub fn cleaner_offset(&self) -> i64 {
         self.folder.store.checkpoints.cleaner_offset(self.topic(), self.partition())
+    }
+
+    /// [`Self::cleaner_offset`], or the end of a run that has begun to replace segments.
+    pub fn compaction_end(&self) -> i64 {
+        let end = self.cleaner_offset().max(self.cleaning_end.load(Ordering::SeqCst));
+        // The log may have been truncated since.
+        end.min(self.log_end_offset())
     }
 
     /// Seals the active segment when its oldest record has waited for compaction for long enough.

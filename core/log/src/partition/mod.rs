@@ -71,6 +71,8 @@ pub struct PartitionLog {
     /// One compaction at a time; retention waits for it too, so that segments do not go away under
     /// it. Taken before `state`.
     cleaning: Mutex<()>,
+    /// How far the compaction runs of this process go, set before they change a segment.
+    cleaning_end: AtomicI64,
     /// Held over one write. None: not loaded yet.
     state: Mutex<Option<Box<LogState>>>,
     loaded: AtomicBool,
@@ -94,6 +96,7 @@ impl PartitionLog {
             folder,
             dir,
             cleaning: Mutex::new(()),
+            cleaning_end: AtomicI64::new(0),
             state: Mutex::new(None),
             loaded: AtomicBool::new(false),
             first_offset: AtomicI64::new(0),

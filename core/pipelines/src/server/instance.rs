@@ -16,17 +16,19 @@ use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_
 use super::overcommit::Registration;
 use super::resources::QueryResources;
 use super::volume::Volume;
-use crate::catalog::{DesiredState, Object, Work, to_stored, uses_registry};
+use crate::catalog::{DesiredState, Object, Work, sql_catalog, to_stored, uses_registry};
 use crate::protocol::QueryState;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operation};
+use wellhead_client::Admin;
 use wellhead_sinks::{self as sinks, RunningSink};
 use wellhead_streams::ops::Functions;
 use wellhead_streams::plan::{NodeOp, Plan};
 use wellhead_streams::run::{App, Config, Confirmation, State, StoredWriter, StoredWriters};
+use wellhead_streams::topic_schema;
 
 /// A query's thread answers a probe between two batches, which shows that it makes progress.
 const PROBE_INTERVAL_MS: i64 = 1_000;
@@ -368,10 +370,21 @@ pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
         let id = topic.id.to_string();
         let is_deleted = object.pipeline.iter().any(|p| p.deleted_topic_ids.contains(&id))
             || object.desired == DesiredState::Dropped { delete_topic_id: Some(id) };
+        if is_deleted && object.job.is_none() {
+            // The deletion must not depend on it.
+            let _ = store_declaration(admin, object, &topic.name);
+        }
         if topic.name.starts_with(&group) || is_deleted {
             let deleted = admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
             check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART)?;
         }
     }
     Ok(())
+}
+
+/// Gives a topic its declared schema, with which tiered storage can bring it back after its DROP.
+fn store_declaration(admin: &Admin, object: &Object, topic: &str) -> Result<()> {
+    let catalog = sql_catalog(object.relation.iter().map(|r| r.definition.as_str()), None);
+    let schema = catalog.declared_schema(&object.name)?;
+    schema.map_or(Ok(()), |schema| topic_schema::replace(admin, topic, &schema, REQUEST_TIMEOUT))
 }

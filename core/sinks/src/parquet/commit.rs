@@ -96,7 +96,8 @@ impl ParquetTarget {
             return Err(Error::new(
                 Code::UNSUPPORTED_FEATURE,
                 "the store ignores conditional writes (If-None-Match), which exactly-once output \
-                 needs: upgrade it",
+                 needs: use a store that supports them, such as Amazon S3 or a current MinIO. \
+                 Google Cloud Storage does not",
             ));
         }
         self.is_probed = true;

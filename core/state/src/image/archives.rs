@@ -48,6 +48,11 @@ impl TopicArchive {
         let value = format!("{} {} {role}", self.id, self.partitions);
         Record::controller_state(format!("{LIVE}{topic}"), Some(value))
     }
+
+    /// The record that takes a topic's archive away.
+    pub fn removal(topic: TopicId) -> Record {
+        Record::controller_state(format!("{LIVE}{topic}"), None)
+    }
 }
 
 impl DeletedArchive {
@@ -108,7 +113,7 @@ impl MetadataImage {
         for (id, archive) in self.archives() {
             let topic = self.topic_by_id(id);
             if topic.is_none_or(|topic| self.gives_up_archive(topic)) {
-                records.push(Record::controller_state(format!("{LIVE}{id}"), None));
+                records.push(TopicArchive::removal(id));
                 records.push(DeletedArchive { id: archive.id, deleted_ms: now_ms }.record());
                 records.extend(topic.map(|topic| Record::remote_storage(topic, false)));
             }

@@ -24,10 +24,10 @@ impl RestoredLog {
 }
 
 impl Record {
-    /// Marks an archive that a restore is writing, so that an interrupted copy is removed.
-    pub fn unfinished_archive(id: TopicId, is_unfinished: bool) -> Record {
-        let value = is_unfinished.then(|| "true".to_owned());
-        Record::controller_state(format!("{UNFINISHED}{id}"), value)
+    /// Marks an archive that a restore is writing, so that an interrupted copy is continued or
+    /// removed. `fingerprint` identifies what is copied, and None removes the mark.
+    pub fn unfinished_archive(id: TopicId, fingerprint: Option<String>) -> Record {
+        Record::controller_state(format!("{UNFINISHED}{id}"), fingerprint)
     }
 
     /// Keeps the archives in this folder when the cluster gets another id.
@@ -44,6 +44,12 @@ impl MetadataImage {
 
     pub fn unfinished_archives(&self) -> impl Iterator<Item = TopicId> {
         self.controller_states(UNFINISHED).filter_map(|(id, _)| TopicId::parse(id))
+    }
+
+    /// An interrupted copy of the same records.
+    pub fn unfinished_archive(&self, fingerprint: &str) -> Option<TopicId> {
+        let mut marks = self.controller_states(UNFINISHED);
+        TopicId::parse(marks.find(|(_, value)| *value == fingerprint)?.0)
     }
 
     /// The cluster's folder in the bucket.

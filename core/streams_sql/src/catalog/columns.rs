@@ -11,8 +11,10 @@ use crate::{EncodedRecord, Kind, backend, values};
 use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_formats::topic_schema::{self, TopicSchema};
 use wellhead_sql::plan::{Body, BoundQuery, TableOptions};
 use wellhead_sql::{Mode, Relation, RelationKind, SqlType, with_large_stack};
+use wellhead_streams_plan::SourceKind;
 
 impl Catalog {
     /// Adds a topic that can only be read. `*` lists `columns`, in that order; the source's
@@ -105,6 +107,21 @@ impl Catalog {
     #[doc(hidden)]
     pub fn field_type(&self, name: &str, field: &Field) -> Result<SqlType> {
         Ok(type_of(&self.objects[self.object(name)?].types, field))
+    }
+
+    /// What a query needs to read a declared topic without its declaration.
+    #[doc(hidden)]
+    pub fn declared_schema(&self, name: &str) -> Result<Option<TopicSchema>> {
+        let Some(source) = &self.objects[self.object(name)?].entry.source else { return Ok(None) };
+        let columns = |fields: &[Field]| -> Result<Vec<_>> {
+            let column =
+                |f: &Field| Ok(topic_schema::Column::new(&f.name, self.field_type(name, f)?));
+            fields.iter().map(column).collect()
+        };
+        let mut schema = TopicSchema::new(source.format.clone(), columns(&source.fields)?);
+        (schema.key, schema.key_format) = (columns(&source.key)?, source.key_format.clone());
+        (schema.is_table, schema.time) = (source.kind != SourceKind::Stream, source.time.clone());
+        Ok(Some(schema))
     }
 
     /// The fields to show of a live table, whose changes also have the rest of its key.

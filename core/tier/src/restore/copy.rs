@@ -2,12 +2,16 @@
 //!
 //! Transactions that are open at the end go into the manifest as aborted. A `keeps_local` copy
 //! loses aborted records, markers and producer ids, and an empty batch keeps each chunk's end.
+//!
+//! The copy records its progress in `progress/OFFSET`, as a manifest of the chunks below that
+//! offset. Another copy of the same extent into the same archive continues there.
 
 use super::batches::{Cleaner, RecordEditor, open_at, select};
-use super::{Extent, retry};
+use super::verify::list_chunks;
+use super::{Extent, patiently};
 use crate::archive::Archive;
-use crate::chunk::{ChunkContext, NewChunk};
-use crate::codec::{damaged, unavailable};
+use crate::chunk::{ChunkContext, Footer, NewChunk};
+use crate::codec::{self, damaged, unavailable};
 use crate::manifest::{Aborted, Entry, Manifest, ObjectId};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
@@ -18,12 +22,14 @@ use wellhead_base::Result;
 use wellhead_base::env::Rng;
 
 const CONCURRENT_CHUNKS: usize = 8;
-/// A running source may expire or rewrite its chunks during a copy.
-const ATTEMPTS: usize = 3;
+/// A running source may expire, merge or rewrite its chunks during a copy.
+const ATTEMPTS: usize = 5;
 
 /// A partition's new archive.
 pub struct CopyTarget<'a> {
     pub archive: Arc<Archive>,
+    /// An interrupted copy may have written to it.
+    pub is_resumed: bool,
     /// Its first manifest, without records.
     pub first: Manifest,
     /// The leader epoch that begins after the restored records.
@@ -39,92 +45,169 @@ pub struct CopyTarget<'a> {
 impl Extent {
     /// Writes the chunks, and then the first manifest.
     pub async fn copy(&self, target: &CopyTarget<'_>, mut rng: Rng) -> Result<()> {
-        let Some(source) = &self.source else {
-            return target.archive.initialize(&target.first).await;
+        let archive = &target.archive;
+        let Some((source, manifest)) = &self.source else {
+            return patiently(|| archive.initialize(&target.first)).await;
         };
-        let (mut listed, mut attempts) = (retry(|| source.load()).await?, 1);
-        let mut copy = loop {
-            let error = match self.copy_chunks(source, &listed, target, &mut rng).await {
-                Ok(copy) => break copy,
-                Err(error) => error,
+        let (mut listed, mut attempts, mut progress) = (manifest.clone(), 1, None);
+        if target.is_resumed {
+            if !patiently(|| archive.manifest_numbers()).await?.is_empty() {
+                target.copied_bytes.fetch_add(self.bytes(), Ordering::Relaxed);
+                return Ok(());
+            }
+            progress = patiently(|| read_progress(archive)).await?;
+            progress.take_if(|earlier| {
+                earlier.compacted_to != manifest.compacted_to.min(self.offsets.end)
+            });
+        }
+
+        let (copy, has_progress) = loop {
+            let error =
+                match self.copy_chunks(source, &listed, progress.take(), target, &mut rng).await {
+                    Ok(copy) => break copy,
+                    Err(error) => error,
+                };
+            let is_usable = |now: &Manifest| {
+                now.number != listed.number
+                    && (!self.has_cut || !target.keeps_local || now.start <= listed.start)
+                    && (!self.has_cut || now.compacted_to <= self.offsets.end)
             };
             match source.load().await {
-                Ok(now) if attempts < ATTEMPTS && now.entries.first() != listed.entries.first() => {
+                Ok(now) if attempts < ATTEMPTS && is_usable(&now) => {
+                    // After a rewrite, the later chunks may lack tombstones for the earlier ones.
+                    if !target.keeps_local {
+                        progress = patiently(|| read_progress(archive)).await?;
+                    }
                     (listed, attempts) = (now, attempts + 1);
                 }
                 _ => return Err(error),
             }
         };
-        while let Some(range) = copy.full_page(target.archive.store.limits.page_chunks) {
-            let (object, chunks) = (new_object(&mut rng), &copy.entries[range.clone()]);
-            let page = retry(|| target.archive.create_page(object, chunks)).await?;
-            copy.entries.splice(range, [page]);
+
+        patiently(|| archive.initialize(&copy)).await?;
+        if has_progress || target.is_resumed || attempts > 1 {
+            // The archive's purge repeats a failed deletion.
+            let _ = archive.store.delete_folder(&archive.progress_folder()).await;
         }
-        retry(|| target.archive.initialize(&copy)).await
+        Ok(())
     }
 
+    /// Returns the first manifest, and whether any progress was recorded.
     async fn copy_chunks(
         &self,
         source: &Arc<Archive>,
         listed: &Manifest,
+        progress: Option<Manifest>,
         target: &CopyTarget<'_>,
         rng: &mut Rng,
-    ) -> Result<Manifest> {
+    ) -> Result<(Manifest, bool)> {
         let end = self.offsets.end;
         if listed.end < end {
             let path = source.path();
             return Err(unavailable(format!("{path} has been truncated since the restore began")));
         }
 
-        let mut copy = target.first.clone();
-        copy.restart_at(listed.start.max(self.offsets.start).min(end));
-        let chunks = source.chunks_within(listed, copy.start..end).await?;
-        let open = match chunks.last() {
-            Some(last) if end < listed.end || last.last_crc.is_none() => {
+        let start = listed.start.max(self.offsets.start).min(end);
+        let mut copy = progress.filter(|p| (start..end).contains(&p.end)).unwrap_or_else(|| {
+            let mut first = target.first.clone();
+            first.restart_at(start);
+            first
+        });
+        (copy.observed_since_ms, copy.compacted_to) =
+            (listed.observed_since_ms, listed.compacted_to.min(end));
+        target.copied_bytes.fetch_add(copy.bytes(), Ordering::Relaxed);
+
+        let chunks = self.chunks_to_copy(source, listed, copy.end..end).await?;
+        let aborted = self.aborted_at_end(source, listed, &chunks).await?;
+        let (count, mut copies) = (chunks.len(), Vec::new());
+        for chunk in chunks {
+            let (object, last_epoch) = (new_object(rng), listed.epoch_of(chunk.offsets.end - 1));
+            let source = Some(&**source).filter(|_| !self.salvages || !self.is_damaged(&chunk));
+            copies.push(copy_chunk(source, chunk, last_epoch, aborted.clone(), target, object));
+        }
+
+        let (mut copies, mut done) = (stream::iter(copies).buffered(CONCURRENT_CHUNKS), 0);
+        while let Some(NewChunk { entry, epochs, data_end, .. }) = copies.try_next().await? {
+            copy.push(entry, &epochs);
+            copy.data_end = data_end.or(copy.data_end);
+            done += 1;
+            if done % CONCURRENT_CHUNKS == 0 && done < count {
+                fold_pages(&target.archive, &mut copy, rng).await?;
+                write_progress(&target.archive, &copy).await;
+            }
+        }
+
+        fold_pages(&target.archive, &mut copy, rng).await?;
+        copy.epochs.push((target.leader_epoch, end));
+        copy.aborted.extend(aborted.iter().filter(|_| !target.keeps_local));
+        Ok((copy, count > CONCURRENT_CHUNKS))
+    }
+
+    /// If the copy salvages, a lost page counts as one damaged chunk.
+    async fn chunks_to_copy(
+        &self,
+        source: &Archive,
+        listed: &Manifest,
+        offsets: Range<i64>,
+    ) -> Result<Vec<Entry>> {
+        let (mut chunks, lost_pages) = list_chunks(source, listed, offsets).await?;
+        for lost in lost_pages {
+            let page = listed.entries.iter().find(|e| e.offsets.contains(&lost.offsets.start));
+            match page.filter(|_| self.salvages) {
+                Some(page) => chunks.push(Entry { offsets: lost.offsets, ..page.clone() }),
+                None => return Err(lost.error),
+            }
+        }
+        chunks.sort_by_key(|chunk| chunk.offsets.start);
+        Ok(chunks)
+    }
+
+    /// The transactions that the copy must list as aborted, in addition to those of the footers.
+    async fn aborted_at_end(
+        &self,
+        source: &Archive,
+        listed: &Manifest,
+        chunks: &[Entry],
+    ) -> Result<Arc<[Aborted]>> {
+        let end = self.offsets.end;
+        let open = match chunks.iter().rfind(|chunk| !self.salvages || !self.is_damaged(chunk)) {
+            Some(last) if last.offsets.end < listed.end || last.last_crc.is_none() => {
                 let _memory = source.store.reserve_upload(last.index.end).await;
-                let (batches, footer) = source.read_chunk(last).await?;
+                let (batches, footer) = patiently(|| source.try_read_chunk(last)).await??;
                 open_at(&batches, footer.open, end)
             }
             _ => listed.open.clone(),
         };
-
-        let aborted = open.into_iter().map(|(producer_id, first)| Aborted {
+        let open = open.into_iter().map(|(producer_id, first)| Aborted {
             producer_id,
             first,
             last: end - 1,
         });
         let earlier = listed.aborted.iter().map(|a| Aborted { last: a.last.min(end - 1), ..*a });
-        let aborted: Arc<[Aborted]> = aborted.chain(earlier).filter(|a| a.first < end).collect();
-
-        let mut copies = Vec::new();
-        for chunk in chunks {
-            let (object, last_epoch) = (new_object(rng), listed.epoch_of(chunk.offsets.end - 1));
-            copies.push(copy_chunk(source, chunk, last_epoch, aborted.clone(), target, object));
-        }
-        let mut copies = stream::iter(copies).buffered(CONCURRENT_CHUNKS);
-        while let Some(NewChunk { entry, epochs, data_end, .. }) = copies.try_next().await? {
-            copy.push(entry, &epochs);
-            copy.data_end = data_end.or(copy.data_end);
-        }
-
-        copy.epochs.push((target.leader_epoch, end));
-        copy.aborted.extend(aborted.iter().filter(|_| !target.keeps_local));
-        Ok(copy)
+        Ok(open.chain(earlier).filter(|a| a.first < end).collect())
     }
 }
 
-/// Returns the new chunk without its content. `aborted` adds to the footer's transactions.
+/// Returns the new chunk without its content. `aborted` adds to the footer's transactions. Without
+/// a source, the chunk gets an empty batch in place of its records.
 async fn copy_chunk(
-    source: &Archive,
+    source: Option<&Archive>,
     chunk: Entry,
     last_epoch: i32,
     aborted: Arc<[Aborted]>,
     target: &CopyTarget<'_>,
     object: ObjectId,
 ) -> Result<NewChunk> {
-    let _memory = source.store.reserve_upload(chunk.index.end).await;
-    let (batches, footer) = source.read_chunk(&chunk).await?;
-    let (path, Entry { offsets, bytes, newest_ms, .. }) = (source.chunk_path(&chunk), chunk);
+    let store = &source.unwrap_or(&target.archive).store;
+    let _memory = store.reserve_upload(chunk.index.end).await;
+    let ((batches, footer), path) = match source {
+        Some(source) => {
+            (patiently(|| source.try_read_chunk(&chunk)).await??, source.chunk_path(&chunk))
+        }
+        None => ((Bytes::new(), Footer::default()), String::new()),
+    };
+
+    let Entry { offsets, bytes, newest_ms, .. } = chunk;
     let (keeps_local, editor) = (target.keeps_local, target.editor.clone());
     let (block_bytes, has_key_table) =
         (target.archive.store.limits.block_bytes, target.has_key_index && !keeps_local);
@@ -137,9 +220,10 @@ async fn copy_chunk(
             (open_at(&batches, footer.open, offsets.start), footer.aborted)
         };
         listed.retain(|a| a.first < offsets.end);
-        let Range { start, end } = offsets;
+        let (Range { start, end }, now_ms, arrivals) =
+            (offsets.clone(), newest_ms, footer.arrivals);
         let context =
-            ChunkContext { object, start, open, block_bytes, has_key_table, now_ms: newest_ms };
+            ChunkContext { object, start, open, block_bytes, has_key_table, now_ms, arrivals };
         let built = select(&batches, &offsets, last_epoch, keeps_local.then_some(&cleaner))
             .and_then(|selected| context.build(selected, end, &|_| listed.clone()));
         let built = built.map_err(|e| damaged(&path, &e.to_string()))?;
@@ -147,12 +231,35 @@ async fn copy_chunk(
             damaged(&path, "its batches have other offsets than the manifest expects")
         })
     };
-    let mut new = source.store.blocking(convert).await?;
+    let mut new = store.blocking(convert).await?;
+
     // The retention of a query's output counts from its upload, not from its timestamps.
     new.entry.newest_ms = new.entry.newest_ms.max(newest_ms);
-    retry(|| target.archive.create_object(object, new.content.clone())).await?;
+    patiently(|| target.archive.create_object(object, new.content.clone())).await?;
     target.copied_bytes.fetch_add(bytes, Ordering::Relaxed);
     Ok(NewChunk { content: Bytes::new(), ..new })
+}
+
+async fn fold_pages(archive: &Archive, copy: &mut Manifest, rng: &mut Rng) -> Result<()> {
+    while let Some(range) = copy.full_page(archive.store.limits.page_chunks) {
+        let (object, chunks) = (new_object(rng), &copy.entries[range.clone()]);
+        let page = patiently(|| archive.create_page(object, chunks)).await?;
+        copy.entries.splice(range, [page]);
+    }
+    Ok(())
+}
+
+/// A failure only makes the next copy repeat more.
+async fn write_progress(archive: &Archive, copy: &Manifest) {
+    let name = format!("{}/{:020}", archive.progress_folder(), copy.end);
+    let _ = archive.store.create(&name, codec::encode(copy)).await;
+}
+
+async fn read_progress(archive: &Archive) -> Result<Option<Manifest>> {
+    let folder = archive.progress_folder();
+    let Some(name) = archive.store.list_large(&folder).await?.pop() else { return Ok(None) };
+    let bytes = archive.store.get(&format!("{folder}/{name}"), None).await?;
+    Ok(bytes.and_then(|bytes| codec::decode(&name, &bytes).ok()).filter(Manifest::is_valid))
 }
 
 /// The objects of a copy belong to manifest 0, which no writer uploads for.

@@ -1,21 +1,26 @@
-//! Restores: what an archive has up to a time, its copy, and its download into a log.
+//! Restores: the restore points, the part of an archive that a restore takes, its verification, its
+//! copy, and its download into a log.
 
 mod batches;
 mod catch_up;
 mod copy;
 mod download;
 mod extent;
+mod points;
 mod snapshots;
+mod verify;
 
 pub use batches::{RecordEdit, RecordEditor};
 pub use catch_up::CatchUp;
 pub use copy::CopyTarget;
-pub use extent::Extent;
+pub use extent::{Extent, Goal};
+pub use points::{PartitionCut, Points, RestorePoint, TopicCut};
 pub use snapshots::Snapshots;
+pub use verify::Damage;
 
 use crate::archive::Archive;
 use crate::chunk::{Block, Footer};
-use crate::codec::{damaged, unavailable};
+use crate::codec::{Intact, damaged};
 use crate::manifest::{Entry, Manifest};
 use crate::store::Store;
 use bytes::Bytes;
@@ -25,9 +30,11 @@ use std::time::Duration;
 use wellhead_base::{Result, TopicId};
 use wellhead_record::crc32c;
 
-/// One failed request must not end a copy of several hours.
-const RETRY_PAUSES: [Duration; 3] =
-    [Duration::from_millis(200), Duration::from_secs(2), Duration::from_secs(10)];
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(200);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(8);
+/// For a download into a log, which its caller repeats.
+const RETRY_LIMIT: Duration = Duration::from_secs(12);
+const OUTAGE_MAX: Duration = Duration::from_secs(300);
 
 impl Archive {
     /// The manifest of the first partition, which describes the topic. None if there is none.
@@ -68,55 +75,56 @@ impl Archive {
         Ok(chunks)
     }
 
-    fn chunk_path(&self, chunk: &Entry) -> String {
-        self.store.path(&self.object_name(chunk.object))
-    }
-
-    async fn read_range(&self, chunk: &Entry, range: Range<u64>) -> Result<Bytes> {
-        let name = self.object_name(chunk.object);
-        match retry(|| self.store.get(&name, Some(range.clone()))).await? {
-            Some(bytes) if bytes.len() as u64 == range.end - range.start => Ok(bytes),
-            Some(_) => Err(damaged(&self.chunk_path(chunk), "it is too short")),
-            None => Err(unavailable(format!(
-                "the object {} with the offsets from {} to {} is missing. Put it back",
-                self.chunk_path(chunk),
-                chunk.offsets.start,
-                chunk.offsets.end
-            ))),
-        }
-    }
-
     /// A chunk's verified batches, and its footer.
     async fn read_chunk(&self, chunk: &Entry) -> Result<(Bytes, Footer)> {
-        let mut batches = self.read_range(chunk, 0..chunk.index.end).await?;
-        let (path, start) = (self.chunk_path(chunk), chunk.index.start);
-        let len = chunk.bytes.min(start);
+        retry(RETRY_LIMIT, || self.try_read_chunk(chunk)).await?
+    }
+
+    async fn try_read_chunk(&self, chunk: &Entry) -> Result<Intact<(Bytes, Footer)>> {
+        let (name, path) = (self.object_name(chunk.object), self.chunk_path(chunk));
+        let mut batches = match self.store.get(&name, Some(0..chunk.index.end)).await? {
+            Some(bytes) if bytes.len() as u64 == chunk.index.end => bytes,
+            Some(_) => return Ok(Err(damaged(&path, "it is too short"))),
+            None => return Ok(Err(self.missing(chunk))),
+        };
+        let (start, len) = (chunk.index.start, chunk.bytes.min(chunk.index.start));
         let verify = move || {
             let footer = Footer::decode(&path, &batches.split_off(start as usize), len)?;
             // A copy builds its own key table.
             batches.truncate(len as usize);
-            for block @ Block { bytes: at, .. } in &footer.blocks {
-                verify_block(&path, block, &batches[at.start as usize..at.end as usize])?;
+            for Block { bytes: at, crc, end, .. } in &footer.blocks {
+                if crc32c(&batches[at.start as usize..at.end as usize]) != *crc {
+                    let reason = format!("the checksum before offset {end} does not match");
+                    return Err(damaged(&path, &reason));
+                }
             }
             Ok((batches, footer))
         };
-        self.store.blocking(verify).await
+        self.store.blocking(move || Ok(verify())).await
     }
 }
 
-fn verify_block(path: &str, block: &Block, bytes: &[u8]) -> Result<()> {
-    if crc32c(bytes) == block.crc {
-        return Ok(());
-    }
-    Err(damaged(path, &format!("the checksum before offset {} does not match", block.end)))
+/// Repeats a request of a restore, which an outage of some minutes must not end.
+async fn patiently<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
+    retry(OUTAGE_MAX, request).await
 }
 
-async fn retry<T, F: Future<Output = Result<T>>>(request: impl Fn() -> F) -> Result<T> {
-    for pause in RETRY_PAUSES {
+/// Repeats a request until its pauses add up to `limit`.
+async fn retry<T, F: Future<Output = Result<T>>>(
+    limit: Duration,
+    request: impl Fn() -> F,
+) -> Result<T> {
+    let (mut pause, mut waited) = (RETRY_PAUSE_MIN, Duration::ZERO);
+    loop {
         match request().await {
-            Ok(value) => return Ok(value),
-            Err(_) => tokio::time::sleep(pause).await,
+            Err(error) if waited < limit => {
+                if waited < RETRY_LIMIT && waited + pause >= RETRY_LIMIT {
+                    tracing::warn!("a download from the bucket or a restore waits: {error}");
+                }
+                tokio::time::sleep(pause).await;
+            }
+            result => return result,
         }
+        (waited, pause) = (waited + pause, (pause * 4).min(RETRY_PAUSE_MAX));
     }
-    request().await
 }

@@ -30,6 +30,12 @@ impl<'a> Snapshots<'a> {
         decode(&content).map(Some).map_err(|reason| damaged(&path, &reason))
     }
 
+    /// The same listing without the current one.
+    pub fn without_current(mut self) -> Snapshots<'a> {
+        self.numbers.pop();
+        self
+    }
+
     /// Fails if another snapshot has been uploaded since the listing.
     pub async fn upload(mut self, content: Bytes) -> Result<()> {
         let name = name(self.numbers.pop().map_or(0, |last| last.saturating_add(1)));

@@ -76,6 +76,21 @@ impl Writer {
         self.commit(next, settings).await
     }
 
+    /// Begins an archive again whose manifests are all gone, as in a new bucket. The caller knows
+    /// that the log has all records. Returns false if a manifest exists.
+    pub async fn recreate(&mut self, settings: &WriterSettings) -> Result<bool> {
+        if !self.archive.manifest_numbers().await?.is_empty() {
+            return Ok(false);
+        }
+        let (topic, partition) = (self.log.topic(), self.log.partition());
+        tracing::warn!("{topic}-{partition}: its archive is gone, and the log is uploaded again");
+
+        let mut first = Manifest::first(settings.topic.clone(), self.clock.wall_ms());
+        first.number = self.archive.manifest().map_or(0, |last| last.number + 1);
+        (self.current, self.has_committed) = (None, false);
+        self.archive.initialize(&first).await.map(|()| true)
+    }
+
     /// Makes the next upload a rewrite if tombstones beyond `manifest` may have expired.
     pub async fn check_compaction(
         &mut self,
@@ -136,6 +151,22 @@ impl Writer {
         );
         manifest.kept.push(oldest..manifest.number + 1);
         Ok(())
+    }
+}
+
+impl Manifest {
+    /// Whether the log ends with the archive's last batch. Blocks on the disk.
+    pub fn ends_like(&self, log: &PartitionLog) -> bool {
+        let Some(offsets) = log.offsets().ok().filter(|o| o.log_end == self.end) else {
+            return false;
+        };
+        if offsets.log_start == offsets.log_end {
+            return true;
+        }
+        let last =
+            log.read(self.end - 1, 1, ReadUpTo::LogEnd, true).ok().and_then(|s| s.to_bytes().ok());
+        let crc = last.and_then(|bytes| Some(BatchRef::parse(&bytes).ok()?.crc()));
+        crc.is_some() && crc == self.entries.last().and_then(|chunk| chunk.last_crc)
     }
 }
 

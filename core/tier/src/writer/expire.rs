@@ -2,7 +2,6 @@
 
 use super::{Writer, WriterSettings};
 use crate::manifest::{Manifest, ObjectId, Retention};
-use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_base::bugs::{self, Bug};
 
@@ -19,10 +18,10 @@ impl Writer {
             return Ok(());
         }
         if bugs::on(Bug::DeletesBeforeManifest) {
-            self.delete_unlisted(unlisted.clone()).await?;
+            self.discard(unlisted.clone(), 0).await?;
         }
-        self.commit(next, settings).await?;
-        self.delete_unlisted(unlisted).await
+        let committed = self.commit(next, settings).await?;
+        self.discard(unlisted, committed.number).await
     }
 
     /// Deletes the records below `offset`, which may lie beyond the archive's end.
@@ -55,39 +54,5 @@ impl Writer {
             unlisted.extend(self.unfold(next, 0).await?);
         }
         Ok(unlisted)
-    }
-
-    async fn delete_unlisted(&mut self, objects: Vec<ObjectId>) -> Result<()> {
-        let needs_sweep = std::mem::replace(&mut self.needs_sweep, true);
-        let names = objects.iter().map(ObjectId::to_string).collect();
-        self.archive.store.delete(&self.archive.data_folder(), names).await?;
-        self.needs_sweep = needs_sweep;
-        Ok(())
-    }
-
-    /// Deletes what failed or interrupted writers have left, if there may be any. Objects for later
-    /// manifests stay, since a successor may be about to list them.
-    pub async fn sweep(&mut self, settings: &WriterSettings) -> Result<()> {
-        if !self.needs_sweep {
-            return Ok(());
-        }
-        let current = self.claim(settings).await?;
-        let names = self.archive.store.list_large(&self.archive.data_folder()).await?;
-        let mut unlisted = BTreeSet::new();
-        unlisted.extend(names.iter().filter_map(|name| ObjectId::parse(name)).filter(|object| {
-            object.manifest <= current.number
-                && !current.kept.iter().any(|kept| kept.contains(&object.manifest))
-        }));
-        drop(names);
-        for entry in &current.entries {
-            unlisted.remove(&entry.object);
-            if entry.is_page {
-                for chunk in self.archive.get_page(entry).await? {
-                    unlisted.remove(&chunk.object);
-                }
-            }
-        }
-        self.needs_sweep = false;
-        self.delete_unlisted(unlisted.into_iter().collect()).await
     }
 }

@@ -20,18 +20,26 @@
 //! manifest may still arrive.
 //!
 //! An object that its manifest number does not list is never listed later. A writer that is new or
-//! has had a failure *sweeps* at its next upload or retention run: it deletes such objects up to
-//! its own number. One that arrives after that stays until the next sweep.
+//! has had a failure *sweeps* at its next upload or retention run: it finds such objects up to its
+//! own number, and the listed ones that the bucket has lost. One that arrives after that stays
+//! until the next sweep. Unlisted objects are deleted once no restore point needs them (`garbage`).
 
 mod claim;
 mod expire;
+mod garbage;
+mod merge;
 mod page;
 mod upload;
 mod verify;
 
+pub use garbage::Pins;
+
 use crate::archive::Archive;
+use crate::arrival::Arrivals;
 use crate::codec::unavailable;
 use crate::manifest::{Manifest, ObjectId, TopicDescription};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_base::{Code, Error, Result};
@@ -69,6 +77,16 @@ pub struct Writer {
     /// Objects may exist that no manifest lists.
     needs_sweep: bool,
     needs_rewrite: bool,
+    /// The log's end when this writer began. Another replica may have compacted it that far.
+    inherited_end: i64,
+    /// The caller samples the log meanwhile.
+    pub arrivals: Arc<Mutex<Arrivals>>,
+    pub pins: Arc<Mutex<Pins>>,
+    garbage: garbage::Garbage,
+    /// An offset in each object that may be missing or damaged.
+    suspects: BTreeSet<i64>,
+    /// The defects that the log cannot repair, by the end of their offsets.
+    losses: BTreeMap<i64, Error>,
 }
 
 impl Writer {
@@ -82,6 +100,12 @@ impl Writer {
         mut rng: Rng,
     ) -> Writer {
         Writer {
+            inherited_end: log.log_end_offset(),
+            arrivals: Arc::default(),
+            pins: Arc::default(),
+            garbage: garbage::Garbage::default(),
+            suspects: BTreeSet::new(),
+            losses: BTreeMap::new(),
             archive,
             log,
             leader_epoch,
@@ -101,6 +125,18 @@ impl Writer {
     /// Begins with a manifest that was loaded in this leader epoch.
     pub fn preload(&mut self, manifest: Manifest) {
         self.preloaded = Some(self.archive.publish(manifest));
+    }
+
+    /// Continues with a manifest that is known to be this node's and current, without a claim.
+    pub fn resume(&mut self, manifest: Manifest) {
+        self.current = Some(self.archive.publish(manifest));
+        self.needs_sweep = false;
+    }
+
+    /// The current manifest, if another writer could [`Self::resume`] with it.
+    pub fn settled(&self) -> Option<Arc<Manifest>> {
+        let has_work = self.needs_rewrite || self.needs_repair() || self.garbage.has_objects();
+        self.current.clone().filter(|_| !has_work && self.losses.is_empty())
     }
 
     /// Commits a changed description of the topic.
@@ -134,6 +170,7 @@ impl Writer {
             writer: self.id,
             committed_ms: self.clock.wall_ms(),
             topic: settings.topic.clone(),
+            observed_since_ms: next.observed_since_ms.or(self.arrivals.lock().since_ms),
             ..next
         };
 
@@ -156,15 +193,16 @@ impl Writer {
         let next = self.archive.publish(next);
         self.current = Some(next.clone());
 
-        // The previous one stays, so that a concurrent listing finds at least one. The next commit
-        // repeats a failed deletion.
-        if numbers.pop() != Some(next.number - 1) {
+        if numbers.last() != Some(&(next.number - 1)) {
+            self.needs_sweep = true;
             let path = self.archive.path();
             tracing::error!(
                 "something else has deleted objects of {path}: check the bucket's lifecycle rules"
             );
         }
-        let _ = self.archive.delete_manifests(&numbers).await;
+        self.note_manifests(numbers, next.number);
+        // The next commit repeats a failed deletion, and the store reports it.
+        let _ = self.delete_old_manifests().await;
         Ok(next)
     }
 

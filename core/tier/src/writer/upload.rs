@@ -1,6 +1,8 @@
 //! Uploads the log's stable, durable batches.
 
+use super::merge::Merged;
 use super::{Writer, WriterSettings, log_error};
+use crate::arrival::{Arrival, Window, misdated};
 use crate::chunk::{ChunkContext, NewChunk};
 use crate::codec::unavailable;
 use crate::manifest::{Aborted, Manifest};
@@ -8,6 +10,7 @@ use std::ops::Range;
 use wellhead_base::Result;
 use wellhead_base::bugs::{self, Bug};
 use wellhead_log::{LogError, PartitionLog, ReadSlice, ReadUpTo};
+use wellhead_record::Batches;
 
 /// A compacted log's archive is not rewritten for less than this fraction of a chunk.
 const REWRITE_GAIN_DIVISOR: u64 = 32;
@@ -17,10 +20,16 @@ const FOOTER_BYTES: usize = 32 << 10;
 impl Writer {
     /// Whether the next upload replaces all chunks. No tombstone may expire until it has ended.
     pub fn rewrites(&self, settings: &WriterSettings) -> bool {
-        let Some(current) = self.current.as_ref().filter(|_| settings.keeps_local) else {
-            return false;
-        };
+        let Some(current) = &self.current else { return false };
+        let has_erased_values = self.log.cleaner_offset() > current.cleaned_to.max(current.start)
+            && self.log.log_start_offset() <= current.start
+            && !current.is_empty();
+        if !settings.keeps_local {
+            // The topic was compacted, and readers are about to get its records from the archive.
+            return has_erased_values;
+        }
         self.needs_rewrite
+            || has_erased_values && self.log.config().max_compaction_lag_ms != i64::MAX
             || !current.is_empty() && self.log.log_start_offset() > current.end
             || self.log.config().cleanup.compact
                 && current.bytes()
@@ -39,14 +48,25 @@ impl Writer {
         }
         if rewrite || next.is_empty() && next.end < offsets.log_start {
             next.restart_at(offsets.log_start);
+            next.cleaned_to = self.log.cleaner_offset();
         } else if next.end < offsets.log_start {
             self.check_gap(next.end..offsets.log_start, settings)?;
         }
-        let needs_sweep = std::mem::replace(&mut self.needs_sweep, true);
-        while self.add_chunk(&mut next, offsets.log_start..i64::MAX, settings).await?
-            && rewrite
-            && next.end < offsets.last_stable
+
+        let has_more = next.end < offsets.last_stable;
+        let merged = if has_more {
+            self.unlist_small(&mut next, settings).await?
+        } else {
+            Merged::default()
+        };
+        let (needs_sweep, within) =
+            (std::mem::replace(&mut self.needs_sweep, true), offsets.log_start..i64::MAX);
+        while self.add_chunk(&mut next, within.clone(), &merged.arrivals, settings).await?
+            && next.end < if rewrite { offsets.last_stable } else { current.end }
         {}
+        if !rewrite && next.end < current.end {
+            return Err(unavailable("the log no longer has the records of its archive".to_owned()));
+        }
         self.needs_sweep = needs_sweep || rewrite;
         if next == *current {
             return Ok(());
@@ -56,8 +76,15 @@ impl Writer {
             let unlisted = self.unlist_below(&mut next, offsets.log_start).await?;
             self.needs_sweep |= !unlisted.is_empty();
         }
-        self.commit(next, settings).await?;
-        self.needs_rewrite &= !rewrite;
+        let committed = self.commit(next, settings).await?;
+        if rewrite {
+            self.needs_rewrite = false;
+            self.losses.clear();
+        }
+        // A failed deletion is repeated after the next restore point, and the store reports it.
+        if !merged.objects.is_empty() {
+            let _ = self.discard(merged.objects, committed.number).await;
+        }
         Ok(())
     }
 
@@ -77,11 +104,12 @@ impl Writer {
     }
 
     /// Uploads a chunk with batches from `within`, and lists it in `next`. Returns false if there
-    /// is nothing to upload.
+    /// is nothing to upload. `arrivals` are those of batches that were uploaded before.
     pub(super) async fn add_chunk(
         &mut self,
         next: &mut Manifest,
         within: Range<i64>,
+        arrivals: &[Arrival],
         settings: &WriterSettings,
     ) -> Result<bool> {
         let (from, max_bytes) = (next.end.max(within.start), settings.chunk_bytes as usize);
@@ -99,11 +127,23 @@ impl Writer {
             block_bytes: store.limits.block_bytes,
             has_key_table: self.log.config().key_index && !settings.keeps_local,
             now_ms: self.clock.wall_ms(),
+            arrivals: arrivals.to_vec(),
         };
-        let chunk = self.with_log(move |log| build_chunk(log, context, &slice, limit)).await?;
-        let Some(NewChunk { content, mut entry, epochs, open, data_end }) = chunk else {
+        let windows = {
+            let mut arrivals = self.arrivals.lock();
+            arrivals.observe(self.log.log_end_offset(), context.now_ms, 0);
+            arrivals.windows(next.entries.last().and_then(|last| last.arrived_ms))
+        };
+        let build = move |log: &_| build_chunk(log, context, &slice, limit, &windows);
+        let chunk = self.with_log(build).await?;
+        let Some(NewChunk { content, mut entry, epochs, open, data_end, has_gaps }) = chunk else {
             return Ok(false);
         };
+
+        if has_gaps && self.log.config().cleanup.compact {
+            let end = self.log.compaction_end().max(self.inherited_end);
+            next.compacted_to = next.compacted_to.max(end);
+        }
         if self.log.config().retains_from_arrival {
             entry.newest_ms = entry.newest_ms.max(self.clock.wall_ms());
         }
@@ -131,12 +171,17 @@ fn stable_slice(log: &PartitionLog, from: i64, max_bytes: usize) -> Result<(Read
 
 fn build_chunk(
     log: &PartitionLog,
-    context: ChunkContext,
+    mut context: ChunkContext,
     slice: &ReadSlice,
     limit: i64,
+    windows: &[Window],
 ) -> Result<Option<NewChunk>> {
     let mut batches = Vec::with_capacity(slice.len() as usize + FOOTER_BYTES);
     slice.append_to(&mut batches).map_err(log_error)?;
+    let known_end = context.arrivals.last().map_or(0, |arrival| arrival.offsets.end);
+    let later =
+        Batches::new(&batches).map_while(Result::ok).filter(|b| b.base_offset() >= known_end);
+    context.arrivals.extend(misdated(later, windows));
     let aborted_within = |offsets: Range<i64>| {
         let all = slice.aborted.iter().zip(&slice.abort_markers);
         all.map(|(&(producer_id, first), &last)| Aborted { producer_id, first, last })

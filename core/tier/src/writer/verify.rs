@@ -1,11 +1,11 @@
-//! Reads chunks back before the log deletes their records.
+//! Reads chunks back before the log deletes their records, and uploads lost ones again.
 
 use super::{Writer, WriterSettings, log_error};
 use crate::chunk::Footer;
 use crate::codec::unavailable;
 use crate::key_table;
 use crate::manifest::{Entry, Manifest};
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_log::{PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, crc32c};
 
@@ -28,26 +28,118 @@ impl Writer {
             self.unfold(&mut listed, entry).await?;
             let chunk = listed.entries[position(&listed)].clone();
             if let Some(defect) = self.defect_of(&chunk).await? {
-                tracing::error!(
-                    "{}-{}: the object {} {defect}. The log keeps its records from offset \
-                     {verified} on, and they are uploaded again",
-                    self.log.topic(),
-                    self.log.partition(),
-                    self.archive.store.path(&self.archive.object_name(chunk.object)),
-                );
-                self.archive.store.metrics.damaged_objects.add(1);
-                if settings.keeps_local {
-                    // Compaction may have removed tombstones that the earlier chunks need.
-                    self.needs_rewrite = true;
-                } else {
-                    let index = position(&listed);
-                    self.replace(listed, index, verified, settings).await?;
-                }
+                let index = position(&listed);
+                self.upload_again(listed, index, verified, defect, settings).await?;
                 break;
             }
             verified = chunk.offsets.end;
         }
         Ok(verified.min(end))
+    }
+
+    /// Makes [`Self::repair`] check the objects with these offsets.
+    pub fn suspect(&mut self, offsets: impl IntoIterator<Item = i64>) {
+        self.suspects.extend(offsets);
+    }
+
+    pub fn needs_repair(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// The first object that is lost, and whose records the log no longer has.
+    pub fn loss(&self) -> Option<Error> {
+        let start = self.archive.manifest()?.start;
+        self.losses.range(start + 1..).next().map(|(_, error)| error.clone())
+    }
+
+    /// Commits the current manifest again if the bucket has lost or damaged it.
+    pub async fn check_manifest(&mut self, settings: &WriterSettings) -> Result<()> {
+        let current = self.claim(settings).await?;
+        if self.archive.read_manifest(current.number).await?.is_some_and(|read| read.is_ok()) {
+            return Ok(());
+        }
+        self.commit(Manifest::clone(&current), settings).await.map(drop)
+    }
+
+    /// Checks some of the suspected objects, and uploads again what the log has of them.
+    pub async fn repair(&mut self, settings: &WriterSettings) -> Result<()> {
+        for offset in self.suspects.iter().take(CHUNKS_MAX).copied().collect::<Vec<_>>() {
+            self.repair_at(offset, settings).await?;
+            self.suspects.remove(&offset);
+        }
+        if self.needs_rewrite {
+            self.suspects.clear();
+        }
+        Ok(())
+    }
+
+    async fn repair_at(&mut self, offset: i64, settings: &WriterSettings) -> Result<()> {
+        let mut listed = Manifest::clone(&*self.claim(settings).await?);
+        if !(listed.start..listed.end).contains(&offset) {
+            return Ok(());
+        }
+        let position = |m: &Manifest| m.entries.partition_point(|e| e.offsets.end <= offset);
+        let index = position(&listed);
+        if listed.entries[index].is_page
+            && let Ok(chunks) = self.archive.try_get_page(&listed.entries[index]).await?
+        {
+            listed.entries.splice(index..=index, chunks);
+        }
+
+        let index = position(&listed);
+        let entry = listed.entries[index].clone();
+        let defect = if entry.is_page {
+            Some("is missing or damaged")
+        } else {
+            self.defect_of(&entry).await?
+        };
+        let Some(defect) = defect else {
+            self.losses.retain(|end, _| !entry.offsets.contains(&(end - 1)));
+            return Ok(());
+        };
+
+        let from = entry.offsets.start.max(self.log.offsets().map_err(log_error)?.log_start);
+        if from > entry.offsets.start && !settings.keeps_local {
+            let end = from.min(entry.offsets.end);
+            let reason = format!(
+                "the object {} {defect}, and the disk no longer has the offsets from {} to {end}. \
+                 Put it back, or skip its records with DeleteRecords",
+                self.archive.chunk_path(&entry),
+                entry.offsets.start
+            );
+            if self.losses.insert(end, unavailable(reason.clone())).is_none() {
+                tracing::error!("{}-{}: {reason}", self.log.topic(), self.log.partition());
+            }
+            // A page cannot be listed in part.
+            if from >= entry.offsets.end || entry.is_page {
+                return Ok(());
+            }
+        }
+        self.upload_again(listed, index, from, defect, settings).await
+    }
+
+    async fn upload_again(
+        &mut self,
+        listed: Manifest,
+        index: usize,
+        from: i64,
+        defect: &str,
+        settings: &WriterSettings,
+    ) -> Result<()> {
+        tracing::error!(
+            "{}-{}: the object {} {defect}. The log keeps its records from offset {from} on, and \
+             they are uploaded again",
+            self.log.topic(),
+            self.log.partition(),
+            self.archive.chunk_path(&listed.entries[index]),
+        );
+        self.archive.store.metrics.damaged_objects.add(1);
+        if settings.keeps_local {
+            // Compaction may have removed tombstones that the earlier chunks need.
+            self.needs_rewrite = true;
+            return Ok(());
+        }
+        self.replace(listed, index, from, settings).await
     }
 
     /// Uploads a chunk's records from `from` on again. The later chunks stay listed, since another
@@ -66,7 +158,7 @@ impl Writer {
         self.needs_sweep = true;
         while head.end < end {
             // A new leader's last stable offset may be behind its predecessor's.
-            if !self.add_chunk(&mut head, from..limit, settings).await? {
+            if !self.add_chunk(&mut head, from..limit, &[], settings).await? {
                 return Ok(());
             }
             let chunk = &head.entries[head.entries.len() - 1];

@@ -35,7 +35,8 @@ pub(super) const ROWS: &[Property] = &[
         "wellhead.tier.interval.ms",
         Kind::Int(1, MAX),
         "600000",
-        "The default for the topic property wellhead.tier.interval.ms.",
+        "The default for the topic property wellhead.tier.interval.ms, and the interval of restore \
+         points, for which all partitions upload.",
     )
     .dynamic(),
     row(
@@ -65,8 +66,8 @@ pub(super) const ROWS: &[Property] = &[
         "wellhead.tier.deleted.retention.ms",
         Kind::Int(-1, MAX),
         "604800000",
-        "How long a deleted topic stays in the bucket and can be restored, in milliseconds; -1: \
-         for ever.",
+        "How long a deleted topic or an older restore point stays in the bucket and can be \
+         restored, in milliseconds; -1: for ever.",
     )
     .dynamic(),
     row(

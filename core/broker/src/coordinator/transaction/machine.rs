@@ -1,5 +1,6 @@
 //! Adapts `wellhead_state::txn` to the runtime.
 
+use super::marker_gate::{MarkerGate, Ticket};
 use crate::coordinator::runtime::{CoordinatorResult, LogEntry, StateMachine};
 use crate::processes::Processes;
 use std::mem::take;
@@ -20,6 +21,7 @@ pub(crate) struct TransactionContext {
     pub(super) processes: Arc<Processes>,
     /// To the marker sender. It holds at most one entry per transactional id and shard.
     pub(super) decisions: mpsc::UnboundedSender<Decisions>,
+    pub(super) gate: Arc<MarkerGate>,
 }
 
 /// Durable decisions of one machine.
@@ -29,6 +31,7 @@ pub(super) struct Decisions {
     pub markers: Vec<Markers>,
     /// Sent once the local markers are appended, so that the client's next request finds them.
     pub replies: Replies,
+    pub ticket: Arc<Ticket>,
 }
 
 /// The transactional ids of one `__transaction_state` partition.
@@ -94,6 +97,7 @@ impl StateMachine for TransactionMachine {
                 incarnation,
                 markers,
                 replies,
+                ticket: Arc::new(self.context.gate.ticket()),
             }));
         }
         self.transactions.poll_write()

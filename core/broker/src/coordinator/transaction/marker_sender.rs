@@ -8,6 +8,7 @@
 //! connection. They carry the coordinator's leader epoch, which fences its predecessor.
 
 use super::machine::{Decisions, TransactionMachine, respond};
+use super::marker_gate::Ticket;
 use crate::cluster::Membership;
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::markers::write_markers;
@@ -42,6 +43,7 @@ struct Transaction {
     markers: Markers,
     /// The number of partitions without a durable marker.
     remaining: AtomicUsize,
+    _ticket: Arc<Ticket>,
 }
 
 /// Some partitions of a transaction. Each remaining partition is in exactly one delivery.
@@ -61,21 +63,23 @@ pub(super) async fn run(
     groups: GroupCoordinator,
     mut decided: UnboundedReceiver<Decisions>,
 ) {
-    let mut in_flight = InFlight::default();
+    let (mut in_flight, mut waiting) = (InFlight::default(), Vec::new());
     loop {
-        let (mut new, mut due, mut replies) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut due, mut replies, is_delayed) = (Vec::new(), Vec::new(), !waiting.is_empty());
         tokio::select! {
             biased;
             Some(retries) = in_flight.join_next() => due = retries.unwrap_or_default(),
-            _ = decided.recv_many(&mut new, usize::MAX) => {}
+            () = runtime.context().gate.changed(), if is_delayed => {}
+            _ = decided.recv_many(&mut waiting, usize::MAX) => {}
         }
-        for decisions in new {
+        for decisions in waiting.extract_if(.., |decisions| !decisions.ticket.is_delayed()) {
             replies.extend(decisions.replies);
             let shard = runtime.with_shards(|shards| shards.get(&decisions.partition).cloned());
             if let Some(shard) =
                 shard.filter(|s| s.inspect(|m| m.incarnation) == decisions.incarnation)
             {
-                due.extend(decisions.markers.into_iter().map(|m| Delivery::new(&shard, m)));
+                let delivery = |markers| Delivery::new(&shard, markers, decisions.ticket.clone());
+                due.extend(decisions.markers.into_iter().map(delivery));
             }
         }
         for (leader, deliveries) in by_leader(&membership, due) {
@@ -232,13 +236,18 @@ impl Transaction {
 }
 
 impl Delivery {
-    fn new(shard: &Arc<Shard<TransactionMachine>>, mut markers: Markers) -> Self {
+    fn new(
+        shard: &Arc<Shard<TransactionMachine>>,
+        mut markers: Markers,
+        ticket: Arc<Ticket>,
+    ) -> Self {
         let partitions = std::mem::take(&mut markers.partitions);
         let transaction = Arc::new(Transaction {
             shard: Arc::downgrade(shard),
             coordinator_epoch: shard.epoch,
             markers,
             remaining: partitions.len().into(),
+            _ticket: ticket,
         });
         Self { transaction, partitions, attempts: 0 }
     }

@@ -11,6 +11,7 @@
 
 mod enrolment;
 mod machine;
+mod marker_gate;
 mod marker_sender;
 mod queries;
 
@@ -21,6 +22,7 @@ use super::runtime::{
 use crate::cluster::{Membership, commands, controller_client};
 use futures_core::future::BoxFuture;
 use machine::{Decisions, TransactionContext, TransactionMachine};
+use marker_gate::MarkerGate;
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
@@ -55,6 +57,7 @@ impl TransactionCoordinator {
             expiration_ms: config.int("transactional.id.expiration.ms"),
             processes: membership.processes.clone(),
             decisions,
+            gate: Arc::default(),
         };
         let runtime_config = RuntimeConfig {
             read_bytes: config.int("transaction.state.log.load.buffer.size") as usize,
@@ -81,6 +84,20 @@ impl TransactionCoordinator {
             decided,
         );
         Some(Task::spawn_on(&self.membership.local.runtime, sender))
+    }
+
+    pub fn marker_gate(&self) -> &MarkerGate {
+        &self.runtime.context().gate
+    }
+
+    /// Waits until these partitions are loaded, so that the gate knows their decisions.
+    pub async fn load(&self, partitions: &[i32]) -> CoordinatorResult<()> {
+        for partition in partitions {
+            let (operation, receiver) = read_operation(|_, _| ());
+            self.runtime.submit_to(&self.membership.local, *partition, operation);
+            response(receiver).await?;
+        }
+        Ok(())
     }
 
     /// Whether this process hosts a node of the cluster.

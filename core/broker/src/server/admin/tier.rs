@@ -22,8 +22,16 @@ pub(super) fn metrics(node: &Node) -> Vec<Metric> {
     };
     let counter = |name, help, value| Metric { counter: true, ..gauge(name, help, value) };
 
+    // Before the first point, its absence counts from when it was due.
+    let point_age_ms = tier.point_status().map(|point| point.age_ms.unwrap_or(point.delay_ms));
     let totals = &tier.store.metrics;
     vec![
+        Metric {
+            name: "tier_restore_point_age_seconds",
+            help: "Age of the newest restore point, on the controller",
+            counter: false,
+            samples: point_age_ms.map(|ms| (Vec::new(), ms as f64 / 1000.0)).into_iter().collect(),
+        },
         by_topic("tier_upload_age_seconds", "Age of the oldest record that is not uploaded", |s| {
             s.upload_age_ms as f64 / 1000.0
         }),

@@ -9,6 +9,7 @@ use super::super::fence::FenceAction;
 use super::super::settings::{READ_ONLY, is_read_only};
 use crate::config::remembered::limits;
 use crate::metadata::{encode_snapshot, verify_snapshot};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -25,6 +26,12 @@ const COMPARISON_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The snapshot has a bound on the producer ids in use, which is at least this much too high. So it
 /// rarely changes, and it also holds for the ids that were assigned after the last upload.
 const PRODUCER_ID_STEP: i64 = 10_000_000;
+
+pub(super) const TIERS_ALL: &str = "log.remote.storage.enable";
+/// The state in a snapshot whose controller had that among its own properties.
+pub(super) const TIERED_ALL: &str = "tier/all-topics";
+/// The controller state with the cluster from which this one was restored.
+pub(super) const RESTORED_FROM: &str = "tier/restored-from";
 
 pub(super) struct Snapshot {
     pub records: Vec<Record>,
@@ -43,7 +50,7 @@ pub(super) struct Uploaded {
 
 impl Tier {
     /// Uploads a snapshot if the image has changed. Only the controller's round calls this.
-    pub(in crate::tier) async fn back_up_metadata(&self) -> Result<()> {
+    pub(in crate::tier) async fn back_up_metadata(&self, is_urgent: bool) -> Result<()> {
         let (local, mut last) = (&self.local, std::mem::take(&mut *self.restore.backup.lock()));
         // The empty target of a restore must not look like a second source.
         let is_wanted = |image: &MetadataImage| {
@@ -54,11 +61,11 @@ impl Tier {
             return Ok(());
         }
         let term = self.membership.cluster().and_then(|cluster| cluster.quorum.leader_term());
-        if last.term != term {
+        if self.restore.checks_snapshot.swap(false, Relaxed) || last.term != term {
             last = Uploaded { term, ..Uploaded::default() };
         }
         let age = last.compared.map_or(Duration::MAX, |(_, at)| at.elapsed());
-        if age >= COMPARISON_INTERVAL_MIN || local.stopping() {
+        if age >= COMPARISON_INTERVAL_MIN || is_urgent {
             let current = local.metadata.image_snapshot();
             if last.compared.is_none_or(|(version, _)| version != current.version)
                 || age >= COMPARISON_INTERVAL_MAX
@@ -66,6 +73,9 @@ impl Tier {
             {
                 let mut records = restorable(&current.image);
                 records.extend(limits::records(&limits::in_effect(&local.config, &current.image)));
+                if local.config.bool(TIERS_ALL) {
+                    records.push(Record::controller_state(TIERED_ALL, Some("true".to_owned())));
+                }
                 if last.records.as_ref() != Some(&records) {
                     self.upload_snapshot(&records, last.records.is_none()).await.map_err(|e| {
                         Error::new(e.code, format!("cannot upload the metadata: {}", e.message()))
@@ -97,12 +107,20 @@ impl Tier {
         *self.restore.backup.lock() = Uploaded::default();
     }
 
+    /// Uploads the snapshot again if it is missing or damaged. The round reports a failure.
+    pub(in crate::tier) async fn check_snapshot(&self) {
+        self.restore.checks_snapshot.store(true, Relaxed);
+        self.control(true).await;
+    }
+
     async fn upload_snapshot(&self, records: &[Record], may_exist: bool) -> Result<()> {
         let snapshots = Snapshots::list(&self.store).await?;
-        // An unreadable one is replaced.
-        if may_exist && matches!(snapshots.read(decode).await, Ok(Some(s)) if s.records == records)
-        {
-            return Ok(());
+        if may_exist {
+            match snapshots.read(decode).await {
+                Ok(Some(snapshot)) if snapshot.records == records => return Ok(()),
+                Ok(_) => {}
+                Err(error) => tracing::warn!("the metadata is uploaded again: {}", error.message()),
+            }
         }
         // A controller that was deposed before the listing fails here. One that is deposed after it
         // finds its number taken, or writes below its successor's.
@@ -128,6 +146,7 @@ fn restorable(image: &MetadataImage) -> Vec<Record> {
             "" => is_restorable_config(name),
             MetadataImage::CONTROLLER_STATE => {
                 name.starts_with("tier/topic/")
+                    || name == RESTORED_FROM
                     || matches!(name.split('/').nth(2), Some("schema" | "purpose"))
             }
             _ => false,

@@ -7,15 +7,16 @@
 //! 3. One metadata command creates all topics and removes the marks. Their leader epochs are 10,000
 //!    above the archives'.
 //!
-//! The controller purges a mark without a job after five minutes, or after
-//! `wellhead.tier.deleted.retention.ms` if that is shorter. From then on, the last step fails.
+//! A mark has the fingerprint of its copy, by which the same restore continues it. The controller
+//! purges a mark without a job after a day, or after `wellhead.tier.deleted.retention.ms` if that
+//! is shorter. From then on, the last step fails.
 
 use super::super::Tier;
 use super::super::controller::is_system;
-use super::super::settings::describe;
-use super::Job;
-use super::plan::{Restore, of_topic};
+use super::super::settings::{DELETED_RETENTION, describe};
+use super::plan::{Restore, RestoredTopic, of_topic};
 use super::state::editors;
+use super::{Job, interrupted};
 use crate::cluster::commands;
 use crate::config::dynamic_int;
 use crate::config::remembered::{FILE, FILE_MODE, RememberedSettings, Values};
@@ -26,20 +27,38 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{CATALOG_TOPIC, Decision, DeletedArchive, Record};
+use wellhead_state::image::{Decision, DeletedArchive, Record};
 use wellhead_tier::restore::CopyTarget;
 use wellhead_tier::{Archive, Manifest};
 
 const CONCURRENT_PARTITIONS: usize = 16;
-/// An interrupted job's last writes have arrived by then.
-const ORPHAN_DELAY_MAX: Duration = Duration::from_secs(300);
+/// How long an interrupted copy can be continued.
+const ORPHAN_DELAY_MAX: Duration = Duration::from_secs(86_400);
 
 impl Tier {
     pub(super) async fn execute_restore(&self, restore: Restore, job: &Job) -> Result<()> {
         let ids: Vec<TopicId> = restore.topics.iter().filter_map(|t| Some(t.archive?.id)).collect();
         job.archives.lock().clone_from(&ids);
-        let marks = ids.iter().map(|id| Record::unfinished_archive(*id, true)).collect();
-        self.decide(move |_, _| marks).await?;
+        let mark = |t: &RestoredTopic| {
+            Some(Record::unfinished_archive(t.archive?.id, Some(t.fingerprint())))
+        };
+        let marks = restore.topics.iter().filter_map(mark).collect();
+        let resumed: Vec<TopicId> = restore
+            .topics
+            .iter()
+            .filter(|t| t.is_resumed)
+            .filter_map(|t| Some(t.archive?.id))
+            .collect();
+        let marked = commands::run(&self.membership, move |image, _| {
+            // The purge may have begun since the plan.
+            let is_intact =
+                resumed.iter().all(|id| image.unfinished_archives().any(|own| own == *id));
+            Decision { records: if is_intact { marks } else { Vec::new() }, response: is_intact }
+        });
+        if !marked.await? {
+            return Err(interrupted("its earlier copy has just been removed"));
+        }
+
         self.copy_archives(&restore, job).await?;
         // The command first prepares the stored queries that read the topic.
         job.status.lock().is_copied = true;
@@ -87,15 +106,22 @@ impl Tier {
 
     async fn copy_archives(&self, restore: &Restore, job: &Job) -> Result<()> {
         let mut rng = Rng::seeded(self.local.rng.lock().next_u64());
-        let (editors, mut copies) = (editors(restore, rng.next_u64()), Vec::new());
-        for restored in &restore.topics {
+        let (editors, mut copies) =
+            (editors(restore, rng.next_u64(), !job.options.resume), Vec::new());
+        // A source that still runs replaces its compacted archives, so those go first.
+        let mut topics: Vec<&RestoredTopic> = restore.topics.iter().collect();
+        topics.sort_by_key(|restored| !restored.archive.is_some_and(|archive| archive.keeps_local));
+        for restored in topics {
             let (topic, Some(archive)) = (&restored.topic, restored.archive) else { continue };
             let described = describe(topic, restored.purposes.as_deref());
             let first = Manifest::first(described, self.local.clock.wall_ms());
             for (index, extent) in restored.extents.iter().enumerate() {
+                let mut first = first.clone();
+                first.topic.schema.extend(restored.schema.iter().filter(|_| index == 0).cloned());
                 let target = CopyTarget {
+                    is_resumed: restored.is_resumed,
                     archive: Archive::unobserved(&self.store, archive.id, index as i32),
-                    first: first.clone(),
+                    first,
                     leader_epoch: restored.leader_epoch(index),
                     keeps_local: archive.keeps_local,
                     has_key_index: topic.has_key_index(),
@@ -106,8 +132,7 @@ impl Tier {
                 let copy = async move {
                     extent.copy(&target, rng).await.map_err(|error| of_topic(&topic.name, &error))
                 };
-                // The editor of the offsets needs to know the stored queries.
-                if &*topic.name == CATALOG_TOPIC { copy.await? } else { copies.push(copy) }
+                copies.push(copy);
             }
         }
         stream::iter(copies).buffer_unordered(CONCURRENT_PARTITIONS).try_collect().await
@@ -117,7 +142,7 @@ impl Tier {
     pub(in crate::tier) async fn abandon_copies(&self) -> Result<()> {
         let (mut ids, keep_ms) = {
             let (config, image) = (&self.local.config, self.local.metadata.image());
-            let keep_ms = dynamic_int(config, &image, "wellhead.tier.deleted.retention.ms");
+            let keep_ms = dynamic_int(config, &image, DELETED_RETENTION);
             (image.unfinished_archives().collect::<Vec<_>>(), keep_ms)
         };
         for job in self.restore.jobs.lock().values() {
@@ -138,9 +163,8 @@ impl Tier {
         }
         self.decide(move |image, _| {
             let orphans = image.unfinished_archives().filter(|id| ids.contains(id));
-            let abandon = |id| {
-                [Record::unfinished_archive(id, false), DeletedArchive::abandoned(id).record()]
-            };
+            let abandon =
+                |id| [Record::unfinished_archive(id, None), DeletedArchive::abandoned(id).record()];
             orphans.flat_map(abandon).collect()
         })
         .await

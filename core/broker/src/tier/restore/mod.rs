@@ -1,13 +1,18 @@
 //! Restores topics and clusters from a bucket.
 //!
 //! The controller runs each restore as a job. It copies the archives, and then creates all topics
-//! with one metadata command, so an interruption leaves only objects, which it removes later.
+//! with one metadata command, so an interruption leaves only objects. The same restore continues
+//! with those, or else the controller removes them later.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `backup` | uploads and reads metadata snapshots |
 //! | `source` | finds clusters and archives |
-//! | `plan` | decides what is created, and describes it |
+//! | `select` | chooses the restore point, the topics and their records |
+//! | `queries` | decides which stored queries continue, and which are rebuilt |
+//! | `plan` | decides what is created |
+//! | `notes` | describes what a restore cannot bring back |
+//! | `verify` | checks a backup, and has its leaders repair it |
 //! | `state` | adapts offsets, share groups and stored queries |
 //! | `execute` | copies, commits, and abandons unfinished copies |
 //! | `download` | fills the replicas of compacted topics |
@@ -15,14 +20,18 @@
 mod backup;
 mod download;
 mod execute;
+mod notes;
 mod plan;
 pub mod protocol;
+mod queries;
+mod select;
 mod source;
 mod state;
+mod verify;
 
-use super::Tier;
 use super::fence::{CLAIM_WARNING, FenceAction, clear_read_only, takeover};
 use super::settings::{CONNECTION, HOME, READ_ONLY, is_read_only};
+use super::{MAY_HAVE_BUCKET, Tier};
 use crate::cluster::commands;
 use crate::inter_broker::links::{Lane, RpcKind};
 use parking_lot::Mutex;
@@ -51,6 +60,8 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct State {
     jobs: Mutex<BTreeMap<u64, Arc<Job>>>,
     backup: Mutex<backup::Uploaded>,
+    /// The next round reads the snapshot back.
+    checks_snapshot: AtomicBool,
     /// When each unfinished archive was first seen without a job.
     orphans: Mutex<BTreeMap<TopicId, Instant>>,
 }
@@ -146,6 +157,7 @@ impl Tier {
                 Vec::new()
             }
             Request::Health => to_json(&self.health()),
+            Request::Untiered => to_json(&self.describe_untiered().await?),
             Request::Claim { execute } => to_json(&self.claim(execute).await?),
         })
     }
@@ -158,7 +170,7 @@ impl Tier {
             return Err(Error::new(Code::POLICY_VIOLATION, reason));
         }
         for job in jobs.values().filter(|job| job.options.target() == options.target()) {
-            job.is_replaced.fetch_or(options.execute, Relaxed);
+            job.is_replaced.fetch_or(options.execute && !job.options.verify, Relaxed);
         }
         let (is_replaced, copied_bytes, may_create, archives, status, result) = Default::default();
         let polled_at = Mutex::new(Instant::now());
@@ -174,7 +186,11 @@ impl Tier {
             result,
         });
         jobs.insert(id, job.clone());
-        Task::spawn_on(&self.local.runtime, self.clone().run_job(job));
+        if MAY_HAVE_BUCKET {
+            Task::spawn_on(&self.local.runtime, self.clone().run_job(job));
+        } else {
+            *job.result.lock() = Some(self.check_restore_target());
+        }
         Ok(id)
     }
 
@@ -198,6 +214,9 @@ impl Tier {
     }
 
     async fn plan_and_execute(&self, job: &Job) -> Result<()> {
+        if job.options.verify {
+            return self.verify_backup(job).await;
+        }
         self.check_restore_target()?;
         let source = match self.find_source(&job.options).await? {
             Ok(source) => source,
@@ -206,7 +225,7 @@ impl Tier {
                 return Ok(());
             }
         };
-        let (restore, plan) = self.plan_restore(source, &job.options).await?;
+        let (restore, plan) = self.plan_restore(source, job).await?;
         job.status.lock().plan = Some(plan);
         if job.options.execute { self.execute_restore(restore, job).await } else { Ok(()) }
     }
@@ -310,11 +329,11 @@ impl Job {
 fn interrupted(reason: &str) -> Error {
     let message = format!(
         "the restore was interrupted, because {reason}. It creates all of its topics or none: \
-         unless they exist, run the command again"
+         unless they exist, run the command again, which continues the copy"
     );
     Error::new(Code::FAIL, message)
 }
 
-fn to_json(value: &impl Serialize) -> Vec<u8> {
+pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("the messages are plain data")
 }

@@ -17,6 +17,8 @@ pub enum Request {
     Create { job: u64 },
     /// Returns the [`NodeHealth`] of the receiving node.
     Health,
+    /// Returns sentences that name what the cluster's applications need, and what is not tiered.
+    Untiered,
     /// Ends the read-only mode. Returns whether the cluster was in it.
     Claim { execute: bool },
 }
@@ -36,6 +38,14 @@ pub struct Options {
     pub configs: Vec<(String, String)>,
     /// The topics that are created without their records.
     pub without: Vec<String>,
+    /// The replicas download all records.
+    pub download: bool,
+    /// Go on without the objects that are missing or damaged.
+    pub salvage: bool,
+    /// Stored queries and sinks that were running are not paused.
+    pub resume: bool,
+    /// Read all that a restore of the cluster would, and restore nothing.
+    pub verify: bool,
     pub execute: bool,
 }
 
@@ -63,6 +73,20 @@ pub struct NodeHealth {
     pub failing_partitions: usize,
     /// The longest time that a record has waited for its upload beyond its topic's interval.
     pub upload_delay_ms: i64,
+    /// Its last deletion of an object has failed.
+    pub cannot_delete: bool,
+    /// Only from the controller.
+    pub point: Option<PointStatus>,
+}
+
+/// The state of the newest restore point.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct PointStatus {
+    /// Since it last was the cluster's state. None without a point.
+    pub age_ms: Option<i64>,
+    /// How long the next one has been due.
+    pub delay_ms: i64,
+    pub obstacle: Option<String>,
 }
 
 /// A cluster, or an archive of a topic.
@@ -72,8 +96,11 @@ pub struct Candidate {
     pub archive: Option<String>,
     pub is_deleted: bool,
     pub partitions: usize,
-    /// When its metadata or its first partition was last uploaded.
+    /// When its metadata, a restore point or its first partition was last uploaded.
     pub uploaded_ms: i64,
+    /// The cluster from which it was restored.
+    #[serde(default)]
+    pub restored_from: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -82,6 +109,12 @@ pub struct Plan {
     pub topics: Vec<TopicPlan>,
     /// Sentences on what else is restored, and on what is not.
     pub notes: Vec<String>,
+    /// The time of the restore point.
+    #[serde(default)]
+    pub point_ms: Option<i64>,
+    /// The objects that are missing or damaged, each with its partition.
+    #[serde(default)]
+    pub damage: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use futures_util::stream::{self, StreamExt};
 use std::sync::Arc;
 use wellhead_base::{Error, Result, TopicId};
 use wellhead_state::image::MetadataImage;
-use wellhead_tier::restore::Snapshots;
+use wellhead_tier::restore::{Points, Snapshots};
 use wellhead_tier::{Archive, Manifest, Store};
 
 const CONCURRENT_ARCHIVES: usize = 16;
@@ -45,7 +45,7 @@ impl Tier {
                 continue;
             }
 
-            let snapshot = self.read_snapshot(&store).await;
+            let snapshot = self.read_snapshot(&store, options.salvage, &mut problems).await;
             let snapshot = snapshot.unwrap_or_else(|error| {
                 problems.push(error.message().to_owned());
                 None
@@ -63,6 +63,12 @@ impl Tier {
         }
 
         if found.len() > 1 {
+            // A cluster can run for months without a change of its metadata.
+            for (candidate, source) in found.iter_mut().filter(|(_, s)| s.topic.is_none()) {
+                let points = Points::list(&source.store).await.ok();
+                candidate.uploaded_ms =
+                    candidate.uploaded_ms.max(points.and_then(|p| p.newest_ms()).unwrap_or(0));
+            }
             found.sort_by_key(|(candidate, _)| candidate.uploaded_ms);
             return Ok(Err(found.into_iter().map(|(candidate, _)| candidate).collect()));
         }
@@ -109,11 +115,29 @@ impl Tier {
         found
     }
 
-    /// The image in a cluster's folder, and the time of its upload.
-    async fn read_snapshot(&self, store: &Store) -> Result<Option<(MetadataImage, i64)>> {
-        let Some(snapshot) = Snapshots::list(store).await?.read(backup::decode).await? else {
-            return Ok(None);
+    /// The image in a cluster's folder, and the time of its upload. With `salvages`, the previous
+    /// snapshot replaces a damaged one.
+    async fn read_snapshot(
+        &self,
+        store: &Store,
+        salvages: bool,
+        problems: &mut Vec<String>,
+    ) -> Result<Option<(MetadataImage, i64)>> {
+        let snapshots = Snapshots::list(store).await?;
+        let snapshot = match snapshots.read(backup::decode).await {
+            Err(error) if salvages => {
+                let previous = snapshots.without_current().read(backup::decode).await?;
+                let previous = previous.ok_or_else(|| error.clone())?;
+                problems.push(format!(
+                    "{}. The previous metadata is used, without the last change",
+                    error.message()
+                ));
+                Some(previous)
+            }
+            read => read?,
         };
+        let Some(snapshot) = snapshot else { return Ok(None) };
+
         let mut image = self.empty_image();
         let replayed = snapshot.records.iter().try_for_each(|record| image.replay(record));
         replayed.map_err(|e| Error::invalid_arg(format!("a metadata snapshot is invalid: {e}")))?;
@@ -126,6 +150,7 @@ impl Tier {
 
     fn describe_source(&self, source: &Source, snapshot_ms: i64) -> Candidate {
         let (cluster, own) = (source.cluster.clone(), self.local.metadata.image());
+        let restored_from = source.image.controller_state(backup::RESTORED_FROM).map(str::to_owned);
         let Some((id, manifest)) = &source.topic else {
             let (partitions, uploaded_ms) = (source.image.partition_count(), snapshot_ms);
             return Candidate {
@@ -134,6 +159,7 @@ impl Tier {
                 is_deleted: false,
                 partitions,
                 uploaded_ms,
+                restored_from,
             };
         };
         let is_own = cluster == own.archive_folder();
@@ -145,6 +171,7 @@ impl Tier {
             is_deleted: !is_live && (is_own || snapshot_ms > 0),
             partitions: manifest.topic.partitions,
             uploaded_ms: manifest.committed_ms,
+            restored_from,
         }
     }
 }

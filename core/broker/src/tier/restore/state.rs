@@ -1,10 +1,13 @@
-//! Adapts the records of the internal topics to a restored cluster, whose partitions may end
-//! earlier than those records expect. A record that cannot be decoded is left to its coordinator.
+//! Adapts the records of the internal topics to a restored cluster.
+//!
+//! At a restore point they fit already. They need changes for the partitions that end earlier than
+//! they expect, and for the queries that are rebuilt. A record that cannot be decoded is left to
+//! its coordinator.
 
 use super::plan::Restore;
-use parking_lot::Mutex;
+use super::queries::{Queries, application};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::TopicId;
 use wellhead_state::group::{self, GroupRecord};
@@ -17,36 +20,30 @@ use wellhead_wire::records::{
     ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue,
 };
 
-/// Of the groups and the internal topics of stored queries.
-pub(super) const QUERY_PREFIX: &str = "wellhead-query-";
-
-/// Whether a stored query can compute this topic again. Its parts were uploaded at different times,
-/// so they do not fit together.
-pub(super) fn is_query_state(topic: &str) -> bool {
-    topic.starts_with(QUERY_PREFIX) && !topic.ends_with("-dead-letters")
-}
-
 /// The restored topics.
-#[derive(Default)]
 struct Ends {
     ids: BTreeMap<Arc<str>, TopicId>,
-    /// The end offsets of those that keep their ids.
-    offsets: BTreeMap<TopicId, Vec<i64>>,
-    /// The groups of the queries whose stream is restored empty, and which thus start over. The
-    /// catalog's editor fills this in, so the catalog is copied first.
-    restarted: Mutex<BTreeSet<String>>,
+    /// Of those that keep their ids: each end offset, and whether it has passed the restore point.
+    offsets: BTreeMap<TopicId, Vec<(i64, bool)>>,
+    queries: Queries,
 }
 
 /// By topic. `revision` is random.
-pub(super) fn editors(restore: &Restore, revision: u64) -> BTreeMap<&'static str, RecordEditor> {
-    let (mut ends, mut editors) = (Ends::default(), BTreeMap::<_, RecordEditor>::new());
+pub(super) fn editors(
+    restore: &Restore,
+    revision: u64,
+    pauses: bool,
+) -> BTreeMap<&'static str, RecordEditor> {
+    let mut editors = BTreeMap::<_, RecordEditor>::new();
     if restore.cluster.is_none() {
         return editors;
     }
+    let queries = restore.queries.clone();
+    let mut ends = Ends { ids: BTreeMap::new(), offsets: BTreeMap::new(), queries };
     for restored in &restore.topics {
         ends.ids.insert(restored.topic.name.clone(), restored.topic.id);
         if restored.archive.is_some() {
-            let offsets = restored.extents.iter().map(|extent| extent.offsets.end).collect();
+            let offsets = restored.extents.iter().map(|e| (e.offsets.end, e.has_cut)).collect();
             ends.offsets.insert(restored.topic.id, offsets);
         }
     }
@@ -57,13 +54,13 @@ pub(super) fn editors(restore: &Restore, revision: u64) -> BTreeMap<&'static str
     editors.insert(SHARE_STATE_TOPIC, Arc::new(move |k, v| edit(restart_share(&of_shares, k, v))));
     editors.insert(
         CATALOG_TOPIC,
-        Arc::new(move |k, v| edit(pause_query(&of_catalog, revision, k, v))),
+        Arc::new(move |k, v| edit(pause_query(&of_catalog.queries, revision, pauses, k, v))),
     );
     editors
 }
 
 impl Ends {
-    fn of(&self, topic: TopicId, partition: i32) -> Option<i64> {
+    fn of(&self, topic: TopicId, partition: i32) -> Option<(i64, bool)> {
         self.offsets.get(&topic)?.get(usize::try_from(partition).ok()?).copied()
     }
 }
@@ -75,16 +72,16 @@ fn lower_offset(ends: &Ends, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
     else {
         return None;
     };
-    let id = ends.ids.get(topic.as_str()).filter(|_| !ends.restarted.lock().contains(&group));
+    let id = ends.ids.get(topic.as_str()).filter(|_| !ends.queries.starts_over(&group));
     let Some(&id) = id else { return Some(RecordEdit::Remove) };
-    let is_query = group.starts_with(QUERY_PREFIX);
+    let is_rebuilt = ends.queries.is_rebuilt(&group);
     let (offset, topic_id) = match ends.of(id, partition) {
-        Some(end) if committed.offset <= end && !is_query => return None,
-        Some(end) => (end.min(committed.offset), committed.topic_id),
+        Some((end, _)) if committed.offset <= end && !is_rebuilt => return None,
+        Some((end, _)) => (end.min(committed.offset), committed.topic_id),
         None => (0, id),
     };
     let metadata =
-        if is_query { without_plan(&committed.metadata) } else { committed.metadata.to_string() };
+        if is_rebuilt { without_plan(&committed.metadata) } else { committed.metadata.to_string() };
     let commit_timestamp = committed.commit_ms;
     if key_type(key).ok()? == LegacyOffsetCommitKey::API_KEY {
         return set_value(&LegacyOffsetCommitValue { offset, metadata, commit_timestamp }, 0);
@@ -94,12 +91,16 @@ fn lower_offset(ends: &Ends, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
     set_value(&lowered, if topic_id.is_zero() { 3 } else { 4 })
 }
 
-/// Keeps only the start offset of a share-partition.
+/// Keeps only the start offset of a share-partition whose state may name lost jobs.
 fn restart_share(ends: &Ends, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
     macro_rules! restart {
         ($key:ident, $value:ident $(, $field:ident)?) => {{
             let $key { topic_id, partition, .. } = decode_key(key).ok()?;
-            let Some(end) = ends.of(topic_id, partition) else { return Some(RecordEdit::Remove) };
+            let end = match ends.of(topic_id, partition) {
+                Some((_, true)) => return None,
+                Some((end, false)) => end,
+                None => return Some(RecordEdit::Remove),
+            };
             let stored: $value = decode_value(value).ok()?;
             let restarted = $value {
                 start_offset: stored.start_offset.min(end),
@@ -121,43 +122,30 @@ fn restart_share(ends: &Ends, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
 }
 
 /// The records are those of `pipelines::catalog`. A new version makes a query rebuild its state.
-fn pause_query(ends: &Ends, revision: u64, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
+fn pause_query(
+    queries: &Queries,
+    revision: u64,
+    pauses: bool,
+    key: &[u8],
+    value: &[u8],
+) -> Option<RecordEdit> {
     if key.starts_with(b"node/") {
         return Some(RecordEdit::Remove);
     }
     let mut object: serde_json::Map<String, Value> = serde_json::from_slice(value).ok()?;
-    let work = object.get("job").filter(|_| key.starts_with(b"object/"))?.get("work")?;
-    if work.get("query").is_some() {
-        let group = format!("{QUERY_PREFIX}{:016x}", object.get("id")?.as_u64()?);
-        if has_lost_its_stream(ends, &object) == Some(true) {
-            ends.restarted.lock().insert(group);
-        } else {
-            ends.restarted.lock().remove(&group);
-        }
+    object.get("job").filter(|_| key.starts_with(b"object/"))?.get("work")?;
+    if queries.is_rebuilt(&application(object.get("id")?.as_u64()?)) {
         let edit = object.entry("edit").or_insert_with(|| serde_json::Map::new().into());
         edit.as_object_mut()?.insert("version".to_owned(), revision.into());
     }
-    if let Some(desired) = object.get_mut("desired").filter(|desired| **desired == "running") {
+    if let Some(desired) = object.get_mut("desired").filter(|d| pauses && **d == "running") {
         *desired = "paused".into();
     }
     serde_json::to_vec(&object).ok().map(RecordEdit::SetValue)
 }
 
-/// A table is refilled from its rebuilt state, but a stream only by reading its sources again.
-fn has_lost_its_stream(ends: &Ends, object: &serde_json::Map<String, Value>) -> Option<bool> {
-    let is_table = object.get("relation").is_some_and(|relation| relation["is_stream"] == false);
-    let writes = object.get("job")?.get("writes")?.as_array()?.iter().filter_map(Value::as_str);
-    let outputs: Vec<&str> = match object.get("relation").and_then(|r| r["topic"].as_str()) {
-        Some(own) => vec![own],
-        None => writes.filter(|topic| !topic.starts_with(QUERY_PREFIX)).collect(),
-    };
-    let is_empty =
-        |topic: &&str| ends.ids.get(*topic).is_some_and(|id| !ends.offsets.contains_key(id));
-    Some(!is_table && !outputs.is_empty() && outputs.iter().all(is_empty))
-}
-
-/// A query's offsets name a record of its plan topic, which is not restored. With generation 0, it
-/// takes them for those of an application that has not recorded a plan.
+/// A rebuilt query's offsets name a record of its plan topic, which is not restored. With
+/// generation 0, it takes them for those of an application that has not recorded a plan.
 fn without_plan(metadata: &str) -> String {
     let entries = metadata.split(' ').map(|e| if e.starts_with("plan=") { "plan=0" } else { e });
     entries.collect::<Vec<_>>().join(" ")

@@ -8,9 +8,13 @@
 //! leader keeps a tombstone until it is uploaded. It uploads the whole log again, in one commit,
 //! when the archive has twice its size or the log was compacted beyond the archive.
 
+mod audit;
+mod cut;
+
 use super::Tier;
 use super::backlog::Backlog;
 use super::failure_log::FailureLog;
+use super::role::Role;
 use super::settings::{RetentionRequest, TopicSettings};
 use super::status::UploadBacklog;
 use crate::local::LocalNode;
@@ -27,7 +31,7 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_log::{LogError, PartitionLog, ReadUpTo, RetentionBounds, RetentionScope};
 use wellhead_net::task::Task;
 use wellhead_state::image::{Topic, TopicArchive};
-use wellhead_tier::{Archive, Retention, Store, Writer};
+use wellhead_tier::{Archive, Arrivals, Manifest, Pins, Retention, Store, Writer};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
@@ -38,10 +42,12 @@ const TAKEOVER_MS: i64 = 10_000;
 
 pub(super) struct Term {
     pub partition: Arc<Partition>,
-    leader_epoch: i32,
+    pub leader_epoch: i32,
     pub archive_id: TopicId,
     pub archive: Arc<Archive>,
     writer: tokio::sync::Mutex<Writer>,
+    arrivals: Arc<Mutex<Arrivals>>,
+    pins: Arc<Mutex<Pins>>,
     store: Arc<Store>,
     failure_log: Arc<FailureLog>,
     has_work: Arc<Notify>,
@@ -68,6 +74,8 @@ struct State {
     retention: Option<RetentionRequest>,
     wants_sweep: bool,
     has_sweep_failed: bool,
+    audit: audit::Audit,
+    points: cut::Points,
     /// The topic as the last step saw it.
     described: Option<Arc<Topic>>,
     failure: Option<Failure>,
@@ -101,10 +109,24 @@ impl Term {
         );
         let key = (partition.log.topic_id(), partition.log.partition());
         let loaded = tier.catch_ups.loaded.lock().remove(&key);
-        if let Some((_, manifest)) = loaded.filter(|(of, _)| *of == (archive_id, leader_epoch)) {
-            writer.preload(Arc::unwrap_or_clone(manifest));
+        let mut audit = audit::Audit::new(tier.known_start(archive_id, key.1));
+        if let Some(loaded) =
+            loaded.filter(|l| (l.archive, l.leader_epoch) == (archive_id, leader_epoch))
+        {
+            let manifest = Arc::unwrap_or_clone(loaded.manifest);
+            match loaded.audited_ms {
+                Some(audited_ms) => {
+                    writer.resume(manifest);
+                    audit.resume(audited_ms, tier.local.clock.mono_ms());
+                }
+                None => writer.preload(manifest),
+            }
         }
+        *writer.pins.lock() = Pins::inherited();
+
         Arc::new(Term {
+            arrivals: writer.arrivals.clone(),
+            pins: writer.pins.clone(),
             partition: partition.clone(),
             leader_epoch,
             archive_id,
@@ -114,7 +136,7 @@ impl Term {
             failure_log: tier.failure_log.clone(),
             has_work: tier.has_work.clone(),
             is_fence_confirmed: tier.fence.is_confirmed.clone(),
-            state: Mutex::default(),
+            state: Mutex::new(State { audit, ..State::default() }),
         })
     }
 
@@ -149,6 +171,7 @@ impl Term {
 
     pub fn is_uploaded(&self) -> bool {
         self.next_upload() >= self.partition.log.last_stable_offset()
+            || Role::of(self.partition.log.topic()) == Role::Repartition
     }
 
     /// Whether the archive is ours, and has no records.
@@ -177,7 +200,8 @@ impl Term {
         let is_writable = self.settings(local).is_some();
         let state = self.state.lock();
         let is_running = state.task.as_ref().is_some_and(|task| !task.is_finished());
-        is_writable && state.failure.is_none() && (is_running || state.retention.is_some())
+        let is_requested = state.retention.is_some() || state.points.has_expiry();
+        is_writable && state.failure.is_none() && (is_running || is_requested)
     }
 
     /// None unless this node may write to the archive.
@@ -219,7 +243,11 @@ impl Term {
                 && (is_late || state.failure.is_some())
         };
         if is_wanted {
-            let timestamp = self.partition.log.time_at(next).ok().flatten().filter(|ms| *ms >= 0);
+            // State and results have the event times of their input.
+            let log = &self.partition.log;
+            let is_derived =
+                Role::of(log.topic()) == Role::State || log.config().retains_from_arrival;
+            let timestamp = log.time_at(next).ok().flatten().filter(|ms| *ms >= 0 && !is_derived);
             let age_ms = timestamp.map(|ms| local.clock.wall_ms().saturating_sub(ms).max(0));
             self.state.lock().inherited_since = Some((next, age_ms.map(|age_ms| now_ms - age_ms)));
         }
@@ -238,7 +266,9 @@ impl Term {
 
         // A new leader's high watermark may be behind its predecessor's.
         let log_end = log.log_end_offset();
+        self.arrivals.lock().observe(log_end, local.clock.wall_ms(), next);
         let may_write = self.is_fence_confirmed.load(Relaxed);
+        let is_cut_due = self.is_cut_due();
         let (has_chores, has_backlog) = {
             let state = &mut *self.state.lock();
             state.inherited_end.get_or_insert(log_end);
@@ -254,6 +284,9 @@ impl Term {
                 || may_write
                     && (state.retention.is_some()
                         || state.wants_sweep
+                        || is_cut_due
+                        || state.points.has_chores()
+                        || state.audit.has_suspects()
                         || state.described.as_ref().is_none_or(|seen| !Arc::ptr_eq(seen, topic)));
             state.is_claimed &= may_write;
             (has_chores, may_write && (next < end || !state.is_claimed))
@@ -279,7 +312,10 @@ impl Term {
 
     fn is_upload_due(&self, settings: &TopicSettings, now_ms: i64) -> bool {
         let (log, next) = (&self.partition.log, self.next_upload());
-        if settings.is_copy_disabled || next >= log.last_stable_offset() {
+        if settings.is_copy_disabled
+            || settings.uploads_only_for_points()
+            || next >= log.last_stable_offset()
+        {
             return false;
         }
         let has_waited = {
@@ -321,26 +357,41 @@ impl Term {
             let state = &mut *self.state.lock();
             (state.retention.take(), std::mem::take(&mut state.wants_sweep))
         };
-        self.claim(&mut writer, settings).await?;
+        if let Err(error) = self.claim(&mut writer, settings).await {
+            if !self.recreate(local, &mut writer, settings).await? {
+                return Err(error);
+            }
+            self.claim(&mut writer, settings).await?;
+        }
         // The other partitions take the new description along with their next chunk.
         if self.partition.log.partition() == 0 {
             writer.describe(&settings.writer).await?;
         }
+
         let needs_space = retention.is_some_and(|request| request.needs_space)
             && self.next_upload() < self.partition.log.last_stable_offset();
         let uploads = self.is_upload_due(settings, local.clock.mono_ms())
-            || !settings.is_copy_disabled && (needs_space || writer.rewrites(&settings.writer));
+            || self.is_cut_due()
+            || !settings.is_copy_disabled
+                && !settings.uploads_only_for_points()
+                && (needs_space || writer.rewrites(&settings.writer));
         if uploads {
             self.upload(&mut writer, settings).await?;
         }
-        if let Some(request) = retention {
-            self.retain(&mut writer, settings, request).await?;
+        if let Some(request) = retention.or_else(|| self.state.lock().points.due_expiry()) {
+            self.retain(local, &mut writer, settings, request).await?;
         }
-        // A sweep that keeps failing, as over a lost page, must not slow down the uploads.
+
+        // A sweep that keeps failing must not slow down the uploads.
         if retention.is_some() || wants_sweep || uploads && !self.state.lock().has_sweep_failed {
-            let swept = writer.sweep(&settings.writer).await;
-            self.state.lock().has_sweep_failed = swept.is_err();
+            let swept = self.sweep(local, &mut writer, settings, uploads).await;
+            self.state.lock().has_sweep_failed = swept.is_err() || writer.loss().is_some();
             swept?;
+        }
+        self.repair(&mut writer, settings).await?;
+        if self.state.lock().points.take_release() {
+            // The next restore point repeats a failed deletion, and the store reports it.
+            let _ = writer.collect_garbage().await;
         }
         Ok(())
     }
@@ -362,6 +413,7 @@ impl Term {
 
     async fn upload(&self, writer: &mut Writer, settings: &TopicSettings) -> Result<()> {
         let rewrite = self.state.lock().is_rewriting;
+        self.note_upload();
         writer.upload(&settings.writer, rewrite).await?;
         self.state.lock().is_rewriting = writer.rewrites(&settings.writer);
         Ok(())
@@ -370,19 +422,13 @@ impl Term {
     /// Applies `retention.*` to the archive, and then `local.retention.*` to the log.
     async fn retain(
         &self,
+        local: &LocalNode,
         writer: &mut Writer,
         settings: &TopicSettings,
         request: RetentionRequest,
     ) -> Result<()> {
-        let (log, config) = (&self.partition.log, self.partition.log.config());
-        let mut expired = Ok(());
-        if config.cleanup.delete && !settings.archive.keeps_local {
-            let by_time = request.now_ms.filter(|_| config.retention_ms >= 0);
-            let retention = Retention {
-                before_ms: by_time.map(|now_ms| now_ms.saturating_sub(config.retention_ms)),
-                bytes: u64::try_from(config.retention_bytes).ok(),
-                bounds: request.bounds,
-            };
+        let (log, mut expired) = (&self.partition.log, Ok(()));
+        if let Some(retention) = self.retention_after_point(local, settings, request) {
             // A lost page must not fill the disk.
             expired = writer.expire(&settings.writer, &retention).await;
         }
@@ -390,6 +436,7 @@ impl Term {
         let (partition, limits) = (self.partition.clone(), settings.clone());
         let wanted = move || limits.local_retention_end(&partition, &request).map_err(log_error);
         let wanted = self.store.blocking(wanted).await?;
+        let unverified = self.manifest_number();
         let verified = if bugs::on(Bug::DeletesBeforeUpload) {
             wanted
         } else {
@@ -397,6 +444,7 @@ impl Term {
         };
 
         let archived = writer.claim(&settings.writer).await?;
+        self.want_point_after_repair(unverified);
         let end = verified.max(archived.start);
         if end > log.log_start_offset() && self.is_leader() {
             let partition = self.partition.clone();
@@ -414,9 +462,22 @@ impl Term {
         expired
     }
 
+    /// None unless the archive has a retention of its own.
+    fn retention(&self, settings: &TopicSettings, request: RetentionRequest) -> Option<Retention> {
+        let config = self.partition.log.config();
+        let by_time = request.now_ms.filter(|_| config.retention_ms >= 0);
+        (config.cleanup.delete && !settings.archive.keeps_local).then(|| Retention {
+            before_ms: by_time.map(|now_ms| now_ms.saturating_sub(config.retention_ms)),
+            bytes: u64::try_from(config.retention_bytes).ok(),
+            bounds: request.bounds,
+        })
+    }
+
     pub async fn raise_start(&self, settings: &TopicSettings, offset: i64) -> Result<()> {
         self.writer.lock().await.raise_start(&settings.writer, offset).await?;
-        self.state.lock().wants_sweep = true;
+        let state = &mut *self.state.lock();
+        // The newest point's readers may not have passed these records.
+        (state.wants_sweep, state.points.is_wanted) = (true, true);
         Ok(())
     }
 
@@ -425,7 +486,8 @@ impl Term {
         let Some(settings) = self.settings(local) else { return false };
         let mut writer = self.writer.lock().await;
         let end = self.partition.log.last_stable_offset();
-        while !settings.is_copy_disabled && self.next_upload() < end {
+        let uploads = !settings.is_copy_disabled && !settings.uploads_only_for_points();
+        while uploads && self.next_upload() < end {
             if self.claim(&mut writer, &settings).await.is_err() {
                 return false;
             }
@@ -435,6 +497,34 @@ impl Term {
             }
         }
         true
+    }
+
+    /// Uploads all that a restore needs of a topic that is about to be deleted.
+    pub async fn flush(&self, local: &LocalNode) -> bool {
+        let Some(settings) = self.read_settings(local) else { return false };
+        if settings.is_read_only || settings.is_copy_disabled {
+            return true;
+        }
+        self.error().is_none()
+            && self.finish(local).await
+            && (self.partition.log.partition() > 0
+                || self.writer.lock().await.describe(&settings.writer).await.is_ok())
+    }
+
+    /// Deletes what the last restore point has released.
+    pub async fn collect_garbage(&self) {
+        // The next run's sweep repeats a failed deletion.
+        let _ = self.writer.lock().await.collect_garbage().await;
+    }
+
+    /// The current manifest and the time of the last audit, unless work remains.
+    pub fn settled(&self) -> Option<(Arc<Manifest>, i64)> {
+        let manifest = self.writer.try_lock().ok()?.settled()?;
+        let state = self.state.lock();
+        let is_settled =
+            state.failure.is_none() && !state.wants_sweep && !state.may_lack_tombstones;
+        is_settled
+            .then(|| (manifest.clone(), state.audit.audited_ms.unwrap_or(manifest.committed_ms)))
     }
 
     fn record(&self, result: Result<()>) {

@@ -1,0 +1,240 @@
+//! Decides which stored queries continue from the restore point.
+//!
+//! A query continues if the point has its state and its results. Any other one is rebuilt from its
+//! input, and so is a query whose input is thereby written again from its beginning. State that
+//! cannot be computed again is kept, even if the results are incomplete.
+
+use super::super::role::{QUERY_PREFIX, Role};
+use super::notes::some_of;
+use super::plan::RestoredTopic;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use wellhead_base::Result;
+use wellhead_tier::restore::Extent;
+
+/// The stored queries and sinks, by the id of their application.
+#[derive(Clone, Default)]
+pub(super) struct Queries(BTreeMap<String, Query>);
+
+#[derive(Clone)]
+struct Query {
+    name: String,
+    is_sink: bool,
+    reads: BTreeSet<String>,
+    /// Without its internal topics and dead letters.
+    results: BTreeSet<String>,
+    /// Its result is a table, which is filled again from the rebuilt state.
+    is_table: bool,
+    is_rebuilt: bool,
+    /// It reads its input from the beginning, since its stream is restored empty.
+    starts_over: bool,
+}
+
+/// What a restore needs of `pipelines::catalog::Object`.
+#[derive(Deserialize)]
+struct Object {
+    id: u64,
+    name: String,
+    relation: Option<Relation>,
+    job: Job,
+}
+
+#[derive(Deserialize)]
+struct Relation {
+    topic: Option<String>,
+    is_stream: bool,
+}
+
+#[derive(Deserialize)]
+struct Job {
+    work: Value,
+    reads: BTreeSet<String>,
+    writes: BTreeSet<String>,
+}
+
+impl Queries {
+    /// A record that cannot be decoded is left to the catalog.
+    pub async fn read(catalog: impl Iterator<Item = &Extent>) -> Result<Queries> {
+        let mut objects = BTreeMap::new();
+        for extent in catalog.collect::<Vec<_>>() {
+            let mut visit = |key: &[u8], value: Option<&[u8]>| {
+                let object = value.filter(|_| key.starts_with(b"object/"));
+                objects.insert(key.to_vec(), object.and_then(|v| serde_json::from_slice(v).ok()));
+            };
+            extent.for_each_record(&mut visit).await?;
+        }
+        Ok(Queries(objects.into_values().flatten().map(Query::of).collect()))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn is_rebuilt(&self, application: &str) -> bool {
+        self.0.get(application).is_some_and(|query| query.is_rebuilt)
+    }
+
+    pub fn starts_over(&self, application: &str) -> bool {
+        self.0.get(application).is_some_and(|query| query.starts_over)
+    }
+
+    /// Whether a topic has the state of a query that is rebuilt, or that no longer exists.
+    pub fn discards(&self, topic: &str) -> bool {
+        let owner = application_of(topic).filter(|_| Role::of(topic) != Role::Source);
+        owner.is_some_and(|owner| self.0.get(owner).is_none_or(|query| query.is_rebuilt))
+    }
+
+    /// Returns notes on the queries that do not continue, and on the inputs that the others lose.
+    pub fn choose_rebuilt(&mut self, topics: &[RestoredTopic], has_point: bool) -> Vec<String> {
+        let topics: BTreeMap<&str, &RestoredTopic> =
+            topics.iter().map(|t| (&*t.topic.name, t)).collect();
+        let is_empty = |name: &str| topics.get(name).is_some_and(|t| t.source_archive.is_none());
+        let is_exact =
+            |name: &str| topics.get(name).is_none_or(|t| t.extents.iter().all(Extent::is_exact));
+        let has_expired = |name: &str| {
+            topics.get(name).is_some_and(|t| t.extents.iter().any(|e| e.offsets.start > 0))
+        };
+        let needs_expired = self.needing_expired_input(&has_expired, &is_empty);
+
+        let (mut lost, mut notes) = (BTreeMap::new(), Vec::new());
+        for (application, query) in self.0.iter().filter(|(_, query)| !query.is_sink) {
+            let lacks_state =
+                topics.keys().any(|name| is_state_of(name, application) && !is_exact(name));
+            let lacks_result = |name: &&String| is_empty(name) || query.is_table && !is_exact(name);
+            let reason = match query.results.iter().find(lacks_result) {
+                _ if !has_point => "there is no restore point".to_owned(),
+                _ if lacks_state => "the restore point lacks its state".to_owned(),
+                Some(result) if needs_expired.contains(application) => {
+                    notes.push(format!(
+                        "{} keeps its state, but {result} may lack earlier rows.",
+                        query.name
+                    ));
+                    continue;
+                }
+                Some(result) => format!("the restore point lacks {result}"),
+                None => continue,
+            };
+            lost.insert(application.clone(), reason);
+        }
+        while let Some((application, input)) = self.next_reader_of_rewritten(&lost, &is_empty) {
+            lost.insert(application, format!("{input} is written again"));
+        }
+
+        for (application, query) in &mut self.0 {
+            let Some(reason) = lost.get(application) else {
+                let inputs = query.reads.iter().filter(|name| is_empty(name)).cloned();
+                notes.extend(some_of(inputs).map(|names| {
+                    format!("{} needs {names}, which is restored empty.", query.name)
+                }));
+                continue;
+            };
+            query.is_rebuilt = true;
+            query.starts_over = !query.is_table
+                && !query.results.is_empty()
+                && query.results.iter().all(|name| is_empty(name));
+
+            notes.push(
+                match some_of(query.reads.iter().filter(|name| has_expired(name)).cloned()) {
+                    Some(inputs) => format!(
+                        "{} must be rebuilt, since {reason}. That fails if it needs the expired \
+                     records of {inputs}.",
+                        query.name
+                    ),
+                    None => format!("{} is rebuilt from its input, since {reason}.", query.name),
+                },
+            );
+        }
+        notes
+    }
+
+    /// The queries whose rebuild, or that of a query below them, would need expired records.
+    fn needing_expired_input(
+        &self,
+        has_expired: &dyn Fn(&str) -> bool,
+        is_empty: &dyn Fn(&str) -> bool,
+    ) -> BTreeSet<String> {
+        let mut found = BTreeSet::<String>::new();
+        loop {
+            let is_needed = |name: &String| {
+                is_empty(name) && found.iter().any(|id| self.0[id].reads.contains(name))
+            };
+            let next = self.0.iter().find(|(application, query)| {
+                !query.is_sink
+                    && !found.contains(*application)
+                    && (query.reads.iter().any(|name| has_expired(name))
+                        || query.results.iter().any(is_needed))
+            });
+            let Some((application, _)) = next else { return found };
+            found.insert(application.clone());
+        }
+    }
+
+    /// A query that is not `lost` yet, and its input that a lost one fills from the beginning.
+    fn next_reader_of_rewritten(
+        &self,
+        lost: &BTreeMap<String, String>,
+        is_empty: &dyn Fn(&str) -> bool,
+    ) -> Option<(String, String)> {
+        let results = lost.keys().flat_map(|application| &self.0[application].results);
+        let rewritten: BTreeSet<&String> = results.filter(|name| is_empty(name)).collect();
+        let mut others =
+            self.0.iter().filter(|(id, query)| !query.is_sink && !lost.contains_key(*id));
+        others.find_map(|(application, query)| {
+            let input = query.reads.iter().find(|name| rewritten.contains(name))?;
+            Some((application.clone(), input.clone()))
+        })
+    }
+
+    /// Each query or sink with what it needs of the `untiered` topics.
+    pub fn needs<'a>(
+        &'a self,
+        untiered: &'a BTreeSet<&str>,
+    ) -> impl Iterator<Item = (&'a str, Vec<String>)> {
+        self.0.iter().map(|(application, query)| {
+            let named =
+                query.reads.union(&query.results).filter(|name| untiered.contains(name.as_str()));
+            let mut needs: Vec<String> = named.cloned().collect();
+            if untiered.iter().any(|name| is_state_of(name, application)) {
+                needs.push(format!("its state ({application}-*)"));
+            }
+            (query.name.as_str(), needs)
+        })
+    }
+}
+
+impl Query {
+    fn of(Object { id, name, relation, job }: Object) -> (String, Query) {
+        let is_table = relation.as_ref().is_some_and(|relation| !relation.is_stream);
+        let results = match relation.and_then(|relation| relation.topic) {
+            Some(own) => [own].into(),
+            None => {
+                job.writes.into_iter().filter(|topic| !topic.starts_with(QUERY_PREFIX)).collect()
+            }
+        };
+        let (is_sink, reads) = (job.work.get("query").is_none(), job.reads);
+        let query = Query {
+            name,
+            is_sink,
+            reads,
+            results,
+            is_table,
+            is_rebuilt: false,
+            starts_over: false,
+        };
+        (application(id), query)
+    }
+}
+
+/// Also the name of its group, and the prefix of its internal topics.
+pub(super) fn application(id: u64) -> String {
+    format!("{QUERY_PREFIX}{id:016x}")
+}
+
+fn is_state_of(topic: &str, application: &str) -> bool {
+    application_of(topic) == Some(application) && Role::of(topic) != Role::Source
+}
+
+fn application_of(topic: &str) -> Option<&str> {
+    topic.get(..QUERY_PREFIX.len() + 16).filter(|_| topic.starts_with(QUERY_PREFIX))
+}
