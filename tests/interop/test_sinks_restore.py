@@ -29,8 +29,10 @@ SINKS = [*(f"{source}_db" for source in TABLES + STREAMS), "events_lake", "event
 class Receiver(ThreadingHTTPServer):
     """A webhook that deduplicates by id."""
 
-    def __init__(self) -> None:
+    def __init__(self, column: str = "n") -> None:
         super().__init__(("127.0.0.1", 0), Handler)
+        self.column = column
+        self.posts: list[int] = []
         self.numbers: dict[str, int] = {}
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -50,7 +52,8 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         row = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        self.server.numbers.setdefault(self.headers["webhook-id"], row["n"])
+        self.server.posts.append(row[self.server.column])
+        self.server.numbers.setdefault(self.headers["webhook-id"], row[self.server.column])
         self.send_response(204)
         self.end_headers()
 

@@ -3,6 +3,7 @@
 
 use super::bucket::{Call, Event, Objects, Operation};
 use super::history::{History, Kind, Partition, Record, decode};
+use super::points::Point;
 use crate::world::Step;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -47,6 +48,7 @@ pub struct Manifest {
     pub end: i64,
     entries: Vec<Entry>,
     kept: Vec<Range<u64>>,
+    aborted: Vec<Aborted>,
 }
 
 #[derive(Deserialize)]
@@ -113,6 +115,13 @@ impl Archives {
 
     pub fn on_event(&mut self, scene: &Scene, objects: &Objects, event: &Event) -> Step {
         let (Event::Sent(call) | Event::Applied(call)) = event;
+        if let (Event::Applied(_), Operation::Create(content)) = (event, &call.operation)
+            && call.name.contains("/points/")
+        {
+            self.marks.push("restore points");
+            return parse::<Point>(content)?.check(scene.history);
+        }
+
         let Some((folder, index, kind, name)) = split(&call.name) else { return Ok(()) };
         let archive = self.by_folder.entry(folder.to_owned()).or_default();
         let topic = archive.manifest.topic.id.clone();
@@ -312,6 +321,42 @@ impl Archive {
     }
 }
 
+/// The offsets of the archive in `folder`, and its committed records, as of manifest `number`.
+pub fn read(objects: &Objects, folder: &str, number: u64) -> Step<(Range<i64>, Vec<Record>)> {
+    let name = format!("{folder}/manifests/{number:012}");
+    let manifest = parse(&objects.get(&name).ok_or(format!("{name} does not exist"))?.content)?;
+    let mut archive = Archive { folder: folder.to_owned(), manifest, ..Archive::default() };
+    archive.list(objects, &mut Vec::new())?;
+
+    let mut records = Vec::new();
+    for chunk in &archive.chunks {
+        let content = archive.content(objects, chunk.object)?;
+        let footer: Footer = parse(&content[chunk.index.clone()])?;
+        for batch in decode(&content[..chunk.bytes as usize])? {
+            let mut aborted = footer.aborted.iter().chain(&archive.manifest.aborted);
+            let includes = |a: &Aborted| {
+                a.producer_id == batch.producer_id
+                    && (a.first..=a.last).contains(&batch.offsets.start)
+            };
+            if batch.kind == Kind::Plain || !aborted.any(includes) {
+                records.extend(batch.records.iter().filter(|r| chunk.offsets.contains(&r.offset)));
+            }
+        }
+    }
+    Ok((archive.manifest.start..archive.manifest.end, records))
+}
+
+/// The topic's id, the partition and the folder of each archive that a call creates.
+pub fn created(call: &Call) -> Option<(String, i32, String)> {
+    let (Operation::Create(content), (folder, index, "manifests", _)) =
+        (&call.operation, split(&call.name)?)
+    else {
+        return None;
+    };
+    let manifest: Manifest = parse(content).ok()?;
+    (manifest.number == 0).then(|| (manifest.topic.id, index, folder.to_owned()))
+}
+
 /// Returns the records that a `read_committed` consumer gets.
 fn check_chunk(partition: &Partition, chunk: &Entry, content: &[u8]) -> Step<Vec<Record>> {
     let mut batches = decode(&content[..chunk.bytes as usize])?;
@@ -367,7 +412,7 @@ fn object_id(name: &str) -> Option<ObjectId> {
     Some(ObjectId { manifest: manifest.parse().ok()?, nonce: u64::from_str_radix(nonce, 16).ok()? })
 }
 
-fn parse<T: DeserializeOwned>(content: &[u8]) -> Step<T> {
+pub fn parse<T: DeserializeOwned>(content: &[u8]) -> Step<T> {
     let json = content.splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default();
     serde_json::from_slice(json).map_err(|e| format!("R-ARCHIVE invalid JSON: {e}"))
 }

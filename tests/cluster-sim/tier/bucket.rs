@@ -138,6 +138,14 @@ impl Bucket {
         Arc::new(Connection { slot, sent: self.sent.clone() })
     }
 
+    /// What a restore would find if all nodes died now, without the defects.
+    pub fn copy(&self, seed: u64) -> Bucket {
+        let intact = |(name, object): (&String, &Object)| {
+            (name.clone(), Object { content: object.content.clone(), defect: None, ..*object })
+        };
+        Bucket { objects: self.objects.iter().map(intact).collect(), ..Bucket::new(seed, 1, 1) }
+    }
+
     /// The bucket is down for one node, or else for all.
     pub fn take_down(&mut self, slot: Option<usize>, until_ms: i64) {
         self.marks.push("bucket outages");
@@ -247,7 +255,8 @@ impl Bucket {
                 });
             }
             Operation::List => {
-                let prefix = format!("{}/", call.name);
+                let prefix =
+                    if call.name.is_empty() { String::new() } else { format!("{}/", call.name) };
                 let below = self.objects.range(prefix.clone()..);
                 let below = below.map_while(|(name, _)| name.strip_prefix(&prefix));
                 let names: BTreeSet<_> = below.filter_map(|name| name.split('/').next()).collect();

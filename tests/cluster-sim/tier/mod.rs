@@ -7,7 +7,8 @@
 //! blocks and pages are tiny. Consumers read from random offsets at both isolation levels, and look
 //! up times. Meanwhile records are deleted, replicas move, a partition is added, a topic becomes
 //! tiered, and uploads are paused. Every third seed has a single node, and every fifth lasts for
-//! months. Clock jumps, restores, share groups and reads by key are omitted.
+//! months. During the faults, a copy of the bucket is restored into a new node. Clock jumps, share
+//! groups and reads by key are omitted.
 //!
 //! | check | requirement |
 //! |---|---|
@@ -23,6 +24,9 @@
 //! | R-TABLE | a compacted topic's archive has the last record of each key |
 //! | R-KEEP | a replica deletes only what is uploaded, and the archive only what has expired |
 //! | R-LISTED | no listed or diverged object is deleted, until a week after its topic |
+//! | R-POINT | each transaction is whole at each restore point |
+//! | R-PINNED | the newest point's manifests and their objects exist |
+//! | R-RESTORE | a restore has whole transactions, the right records and tables, and later uploads |
 //! | R-LIVE | within 45 virtual seconds of the last fault, everything is uploaded |
 //! | R-EXPIRE, R-SPACE | by then both kinds of retention have applied, and have freed full disks |
 //! | R-LEAK | by then every object is listed, unless it has diverged or arrived after the last sweep |
@@ -34,6 +38,7 @@ pub mod archives;
 pub mod bucket;
 pub mod history;
 pub mod options;
+pub mod points;
 pub mod readers;
 mod settled;
 mod writers;

@@ -2,6 +2,7 @@
 //! and then the checks of the idle cluster.
 
 mod incidents;
+mod restore;
 
 use super::{Step, World};
 use crate::admin::Admin;
@@ -83,8 +84,12 @@ impl World {
         let until = self.now_ms + self.plan.faults_ms;
         let idle_from = until - self.rng.below(self.plan.faults_ms as u64 / 2) as i64;
         let idle_topic = [PLAIN, EXPIRING][self.rng.below(2) as usize];
+        let mut restore_at = Some(until - self.rng.below(self.plan.faults_ms as u64) as i64);
         while self.now_ms < until {
             self.step()?;
+            if restore_at.take_if(|at| *at <= self.now_ms).is_some() {
+                self.rehearse_restore()?;
+            }
             clients.idle_topic.set((self.now_ms > idle_from).then_some(idle_topic));
             if self.damage_disks() {
                 self.go_wrong(admin)?;
