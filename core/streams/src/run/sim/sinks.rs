@@ -1,13 +1,15 @@
 //! The sink of a table must equal the table after edits, rebuilds and crashes.
 
 use super::aging::{ALONE, Census, application, counted};
+use super::cluster::World;
 use super::log::SimRecord;
 use super::statements::{checked, program, record};
-use super::{ALL, NONE, PARTITIONS, SimApplication, UPSTREAM, each_seed};
+use super::{ALL, NONE, PARTITIONS, Rows, SimApplication, UPSTREAM, each_seed, plan};
 use crate::Type;
 use crate::build::{Builder, Source, To, count, tumbling};
 use crate::run::{ExistingOutput, Rebuild};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_client::TopicPartition;
@@ -279,4 +281,25 @@ fn an_open_transaction_in_a_shared_sink_does_not_block_processing() {
         assert_eq!(process.attempt(), Ok(true));
     }
     assert_eq!(program.committed("copy").len(), 100);
+}
+
+#[test]
+fn a_stop_during_the_audit_still_commits() {
+    let world = Rc::new(World::new(1, NONE));
+    let (plan, table) = plan(Rows::Stay);
+    let plan = Arc::new(Checked::of(&plan).unwrap());
+    let program = SimApplication::new(world.clone(), plan, table, ALONE, None);
+    program.config.borrow_mut().poll_records = 100;
+    program.produce(20);
+    program.settle();
+
+    // Another writer's record makes the audit read the sink.
+    world.append(&TopicPartition::new("out", 0), record("other", 0, 1, 0));
+    world.clock.advance(2_000);
+    program.produce(20);
+    program.stop_all();
+    assert!(program.committed("copy").len() > 20, "the last turn has output");
+
+    program.settle();
+    assert_eq!(program.committed("copy").len(), 40);
 }

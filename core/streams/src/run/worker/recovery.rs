@@ -103,6 +103,10 @@ impl Worker {
         if r.active.writer.is_transactional() && self.commit(r)?.is_some() {
             return Ok(false);
         }
-        r.audit.run(&self.cx, &mut r.active, waits)
+        match r.audit.run(&self.cx, &mut r.active, waits) {
+            // The final commit must follow. The next owner repeats the audit.
+            Err(e) if self.ended_early(&e) => Ok(false),
+            result => result,
+        }
     }
 }
