@@ -178,8 +178,8 @@ impl Term {
         }
     }
 
-    /// The archive's end as clients see it. Whoever waits for an upload expects that a restore has
-    /// those records, so transactions, state and progress first wait for their point.
+    /// The archive's end offset that clients see. A client expects a restore to include all below
+    /// it, so transactions, state and progress are reported only once a point covers them.
     pub fn reported_end(&self, manifest: &Manifest) -> i64 {
         let uncovered = self.state.lock().points.uncovered;
         let Some((end, _)) = uncovered.filter(|(_, since)| since.elapsed() < POINT_WAIT_MAX) else {
