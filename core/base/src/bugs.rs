@@ -204,6 +204,10 @@ pub enum Bug {
     ChunkOmitsLaterAborts,
     /// A restore point is cut while markers are being written.
     PointSplitsTransactions,
+    /// An erasure leaves the journal's obsolete groups in place.
+    JournalKeepsErased,
+    /// An erasure marker is uploaded without a rewrite of the earlier chunks.
+    ArchiveKeepsErased,
 }
 
 /// Single-node bugs, by name.
@@ -331,6 +335,8 @@ pub const EVENT_STORE: &[(&str, Bug)] = &[
     ("offset-zero-unconditional", Bug::OffsetZeroUnconditional),
     ("key-index-outlives-segment", Bug::KeyIndexOutlivesSegment),
     ("deposed-leader-reads-key", Bug::DeposedLeaderReadsKey),
+    ("journal-keeps-erased", Bug::JournalKeepsErased),
+    ("archive-keeps-erased", Bug::ArchiveKeepsErased),
 ];
 
 /// Bugs of tiered storage, detected by the cluster simulation.

@@ -11,7 +11,7 @@ pub(crate) mod call;
 mod compat;
 mod configs;
 mod describe_groups;
-mod extension;
+pub(crate) mod extension;
 mod features;
 mod group_configs;
 mod groups;

@@ -6,6 +6,7 @@
 
 mod append;
 mod create;
+mod erase;
 mod key_page;
 mod operation;
 mod producers;
@@ -16,6 +17,9 @@ mod version;
 
 pub use append::{Expected, NewEvent};
 pub use create::StoreOptions;
+#[doc(hidden)]
+pub use erase::Derived;
+pub use erase::Erasure;
 #[doc(hidden)]
 pub use key_page::KeyPage;
 #[doc(hidden)]

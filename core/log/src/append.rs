@@ -11,9 +11,11 @@ use crate::error::{AppendError, RecordError};
 use crate::producers::VerificationGuard;
 use wellhead_base::Code;
 use wellhead_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, produced_batch_bytes_max};
+use wellhead_record::layout::ATTR_ERASURE;
+use wellhead_record::patch::add_attributes;
 use wellhead_record::{
-    BatchError, BatchRef, Batches, BuilderOptions, Codec, EndTxnMarker, LEVEL_DEFAULT,
-    RecordViolation, TimestampType, ValidatedBatch, ValidationRules,
+    BatchError, BatchRef, Batches, BuilderOptions, Codec, ERASURE_HEADER, EndTxnMarker,
+    LEVEL_DEFAULT, RecordRef, RecordViolation, TimestampType, ValidatedBatch, ValidationRules,
 };
 use wellhead_record::{HEADER_LEN, set_base_offset, set_leader_epoch, set_max_timestamp};
 
@@ -158,15 +160,22 @@ pub(crate) fn prepare(
     Ok(PreparedAppend { replaced, batches, log_append_time })
 }
 
-/// Rejects prepared batches with a key that belongs to another partition. Null keys pass.
+/// Rejects prepared batches with a key that belongs to another partition, or with a record that
+/// consumers would take for an erasure marker. Null keys pass.
 #[inline(never)] // keeps the append of other topics small
 pub(crate) fn check_placement(
     bytes: &[u8],
     placement: KeyPlacement,
     partition: i32,
 ) -> Result<(), AppendError> {
-    check_keys(bytes, &|key| {
-        let (expected, name) = (placement.partition_of(key?), placement.partitioner.name());
+    check_records(bytes, &|batch, record| {
+        if record.is_erasure() && !batch.is_erasure() {
+            return Some(format!(
+                "a tombstone with the header {ERASURE_HEADER} would erase nothing: call erase() of \
+                 the event store"
+            ));
+        }
+        let (expected, name) = (placement.partition_of(record.key?), placement.partitioner.name());
         (expected != partition).then(|| {
             format!(
                 "the key belongs to partition {expected}, not {partition}: the topic has \
@@ -187,19 +196,35 @@ pub(crate) fn check_single_key<'a>(
         return Err(AppendError::new(Code::INVALID_RECORD, message));
     }
     let message = "each record of a conditional append must have the key of its condition";
-    check_keys(bytes, &|key| (key != Some(expected)).then(|| message.into())).map(|()| batch)
+    check_records(bytes, &|_, r| (r.key != Some(expected)).then(|| message.into())).map(|()| batch)
 }
 
-/// Returns the error message for a key that is not allowed.
-type KeyRule<'a> = &'a dyn Fn(Option<&[u8]>) -> Option<String>;
+/// Turns the prepared batch of an erasure into its marker.
+pub(crate) fn mark_erasure(
+    bytes: &mut [u8],
+    prepared: &mut PreparedAppend,
+) -> Result<(), AppendError> {
+    let message = || format!("an erasure has one record, a tombstone with {ERASURE_HEADER}");
+    let [PreparedBatch { header, .. }] = &mut prepared.batches[..] else {
+        return Err(AppendError::new(Code::INVALID_RECORD, message()));
+    };
+    check_records(bytes, &|batch, r| (batch.record_count() > 1 || !r.is_erasure()).then(message))?;
+    add_attributes(bytes, ATTR_ERASURE);
+    header.attributes |= ATTR_ERASURE;
+    Ok(())
+}
 
-fn check_keys(bytes: &[u8], rule: KeyRule<'_>) -> Result<(), AppendError> {
+/// Returns the error message for a record that is not allowed.
+type RecordRule<'a> = &'a dyn Fn(&BatchRef<'_>, &RecordRef<'_>) -> Option<String>;
+
+fn check_records(bytes: &[u8], rule: RecordRule<'_>) -> Result<(), AppendError> {
     let (mut scratch, mut record_errors) = (Vec::new(), Vec::new());
     for batch in Batches::new(bytes) {
-        let records = batch.and_then(|b| b.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX));
+        let batch = batch.map_err(batch_error)?;
+        let records = batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX);
         for (record, batch_index) in records.map_err(batch_error)?.zip(0..) {
             if record_errors.len() < RECORD_ERRORS_MAX
-                && let Some(message) = rule(record.map_err(batch_error)?.key)
+                && let Some(message) = rule(&batch, &record.map_err(batch_error)?)
             {
                 record_errors.push(RecordError { batch_index, message });
             }

@@ -89,6 +89,12 @@ impl BatchHeader {
     pub(crate) fn is_marker(&self) -> bool {
         self.is_control() && self.is_transactional()
     }
+    pub(crate) fn is_erasure(&self) -> bool {
+        self.attributes & ATTR_ERASURE != 0
+    }
+    pub(crate) fn is_redacted(&self) -> bool {
+        self.attributes & ATTR_REDACTED != 0
+    }
     /// The fields needed to decode the batch's records.
     pub(crate) fn meta(&self) -> BatchMeta {
         BatchMeta {

@@ -579,6 +579,10 @@ impl Directory for DirShared {
     fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError> {
         DirShared::invalidate_journal(self, [partition], sync)
     }
+    fn wipe_journal(&self) -> Result<(), LogError> {
+        let mut journal = self.journal.lock();
+        journal.wipe(&self.store).map_err(|e| self.store.go_offline(&e))
+    }
     fn sync_now(&self, partition: &Arc<Syncer>) -> Result<(), LogError> {
         let _journal = self.journal.lock();
         // A group commit may just have failed, and a sync is never retried.

@@ -486,6 +486,20 @@ impl Journal {
         Ok(())
     }
 
+    /// Empties the ring and truncates its files, since obsolete groups still hold records.
+    pub(crate) fn wipe(&mut self, store: &Store) -> Result<(), LogError> {
+        self.drain_all(store)?;
+        // Void entries may remain, which a replay would expect to find.
+        self.free(store, self.current)?;
+        for (index, file) in self.files.iter().enumerate() {
+            let Some(file) = file else { continue };
+            let truncated = file.set_len(PAGE as u64).and_then(|()| file.sync_data());
+            truncated.map_err(|e| LogError::io("truncating", &path(store, index), e))?;
+        }
+        self.allocated = [0; 2];
+        Ok(())
+    }
+
     /// Durably voids the partitions' entries before their segments change. With `sync`, syncs their
     /// files first.
     pub(crate) fn invalidate(

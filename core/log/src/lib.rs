@@ -17,6 +17,7 @@
 //! | `key_index` | the search for a key; each segment holds its index state |
 //! | `replay`, `journal` | the commit journal |
 //! | `sync`, `job`, `job_runner`, `queue`, `read`, `view` | durability, visibility and reads |
+//! | `erasure` | the markers of erased keys, and redacted batches |
 //! | `partition_dir` | a partition's identity and health |
 //! | `store`, `offset_checkpoints`, `disk_full`, `reserve`, `findings`, `trash` | shared state |
 //! | the rest | file formats and names |
@@ -38,6 +39,7 @@ mod dir;
 mod disk;
 mod disk_full;
 mod epochs;
+mod erasure;
 mod error;
 mod excerpt;
 mod files;
@@ -89,6 +91,7 @@ pub use config::{
 pub use dir::LogDir;
 pub use disk::{open_files_limit, raise_open_files_limit, real_disk};
 pub use epochs::EpochEnd;
+pub use erasure::Erasures;
 pub use error::{AppendError, LogError, ReadError, RecordError};
 pub use excerpt::ExcerptCache;
 pub use findings::{Finding, Severity};

@@ -12,6 +12,9 @@ pub(crate) const JOURNAL_FILES: [&str; 2] = ["wellhead-journal-0", "wellhead-jou
 /// Marks the source of a move between data directories. It holds the name of the copy.
 pub(crate) const MOVE_MARKER: &str = "wellhead-moved";
 
+/// Says which erasure markers of a partition are pending.
+pub(crate) const ERASURES: &str = "wellhead-erasures";
+
 /// `topic-0` to its parts.
 pub(crate) fn parse_dir_name(name: &str) -> Option<(&str, i32)> {
     let (topic, partition) = name.rsplit_once('-')?;
@@ -56,7 +59,7 @@ pub(crate) fn is_partition_file(name: &str) -> bool {
     let of_segment = bare
         .split_once('.')
         .is_some_and(|(base, suffix)| parse_name(bare, suffix).is_some() && !base.is_empty());
-    of_segment || [names::LEADER_EPOCHS, names::PARTITION_METADATA].contains(&bare)
+    of_segment || [names::LEADER_EPOCHS, names::PARTITION_METADATA, ERASURES].contains(&bare)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::segment::Segment;
 use crate::store::Store;
 use parking_lot::{Mutex, RwLock};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
 use wellhead_base::TopicId;
 use wellhead_base::bugs::{self, Bug};
@@ -42,6 +42,8 @@ pub(crate) struct PartitionDir {
     pub has_key_index: AtomicBool,
     /// Damage was found in the key index since it was last complete.
     pub key_index_damaged: AtomicBool,
+    /// No erasure marker lies at or beyond this offset. It is 0 if the log has never had one.
+    pub erasures_end: AtomicI64,
     /// Whether a link or mount puts the directory on another file system. Computed once.
     on_other_file_system: OnceLock<bool>,
     failed: OnceLock<LogError>,
@@ -65,6 +67,7 @@ impl PartitionDir {
             is_synced_copy: false,
             key_index_damaged: AtomicBool::new(false),
             has_key_index: AtomicBool::new(false),
+            erasures_end: AtomicI64::new(0),
             dir_name,
             store,
             topic: topic.into(),

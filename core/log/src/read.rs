@@ -7,6 +7,7 @@
 //! last headers. It stops before a gap that compaction does not explain.
 
 use crate::batch::{BatchHeader, HeaderScan};
+use crate::erasure::Erasures;
 use crate::error::LogError;
 use crate::memory_file::MemoryFile;
 use crate::partition_dir::PartitionDir;
@@ -78,6 +79,15 @@ impl ReadSlice {
             abort_markers: Vec::new(),
             upper_bound: i64::MAX,
         }
+    }
+    /// The slice without its erased records. Blocks on the disk if it may have any.
+    pub(crate) fn redacted(mut self, erasures: &Erasures) -> Result<ReadSlice, LogError> {
+        if erasures.may_erase_from(self.base_offset)
+            && let Some(batches) = erasures.redact(&self.to_bytes()?)
+        {
+            self.parts = ReadSlice::in_memory(batches, Vec::new()).parts;
+        }
+        Ok(self)
     }
     /// Total length of all parts in bytes.
     pub fn len(&self) -> u64 {

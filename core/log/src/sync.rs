@@ -12,6 +12,7 @@
 
 use crate::append::PreparedBatch;
 use crate::config::{CommitMode, Durability, LogConfig};
+use crate::erasure::Erasures;
 use crate::error::LogError;
 use crate::job::{DirtySegment, RecentWrites, SyncCost, SyncJob};
 use crate::offset_checkpoints::CheckpointEntry;
@@ -296,6 +297,10 @@ impl Syncer {
     pub(crate) fn set_segments(&self, segments: Arc<Vec<Arc<Segment>>>) {
         self.view.write().segments = segments;
     }
+    /// The caller holds the state lock.
+    pub(crate) fn set_pending_erasures(&self, erasures: Erasures) {
+        self.view.write().pending_erasures = erasures;
+    }
     /// To an offset that is visible and durable.
     pub(crate) fn set_log_start(&self, offset: i64) {
         let mut view = self.view.write();
@@ -368,6 +373,7 @@ impl Syncer {
         debug_assert!(end.offset < view.end.offset, "a truncation lowers the readers' log end");
         view.segments = segments;
         view.end = end;
+        view.pending_erasures.retain(0..end.offset);
         if view.hw.offset >= end.offset {
             view.hw = end;
         }
@@ -397,7 +403,7 @@ impl Syncer {
         sync.first_open = None;
         sync.uncommitted_markers.clear();
         *self.view.write() =
-            LogView { segments, log_start: end.offset, first_unstable: None, hw: end, end };
+            LogView { segments, log_start: end.offset, hw: end, end, ..LogView::empty() };
     }
 
     // ---- a log with other replicas ----

@@ -2,6 +2,7 @@
 //!
 //! [`crate::sync`] holds and updates the current view.
 
+use crate::erasure::Erasures;
 use crate::segment::Segment;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -35,6 +36,8 @@ pub(crate) struct LogView {
     pub first_unstable: Option<i64>,
     pub hw: LogPos,
     pub end: LogPos,
+    /// The markers whose records the segments may still have, committed or not.
+    pub pending_erasures: Erasures,
 }
 
 impl LogView {
@@ -47,7 +50,13 @@ impl LogView {
             first_unstable: None,
             hw: zero,
             end: zero,
+            pending_erasures: Erasures::default(),
         }
+    }
+
+    /// The markers whose records a read must withhold.
+    pub(crate) fn erasures(&self) -> Erasures {
+        self.pending_erasures.below(self.hw.offset)
     }
 
     /// Whether retention, compaction or truncation has replaced or removed one of the segments.

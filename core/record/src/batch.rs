@@ -116,6 +116,14 @@ impl<'a> BatchRef<'a> {
     pub fn has_delete_horizon(&self) -> bool {
         self.attributes() & ATTR_DELETE_HORIZON != 0
     }
+    /// An erasure has removed some or all of its records.
+    pub fn is_redacted(&self) -> bool {
+        self.attributes() & ATTR_REDACTED != 0
+    }
+    /// It is an erasure marker.
+    pub fn is_erasure(&self) -> bool {
+        self.attributes() & ATTR_ERASURE != 0
+    }
     pub fn delete_horizon_ms(&self) -> Option<i64> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }

@@ -35,6 +35,10 @@ pub const ATTR_LOG_APPEND_TIME: i16 = 0x08;
 pub const ATTR_TRANSACTIONAL: i16 = 0x10;
 pub const ATTR_CONTROL: i16 = 0x20;
 pub const ATTR_DELETE_HORIZON: i16 = 0x40;
+/// Wellhead's own, which Kafka ignores: an erasure has removed records from the batch.
+pub const ATTR_REDACTED: i16 = 0x2000;
+/// Likewise: the batch's one record erases the earlier records of its key.
+pub const ATTR_ERASURE: i16 = 0x4000;
 
 /// The least a record takes: one byte each for length, attributes, two deltas, key and value
 /// length, and header count.

@@ -34,7 +34,7 @@ pub use layout::{
 };
 pub use legacy::{LegacyMessage, StoredBatch, StoredBatches};
 pub use patch::{set_base_offset, set_leader_epoch, set_max_timestamp, set_producer};
-pub use records::{BatchMeta, Headers, RecordRef, Records, TimestampType};
+pub use records::{BatchMeta, ERASURE_HEADER, Headers, RecordRef, Records, TimestampType};
 pub use validate::{RecordViolation, ValidatedBatch, ValidationRules};
 
 #[cfg(test)]

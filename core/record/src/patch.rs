@@ -59,6 +59,14 @@ pub fn set_producer(batch: &mut [u8], producer_id: i64, producer_epoch: i16, bas
     set_crc(batch);
 }
 
+/// Sets further attribute bits and computes the CRC again: one pass over the batch.
+pub fn add_attributes(batch: &mut [u8], bits: i16) {
+    check(batch);
+    let attributes = i16::from_be_bytes([batch[AT_ATTRIBUTES], batch[AT_ATTRIBUTES + 1]]);
+    put(batch, AT_ATTRIBUTES, (attributes | bits).to_be_bytes());
+    set_crc(batch);
+}
+
 /// Computes the CRC of the batch as it is and stores it.
 pub fn set_crc(batch: &mut [u8]) {
     check(batch);

@@ -25,6 +25,9 @@ pub struct BatchMeta {
     pub timestamp_type: TimestampType,
 }
 
+/// The header that tells consumers an erasure marker from a tombstone.
+pub const ERASURE_HEADER: &str = "wellhead.erasure";
+
 /// One record, borrowed from its batch or from the scratch it was decompressed into.
 #[derive(Clone, Copy, Debug)]
 pub struct RecordRef<'a> {
@@ -43,6 +46,10 @@ impl<'a> RecordRef<'a> {
     }
     pub fn header_count(&self) -> usize {
         self.header_count as usize
+    }
+    /// Whether it is a tombstone with [`ERASURE_HEADER`].
+    pub fn is_erasure(&self) -> bool {
+        self.value.is_none() && self.headers().any(|(name, _)| name == ERASURE_HEADER.as_bytes())
     }
 }
 

@@ -75,6 +75,9 @@ impl BatchRef<'_> {
         if self.is_control() {
             return Err(BatchError::BadHeader("producers may not write control records"));
         }
+        if self.is_erasure() || self.is_redacted() {
+            return Err(BatchError::BadHeader("only a broker may set the attributes of erasures"));
+        }
         if self.producer_id() >= 0 && self.base_sequence() < 0 {
             return Err(BatchError::BadHeader("a producer id needs a sequence"));
         }

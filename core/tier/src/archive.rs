@@ -64,7 +64,7 @@ impl Archive {
 
     /// A reader of the offsets that the local log, which starts at `local_start`, does not have.
     pub fn reader(self: &Arc<Self>, local_start: i64) -> Option<Reader> {
-        Some(Reader { archive: self.clone(), manifest: self.manifest()?, local_start })
+        Some(Reader { archive: self.clone(), manifest: self.manifest()?, local_start, log: None })
     }
 
     pub fn needs_load(&self) -> bool {

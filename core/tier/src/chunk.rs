@@ -126,7 +126,9 @@ impl ChunkContext {
                 epochs.push((batch.leader_epoch(), batch.base_offset()));
             }
             track_transaction(&mut open, &batch);
-            (newest_ms, last_crc) = (newest_ms.max(max_timestamp(&batch)), Some(batch.crc()));
+            newest_ms = newest_ms.max(max_timestamp(&batch));
+            // Other replicas may still have the original of a redacted batch.
+            last_crc = (!batch.is_redacted()).then(|| batch.crc());
             arrived_ms = arrived_ms.max(Some(arrival_ms(&batch, &self.arrivals)));
             is_plain &= !batch.is_transactional();
             records += i64::from(batch.record_count());

@@ -33,8 +33,8 @@ const CONCURRENT_READS: usize = 16;
 /// What a lookup in a table counts towards [`KeyRead::max_examined_bytes`].
 const LOOKUP_COST_BYTES: u64 = 4 << 10;
 
-/// Each record's offset, and a batch with only that record.
-type Records = VecDeque<(i64, Vec<u8>)>;
+/// Each record's offset, and a batch with only that record. An erasure marker has none.
+type Records = VecDeque<(i64, Option<Vec<u8>>)>;
 
 /// A part of the archive that may have the key.
 enum Step {
@@ -54,18 +54,23 @@ struct Search<'a> {
     /// In the order of the search.
     found: Records,
     remaining: Range<i64>,
+    /// The last erasure marker that it knows of.
+    erased_at: Option<i64>,
 }
 
 impl Reader {
     /// Like [`wellhead_log::PartitionLog::read_key`], for offsets below the log's start. At the
     /// deadline, it returns what it has.
     pub async fn read_key(&self, read: &KeyRead<'_>, deadline: Instant) -> Result<KeyPage> {
-        let mut search = Search::new(self, read, read.last.unwrap_or(usize::MAX));
+        let mut search = Search::new(self, read, read.last.unwrap_or(usize::MAX))?;
         let end = search.remaining.end;
         search.run(deadline).await?;
-        let is_complete = search.remaining.is_empty() || read.last == Some(search.found.len());
+        let is_complete = search.remaining.is_empty()
+            || read
+                .last
+                .is_some_and(|last| last == search.found.len() || search.erased_at.is_some());
         let remaining = (!is_complete).then_some(search.remaining);
-        let mut batches: Vec<_> = search.found.into_iter().map(|(_, batch)| batch).collect();
+        let mut batches: Vec<_> = search.found.into_iter().filter_map(|(_, batch)| batch).collect();
         let end = if read.last.is_some() {
             batches.reverse();
             end
@@ -79,28 +84,31 @@ impl Reader {
             version: self.version_at(end),
             log_start: self.manifest.start,
             high_watermark: self.manifest.end,
+            erased_at: search.erased_at,
+            blocked_at: None,
         })
     }
 
-    /// The offset of the key's first record within `offsets`. After an error, the next call
-    /// continues where this one has stopped.
+    /// The offset of the key's first record within `offsets`, and that of an erasure marker that
+    /// the search has met. After an error, the next call continues where this one has stopped.
     pub async fn first_record(
         &self,
         key: &[u8],
         offsets: Range<i64>,
         max_examined_bytes: u64,
         deadline: Instant,
-    ) -> Result<Option<i64>> {
+    ) -> Result<(Option<i64>, Option<i64>)> {
         let unfinished = &self.archive.unfinished_searches;
         let rest = unfinished.resume(key, offsets.start)..offsets.end;
         let read = KeyRead { key, offsets: rest, last: None, max_bytes: 0, max_examined_bytes };
-        let mut search = Search::new(self, &read, 1);
+        let mut search = Search::new(self, &read, 1)?;
         let result = search.run(deadline).await;
         if result.is_ok() && (!search.found.is_empty() || search.remaining.is_empty()) {
-            return Ok(search.found.front().map(|(offset, _)| *offset));
+            return Ok((search.found.front().map(|(offset, _)| *offset), search.erased_at));
         }
         let Range { start, end } = search.remaining;
-        unfinished.save(key, offsets.start..start);
+        // The next call may be one for which the marker is a conflict.
+        unfinished.save(key, offsets.start..search.erased_at.map_or(start, |at| at.min(start)));
         let reason = format!(
             "the search of the bucket for the key has reached offset {start} of {end}; a retry \
              continues it"
@@ -156,17 +164,20 @@ impl Reader {
 }
 
 impl<'a> Search<'a> {
-    fn new(reader: &'a Reader, read: &'a KeyRead<'a>, records_max: usize) -> Self {
+    fn new(reader: &'a Reader, read: &'a KeyRead<'a>, records_max: usize) -> Result<Self> {
+        let erased_at = reader.later_erasures()?.marker_of(read.key);
         let end = read.offsets.end.max(reader.manifest.start);
-        let remaining = read.offsets.start.clamp(reader.manifest.start, end)..end;
-        Self {
+        let start = read.offsets.start.max(erased_at.unwrap_or(0));
+        let remaining = start.clamp(reader.manifest.start, end)..end;
+        Ok(Self {
+            erased_at,
             reader,
             read,
             hash: hash_key(read.key),
             records_max,
             found: Records::new(),
             remaining,
-        }
+        })
     }
 
     fn is_backward(&self) -> bool {
@@ -248,11 +259,18 @@ impl<'a> Search<'a> {
     fn take(&mut self, records: Records, found_bytes: &mut usize) -> ControlFlow<()> {
         for (offset, batch) in records {
             self.continue_at(&(offset..offset + 1));
+            let Some(batch) = batch else {
+                self.erased_at = self.erased_at.max(Some(offset));
+                if self.is_backward() {
+                    return ControlFlow::Break(());
+                }
+                continue;
+            };
             *found_bytes += batch.len();
             if *found_bytes > self.read.max_bytes && !self.found.is_empty() {
                 return ControlFlow::Break(());
             }
-            self.found.push_back((offset, batch));
+            self.found.push_back((offset, Some(batch)));
             if self.found.len() >= self.records_max {
                 return ControlFlow::Break(());
             }
@@ -352,7 +370,11 @@ impl BlockScan {
     /// fit into one page, so the search stops before the omitted ones.
     fn run(&self, batches: &[u8]) -> Result<Records, BatchError> {
         let (mut found, mut bytes, mut scratch) = (Records::new(), 0, Vec::new());
-        let overflows = |records: usize, bytes: usize| records > 1 && bytes > self.max_bytes;
+        let len_of = |batch: Option<&Vec<u8>>| batch.map_or(0, Vec::len);
+        let overflows = |found: &Records, omitted: usize, bytes: usize| {
+            let kept = found.iter().take(found.len() - omitted);
+            bytes > self.max_bytes && kept.filter(|(_, batch)| batch.is_some()).nth(1).is_some()
+        };
         for batch in Batches::new(batches) {
             let batch = batch?;
             if !has_data(&batch)
@@ -367,20 +389,21 @@ impl BlockScan {
                 if record.key != Some(&self.key) || !self.offsets.contains(&record.offset) {
                     continue;
                 }
-                let single =
-                    single_record_batch(batch.leader_epoch(), batch.timestamp_type(), &record);
-                bytes += single.len();
+                let single = (!batch.is_erasure()).then(|| {
+                    single_record_batch(batch.leader_epoch(), batch.timestamp_type(), &record)
+                });
+                bytes += len_of(single.as_ref());
                 if self.is_backward {
                     found.push_front((record.offset, single));
-                    while let Some(len) = found.back().map(|(_, oldest)| oldest.len())
-                        && overflows(found.len() - 1, bytes - len)
+                    while let Some(len) = found.back().map(|(_, oldest)| len_of(oldest.as_ref()))
+                        && overflows(&found, 1, bytes - len)
                     {
                         bytes -= len;
                         found.pop_back();
                     }
                 } else {
                     found.push_back((record.offset, single));
-                    if overflows(found.len(), bytes) {
+                    if overflows(&found, 0, bytes) {
                         return Ok(found);
                     }
                 }

@@ -14,6 +14,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
 use wellhead_base::{Error, Result};
+use wellhead_log::{Erasures, PartitionLog};
 use wellhead_net::task::Task;
 use wellhead_record::{Batches, crc32c};
 
@@ -28,6 +29,8 @@ pub struct Reader {
     /// The log has the later records. The archive's may be above a new leader's high watermark, or
     /// have diverged.
     pub(crate) local_start: i64,
+    /// The log that has the erasure markers beyond the archive.
+    pub(crate) log: Option<Arc<PartitionLog>>,
 }
 
 /// Whole batches of one chunk. All of their transactions have ended.
@@ -50,6 +53,16 @@ pub(crate) enum Miss {
 type Cached<T> = Result<T, Miss>;
 
 impl Reader {
+    /// Withholds the records that the later markers of `log` have erased.
+    pub fn continued_by(self, log: Arc<PartitionLog>) -> Reader {
+        Reader { log: Some(log), ..self }
+    }
+
+    pub(crate) fn later_erasures(&self) -> Result<Erasures> {
+        let Some(log) = &self.log else { return Ok(Erasures::default()) };
+        Ok(log.erasures_from(self.manifest.end)?)
+    }
+
     /// Batches from the one that holds `offset`, up to `max_bytes`. With `min_one` the first one
     /// comes whatever its size. While this is pending, a download runs, and the archive's
     /// `on_change` is called when it ends. Does not block, and must be called within the runtime.
@@ -113,7 +126,9 @@ impl Reader {
         }
         let aborted = self.aborted_within(&footer, offset..next_offset);
         let aborted = aborted.map(|a| (a.producer_id, a.first)).collect();
-        Ok(ArchivedBatches { bytes: content.slice(taken), aborted, next_offset })
+        let (bytes, erasures) = (content.slice(taken), self.later_erasures());
+        let bytes = erasures.map_err(Miss::Failed)?.redact(&bytes).map_or(bytes, Bytes::from);
+        Ok(ArchivedBatches { bytes, aborted, next_offset })
     }
 
     /// Prefetches what follows `position` in `current`, the chunk that is being read.

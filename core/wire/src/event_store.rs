@@ -1,5 +1,5 @@
 //! ReadKey and AppendIf, Wellhead's APIs for reading one key's records and for appending to them
-//! conditionally. Each has the single, non-flexible version 0.
+//! conditionally. Neither is flexible. Version 1 adds erasures.
 //!
 //! The condition is not a record header, because Kafka would ignore it and streams would copy it to
 //! other topics.
@@ -11,6 +11,8 @@ use wellhead_base::{Code, TopicId};
 
 pub const READ_KEY_API_KEY: i16 = 0x5753;
 pub const APPEND_IF_API_KEY: i16 = 0x5754;
+/// The version of both APIs that knows erasures, and their newest.
+pub const ERASURE_VERSION: i16 = 1;
 
 /// The log position up to which a key was read or written. Only the broker creates versions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -36,6 +38,8 @@ pub enum Condition {
     New,
     /// The key has no record at or after the version's offset.
     Unchanged(KeyVersion),
+    /// Nothing. The batch is one tombstone, and erases the key's earlier records.
+    Erase,
 }
 
 /// Asks a partition's leader for one page of a key's committed records.
@@ -69,6 +73,8 @@ pub struct ReadKeyResponse {
     /// The next page's `start_offset`, or its `end_offset` if the search runs backwards. None
     /// on the last page.
     pub resume_offset: Option<i64>,
+    /// The key was erased at this offset, which voids what earlier pages had below it.
+    pub erased_at: Option<i64>,
     /// Record batches with only the key's committed records, in offset order.
     pub records: Bytes,
 }
@@ -105,10 +111,10 @@ pub struct Status {
     pub partitioner: Option<String>,
 }
 
-message!(ReadKeyRequest, READ_KEY_API_KEY, 0, 0, i16::MAX);
-message!(ReadKeyResponse, READ_KEY_API_KEY, 0, 0, i16::MAX);
-message!(AppendIfRequest, APPEND_IF_API_KEY, 0, 0, i16::MAX);
-message!(AppendIfResponse, APPEND_IF_API_KEY, 0, 0, i16::MAX);
+message!(ReadKeyRequest, READ_KEY_API_KEY, 0, ERASURE_VERSION, i16::MAX);
+message!(ReadKeyResponse, READ_KEY_API_KEY, 0, ERASURE_VERSION, i16::MAX);
+message!(AppendIfRequest, APPEND_IF_API_KEY, 0, ERASURE_VERSION, i16::MAX);
+message!(AppendIfResponse, APPEND_IF_API_KEY, 0, ERASURE_VERSION, i16::MAX);
 
 impl Request for ReadKeyRequest {
     type Response = ReadKeyResponse;
@@ -176,6 +182,7 @@ impl Element for Condition {
             0 => Ok(Self::New),
             1 => KeyVersion::read(r, v, f).map(Self::Unchanged),
             2 => Ok(Self::Any),
+            3 if v >= ERASURE_VERSION => Ok(Self::Erase),
             kind => Err(DecodeError::Version { message: "Condition", version: kind.into() }),
         }
     }
@@ -187,6 +194,8 @@ impl Element for Condition {
                 version.write(w, v, f)?;
             }
             Self::Any => w.i8(2),
+            Self::Erase if v >= ERASURE_VERSION => w.i8(3),
+            Self::Erase => return Err(EncodeError::Version { message: "Condition", version: v }),
         }
         Ok(())
     }
@@ -248,6 +257,7 @@ impl Element for ReadKeyResponse {
             compacted: r.bool()?,
             version: KeyVersion::read(r, v, f)?,
             resume_offset: Some(r.i64()?).filter(|offset| *offset >= 0),
+            erased_at: Some(if v >= ERASURE_VERSION { r.i64()? } else { -1 }).filter(|at| *at >= 0),
             records: r.bytes(f)?,
         })
     }
@@ -257,6 +267,9 @@ impl Element for ReadKeyResponse {
         w.bool(self.compacted);
         self.version.write(w, v, f)?;
         w.i64(self.resume_offset.unwrap_or(-1));
+        if v >= ERASURE_VERSION {
+            w.i64(self.erased_at.unwrap_or(-1));
+        }
         w.bytes(&self.records, f)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_net::{ClientSoftware, Frame, ServiceReply};
 use wellhead_state::image::WELLHEAD_VERSION;
+use wellhead_wire::event_store::ERASURE_VERSION;
 use wellhead_wire::headers::encode_response;
 use wellhead_wire::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
@@ -47,8 +48,9 @@ pub(super) fn handle(
         if software(&request) == Some(ClientSoftware::Wellhead) {
             let extension = node.extension.get().map(|_| EXTENSION_API_KEY);
             let own = extension.into_iter().chain([RANGE_DIGESTS_API_KEY, RESTORE_API_KEY]);
-            for api_key in own.chain(super::event_store::API_KEYS) {
-                response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version: 0 });
+            let by_key = super::event_store::API_KEYS.map(|key| (key, ERASURE_VERSION));
+            for (api_key, max_version) in own.map(|key| (key, 0)).chain(by_key) {
+                response.api_keys.push(ApiVersion { api_key, min_version: 0, max_version });
             }
         }
 

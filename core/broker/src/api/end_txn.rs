@@ -1,4 +1,5 @@
-//! EndTxn: commits or aborts a transaction, and responds once that decision is durable.
+//! EndTxn: commits or aborts a transaction, and responds once that decision is durable. A commit to
+//! a topic with a key index also waits for its markers, so that the next read of a key has it.
 
 use super::codes::fencing_code;
 use super::request::{RequestBody, RequestContext};
@@ -24,15 +25,25 @@ pub(super) fn handle(
     let producer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let (commit, v2) = (request.committed, version >= V2_FROM);
     let ended = context.authorizer(node).transactional_id(Operation::Write, &id).map(|()| {
-        node.transactions.update_producer(id, move |unused_id| Request::End {
-            producer,
-            commit,
-            v2,
-            unused_id,
-        })
+        let topics = (commit && !id.is_empty()).then(|| node.transactions.topics(&id));
+        let end = move |unused_id| Request::End { producer, commit, v2, unused_id };
+        (topics, node.transactions.update_producer(id.clone(), end))
     });
+
+    let node = node.clone();
+    let ended = async move {
+        let (topics, next) = ended?;
+        let next = next.await?;
+        let is_indexed = |name: &Arc<str>| node.topic(name).is_some_and(|t| t.has_key_index());
+        if let Some(topics) = topics
+            && topics.await.map_or(true, |topics| topics.iter().any(is_indexed))
+        {
+            node.transactions.submit(&id, Request::AwaitMarkers).await?;
+        }
+        Ok(next)
+    };
     Ok(context.respond_later(async move {
-        let result = async { ended?.await }.await;
+        let result = ended.await;
         let next = result.unwrap_or(ProducerEpoch::NONE);
         EndTxnResponse {
             throttle_time_ms: 0,

@@ -60,6 +60,13 @@ impl Host {
         alike.map(|topic| topic.name.clone()).collect()
     }
 
+    pub fn topics_with_prefix(&self, prefix: &str) -> Vec<Arc<str>> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        let image = node.metadata.image();
+        let names = image.topics().map(|topic| &topic.name);
+        names.filter(|name| name.starts_with(prefix)).cloned().collect()
+    }
+
     /// Whether the cluster's feature level allows plans that release 0.3 cannot run.
     pub fn standard_sql_enabled(&self) -> Result<bool> {
         Ok(self.node()?.metadata.image().standard_sql_enabled())

@@ -42,6 +42,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
     if node.config.bool("log.cleaner.enable") {
         tasks.push(Task::spawn_on(&node.runtime, run_log_cleaner(node.clone())));
     }
+    tasks.push(Task::spawn_on(&node.runtime, super::eraser::run(node.clone())));
     tasks.push(Task::spawn_on(&node.runtime, scrub(node.clone())));
     if node.dirs.is_jbod() {
         tasks.push(Task::spawn_on(&node.runtime, super::replica_mover::run(node.clone())));
@@ -135,7 +136,7 @@ fn report_missing(node: &Node) {
 }
 
 /// The partitions whose config matches. Those without files are skipped, so they are not opened.
-fn partitions(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<Partition>> {
+pub(super) fn partitions(node: &Node, wanted: impl Fn(&LogConfig) -> bool) -> Vec<Arc<Partition>> {
     let topics: HashSet<Arc<str>> = {
         let image = node.metadata.image();
         image
@@ -273,17 +274,19 @@ pub(super) async fn compact_all(node: &Arc<Node>) {
             // A panic in one partition must not stop the others.
             let done = node.spawn_blocking(move || compact(&working, &replica, keep_from)).await;
             let (bytes, left) = done.unwrap_or((0, false));
-            let rate = dynamic_text(
-                &node.config,
-                &node.metadata.image(),
-                "log.cleaner.io.max.bytes.per.second",
-            );
-            let pause = throttle_time(bytes, rate.parse().unwrap_or(f64::MAX));
-            if !pause.is_zero() {
-                tokio::time::sleep(pause).await;
-            }
+            throttle_cleaner(node, bytes).await;
             more = left;
         }
+    }
+}
+
+/// Pauses after the cleaner has read and written `bytes`.
+pub(super) async fn throttle_cleaner(node: &Node, bytes: u64) {
+    let name = "log.cleaner.io.max.bytes.per.second";
+    let rate = dynamic_text(&node.config, &node.metadata.image(), name);
+    let pause = throttle_time(bytes, rate.parse().unwrap_or(f64::MAX));
+    if !pause.is_zero() {
+        tokio::time::sleep(pause).await;
     }
 }
 

@@ -293,7 +293,7 @@ impl Tier {
             Some(reader) if reader.manifest.is_empty() || reader.manifest.start >= local_start => {
                 History::Local
             }
-            Some(reader) => History::Archived(reader),
+            Some(reader) => History::Archived(reader.continued_by(partition.log.clone())),
             None if bugs::on(Bug::MissingChunkOutOfRange) => History::Local,
             None if self.is_known_local(&term, partition.log.partition(), local_start) => {
                 History::Local
@@ -324,6 +324,13 @@ impl Tier {
                 return Err(code);
             }
         }
+    }
+
+    /// The setting that keeps the leader from changing the partition's archive, if there is one.
+    pub fn paused_by(&self, partition: &Partition) -> Option<&'static str> {
+        let settings = self.settings(partition)?;
+        let is_disabled = settings.is_copy_disabled.then_some("remote.log.copy.disable");
+        settings.is_read_only.then_some("wellhead.tier.read.only").or(is_disabled)
     }
 
     /// Whether the leader's last use of the bucket has failed.

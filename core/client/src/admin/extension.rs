@@ -17,7 +17,7 @@ impl Admin {
     }
 }
 
-async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
+pub(crate) async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
     let connect = |call: AdminCall| async move {
         call.ensure_brokers().await?;
         call.bounded(call.cluster.connection(Target::Any, RequestClass::Control)).await

@@ -12,7 +12,7 @@ use wellhead_base::error::Cause;
 use wellhead_base::limits::THROTTLE_MAX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::{Address, Connection, NetError};
-use wellhead_wire::event_store::{APPEND_IF_API_KEY, READ_KEY_API_KEY};
+use wellhead_wire::event_store::{APPEND_IF_API_KEY, ERASURE_VERSION, READ_KEY_API_KEY};
 use wellhead_wire::headers::{decode_response, encode_request};
 use wellhead_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use wellhead_wire::{Api, ApiKey, Request};
@@ -46,14 +46,14 @@ impl BrokerApiVersions {
     /// The newest version that both sides serve, at most `max`.
     pub fn newest<R: Request>(&self, max: i16) -> Result<i16> {
         match R::API_KEY {
-            READ_KEY_API_KEY | APPEND_IF_API_KEY => self.only_version(R::API_KEY, R::NAME),
+            READ_KEY_API_KEY | APPEND_IF_API_KEY => self.newest_own(R::API_KEY, R::NAME, max),
             key => self.newest_of(key, max),
         }
     }
-    /// Wellhead's own APIs have version 0 only, and are not in Kafka's table.
-    fn only_version(&self, key: i16, name: &str) -> Result<i16> {
-        if self.supports(key) {
-            return Ok(0);
+    /// Wellhead's own APIs are not in Kafka's table, and keep all their versions.
+    fn newest_own(&self, key: i16, name: &str, max: i16) -> Result<i16> {
+        if let Some((.., high)) = self.apis.iter().find(|api| api.0 == key) {
+            return Ok(max.min(ERASURE_VERSION).min(*high).max(0));
         }
         Err(Error::new(Code::UNSUPPORTED_FEATURE, format!("the broker does not support {name}")))
     }

@@ -5,16 +5,16 @@
 //! - Success. The broker recognizes a duplicate, and returns the first result.
 //! - A conflict. The batch was no duplicate, and a delayed copy would meet the same conflict.
 
-use super::Shared;
 use super::producers::IdempotentProducer;
 use super::routing::{Call, KeyIndex, Layout, Leader, check_status};
 use super::version::{EventId, Position, Version};
+use super::{Shared, erase};
 use crate::cluster::{RequestClass, check_response};
 use bytes::Bytes;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_record::{BatchBuilder, BuilderOptions, partitioner::crc32};
-use wellhead_wire::event_store::{AppendIfRequest, Condition, KeyVersion};
+use wellhead_record::{BatchBuilder, BuilderOptions, ERASURE_HEADER, partitioner::crc32};
+use wellhead_wire::event_store::{AppendIfRequest, Condition, ERASURE_VERSION, KeyVersion};
 use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 
@@ -67,7 +67,8 @@ impl<'a> NewEvent<'a> {
 pub(super) struct Append {
     store: Arc<Shared>,
     key: Bytes,
-    expected: Expected,
+    /// None for an erasure.
+    expected: Option<Expected>,
     batch: Bytes,
     event_count: i32,
     /// Its offset is assigned at the commit.
@@ -94,7 +95,20 @@ impl Append {
         let batch = encode(&store, key, events)?;
         let (key, event_count) = (Bytes::copy_from_slice(key), events.len() as i32);
         let last_event = EventId::new(-1, events.last().and_then(|event| event.value));
-        Ok(Self { store, key, expected, batch, event_count, last_event, in_doubt: None })
+        Ok(Self {
+            store,
+            key,
+            expected: Some(expected),
+            batch,
+            event_count,
+            last_event,
+            in_doubt: None,
+        })
+    }
+
+    pub fn erasure(store: Arc<Shared>, key: &[u8]) -> Result<Self> {
+        let marker = NewEvent::default().headers(&[(ERASURE_HEADER, None)]);
+        Ok(Self { expected: None, ..Self::new(store, key, &[marker], Expected::Any)? })
     }
 
     pub async fn run(mut self, mut call: Call) -> Result<Version> {
@@ -105,6 +119,14 @@ impl Append {
                 let offset = searched.offset.saturating_sub(1);
                 let last_event = Some(EventId { offset, ..self.last_event });
                 Ok(Version::new([Position { searched, last_event }].into()))
+            }
+            Err(e) if self.in_doubt.is_some() && self.expected.is_none() => {
+                let topic = &store.router.topic;
+                let reason = format!("the key of topic {topic} may not be erased; repeat it: {e}");
+                Err(Error::new(Code::APPEND_OUTCOME_UNKNOWN, reason))
+            }
+            Err(e) if is_denial(e.code) && self.expected.is_none() => {
+                Err(erase::denial(&store.router.topic))
             }
             Err(e) if self.in_doubt.is_some() && e.code != Code::VERSION_CONFLICT => {
                 let reason = format!(
@@ -154,7 +176,14 @@ impl Append {
 
     fn condition(&self, layout: &Layout) -> Result<Condition> {
         let topic = &layout.topic;
-        let (code, reason) = match (&self.expected, layout.index) {
+        let Some(expected) = &self.expected else {
+            // Without an index, the marker would be produced as a plain tombstone.
+            return layout
+                .is_indexed()
+                .then_some(Condition::Erase)
+                .ok_or(Code::KEY_INDEX_DISABLED.into());
+        };
+        let (code, reason) = match (expected, layout.index) {
             (Expected::Any, _) => return Ok(Condition::Any),
             (Expected::New, KeyIndex::Partitioned(_)) => return Ok(Condition::New),
             (Expected::Version(version), KeyIndex::Partitioned(_)) => {
@@ -230,7 +259,11 @@ impl Append {
     }
 
     async fn append_if(&self, call: &Call, to: &Leader, condition: Condition) -> Result<Outcome> {
-        let version = match to.connection.versions.newest::<AppendIfRequest>(0) {
+        let version = match to.connection.versions.newest::<AppendIfRequest>(ERASURE_VERSION) {
+            Ok(version) if version < ERASURE_VERSION && condition == Condition::Erase => {
+                let reason = "erasing a key needs Wellhead 0.5 or later: upgrade the cluster";
+                return Ok(Outcome::Rejected(Error::new(Code::UNSUPPORTED_FEATURE, reason)));
+            }
             Ok(version) => version,
             Err(e) => return Ok(Outcome::Rejected(e)),
         };

@@ -8,7 +8,7 @@ use crate::consumer::RecordSet;
 use std::ops::Range;
 use std::time::Duration;
 use wellhead_base::{Code, Result};
-use wellhead_wire::event_store::{ReadKeyRequest, ReadKeyResponse};
+use wellhead_wire::event_store::{ERASURE_VERSION, ReadKeyRequest, ReadKeyResponse};
 
 /// Committed records of one key, in offset order. Not a stable interface.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ pub(super) async fn request(
     mut query: ReadKeyRequest,
 ) -> Result<(ReadKeyResponse, Vec<RecordSet>)> {
     let leader = call.connect(layout, query.partition, RequestClass::Fetch).await?;
-    let version = leader.connection.versions.newest::<ReadKeyRequest>(0)?;
+    let version = leader.connection.versions.newest::<ReadKeyRequest>(ERASURE_VERSION)?;
     (query.topic, query.timeout_ms) = (call.router.topic.clone(), call.broker_timeout_ms());
     let response = call.request(&leader, version, &query).await?;
     check_status(&response.status)?;

@@ -179,6 +179,9 @@ impl Cursor {
         } else if page.log_start_offset > self.remaining.start {
             self.complete_from = Some(page.log_start_offset);
         }
+        if let Some(marker) = page.erased_at {
+            self.events.retain(|event| event.offset > marker);
+        }
         let events = events_of(&sets, key);
         if self.last.is_some() {
             events.into_iter().rev().for_each(|event| self.events.push_front(event));

@@ -98,15 +98,17 @@ pub(super) struct Boundary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BatchStamp {
     pub leader_epoch: i32,
-    /// 0 if compaction has rewritten the batch.
+    /// 0 if compaction or an erasure has rewritten the batch.
     pub crc: u32,
+    pub is_redacted: bool,
 }
 
 impl BatchStamp {
     pub(crate) fn new(header: &BatchHeader, crc: u32) -> Self {
         let is_original = header.record_count - 1 == header.last_offset_delta
             && header.attributes & ATTR_DELETE_HORIZON == 0;
-        Self { leader_epoch: header.leader_epoch, crc: if is_original { crc } else { 0 } }
+        let (crc, is_redacted) = (if is_original { crc } else { 0 }, header.is_redacted());
+        Self { leader_epoch: header.leader_epoch, crc, is_redacted }
     }
 }
 

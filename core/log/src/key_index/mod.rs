@@ -12,7 +12,7 @@
 //! | Disabling it | The files are deleted. |
 //! | Crash | The batches of the lost tables and of torn runs are indexed again. |
 //! | Truncation, crash recovery | Runs beyond the new end are removed durably before the next append. Only committed runs are merged into a new file, so a failover keeps the earlier ones. |
-//! | Retention, compaction, repair, salvage | The file is deleted with its segment, and a replacement is indexed again. |
+//! | Retention, compaction, erasure, repair, salvage | The file is deleted with its segment, and a replacement is indexed again. |
 //! | Move to another log directory | Each file is copied once, and the destination indexes the rest. |
 //! | Kafka or an earlier release changed the log | They ignore the files. Runs whose end boundary no longer matches are dropped, and files without a segment are deleted. |
 //! | Damaged block | That run and the segment's later ones are rebuilt, with a warning. |

@@ -26,8 +26,12 @@ pub enum Expected {
     /// The key has no record at or after this offset. It is stale once the log starts later, so
     /// that a caller who has searched the earlier records elsewhere misses none.
     AbsentFrom(i64),
+    /// The same, except that erased records and their markers do not count.
+    NewFrom(i64),
     /// The key has no record at or after the version's offset.
     Version(KeyVersion),
+    /// Any state. The batch becomes a marker, which erases the key's earlier records.
+    Erase,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,12 +75,16 @@ impl PartitionLog {
     ) -> Result<AppendIfOutcome, AppendError> {
         self.folder.writable()?;
         let config = self.config();
-        // `prepare` marks the batch with LogAppendTime, which it would reject the next time.
-        let mut copy = config.log_append_time.then(|| batch.to_vec());
+        // `prepare` would reject the attributes of LogAppendTime or a marker the next time.
+        let erases = condition.expected == Expected::Erase;
+        let mut copy = (config.log_append_time || erases).then(|| batch.to_vec());
         let batch = copy.as_deref_mut().unwrap_or(batch);
         let mut prepared = append::prepare(batch, &info, &config)?;
         let mut replaced = prepared.replaced.take();
         let bytes = replaced.as_deref_mut().unwrap_or(batch);
+        if erases {
+            append::mark_erasure(bytes, &mut prepared)?;
+        }
         let batch_crc = append::check_single_key(bytes, condition.key)?.crc();
         if let Some(placement) = config.key_placement {
             append::check_placement(bytes, placement, self.partition())?;
@@ -119,7 +127,7 @@ impl PartitionLog {
                 SequenceCheck::Duplicate { .. }
             );
             if is_duplicate && !faults::on(Bug::ConditionBeforeDuplicate)
-                || condition.expected == Expected::Any
+                || matches!(condition.expected, Expected::Any | Expected::Erase)
             {
                 return Ok(ControlFlow::Continue(log));
             }
@@ -147,13 +155,25 @@ impl PartitionLog {
         snapshot: &KeySnapshot,
         condition: AppendCondition<'_>,
     ) -> Result<Rejection, LogError> {
+        // A new leader's predecessor may have committed this marker.
+        let marker = snapshot.view.pending_erasures.marker_of(condition.key);
+        if let Some(offset) = marker.filter(|offset| *offset >= snapshot.view.hw.offset)
+            && matches!(condition.expected, Expected::NewFrom(_))
+        {
+            return Ok(Some(AppendIfOutcome::Pending { offset, in_transaction: false }));
+        }
+
         match condition.expected {
-            Expected::Any => Ok(None),
-            Expected::AbsentFrom(offset) if offset < snapshot.view.log_start => {
+            Expected::Any | Expected::Erase => Ok(None),
+            Expected::AbsentFrom(offset) | Expected::NewFrom(offset)
+                if offset < snapshot.view.log_start =>
+            {
                 let log_start = snapshot.view.log_start;
                 Ok(Some(AppendIfOutcome::Stale(StaleVersion::BelowLogStart { log_start })))
             }
-            Expected::AbsentFrom(offset) => self.find_conflict(snapshot, condition, offset),
+            Expected::AbsentFrom(offset) | Expected::NewFrom(offset) => {
+                self.find_conflict(snapshot, condition, offset)
+            }
             Expected::Version(KeyVersion { offset: 0, .. })
                 if faults::on(Bug::OffsetZeroUnconditional) =>
             {
@@ -191,16 +211,18 @@ impl PartitionLog {
     fn find_conflict(
         &self,
         snapshot: &KeySnapshot,
-        AppendCondition { key, max_examined_bytes, .. }: AppendCondition<'_>,
+        AppendCondition { key, expected, max_examined_bytes }: AppendCondition<'_>,
         from: i64,
     ) -> Result<Rejection, LogError> {
-        let view = &snapshot.view;
+        let (view, is_new) = (&snapshot.view, matches!(expected, Expected::NewFrom(_)));
+        let from = from.max(view.erasures().marker_of(key).filter(|_| is_new).unwrap_or(0));
         let end = if faults::on(Bug::ConditionStopsAtWatermark) { view.hw } else { view.end };
         let offsets = from.max(view.log_start).min(end.offset)..end.offset;
         let search = KeySearch { key, offsets, direction: Direction::Forward, max_examined_bytes };
         let mut outcome = AppendIfOutcome::Incomplete;
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
-            if snapshot.is_aborted(header) {
+            let is_erasure = header.is_erasure() && record.offset < view.hw.offset;
+            if snapshot.is_aborted(header) || is_new && is_erasure {
                 return ControlFlow::Continue(());
             }
             let (offset, in_transaction) = (record.offset, snapshot.is_undecided(header));

@@ -4,27 +4,22 @@
 //! its sequence. Aborted records are removed and supersede nothing. A transaction marker expires
 //! like a tombstone once its transaction has no batches left.
 //!
-//! Only sealed, stable and durable segments are compacted. A group of them is written to
-//! `.log.cleaned`, synced, and renamed to `.log.swap`, which is the commit point. After a crash,
-//! [`crate::state::load`] completes the swap. The recovery point is checkpointed first, so recovery
-//! never scans a compacted segment. Keys that do not fit the bounded map wait for the next run.
+//! Only sealed, stable and durable segments are compacted, by [`super::rewrite`]. Keys that do not
+//! fit the bounded map wait for the next run. Erasure markers are never removed.
 
 use super::PartitionLog;
 use super::compact_producers::ProducerRetention;
+use super::rewrite::{CleanedBatch, VerifiedBatches, groups};
 use crate::append::options_of;
-use crate::batch::{BatchHeader, CrcScan, HeaderScan, ScanError};
+use crate::batch::BatchHeader;
 use crate::config::LogConfig;
 use crate::error::LogError;
-use crate::partition_dir::PartitionDir;
-use crate::segment::{IndexEntries, Segment, SegmentTimestamps, file_name};
-use crate::state::load::install_swap;
-use crate::txn_index::AbortedTxn;
+use crate::segment::{Segment, SegmentTimestamps};
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use wellhead_base::bugs::{self, Bug};
-use wellhead_base::env::{DiskFile, OpenMode};
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_record::{
     BatchBuilder, BatchError, BatchRef, BuilderOptions, Codec, set_max_timestamp,
@@ -46,8 +41,6 @@ pub struct CompactionStats {
 
 /// The size of one key in the map, including its share of free slots.
 const ENTRY_BYTES: usize = 64;
-/// Output is written in pieces of about this size.
-const WRITE_BYTES: usize = 1 << 20;
 
 /// The last offset of each key (Kafka's `OffsetMap`). Keys are stored as 128-bit randomly keyed
 /// hashes, so collisions are negligible and cannot be crafted.
@@ -108,9 +101,7 @@ impl PartitionLog {
             return Ok(CompactionStats::default());
         };
 
-        self.flush_to(plan.end)?;
-        self.take_durable_snapshot()?;
-        self.dir.checkpoint()?;
+        self.prepare_rewrite(plan.end)?;
         let last_records = self.log()?.producers().last_records();
         let mut producers = ProducerRetention::new(last_records, &self.snapshot_view()?.segments);
         let map = KeyOffsetMap { keep_tombstones_from, ..self.map_keys(&plan, &producers)? };
@@ -307,235 +298,38 @@ impl PartitionLog {
         now_ms: i64,
         done: &mut CompactionStats,
     ) -> Result<u64, LogError> {
-        let disk = &*self.folder.store.disk;
-        let base = group[0].base;
-        let path = self.path().join(file_name(base, "log.cleaned"));
-        let io = |e| LogError::io("writing", &path, e);
-        let file = disk.open(&path, OpenMode::Create).map_err(io)?;
-        file.set_len(0).map_err(io)?;
-        let mut out = CleanedSegmentWriter {
-            file: &*file,
-            at: 0,
-            buf: Vec::new(),
-            entries: IndexEntries::new(config.index_interval_bytes),
-        };
-
-        let (mut removed, mut changed) = (0, false);
-        let mut scratch = Vec::new();
-        for s in group {
-            let input = s.log.open()?;
-            let mut batches = VerifiedBatches::new(&self.folder, s, &*input);
-            while let Some((pos, h)) = batches.next()? {
-                let Some(batch) = batches.intact(pos, &h) else {
-                    producers.saw_corruption = true;
-                    out.put(&batches.raw(pos, &h)?);
-                    continue;
-                };
-
-                let mut keyless = 0;
-                let cleaned = clean_batch(
-                    (&h, &batch),
-                    map,
-                    producers,
-                    now_ms,
-                    config.delete_retention_ms,
-                    &mut scratch,
-                    &mut keyless,
-                );
-                let cleaned = cleaned.unwrap_or_else(|e| {
-                    // Keep the unreadable batch for manual recovery.
-                    drop(self.folder.damaged_at(h.base_offset, s.bad_batch(pos, e)));
-                    keyless = 0;
-                    CleanedBatch::Same
-                });
-
-                done.keyless_removed += keyless;
-                changed |= !matches!(cleaned, CleanedBatch::Same);
-                match cleaned {
-                    CleanedBatch::Same => out.put(batch.bytes()),
-                    CleanedBatch::Gone => removed += h.record_count as u64,
-                    CleanedBatch::Rewritten(bytes, kept) => {
-                        removed += h.record_count as u64 - kept;
-                        out.put(&bytes);
-                    }
+        let (mut removed, mut scratch) = (0, Vec::new());
+        let copy = self.write_cleaned(group, config, &mut |h, batch| {
+            let Some(batch) = batch else {
+                producers.saw_corruption = true;
+                return Ok(CleanedBatch::Same);
+            };
+            let (retention_ms, mut keyless) = (config.delete_retention_ms, 0);
+            let cleaned = clean_batch(
+                (h, batch),
+                map,
+                producers,
+                now_ms,
+                retention_ms,
+                &mut scratch,
+                &mut keyless,
+            )?;
+            done.keyless_removed += keyless;
+            removed += match &cleaned {
+                CleanedBatch::Same => 0,
+                CleanedBatch::Gone => h.record_count as u64,
+                CleanedBatch::Rewritten(bytes) => {
+                    (h.record_count - BatchRef::parse(bytes)?.record_count()) as u64
                 }
-                if out.buf.len() >= WRITE_BYTES {
-                    out.flush().map_err(io)?;
-                }
-            }
-            done.bytes_before += s.size();
-        }
+            };
+            Ok(cleaned)
+        })?;
 
-        out.flush().map_err(io)?;
-        let (bytes_after, mut entries) = (out.at, out.entries);
-        done.bytes_after += bytes_after;
-        if group.len() == 1 && !changed {
-            drop(file);
-            crate::files::remove_if_exists(disk, &path)?;
-            return Ok(0);
-        }
-
-        entries.seal();
-        file.sync_data()
-            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", &path, e)))?;
-        drop(file);
-        self.swap(group, entries, producers.index_of(group), now_ms)?;
+        done.bytes_before += group.iter().map(|s| s.size()).sum::<u64>();
+        done.bytes_after += copy.bytes;
+        self.swap(group, copy, producers.index_of(group), now_ms)?;
         Ok(removed)
     }
-
-    /// Puts `<base>.log.cleaned` in the place of the group.
-    fn swap(
-        &self,
-        group: &[Arc<Segment>],
-        entries: IndexEntries,
-        aborted: Vec<AbortedTxn>,
-        now_ms: i64,
-    ) -> Result<(), LogError> {
-        let disk = &*self.folder.store.disk;
-        let base = group[0].base;
-        let mut log = self.log()?;
-        self.invalidate_journal(true)?;
-
-        let (from, to) = (
-            self.path().join(file_name(base, "log.cleaned")),
-            self.path().join(file_name(base, "log.swap")),
-        );
-        if bugs::on(Bug::SwapOutOfOrder) {
-            for s in group {
-                s.retire();
-                crate::files::remove_if_exists(disk, s.log.path())?;
-            }
-        }
-        disk.rename(&from, &to).map_err(|e| LogError::io("renaming", &from, e))?;
-        disk.sync_dir(self.path())
-            .map_err(|e| self.folder.store.go_offline(&LogError::io("syncing", self.path(), e)))?;
-
-        for s in group {
-            s.retire();
-        }
-        let replaced: Vec<i64> = group[1..].iter().map(|s| s.base).collect();
-        let segment = install_swap(&self.folder, base, &replaced)
-            .and_then(|()| Segment::existing(&self.folder.store.pool, self.path(), base, now_ms))
-            // A half-done swap fails the partition; the next start completes it.
-            .map_err(|e| self.folder.fail(e))?;
-
-        segment.install_indexes(disk, entries);
-        segment.aborted.install(disk, aborted, &[]);
-        log.snapshot_outdated |= group.iter().any(|s| !s.aborted.entries().is_empty());
-        if self.folder.store.options.mmap_indexes {
-            segment.index.map_sealed();
-            segment.time.map_sealed();
-        }
-
-        self.syncer.swap(group, segment);
-        drop(log);
-        Ok(())
-    }
-}
-
-/// Runs of segments that fit into one.
-fn groups<'s>(segments: &'s [Arc<Segment>], config: &LogConfig) -> Vec<&'s [Arc<Segment>]> {
-    let mut out = Vec::new();
-    let mut from = 0;
-    for i in 1..=segments.len() {
-        let fits = i < segments.len() && {
-            let run = &segments[from..=i];
-            // The end of the run's last segment is not known here; its base and a whole segment's
-            // offsets are far enough away.
-            run.iter().map(|s| s.size()).sum::<u64>() <= config.segment_bytes
-                && run.iter().map(|s| s.index.len().unwrap_or(usize::MAX / 1024)).sum::<usize>()
-                    as u64
-                    * 12
-                    <= config.segment_index_bytes
-                && segments.get(i + 1).map_or(segments[i].base, |n| n.base) - segments[from].base
-                    <= i64::from(i32::MAX) / 2
-        };
-        if !fits {
-            out.push(&segments[from..i]);
-            from = i;
-        }
-    }
-    out
-}
-
-/// Iterates a segment's batches and verifies their CRCs. A corrupt batch between valid headers is
-/// reported, and iteration continues.
-struct VerifiedBatches<'a> {
-    folder: &'a PartitionDir,
-    segment: &'a Segment,
-    file: &'a dyn DiskFile,
-    scan: CrcScan<'a>,
-    /// Where the batch that was given last is damaged.
-    damaged: Option<u64>,
-}
-impl<'a> VerifiedBatches<'a> {
-    fn new(folder: &'a PartitionDir, segment: &'a Segment, file: &'a dyn DiskFile) -> Self {
-        Self { folder, segment, file, scan: CrcScan::new(file, 0, segment.size()), damaged: None }
-    }
-
-    /// The next batch, valid or not. Returns `Corrupt` if its end cannot be determined.
-    fn next(&mut self) -> Result<Option<(u64, BatchHeader)>, LogError> {
-        self.damaged = None;
-        let s = self.segment;
-        let pos = match self.scan.next(s.base) {
-            Ok(found) => return Ok(found),
-            Err(ScanError::Io(e)) => return Err(LogError::io("reading", s.log.path(), e)),
-            Err(ScanError::Corrupt(pos)) => pos,
-        };
-        let mut headers = HeaderScan::new(self.file, pos, s.size(), s.base);
-        let found = headers.next();
-        let (Ok(Some((_, h))), Ok(_)) = (found, headers.next()) else {
-            let e = LogError::corrupt(s.log.path(), format!("expected a batch at position {pos}"));
-            return Err(self.folder.damaged_in(s, e));
-        };
-        let e = LogError::corrupt(
-            s.log.path(),
-            format!("the checksum of the batch at position {pos} is wrong"),
-        );
-        drop(self.folder.damaged_at(h.base_offset, e));
-        self.scan = CrcScan::new(self.file, pos + h.len, s.size());
-        self.damaged = Some(pos);
-        Ok(Some((pos, h)))
-    }
-    /// The batch that `next` gave, unless it is damaged.
-    fn intact(&self, pos: u64, h: &BatchHeader) -> Option<BatchRef<'_>> {
-        if self.damaged == Some(pos) { None } else { BatchRef::parse(self.scan.batch(pos, h)).ok() }
-    }
-    /// The bytes of a damaged one.
-    fn raw(&self, pos: u64, h: &BatchHeader) -> Result<Vec<u8>, LogError> {
-        let mut bytes = vec![0; h.len as usize];
-        self.file
-            .read_exact_at(&mut bytes, pos)
-            .map_err(|e| LogError::io("reading", self.segment.log.path(), e))?;
-        Ok(bytes)
-    }
-}
-
-struct CleanedSegmentWriter<'a> {
-    file: &'a dyn DiskFile,
-    at: u64,
-    buf: Vec<u8>,
-    entries: IndexEntries,
-}
-impl CleanedSegmentWriter<'_> {
-    fn put(&mut self, batch: &[u8]) {
-        let h = BatchHeader::parse(batch).expect("a batch that was read or built here");
-        self.entries.add_batch(self.at + self.buf.len() as u64, &h);
-        self.buf.extend_from_slice(batch);
-    }
-    fn flush(&mut self) -> std::io::Result<()> {
-        self.file.write_all_at(&self.buf, self.at)?;
-        self.at += self.buf.len() as u64;
-        self.buf.clear();
-        Ok(())
-    }
-}
-
-enum CleanedBatch {
-    Same,
-    Gone,
-    /// With the number of records that stayed.
-    Rewritten(Vec<u8>, u64),
 }
 
 fn clean_batch(
@@ -551,7 +345,8 @@ fn clean_batch(
         producers.observe(h) || h.is_marker() && bugs::on(Bug::MarkerExpiresEarly);
     // Readers need the run's last batch to reach its end (KAFKA-17076).
     let needed = producers.is_last_of_producer(h) || h.next_offset() == map.end;
-    if h.base_offset >= map.end || h.is_control() && (needed || !obsolete_marker) {
+    if h.base_offset >= map.end || h.is_erasure() || h.is_control() && (needed || !obsolete_marker)
+    {
         return Ok(CleanedBatch::Same);
     }
 
@@ -619,5 +414,5 @@ fn clean_batch(
         // The empty batch preserves its producer's last timestamp.
         set_max_timestamp(&mut bytes, batch.timestamp_type(), batch.max_timestamp());
     }
-    Ok(CleanedBatch::Rewritten(bytes, kept))
+    Ok(CleanedBatch::Rewritten(bytes))
 }

@@ -3,7 +3,7 @@
 //! A version's condition is that the key has no record at or after its offset, so the records of
 //! plain producers count too. The leader epoch of the preceding batch reveals an unclean election,
 //! and its CRC a restored log that has reused the epoch and offset. The CRC is not compared once
-//! compaction or retention has rewritten or removed its batch.
+//! compaction, an erasure or retention has rewritten or removed its batch.
 
 use super::PartitionLog;
 use crate::batch::HeaderScan;
@@ -30,6 +30,7 @@ pub enum StaleVersion {
     BeyondLogEnd { log_end: i64 },
     Diverged,
     Compacted,
+    Erased,
 }
 
 impl fmt::Display for StaleVersion {
@@ -45,6 +46,7 @@ impl fmt::Display for StaleVersion {
             Self::Compacted => f.write_str(
                 "the key has no record, and compaction may have removed a later tombstone",
             ),
+            Self::Erased => f.write_str("the key was erased after the version"),
             Self::Diverged => f.write_str(
                 "the log has different records before the version: it was restored or truncated",
             ),
@@ -80,7 +82,7 @@ impl PartitionLog {
                 leader_epoch >= 0 && stamp.leader_epoch != leader_epoch
                     || batch_crc != 0
                         && stamp.crc != batch_crc
-                        && (stamp.crc != 0 || !is_compacted())
+                        && (stamp.crc != 0 || !stamp.is_redacted && !is_compacted())
             }
             None => leader_epoch >= 0 && self.epoch_of(offset - 1) > leader_epoch,
         };

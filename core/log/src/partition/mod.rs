@@ -11,6 +11,7 @@
 pub(crate) mod append_if;
 pub(crate) mod compact;
 mod compact_producers;
+mod erase;
 mod first_offset;
 mod freeze;
 mod index_keys;
@@ -20,6 +21,7 @@ pub(crate) mod read_key;
 pub(crate) mod repair;
 mod replica;
 pub(crate) mod retain;
+mod rewrite;
 pub(crate) mod scrub;
 mod trim;
 mod warn_once;
@@ -27,6 +29,7 @@ mod warn_once;
 use crate::append::{self, AppendInfo, AppendResult};
 use crate::config::LogConfig;
 use crate::epochs::EpochEnd;
+use crate::erasure::Erasures;
 use crate::error::{AppendError, LogError};
 use crate::offset_checkpoints::CheckpointEntry;
 use crate::partition_dir::PartitionDir;
@@ -37,6 +40,7 @@ use crate::state::{LogState, load};
 use crate::sync::{OnAdvance, Syncer};
 use crate::view::{LogOffsets, LogView};
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
@@ -47,6 +51,8 @@ use wellhead_base::TopicId;
 pub(crate) trait Directory: Send + Sync {
     /// Voids the partition's journal entries. With `sync`, syncs its segments first.
     fn invalidate_journal(&self, partition: &Arc<Syncer>, sync: bool) -> Result<(), LogError>;
+    /// Syncs all journaled data in its segments, and removes its bytes from the journal.
+    fn wipe_journal(&self) -> Result<(), LogError>;
     /// Syncs the partition's files on this thread, which may hold its state lock.
     fn sync_now(&self, partition: &Arc<Syncer>) -> Result<(), LogError>;
     /// Runs one group commit, where there is no commit thread.
@@ -79,6 +85,8 @@ pub struct PartitionLog {
     /// Where the log starts while it has no segment. Written under `state`.
     first_offset: AtomicI64,
     future_timestamp_warnings: WarnOnce,
+    /// The last result of [`Self::erasures_from`], and the offsets that it has scanned.
+    scanned_erasures: Mutex<(Range<i64>, Erasures)>,
     /// Passed to the directory on deletion.
     this: Weak<PartitionLog>,
 }
@@ -101,6 +109,7 @@ impl PartitionLog {
             loaded: AtomicBool::new(false),
             first_offset: AtomicI64::new(0),
             future_timestamp_warnings: WarnOnce::default(),
+            scanned_erasures: Mutex::default(),
             this: this.clone(),
         })
     }
@@ -374,6 +383,7 @@ impl PartitionLog {
             self.dir.sync_now(&self.syncer)?;
         }
         self.syncer.freeze(offset);
+        *self.scanned_erasures.lock() = Default::default();
         log.truncate(&self.syncer, &view, offset).map_err(|e| self.folder.fail(e))
     }
 

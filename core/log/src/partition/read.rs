@@ -17,7 +17,7 @@ const SKIPPED_BATCHES_MAX: usize = 256;
 impl PartitionLog {
     /// Whole batches from the one that holds `offset`, as file ranges, up to `max_bytes`. With
     /// `min_one` the first batch comes whatever its size. Empty at the end of what `up_to` allows.
-    /// No record bytes are read.
+    /// No record bytes are read, unless a pending erasure may concern them.
     pub fn read(
         &self,
         offset: i64,
@@ -36,7 +36,8 @@ impl PartitionLog {
                     log_end: view.end.offset,
                 });
             }
-            match self.reader.read(&view, offset, max_bytes as u64, up_to, min_one) {
+            let slice = self.reader.read(&view, offset, max_bytes as u64, up_to, min_one);
+            match slice.and_then(|slice| slice.redacted(&view.erasures())) {
                 Ok(slice) => return Ok(slice),
                 Err(e) if view.has_retired_segment() => last = e,
                 Err(e) => return Err(self.folder.damaged_at(offset, e).into()),

@@ -37,6 +37,10 @@ pub struct KeyPage {
     pub version: KeyVersion,
     pub log_start: i64,
     pub high_watermark: i64,
+    /// The last erasure marker that this page knows of. Earlier pages are void below it.
+    pub erased_at: Option<i64>,
+    /// The page ends at this record of an open transaction, although a committed one follows it.
+    pub blocked_at: Option<i64>,
 }
 
 /// A view with the state of its transactions.
@@ -62,8 +66,9 @@ impl KeySnapshot {
 }
 
 impl PartitionLog {
-    /// Reads a key's records, without aborted ones, up to the high watermark or the key's first
-    /// record in an open transaction. Scans whatever is not indexed. Blocks on the disk.
+    /// Reads a key's records, without aborted and erased ones, up to the high watermark or the
+    /// key's first record in an open transaction. Scans whatever is not indexed. Blocks on the
+    /// disk.
     pub fn read_key(&self, read: &KeyRead<'_>) -> Result<KeyPage, LogError> {
         self.with_key_snapshot(&|snapshot| self.read_key_page(snapshot, read))
     }
@@ -74,8 +79,9 @@ impl PartitionLog {
         read: &KeyRead<'_>,
     ) -> Result<KeyPage, LogError> {
         let (view, &KeyRead { key, max_examined_bytes, .. }) = (&snapshot.view, read);
-        let mut end = read.offsets.end.min(view.hw.offset).max(view.log_start);
-        let start = read.offsets.start.clamp(view.log_start, end);
+        let limit = read.offsets.end.min(view.hw.offset).max(view.log_start);
+        let (mut end, mut erased_at) = (limit, view.erasures().marker_of(key));
+        let start = read.offsets.start.max(erased_at.unwrap_or(0)).clamp(view.log_start, end);
         let direction = if read.last.is_some() { Direction::Backward } else { Direction::Forward };
         if direction == Direction::Backward {
             end = self.decided_end(snapshot, key, start..end)?;
@@ -83,9 +89,13 @@ impl PartitionLog {
 
         let search = KeySearch { key, offsets: start..end, direction, max_examined_bytes };
         let (mut batches, mut bytes, mut is_complete) = (Vec::new(), 0, false);
+        let mut undecided_at = (end < limit).then_some(end);
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
             if snapshot.is_undecided(header) {
-                (end, is_complete) = (record.offset, true);
+                (end, undecided_at, is_complete) = (record.offset, Some(record.offset), true);
+            } else if header.is_erasure() {
+                erased_at = erased_at.max(Some(record.offset));
+                is_complete = direction == Direction::Backward;
             } else if !snapshot.is_aborted(header) && read.last != Some(0) {
                 let batch =
                     single_record_batch(header.leader_epoch, header.meta().timestamp_type, record);
@@ -104,7 +114,11 @@ impl PartitionLog {
             Direction::Forward => end = remaining.as_ref().map_or(end, |offsets| offsets.start),
             Direction::Backward => batches.reverse(),
         }
+        let is_blocked = |offset| self.has_committed_record(snapshot, key, offset..limit);
+        let is_blocked = undecided_at.map_or(Ok(false), is_blocked)?;
         Ok(KeyPage {
+            erased_at,
+            blocked_at: undecided_at.filter(|_| is_blocked),
             records: batches.len(),
             batches: batches.concat(),
             remaining,
@@ -135,6 +149,22 @@ impl PartitionLog {
             })?;
         }
         Ok(end)
+    }
+
+    fn has_committed_record(
+        &self,
+        snapshot: &KeySnapshot,
+        key: &[u8],
+        offsets: Range<i64>,
+    ) -> Result<bool, LogError> {
+        let direction = Direction::Forward;
+        let search = KeySearch { key, offsets, direction, max_examined_bytes: u64::MAX };
+        let remaining =
+            search.run(&self.folder, &self.reader, &snapshot.view, &mut |header, _| {
+                let is_visible = !snapshot.is_undecided(header) && !snapshot.is_aborted(header);
+                if is_visible { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+        Ok(!remaining.is_empty())
     }
 
     /// Repeats `read` if a segment was replaced meanwhile. That voids even a successful result,

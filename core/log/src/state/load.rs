@@ -119,8 +119,10 @@ pub(crate) fn load(p: &PartitionDir) -> Result<(LogState, LogView, i64), LogErro
     let active = segments.last().expect("at least one");
     maintenance::trim(SegmentIndex { folder: p, segment: active })?;
     let at = LogPos { offset: end, segment: active.base, pos: active.size() };
+    let pending_erasures = log.load_erasures(p, &segments)?;
     let (segments, first_unstable) = (Arc::new(segments), log.producers.first_open_offset());
-    Ok((log, LogView { segments, log_start, first_unstable, hw: at, end: at }, end))
+    let view = LogView { segments, log_start, first_unstable, hw: at, end: at, pending_erasures };
+    Ok((log, view, end))
 }
 
 /// Applies the marker files of missing records and of a move to another log directory.

@@ -5,6 +5,7 @@
 //! the fence can neither append nor truncate.
 
 mod derived;
+mod erasures;
 pub(crate) mod load;
 mod load_producers;
 mod roll;
@@ -12,6 +13,7 @@ mod truncate;
 mod write;
 
 use crate::epochs::LeaderEpochCache;
+use crate::erasure::ErasureFile;
 use crate::error::AppendError;
 use crate::producers::{ProducerStateManager, VerificationGuard};
 use crate::segment::Segment;
@@ -43,6 +45,7 @@ pub(crate) struct LogState {
     pub(crate) snapshot_outdated: bool,
     /// Dropped segments whose files could not be removed yet, in offset order.
     leftovers: Vec<Arc<Segment>>,
+    erasure_file: ErasureFile,
 }
 
 impl LogState {

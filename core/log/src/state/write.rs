@@ -57,6 +57,10 @@ impl LogState {
             // to the previous segment and overlap the new file's base offset.
             syncer.begin_segment(list, segment.base);
         }
+        let has_erasure = prepared.batches.iter().any(|b| b.header.is_erasure());
+        let erasures = has_erasure.then(|| self.prepare_erasures(syncer, bytes, next));
+        let erasures = erasures.transpose().map_err(|e| append_error(e, info.origin))?;
+
         let at = segment.size();
         syncer.will_write();
         let mut attempt = || write(syncer, &segment, bytes, at);
@@ -84,6 +88,9 @@ impl LogState {
         segment.set_size(pos);
         segment.set_written(info.now_ms);
         self.end = next;
+        if let Some(pending) = erasures {
+            syncer.set_pending_erasures(pending);
+        }
 
         let written = SegmentWrite {
             segment: &segment,

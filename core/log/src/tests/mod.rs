@@ -9,6 +9,7 @@ mod crash;
 mod directory;
 mod disk_full;
 mod drive_flush;
+mod erasure;
 mod faults;
 mod format;
 mod journal;

@@ -24,6 +24,7 @@ mod compaction;
 mod compile;
 mod crash_marker;
 mod dead_letters;
+mod derived;
 mod disk_account;
 mod drops;
 mod freshness;
@@ -73,6 +74,7 @@ use std::time::Duration;
 use view::Views;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Caller, Extension, Host, Identity, Kind, Metric, Operation};
+use wellhead_client::event_store::Derived;
 use wellhead_client::{Producer, ProducerRecord};
 use wellhead_session::stored::response;
 use wellhead_streams::registry::Registry;
@@ -96,9 +98,12 @@ impl Extension for QueryServer {
 
     fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>> {
         match caller {
-            Caller::Client(identity) => {
-                response::serve(body, &|request| self.serve_client(identity, request))
-            }
+            Caller::Client(identity) => match Derived::requested_topic(body) {
+                Some(topic) => {
+                    Ok(derived::of_topic(&Session::open(&self.node, identity)?, topic)?.encode())
+                }
+                None => response::serve(body, &|request| self.serve_client(identity, request)),
+            },
             Caller::Node(node) => self.serve_node(*node, decode(body)?),
         }
     }

@@ -15,7 +15,7 @@ use wellhead_streams::run::admin::Applications;
 
 const NAMES_MAX: usize = 5;
 /// A streams application has its offsets in this topic too, where they do not expire.
-const COMMITS_SUFFIX: &str = "-streams-commits";
+pub(super) const COMMITS_SUFFIX: &str = "-streams-commits";
 
 /// Refuses an unasked refill of a topic with such readers. Returns a warning for a requested one.
 pub fn check_refill(session: &Session<'_>, writers: &[&Impact]) -> Result<Option<String>, Refusal> {

@@ -16,6 +16,7 @@
 //!
 //! Apache Kafka has no digests, so its topics are neither cached nor skipped. Nor are the chunks of
 //! a tiered topic below the log's start. If those include the first 32, none of its chunks are.
+//! A topic with a key index is never written to the cache.
 
 mod entry;
 mod fill;

@@ -12,8 +12,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use wellhead_base::TopicId;
+use wellhead_client::TopicPartition;
 use wellhead_client::admin::RangeDigest;
 use wellhead_streams::plan::SourceKind;
+use wellhead_streams::run::selection::has_key_index;
 
 /// Entries of other releases are never read. Within a release, increase the number when the file
 /// format or a decoder's output changes.
@@ -89,6 +91,12 @@ impl CachedScan {
             || topic.is_selective(cluster, parts)
         {
             return None;
+        }
+
+        // An erasure could not reach the files, so an event store has only summaries in memory.
+        let tp = TopicPartition::new(&*source.topic, parts.first().map_or(0, |p| p.partition));
+        if cache.is_some() && has_key_index(&cluster.admin, &tp, cluster.timeout) {
+            return Self::plan(None, cluster, topic, (topic_id, parts), projection);
         }
 
         let mut stored: HashMap<_, Vec<_>> = HashMap::new();

@@ -52,7 +52,11 @@ const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
     ("SKIP", "it needs `wellhead sql --server`; otherwise set the property dead.letter.skip"),
     ("REPLAY", "it needs `wellhead sql --server`; otherwise set the property dead.letter.replay"),
     ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
-    ("DELETE", "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...)"),
+    (
+        "DELETE",
+        "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...), or \
+         remove an event store's key with its method erase",
+    ),
     ("MERGE", "INSERT into a table replaces the row with the same key"),
     (
         "TRUNCATE",

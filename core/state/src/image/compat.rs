@@ -30,6 +30,9 @@ pub(super) const TIER_LEVEL: i16 = 4;
 /// The level of `wellhead.version` whose nodes know the dialect `postgres` and clock filters.
 const POSTGRES_LEVEL: i16 = 5;
 
+/// The level of `wellhead.version` whose nodes remove erased records.
+const ERASURE_LEVEL: i16 = 5;
+
 /// Tells clients that they may use protocol v2 (KIP-890).
 pub(super) const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
 
@@ -84,6 +87,19 @@ impl MetadataImage {
         };
         let message = format!(
             "Key indexes need Wellhead 0.4 or later on all nodes: upgrade or remove node {}",
+            node.id
+        );
+        Err(api_error(Code::UNSUPPORTED_VERSION, message))
+    }
+
+    /// Fails unless every node that can become a replica removes erased records.
+    pub fn check_erasure_supported(&self) -> Result<(), Error> {
+        let Some(node) = self.nodes().find(|b| !b.supports(WELLHEAD_VERSION.0, ERASURE_LEVEL))
+        else {
+            return self.check_finalized("Erasures", ERASURE_LEVEL);
+        };
+        let message = format!(
+            "Erasures need Wellhead 0.5 or later on all nodes: upgrade or remove node {}",
             node.id
         );
         Err(api_error(Code::UNSUPPORTED_VERSION, message))

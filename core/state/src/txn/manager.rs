@@ -174,6 +174,10 @@ impl<T> TransactionManager<T> {
             {
                 return self.reply_if_leader(id, token, Ok(Reply::Enrolled(enrolled)));
             }
+            // The markers are durable, so this need not wait for the completion record.
+            Ok(Transition { reply: Some(Reply::MarkersWritten), .. }) => {
+                return self.effects.replies.push((token, Ok(Reply::MarkersWritten)));
+            }
             // Under v1, a deposed coordinator would take the next transaction for a retry.
             Ok(Transition { next: None, reply: Some(reply) })
                 if matches!(

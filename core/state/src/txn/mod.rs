@@ -19,6 +19,9 @@
 //! durable, for up to 1 s after the decision. The completion record waits up to 20 ms to share that
 //! enrolment's sync.
 //!
+//! If a partition has a key index, EndTxn returns only after round 4. A read of a key cannot tell
+//! an open transaction from a decided one, and must show every commit that was acknowledged.
+//!
 //! The request's version selects the protocol:
 //!
 //! | | v1 | v2 |

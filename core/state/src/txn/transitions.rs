@@ -43,6 +43,8 @@ pub enum Request {
         v2: bool,
         unused_id: Option<i64>,
     },
+    /// Waits for the markers of a transaction that has ended, and changes nothing.
+    AwaitMarkers,
 }
 
 /// The response to a [`Request`] that has not failed.
@@ -54,6 +56,8 @@ pub enum Reply {
     Enrolled(Vec<bool>),
     /// The caller must allocate a producer id, and repeat the request with it.
     NeedsProducerId,
+    /// No decided transaction lacks a marker.
+    MarkersWritten,
 }
 
 /// The result of a valid request.
@@ -97,6 +101,8 @@ pub(super) fn decide(
                 embedded_in,
             })))
         }
+        (Some(m), Request::AwaitMarkers) if m.state.is_prepared() => Ok(Transition::HOLD),
+        (_, Request::AwaitMarkers) => Ok(Transition::reply(Reply::MarkersWritten)),
         (None, _) => Err(Code::INVALID_PRODUCER_ID_MAPPING),
         (Some(m), &Request::Init { timeout_ms, current: None, embedded_in, unused_id }) => {
             Ok(TransactionMetadata { embedded_in, ..m.clone() }.fence(timeout_ms, unused_id))

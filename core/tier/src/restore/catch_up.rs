@@ -37,6 +37,7 @@ struct LocalBatch {
     max_timestamp: i64,
     record_count: i32,
     has_producer: bool,
+    is_redacted: bool,
     crc: u32,
     records_crc: u32,
 }
@@ -216,8 +217,9 @@ impl Archive {
         let is_rewritten = is_compacted
             && local.record_count > 0
             && (local.record_count != batch.record_count() || batch.has_delete_horizon());
+        let is_redacted = local.is_redacted || batch.is_redacted();
         Ok(local.leader_epoch == batch.leader_epoch()
-            && (local.crc == batch.crc() || is_converted || is_rewritten))
+            && (local.crc == batch.crc() || is_converted || is_rewritten || is_redacted))
     }
 
     async fn local_batch(&self, log: &Arc<PartitionLog>, at: i64) -> Result<Option<LocalBatch>> {
@@ -234,6 +236,7 @@ impl Archive {
                 max_timestamp: batch.max_timestamp(),
                 record_count: batch.record_count(),
                 has_producer: batch.producer_id() != NO_PRODUCER_ID,
+                is_redacted: batch.is_redacted(),
                 crc: batch.crc(),
                 records_crc: crc32c(&batch.bytes()[HEADER_LEN..]),
             }))

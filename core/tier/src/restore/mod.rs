@@ -80,7 +80,7 @@ impl Archive {
         retry(RETRY_LIMIT, || self.try_read_chunk(chunk)).await?
     }
 
-    async fn try_read_chunk(&self, chunk: &Entry) -> Result<Intact<(Bytes, Footer)>> {
+    pub(crate) async fn try_read_chunk(&self, chunk: &Entry) -> Result<Intact<(Bytes, Footer)>> {
         let (name, path) = (self.object_name(chunk.object), self.chunk_path(chunk));
         let mut batches = match self.store.get(&name, Some(0..chunk.index.end)).await? {
             Some(bytes) if bytes.len() as u64 == chunk.index.end => bytes,

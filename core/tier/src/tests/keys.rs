@@ -78,7 +78,7 @@ async fn any_read_by_key_matches_the_log_with_and_without_tables() {
             let first = log.read_key(&retained).unwrap().batches;
             let first = Batches::new(&first).next().map(|batch| batch.unwrap().base_offset());
             let found = reader.first_record(&key, offsets.clone(), u64::MAX, far()).await;
-            assert_eq!(found.unwrap(), first);
+            assert_eq!(found.unwrap(), (first, None));
 
             let expected = log.read_key(&KeyRead { last, ..retained }).unwrap();
             let max_bytes = [1, 700, 1 << 20][rng.below(3) as usize];
@@ -102,7 +102,7 @@ async fn a_new_key_takes_one_request_for_each_page_and_then_none() {
     for (key, requests) in [("new", reader.manifest.entries.len() as u64), ("another", 0)] {
         let (before, started) = (f.store.metrics.requests.get(), Instant::now());
         let found = reader.first_record(key.as_bytes(), 0..log.high_watermark(), u64::MAX, far());
-        assert_eq!(found.await.unwrap(), None);
+        assert_eq!(found.await.unwrap(), (None, None));
         assert_eq!(f.store.metrics.requests.get() - before, requests);
         assert!(started.elapsed() < 4 * LATENCY, "the requests were not concurrent");
     }

@@ -184,7 +184,7 @@ fn has_batch(log: &PartitionLog, end: i64, epoch: i32, crc: Option<u32>) -> Resu
     Ok(match batch {
         Some(batch) => {
             batch.leader_epoch() == epoch
-                && (may_differ || crc.is_none_or(|crc| crc == batch.crc()))
+                && (may_differ || batch.is_redacted() || crc.is_none_or(|crc| crc == batch.crc()))
         }
         None => may_differ && log.epoch_of(end - 1) <= epoch,
     })

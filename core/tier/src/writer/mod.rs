@@ -14,6 +14,7 @@
 //!    uploads a damaged chunk again.
 //! 5. The start rises in a manifest before objects are deleted, and before DeleteRecords changes
 //!    the log.
+//! 6. A manifest that lists an erasure marker lists none of the records that it has erased.
 //!
 //! A writer lists the manifests after each commit, since a leader that was frozen can create a
 //! number that has been deleted. After a failed commit it takes that number first, since the
@@ -25,6 +26,7 @@
 //! until the next sweep. Unlisted objects are deleted once no restore point needs them (`garbage`).
 
 mod claim;
+mod erase;
 mod expire;
 mod garbage;
 mod merge;
@@ -83,6 +85,8 @@ pub struct Writer {
     pub arrivals: Arc<Mutex<Arrivals>>,
     pub pins: Arc<Mutex<Pins>>,
     garbage: garbage::Garbage,
+    /// A commit has unlisted erased records, which a pinned manifest may still hold back.
+    has_erased: bool,
     /// An offset in each object that may be missing or damaged.
     suspects: BTreeSet<i64>,
     /// The defects that the log cannot repair, by the end of their offsets.
@@ -104,6 +108,7 @@ impl Writer {
             arrivals: Arc::default(),
             pins: Arc::default(),
             garbage: garbage::Garbage::default(),
+            has_erased: false,
             suspects: BTreeSet::new(),
             losses: BTreeMap::new(),
             archive,

@@ -67,6 +67,11 @@ impl Writer {
         if !rewrite && next.end < current.end {
             return Err(unavailable("the log no longer has the records of its archive".to_owned()));
         }
+        let erased = self.erase(&mut next, current.end).await;
+        if erased.is_err() {
+            self.repair(settings).await?;
+        }
+        let erased = erased?;
         self.needs_sweep = needs_sweep || rewrite;
         if next == *current {
             return Ok(());
@@ -76,14 +81,16 @@ impl Writer {
             let unlisted = self.unlist_below(&mut next, offsets.log_start).await?;
             self.needs_sweep |= !unlisted.is_empty();
         }
+        self.has_erased |= erased.is_some();
         let committed = self.commit(next, settings).await?;
         if rewrite {
             self.needs_rewrite = false;
             self.losses.clear();
         }
         // A failed deletion is repeated after the next restore point, and the store reports it.
-        if !merged.objects.is_empty() {
-            let _ = self.discard(merged.objects, committed.number).await;
+        let unlisted = [merged.objects, erased.unwrap_or_default()].concat();
+        if !unlisted.is_empty() {
+            let _ = self.discard(unlisted, committed.number).await;
         }
         Ok(())
     }

@@ -13,11 +13,17 @@
 //! | A record in an open transaction | `CONCURRENT_TRANSACTIONS`; the client retries, which keeps the connection free |
 //! | Over 64 MiB to scan without an index | `KEY_INDEX_NOT_READY` or `KEY_INDEX_DAMAGED`; the client retries |
 //!
+//! With the condition `Erase`, the batch becomes an erasure marker. That also needs the ACL Delete.
+//!
 //! An error without the flag `in_doubt` means that this request wrote nothing and used no sequence
-//! number. The leader confirms its leadership before it rejects a version or a sequence number.
+//! number. The leader confirms its leadership before it rejects a version, a sequence number or the
+//! condition `New`.
 
 use super::target::{KeyTarget, check_indexed, needs_current_leader};
-use super::{archive, archive_deadline, error_status, run_concurrently, run_lookup, timeout};
+use super::{
+    archive, archive_deadline, error_status, open_transaction, run_concurrently, run_lookup,
+    timeout,
+};
 use crate::api::produce::{check_writable, wait_for_acks};
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;
@@ -117,7 +123,12 @@ impl Call {
             Ok(append) => append,
             Err(error) => return self.respond(Err(error.into())),
         };
-        let attempt = append.attempt(&self.node, INLINE_EXAMINED_BYTES_MAX);
+        let attempt = if append.condition == Condition::Erase {
+            // The write of a marker may sync a file.
+            Ok(AppendIfOutcome::Incomplete)
+        } else {
+            append.attempt(&self.node, INLINE_EXAMINED_BYTES_MAX)
+        };
         let is_decided =
             matches!(attempt, Ok(AppendIfOutcome::Appended(..) | AppendIfOutcome::Conflict { .. }));
         let node = self.node.clone();
@@ -148,9 +159,27 @@ impl Call {
             }
         }
         let target = KeyTarget::resolve(&self.node, topic, *partition, key)?;
+        if *condition == Condition::Erase {
+            self.check_erasure(&target)?;
+        }
         check_batch(records)?;
         let (key, condition, batch) = (key.clone(), *condition, records.to_vec());
         Ok(Append { target, key, condition, batch, holds_below: None })
+    }
+
+    fn check_erasure(&self, target: &KeyTarget) -> Result<()> {
+        let (node, name) = (&self.node, &target.topic.name);
+        self.context.authorizer(node).topic(Operation::Delete, name)?;
+        let supported = node.metadata.image().check_erasure_supported();
+        supported.map_err(|e| Error::new(Code::POLICY_VIOLATION, e.message()))?;
+        if let Some(setting) = node.tier.paused_by(&target.partition) {
+            let reason = format!(
+                "the bucket would keep the erased records of {name}, because {setting} is set: \
+                 remove that setting first"
+            );
+            return Err(Error::new(Code::POLICY_VIOLATION, reason));
+        }
+        Ok(())
     }
 
     /// Repeats the attempt until it is decided, and waits for the commit.
@@ -207,7 +236,10 @@ impl Call {
                 Err(failure) => failure,
             };
 
-            if needs_current_leader(&failure.error) {
+            // A later leader may have erased the key.
+            let denies_new =
+                append.condition == Condition::New && failure.error.code == Code::VERSION_CONFLICT;
+            if denies_new || needs_current_leader(&failure.error) {
                 Box::pin(target.confirm_leadership(&self.node, self.deadline)).await?;
             }
             return Err(failure);
@@ -245,11 +277,13 @@ impl Append {
         check_writable(node, partition, -1)?;
         let expected = match (self.condition, self.holds_below) {
             (Condition::Any, _) => Expected::Any,
-            (_, Some(offset)) => Expected::AbsentFrom(offset),
+            (Condition::Erase, _) => Expected::Erase,
+            (Condition::New, Some(offset)) => Expected::NewFrom(offset),
+            (Condition::Unchanged(_), Some(offset)) => Expected::AbsentFrom(offset),
             (Condition::New, None) => {
                 let start = partition.log.log_start_offset();
                 let is_local = matches!(node.tier.history(partition, start), History::Local);
-                Expected::AbsentFrom(if is_local { start } else { 0 })
+                Expected::NewFrom(if is_local { start } else { 0 })
             }
             (Condition::Unchanged(version), None) => {
                 let version = self.target.position_of(version)?;
@@ -274,7 +308,7 @@ impl Append {
         let stale = |cause| Ok(Some(AppendIfOutcome::Stale(cause)));
         let version = match self.condition {
             Condition::Unchanged(version) => Some(target.position_of(version)?),
-            Condition::Any | Condition::New => None,
+            Condition::Any | Condition::New | Condition::Erase => None,
         };
         let Some(reader) = archive::open(node, target, deadline).await? else {
             return version.map_or(Ok(None), |_| stale(StaleVersion::BelowLogStart { log_start }));
@@ -286,7 +320,8 @@ impl Append {
         }
         let start = self.holds_below.or(version.map(|version| version.offset)).unwrap_or(0);
         let found = reader.first_record(&self.key, start..log_start, EXAMINED_BYTES_MAX, deadline);
-        if let Some(offset) = found.await? {
+        let (first, erased_at) = found.await?;
+        if let Some(offset) = first.or(erased_at.filter(|_| version.is_some())) {
             return Ok(Some(AppendIfOutcome::Conflict { offset }));
         }
         // The topic was compacted before it was tiered, so a later tombstone may have expired.
@@ -330,11 +365,6 @@ fn conflict(target: &KeyTarget, offset: i64) -> Error {
         target.partition.log.partition()
     );
     Error::new(Code::VERSION_CONFLICT, reason)
-}
-
-fn open_transaction(offset: i64) -> Error {
-    let reason = format!("the key's record at offset {offset} is in an open transaction; retry");
-    Error::new(Code::CONCURRENT_TRANSACTIONS, reason)
 }
 
 fn index_unavailable(target: &KeyTarget) -> Error {

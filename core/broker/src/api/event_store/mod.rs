@@ -14,6 +14,7 @@
 //! 5. A conflict is reported only for a committed record, so the next read shows it.
 //! 6. A foreign or stale version fails. Offset 0 is a condition like any other.
 //! 7. Truncation, compaction and repair replace a segment and its index together.
+//! 8. An erasure is an append. It conflicts with every earlier version, and leaves the key new.
 
 mod append_if;
 mod archive;
@@ -29,11 +30,11 @@ use crate::security::quotas::QuotaType;
 use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_auth::acl::Kind::Topic;
-use wellhead_auth::acl::Operation::{Describe, Read, Write};
+use wellhead_auth::acl::Operation::{Delete, Describe, Read, Write};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::ServiceReply;
 use wellhead_net::task::TaskSet;
-use wellhead_wire::event_store::{APPEND_IF_API_KEY, READ_KEY_API_KEY, Status};
+use wellhead_wire::event_store::{APPEND_IF_API_KEY, ERASURE_VERSION, READ_KEY_API_KEY, Status};
 use wellhead_wire::{Api, ApiKey};
 
 pub(super) const API_KEYS: [i16; 2] = [READ_KEY_API_KEY, APPEND_IF_API_KEY];
@@ -42,15 +43,17 @@ static READ_KEY: (Api, ApiHandler) = (
     api("ReadKey", ApiKey::Fetch),
     any(ApiKey::Fetch, &[(Read, Topic), (Describe, Topic)], read_key::handle),
 );
-static APPEND_IF: (Api, ApiHandler) =
-    (api("AppendIf", ApiKey::Produce), any(ApiKey::Produce, &[(Write, Topic)], append_if::handle));
+static APPEND_IF: (Api, ApiHandler) = (
+    api("AppendIf", ApiKey::Produce),
+    any(ApiKey::Produce, &[(Write, Topic), (Delete, Topic)], append_if::handle),
+);
 
 const fn api(name: &'static str, admitted_as: ApiKey) -> Api {
     Api {
         key: admitted_as,
         name,
         min: 0,
-        max: 0,
+        max: ERASURE_VERSION,
         request_flexible: i16::MAX,
         response_flexible: i16::MAX,
         broker: true,
@@ -73,6 +76,11 @@ fn timeout(timeout_ms: i32) -> Duration {
 /// When a search of the bucket stops, so that the rest of its request still has time.
 fn archive_deadline(deadline: Instant) -> Instant {
     deadline - deadline.saturating_duration_since(Instant::now()) / 4
+}
+
+fn open_transaction(offset: i64) -> Error {
+    let reason = format!("the key's record at offset {offset} is in an open transaction; retry");
+    Error::new(Code::CONCURRENT_TRANSACTIONS, reason)
 }
 
 fn error_status(node: &Node, topic: &str, error: &Error) -> Status {

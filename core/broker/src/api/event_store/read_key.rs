@@ -3,7 +3,8 @@
 //!
 //! A page examines a bounded number of bytes, so it may be empty. It ends at the high watermark, or
 //! at this key's first record in an open transaction. Ending at the last stable offset would let an
-//! unrelated transaction hide the caller's own append.
+//! unrelated transaction hide the caller's own append. If a committed record of the key follows the
+//! open one, the read fails with `CONCURRENT_TRANSACTIONS`, and the client retries it.
 //!
 //! The last page claims that no later event exists. A new leader cannot know that until its high
 //! watermark reaches its own epoch (KIP-207), and `cluster::leadership` rules out a deposed one.
@@ -11,7 +12,10 @@
 //! read up to a given, committed offset needs no check.
 
 use super::target::{KeyTarget, check_indexed, needs_current_leader};
-use super::{archive, archive_deadline, error_status, run_concurrently, run_lookup, timeout};
+use super::{
+    archive, archive_deadline, error_status, open_transaction, run_concurrently, run_lookup,
+    timeout,
+};
 use crate::api::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use crate::security::quotas::QuotaType;
@@ -76,7 +80,7 @@ async fn respond(
     if !target.partition.is_leader_in(target.leader_epoch) {
         return Err(Code::NOT_LEADER_OR_FOLLOWER.into());
     }
-    if page.as_ref().map_or_else(needs_current_leader, |page| ends_history(request, page))
+    if page.as_ref().map_or_else(needs_current_leader, |page| claims_present(request, page))
         && !bugs::on(Bug::DeposedLeaderReadsKey)
     {
         target.confirm_leadership(node, deadline).await?;
@@ -84,10 +88,11 @@ async fn respond(
     page
 }
 
-/// Whether the page implies that the key has no later record. Any other page covers committed
-/// offsets, which no later leader changes.
-fn ends_history(request: &ReadKeyRequest, page: &ReadKeyResponse) -> bool {
-    page.version.offset < request.end_offset && (request.last > 0 || page.resume_offset.is_none())
+/// Whether the page implies that the key has no later record, or that its records are not erased.
+/// Any other page is a part of a read up to a given, committed offset.
+fn claims_present(request: &ReadKeyRequest, page: &ReadKeyResponse) -> bool {
+    let is_last = request.last > 0 || page.resume_offset.is_none();
+    page.version.offset < request.end_offset && (is_last || request.end_offset == i64::MAX)
 }
 
 async fn read_within_quota(
@@ -165,6 +170,13 @@ async fn read_page(
         }
     };
 
+    if let Some(offset) = page.blocked_at {
+        return Err(open_transaction(offset));
+    }
+    if after.is_some_and(|after| page.erased_at >= Some(after.offset)) {
+        return Err(target.stale_version(&StaleVersion::Erased));
+    }
+
     partition.bytes_out.add(page.batches.len() as u64);
     Ok(ReadKeyResponse {
         status: success(&target.topic),
@@ -172,6 +184,7 @@ async fn read_page(
         compacted: log.config().cleanup.compact || log.cleaner_offset() > start,
         version: target.version_at(page.version),
         resume_offset: page.remaining.map(|rest| if backwards { rest.end } else { rest.start }),
+        erased_at: page.erased_at,
         records: page.batches.into(),
     })
 }
@@ -222,7 +235,8 @@ fn continue_in_archive(
 ) -> KeyPage {
     let local_start = page.log_start;
     page.log_start = node.tier.start_offset(&target.partition, local_start).unwrap_or(-1);
-    if page.records < request.last as usize && start.max(page.log_start) < local_start {
+    let wants_more = page.records < request.last as usize && page.erased_at.is_none();
+    if wants_more && start.max(page.log_start) < local_start {
         page.remaining.get_or_insert(start..local_start);
     }
     if page.version.leader_epoch < 0 {

@@ -171,6 +171,19 @@ impl TransactionCoordinator {
         })
     }
 
+    /// The topics of the id's current transaction.
+    pub fn topics(&self, id: &str) -> BoxFuture<'static, CoordinatorResult<Vec<Arc<str>>>> {
+        let key = id.to_owned();
+        let (operation, receiver) = read_operation(move |machine: &mut TransactionMachine, _| {
+            let partitions = machine.transactions.get(&key).into_iter().flat_map(|m| &m.partitions);
+            let mut topics: Vec<_> = partitions.map(|(topic, _)| topic.clone()).collect();
+            topics.dedup();
+            topics
+        });
+        self.route(id, false, operation);
+        Box::pin(response(receiver))
+    }
+
     pub fn submit(
         &self,
         id: &str,

@@ -122,6 +122,7 @@ impl Running {
         if let Some(maintenance) = self.maintenance {
             maintenance.finish().await;
         }
+        super::eraser::finish(node).await;
         node.hand_over().await;
         node.begin_stop();
         if let Some(server) = &self.controller_server {

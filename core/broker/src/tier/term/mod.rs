@@ -2,7 +2,8 @@
 //! deletes locally. Steps run one at a time, and only if something is due, so an idle partition
 //! makes no request.
 //!
-//! While a replica's disk is full, the leader uploads without waiting for the interval.
+//! While a replica's disk is full, the leader uploads without waiting for the interval. So it does
+//! after an erasure, and then asks for the restore point that frees the erased records' objects.
 //!
 //! Compacted and internal topics are only backed up: their replicas keep all records, and the
 //! leader keeps a tombstone until it is uploaded. It uploads the whole log again, in one commit,
@@ -328,6 +329,7 @@ impl Term {
         };
         let chunk_bytes = settings.writer.chunk_bytes as usize;
         has_waited
+            || log.may_have_erasures_from(next)
             || log.read(next, chunk_bytes, ReadUpTo::LastStable, true).is_ok_and(|slice| slice.more)
     }
 
@@ -415,7 +417,9 @@ impl Term {
         let rewrite = self.state.lock().is_rewriting;
         self.note_upload();
         writer.upload(&settings.writer, rewrite).await?;
-        self.state.lock().is_rewriting = writer.rewrites(&settings.writer);
+        let state = &mut *self.state.lock();
+        state.is_rewriting = writer.rewrites(&settings.writer);
+        state.points.is_wanted |= writer.take_erased();
         Ok(())
     }
 

@@ -204,6 +204,56 @@ fn a_transaction_holds_up_only_its_own_key_and_counts_only_if_it_commits() {
 }
 
 #[test]
+fn a_read_behind_an_open_transaction_fails_and_a_commit_is_visible_at_once() {
+    let (_node, mut c) = store(&[]);
+    let mut txn = Txn::init(&mut c, "a");
+    let options = BuilderOptions { transactional: true, ..first_batch_of(txn.id, txn.epoch) };
+    let mut request = txn.produce_request(0, 0, "");
+    request.topic_data[0].partition_data[0].records = Some(keyed("d", &["t"], options).into());
+    c.call(12, &request);
+    append(&mut c, "1", Condition::Any).unwrap();
+
+    let reads = [0, 1].map(|last| ReadKeyRequest { last, ..read_request("d") });
+    for read in &reads {
+        assert_eq!(c.call(0, read).status.error_code, Code::CONCURRENT_TRANSACTIONS);
+    }
+    txn.end(&mut c, 5, true);
+    assert_eq!(reads.map(|read| values(&c.call(0, &read))), ["t1", "1"]);
+}
+
+fn erase_request() -> AppendIfRequest {
+    let mut batch = BatchBuilder::new(first_batch_of(1 << 39, 0));
+    let header = (wellhead_record::ERASURE_HEADER.as_bytes(), None);
+    batch.append(1000, Some(b"d"), None, [header].into_iter()).expect("a record");
+    let records = batch.finish().expect("a batch").into();
+    AppendIfRequest { records, ..append_request("d", &["1"], Condition::Erase) }
+}
+
+#[test]
+fn an_erasure_voids_earlier_pages_and_versions_and_its_retry_erases_nothing_more() {
+    let (_node, mut c) = store(&[]);
+    let version = append(&mut c, "1", Condition::New).unwrap();
+    let erased = outcome(&c.call(ERASURE_VERSION, &erase_request())).unwrap();
+    assert_eq!(errors_with(&mut c, version), [Code::STALE_VERSION, Code::VERSION_CONFLICT]);
+
+    append(&mut c, "2", Condition::New).unwrap();
+    assert_eq!(outcome(&c.call(ERASURE_VERSION, &erase_request())), Ok(erased));
+    let page = c.call(ERASURE_VERSION, &ReadKeyRequest { start_offset: 1, ..read_request("d") });
+    assert_eq!((&*values(&page), page.erased_at), ("2", Some(1)));
+    assert_eq!(values(&c.call(0, &read_request("d"))), "2");
+}
+
+#[test]
+fn an_erasure_needs_the_acl_delete() {
+    let (node, mut c) = store(&[LISTENER, AUTHORIZER]);
+    let erase = || remote(&node, ERASURE_VERSION, &erase_request()).status.error_code;
+    allow(&mut c, Operation::Write, Kind::Topic, "t");
+    assert_eq!(erase(), Code::TOPIC_AUTHORIZATION_FAILED);
+    allow(&mut c, Operation::Delete, Kind::Topic, "t");
+    assert_eq!(erase(), Code::NONE);
+}
+
+#[test]
 fn the_acls_are_those_of_fetch_and_produce() {
     let (denied, allowed) = (Code::TOPIC_AUTHORIZATION_FAILED, Code::NONE);
     for (operation, expected) in [
