@@ -5,6 +5,7 @@
 //!
 //! - `ops`, `agg`, `state`: operators, aggregate functions and state stores.
 //! - `engine`: tasks, watermarks and the commit barrier.
+//! - `erasure`: what an event store's erasure does to a stream.
 //! - `evolve`: state migration after a topology change.
 //! - `dropped`, `dead_letters`: late, unreadable and skipped records.
 //! - `compat`: deprecated names, and the formats of earlier releases.
@@ -17,6 +18,7 @@ pub mod dead_letters;
 pub mod driver;
 pub mod dropped;
 pub mod engine;
+mod erasure;
 pub mod evolve;
 pub mod keys;
 pub mod ops;

@@ -7,9 +7,10 @@ use super::queued_rows::{QueuedRows, max_time};
 use crate::chunk::{Chunk, Op, Origin};
 use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
 use crate::dropped::{DropKind, DroppedRecords};
+use crate::erasure;
 use crate::format::Encoder;
 use crate::headers::{self, Headers};
-use crate::plan::{self, Checked, NodeKind, NodeOp};
+use crate::plan::{self, Checked, NodeKind, NodeOp, SourceKind};
 use crate::state::rows;
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
@@ -160,7 +161,9 @@ impl SourceReader {
         let deleted = self.decoder.deleted();
         let is_delete = |i: usize| input.values[i].is_none() || deleted.binary_search(&i).is_ok();
         let first_undecoded = bad.keys().next().copied();
-        let times = self.decoder.event_times(&columns, input.values, input.times, &mut bad)?;
+        let mut times = self.decoder.event_times(&columns, input.values, input.times, &mut bad)?;
+        let markers = erasure::find_markers(input.values, input.headers);
+        self.date_markers(&markers, &mut times);
         let first_untimed = bad.keys().next().copied().filter(|i| Some(*i) != first_undecoded);
         let (last_offset, max_record_time) = (input.offsets.last().copied(), max_time(&times));
         let bound = self.future.filter(|bound| bound.may_reject(max_record_time));
@@ -182,7 +185,7 @@ impl SourceReader {
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
         let mut rows = Chunk::new(self.schema.clone(), columns, times)
             .with_ops(ops)
-            .with_headers(input.headers.cloned());
+            .with_headers(erasure::with_markers(input.headers, &markers));
         let topic: Arc<str> = topic.into();
         rows.origin = Some(Arc::new(Origin {
             topic: topic.clone(),
@@ -197,8 +200,11 @@ impl SourceReader {
                 && !bad.contains_key(i)
         };
         let keyless: Vec<i64> = (0..n).filter(is_keyless).map(|i| input.offsets[i]).collect();
-        if !bad.is_empty() || !keyless.is_empty() {
-            let keep = (0..n).map(|i| Some(!bad.contains_key(&i) && !is_keyless(&i)));
+        // Without a declared key, a marker would stand for all rows.
+        let unkeyed = if self.schema.key_len() == 0 { &markers[..] } else { &[] };
+        if !bad.is_empty() || !keyless.is_empty() || !unkeyed.is_empty() {
+            let is_dropped = |i| bad.contains_key(&i) || unkeyed.binary_search(&i).is_ok();
+            let keep = (0..n).map(|i| Some(!is_dropped(i) && !is_keyless(&i)));
             rows = rows.filter(&keep.collect::<BooleanArray>())?;
         }
 
@@ -214,6 +220,17 @@ impl SourceReader {
             max_record_time,
             prefiltered: None,
         })
+    }
+
+    /// An erasure has no event time, and its record's timestamp could make the next rows late.
+    fn date_markers(&self, markers: &[usize], times: &mut [i64]) {
+        if self.source.kind != SourceKind::Stream || self.source.time.is_none() {
+            return;
+        }
+        for &row in markers {
+            times[row] =
+                row.checked_sub(1).map_or(0, |before| times[before].min(times[row]).max(0));
+        }
     }
 
     /// `bad` has the index of each record, and the reason.

@@ -7,6 +7,7 @@ use super::failed_row::OperatorCall;
 use super::queued_rows::QueuedRows;
 use super::task::Task;
 use crate::chunk::Chunk;
+use crate::erasure::{self, Route};
 use crate::ops::Cx;
 use crate::state::spill::next_rows;
 use std::collections::HashMap;
@@ -58,8 +59,20 @@ impl Task {
                     Some(_) => next_rows(&rows, from, rows_max, shared.thread_step_bytes()),
                     None => rows.slice(from, rows.len() - from),
                 };
-                let used =
-                    operator.process_some(0, offered, shared.thread_step_bytes(), &mut cx)?;
+                let (offered, route) = erasure::first_run(&shared.plan, (*node, 0), offered);
+                let mut used = offered.len();
+                match route {
+                    Route::Offer => {
+                        used = operator.process_some(
+                            0,
+                            offered,
+                            shared.thread_step_bytes(),
+                            &mut cx,
+                        )?;
+                    }
+                    Route::Bypass(markers) => cx.emit(markers),
+                    Route::End => {}
+                }
                 (from, rows_max) = (from + used, 2 * used);
             }
 

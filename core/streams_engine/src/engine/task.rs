@@ -19,6 +19,7 @@ use super::task_id::TaskId;
 use crate::chunk::Chunk;
 use crate::dead_letters::key_excerpt;
 use crate::dropped::{DropReason, DroppedRecords, Example};
+use crate::erasure::{self, Route};
 use crate::ops::paging::PagedOperator;
 use crate::ops::{self, Counters, Cx, Materialize, Operator, Readers, SkippedRows};
 use crate::plan::{Checked, NodeKind, NodeOp, Rules, SourceKind, StoreSpec};
@@ -339,7 +340,21 @@ impl Task {
         (reader, input): (usize, usize),
         rows: Chunk,
     ) -> Result<usize> {
+        let (rows, route) = erasure::first_run(&env.shared.plan, (reader, input), rows);
         let (shared, mut used) = (env.shared, rows.len());
+        match route {
+            Route::Offer => {}
+            Route::Bypass(markers) => {
+                // The node may still be emitting the results of earlier rows.
+                self.with_operator(env, reader, |_, cx| {
+                    cx.emit(markers);
+                    Ok(())
+                })?;
+                return Ok(used);
+            }
+            Route::End => return Ok(used),
+        }
+
         match &shared.plan.nodes[reader].kind {
             NodeKind::Move { topic, .. } => {
                 if let Some(budget) = &shared.budget {

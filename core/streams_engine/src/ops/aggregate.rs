@@ -12,11 +12,12 @@ use super::grouping::{
 };
 use super::paging::{EntryInfo, Pageable, push_group};
 use super::retention::WindowRetention;
-use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, nth_deadline};
+use super::{Cx, NO_KEY, Operator, Readers, SkippedRows, TableCodec, nth_deadline};
 use crate::advice::FrontEnd;
 use crate::agg::journal::{JOURNAL_PREFIX, JournalHead};
 use crate::agg::{Accumulator, of_no_rows};
 use crate::chunk::{Chunk, Op, kernel};
+use crate::erasure::is_marker;
 use crate::headers::Headers;
 use crate::keys::{KeyRange, Smallest};
 use crate::plan::{Aggregate, CheckedNode, Emit, INPUT_TIME_HEADER, Rules, Window};
@@ -350,6 +351,26 @@ impl GroupBy {
         Ok(())
     }
 
+    /// Deletes the groups of erasure markers, and retracts their results.
+    fn erase(&mut self, markers: &Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        debug_assert!(self.spec.window.is_none(), "no marker reaches a window");
+        let keys = TableCodec::new(&markers.schema).keys(markers.key_columns(), markers.len());
+        for (key, &time) in keys.iter().zip(&markers.times) {
+            let Some(slot) = self.open_window(0)?.keys.find(key) else { continue };
+            self.save_old_values(0, &[slot])?;
+
+            let (i, tracks_emitted) = (slot as usize, self.emit_old_values);
+            let window = self.open_window(0)?;
+            (window.rows[i], window.times[i]) = (0, window.times[i].max(time));
+            window.emitted[i] |= !tracks_emitted;
+            window.headers.set(slot, None);
+            window.pending.mark(slot);
+        }
+
+        let pending = self.open_window(0)?.pending.take();
+        self.emit_results(0, &pending, cx)
+    }
+
     /// Saves the last emitted results of these groups before they change.
     fn save_old_values(&mut self, start: i64, slots: &[u32]) -> Result<()> {
         // A final result has no predecessor.
@@ -582,6 +603,9 @@ impl Operator for GroupBy {
     }
 
     fn process(&mut self, _port: usize, chunk: Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        if !self.columns.table && !chunk.is_empty() && is_marker(&chunk, 0) {
+            return self.erase(&chunk, cx);
+        }
         let chunk =
             if self.columns.table { chunk } else { with_keys(chunk, self.columns.rules, cx)? };
         if chunk.is_empty() {

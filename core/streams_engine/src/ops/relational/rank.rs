@@ -15,6 +15,7 @@ use super::expiry::{Expiry, watermark};
 use super::frames::{PartitionFunction, SortedPartition};
 use super::functions::{Run, WindowFunctions};
 use crate::chunk::{Chunk, Op};
+use crate::erasure::is_marker;
 use crate::keys::{KeyRange, Smallest};
 use crate::limits::PAST_MS;
 use crate::ops::{Cx, NO_VALUE, Operator, Readers, SkippedRows, TableCodec};
@@ -303,6 +304,21 @@ impl TopN {
             && self.expiry.count_row(&mut self.store, partition, time, None)? == Some(1))
     }
 
+    /// Deletes the partition of the first erasure marker, and retracts its result.
+    fn erase_first(&mut self, markers: &Chunk, cx: &mut Cx<'_>) -> Result<()> {
+        if matches!(self.expiry.lifetime, Lifetime::Window { .. }) {
+            return Ok(());
+        }
+        let (keys, mut out) =
+            (self.codec.keys(markers.slice(0, 1).key_columns(), 1), ChunkBuilder::default());
+        let mut touched = self.load_partition(keys.get(0), markers, 0)?;
+        entries::remove_partition(&mut self.store, ROW, keys.get(0))?;
+        touched.changed_by = Some(0);
+        self.flush(keys.get(0), &mut touched, markers, &mut out)?;
+        out.take(&self.schema)?.into_iter().for_each(|rows| cx.emit(rows));
+        Ok(())
+    }
+
     fn flush_all(
         &mut self,
         mut all: Vec<Touched>,
@@ -416,7 +432,9 @@ impl Operator for TopN {
         bytes_max: usize,
         cx: &mut Cx<'_>,
     ) -> Result<usize> {
-        if self.keeps_single_rows() {
+        if self.append_only && !chunk.is_empty() && is_marker(&chunk, 0) {
+            return self.erase_first(&chunk, cx).map(|()| 1);
+        } else if self.keeps_single_rows() {
             return self.process_single_rows(&chunk, bytes_max, cx);
         }
 
