@@ -73,6 +73,8 @@ pub struct Plan {
     pub transactions: Option<Options>,
     pub months: bool,
     pub event_store: bool,
+    /// The event store's bucket, if it is tiered.
+    pub store_tier: Option<tier::options::Options>,
     pub tier: Option<tier::options::Options>,
     /// The machine whose disk ignores case and needs a separate flush.
     pub mac: Option<usize>,
@@ -93,8 +95,24 @@ impl Plan {
         ] {
             plan.properties.push((name.into(), value.to_string()));
         }
+        plan.properties.retain(|(name, _)| name != "log.cleaner.backoff.ms");
+        plan.properties.push(("log.cleaner.backoff.ms".into(), "400".into()));
+
+        let store_tier = seed.is_multiple_of(3).then(|| {
+            let mut options =
+                tier::options::Options::draw(&mut rng, false, false, &mut plan.properties);
+            // An erasure passes over an object that stays unreadable, as over a lost one.
+            options.faults.unreadable_objects = 0;
+            options
+        });
+        if store_tier.is_some() {
+            plan.jumps = 0;
+            plan.properties.retain(|(name, _)| name != "wellhead.tier.chunk.bytes");
+            plan.properties.push(("wellhead.tier.chunk.bytes".into(), "3000".into()));
+        }
         Self {
             event_store: true,
+            store_tier,
             faults_ms: 6_000,
             kills: plan.kills.max(100),
             pauses: plan.pauses.max(200),
@@ -169,6 +187,7 @@ impl Plan {
             transactions: None,
             months: seed % MONTHS_STRIDE == MONTHS_FIRST,
             event_store: false,
+            store_tier: None,
             tier: None,
             mac: (seed % MAC_STRIDE == MAC_FIRST).then_some((seed / MAC_STRIDE % 3) as usize),
             properties: Vec::new(),

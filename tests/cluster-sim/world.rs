@@ -65,6 +65,8 @@ pub struct World {
     disk_faults: disk_faults::DiskFaults,
     transactions: Option<Workload>,
     tier: Option<Tier>,
+    /// That of a tiered event store.
+    store_bucket: Option<crate::tier::bucket::Bucket>,
 }
 
 pub type Step<T = ()> = Result<T, String>;
@@ -98,6 +100,7 @@ impl World {
             disk_faults: disk_faults::DiskFaults::new(seed as usize % plan.nodes),
             transactions: None,
             tier: None,
+            store_bucket: None,
             plan,
         }
     }
@@ -118,6 +121,7 @@ impl World {
         if let Some(options) = self.plan.tier.clone() {
             self.prepare_tier(options);
         }
+        self.prepare_store_bucket();
         self.begin(&mut admin)?;
 
         if self.tier.is_some() {
@@ -293,6 +297,9 @@ impl World {
         dialings.into_iter().for_each(|d| self.dialed(d));
         self.net.carry(self.now_ms, &self.plan, &mut self.rng, &mut self.trace);
         self.step_tier()?;
+        if let Some(bucket) = &mut self.store_bucket {
+            bucket.step(self.now_ms, &mut |_, _| Ok(()))?;
+        }
         self.step_transactions()?;
         for slot in 0..count {
             self.look_after(slot)?;

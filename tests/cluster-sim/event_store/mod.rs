@@ -2,7 +2,8 @@
 //! aborted transactions and the records of other keys. [`history`] checks linearizability.
 //!
 //! Responses are lost, and requests arrive twice or reach deposed leaders. Meanwhile replicas move,
-//! and key indexes are lost or corrupted.
+//! and key indexes are lost or corrupted. [`customers`] erases keys in between. In every third seed
+//! the topic is tiered, and keeps little on the disks.
 //!
 //! | check | requirement |
 //! |---|---|
@@ -11,15 +12,20 @@
 //! | E-READ | a read returns a contiguous part of the final events |
 //! | E-LINEAR | no read, append or conflict contradicts one that completed before it began |
 //! | E-CODE | a valid version gets only conflicts and retriable errors, and a stale one is rejected |
+//! | E-ERASE | an erased key is new at once, has no earlier event, and conflicts with its versions |
+//! | E-GONE | after the faults, no file and no object has an erased event, unless it is quarantined |
 //! | E-LIVE | after the faults, every writer appends |
 
+mod customers;
 mod history;
 mod writer;
 
 use crate::transactions::requests::{self, Session};
 use crate::transactions::{Client, Protocol, Record, STATE_TOPIC, TopicPartition, batch};
 use crate::world::Step;
-use futures::future::{try_join_all, try_join5};
+use customers::Customer;
+pub use customers::Erased;
+use futures::future::{try_join, try_join_all, try_join5};
 use history::{EventId, History};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -39,14 +45,17 @@ const WRITERS: usize = 16;
 /// Two keys of each partition.
 const ACCOUNTS: [u8; 4] = *b"abde";
 
-pub async fn run(client: Rc<Client>) -> Step {
-    create_topic(&client).await?;
+const CUSTOMERS: u8 = 6;
+
+pub async fn run(client: Rc<Client>, erased: Rc<Erased>, is_tiered: bool) -> Step {
+    create_topic(&client, is_tiered).await?;
     client.ready.set(true);
     let history = RefCell::new(History::default());
-    let writers = try_join_all((0..WRITERS).map(|_| Writer::new(&client, &history).run()));
+    let writers = try_join_all((0..WRITERS).map(|_| Writer::new(&client, &history).run(is_tiered)));
     let readers = try_join_all(ACCOUNTS.map(|a| Writer::new(&client, &history).watch(a)));
+    let customers = try_join_all((0..CUSTOMERS).map(|n| Customer::new(&client, &erased, n).run()));
     try_join5(
-        writers,
+        try_join(writers, customers),
         readers,
         abort_transactions(&client),
         write_other_keys(&client),
@@ -65,14 +74,18 @@ fn partition_of(key: u8) -> TopicPartition {
     TopicPartition(TOPIC, (crc32(&[key]) % PARTITIONS) as i32)
 }
 
-async fn create_topic(client: &Client) -> Step {
+async fn create_topic(client: &Client, is_tiered: bool) -> Step {
     let segment_bytes = client.pick(&[2_000, 20_000, 1 << 20]);
     let mut create = requests::create_topic(TopicPartition(TOPIC, 0), client.nodes, segment_bytes);
     let topic = &mut create.1.topics[0];
     topic.num_partitions = PARTITIONS as i32;
-    for (name, value) in
-        [("wellhead.key.index", "true"), ("wellhead.key.partitioner", "consistent")]
-    {
+    let mut configs =
+        vec![("wellhead.key.index", "true"), ("wellhead.key.partitioner", "consistent")];
+    if is_tiered {
+        let local_bytes = client.pick(&["0", "3000", "-2"]);
+        configs.extend([("remote.storage.enable", "true"), ("local.retention.bytes", local_bytes)]);
+    }
+    for (name, value) in configs {
         topic.configs.push(CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
     }
     let exists = |r: CreateTopicsResponse| {

@@ -31,6 +31,8 @@ pub struct Writer<'a> {
 struct Snapshot {
     last_event: Option<EventId>,
     version: Option<KeyVersion>,
+    /// The version follows the account's own batch, which no erasure rewrites.
+    is_from_append: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -39,18 +41,19 @@ impl<'a> Writer<'a> {
     }
 
     /// Ends with a withdrawal that succeeds after the faults.
-    pub async fn run(mut self) -> Step {
+    pub async fn run(mut self, is_tiered: bool) -> Step {
         let client = self.client;
         loop {
             let (account, is_last) = (client.pick(&ACCOUNTS), client.draining.get());
             if client.chance(5) {
                 self.snapshots.remove(&account);
             }
+            // Without its chunk, the CRC of the batch before a log's start is unknown.
+            if client.chance(10) && !is_tiered {
+                self.append_to_restored_version(account).await?;
+            }
             if client.chance(85) {
                 self.read(account).await?;
-            }
-            if client.chance(2) {
-                self.append_to_restored_version(account).await?;
             }
             match self.withdraw(account).await? {
                 Outcome::Acknowledged if is_last => return Ok(()),
@@ -113,7 +116,7 @@ impl<'a> Writer<'a> {
         }
 
         let last_event = events.last().copied().or(known.last_event);
-        self.snapshots.insert(account, Snapshot { last_event, version });
+        self.snapshots.insert(account, Snapshot { last_event, version, is_from_append: false });
         self.client.mark("reads by key");
         let call = match count {
             0 => Call::ReadAfter { known: known.last_event, events },
@@ -142,7 +145,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn withdraw(&mut self, account: u8) -> Step<Outcome> {
-        let Snapshot { last_event: predecessor, version } = self.snapshot(account);
+        let Snapshot { last_event: predecessor, version, .. } = self.snapshot(account);
         let events: Vec<_> = (0..=self.client.below(2)).map(|_| self.tick() as EventId).collect();
         let (id, sequence) = self.producers.remove(&account).unwrap_or_else(|| self.new_producer());
         let condition = version.map_or(Condition::New, Condition::Unchanged);
@@ -151,8 +154,10 @@ impl<'a> Writer<'a> {
         let (outcome, version) = self.send_append(account, request).await?;
         if outcome == Outcome::Acknowledged {
             self.producers.insert(account, (id, sequence + events.len() as i32));
-            self.snapshots
-                .insert(account, Snapshot { last_event: events.last().copied(), version });
+            self.snapshots.insert(
+                account,
+                Snapshot { last_event: events.last().copied(), version, is_from_append: true },
+            );
         } else if outcome != Outcome::Unknown || bugs::on(Bug::InDoubtProducerReused) {
             self.producers.insert(account, (id, sequence));
         }
@@ -198,7 +203,8 @@ impl<'a> Writer<'a> {
 
     /// Sends a version as if a restore had put another batch at its epoch and offset.
     async fn append_to_restored_version(&self, account: u8) -> Step {
-        let Some(version) = self.snapshot(account).version.filter(|v| v.batch_crc > 1) else {
+        let Snapshot { version, is_from_append, .. } = self.snapshot(account);
+        let Some(version) = version.filter(|v| v.batch_crc > 1 && is_from_append) else {
             return Ok(());
         };
         let stale =
