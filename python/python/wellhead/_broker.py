@@ -221,7 +221,9 @@ def borrow(bootstrap: Bootstrap) -> Tuple[str, Optional[Broker]]:
 
 def _open_brokers() -> List[Broker]:
     """This process's brokers whose directories are still in place, the borrowed ones first."""
-    found = (b for b in list(_live.brokers) if not (b.closed or b._broker.is_directory_removed()))
+    # A server that forks in C, as uWSGI does, may leave the parent's brokers in the list.
+    own = (b for b in list(_live.brokers) if b._pid == os.getpid())
+    found = (b for b in own if not (b.closed or b._broker.is_directory_removed()))
     return sorted(found, key=lambda broker: not broker._lent)
 
 
@@ -229,6 +231,11 @@ def _open_on(data: str) -> Optional[Broker]:
     """A broker of this process on a directory."""
     wanted = os.path.realpath(data)
     return next((b for b in _open_brokers() if b._directory == wanted), None)
+
+
+def serving(address: str) -> Optional[Broker]:
+    """The broker of this process with these bootstrap servers, preferably not a borrowed one."""
+    return next((b for b in reversed(_open_brokers()) if b.bootstrap_servers == address), None)
 
 
 def registry_of(bootstrap: Bootstrap) -> Optional[str]:

@@ -3,12 +3,15 @@
 import os
 import weakref
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._broker import Broker, give_back
+from ._broker import Broker, nearest_cluster
 from ._cursor import Cursor
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
 from ._parameters import Parameters, encode_for_connection
+from ._reopen import Reopening
 from ._subscription import Subscription
 from ._topic_table import _Cluster
 from ._wellhead import _bootstrap_servers, _Connection
@@ -41,7 +44,7 @@ class Connection:
     """A connection of PEP 249 in autocommit mode. It is accepted wherever a `Broker` is.
 
     The cluster stores what the statements create. Threads may share a connection, and their
-    statements run one at a time.
+    statements run one at a time. A forked child reconnects when it first uses it.
     """
 
     def __init__(
@@ -60,15 +63,11 @@ class Connection:
         elif "bootstrap.servers" in self._config:
             raise ProgrammingError("pass either an address or bootstrap.servers, not both")
 
-        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
-        self._native: _Connection | None = None
         with translated():
-            self._cluster = _Cluster(_bootstrap_of(address), self._config)
-            try:
-                self._native = _Connection(self._cluster.properties(), timeout)
-            except BaseException:
-                self.close()
-                raise
+            bootstrap = _bootstrap_of(address)
+            self._cluster = _Cluster(bootstrap, self._config)
+            open_session = partial(_open_session, self._cluster, timeout)
+            self._session = Reopening("connection", bootstrap or nearest_cluster(), open_session)
 
     def execute(self, script: str, parameters: Parameters = None) -> Cursor:
         """Runs statements in order, and returns a cursor with the last one's result.
@@ -99,7 +98,7 @@ class Connection:
         with translated():
             native = self._open().subscribe(query, encode_for_connection(parameters))
         subscription = Subscription(native, self, timeout)
-        self._subscriptions.add(subscription)
+        self._current().subscriptions.add(subscription)
         return subscription
 
     def load(self, source: Any, topic: str | None = None, **options: Any) -> "Loaded":
@@ -137,30 +136,23 @@ class Connection:
     @property
     def bootstrap_servers(self) -> str:
         """The `bootstrap.servers` for other clients."""
-        self._open()
-        return dict(self._cluster.client())["bootstrap.servers"]
+        return self._current().address
 
     @property
     def registry_url(self) -> str | None:
         """The URL of the schema registry, if the connection was given one."""
+        if not self.closed:
+            self._current()  # an embedded broker may serve one
         return self._cluster.registry()
 
     @property
     def closed(self) -> bool:
         """Whether the connection has been closed."""
-        return self._native is None
+        return self._session.is_closed
 
     def close(self) -> None:
         """Ends its subscriptions, and closes a directory that nothing else in this process uses."""
-        native, self._native = self._native, None
-        try:
-            for subscription in list(self._subscriptions):
-                subscription.close()
-        finally:
-            if native is not None:
-                native.close()
-            borrowed, self._cluster._broker = self._cluster._broker, None
-            give_back(borrowed)
+        self._session.close()
 
     def __enter__(self) -> "Connection":
         return self
@@ -172,9 +164,36 @@ class Connection:
         return f"<wellhead.Connection {'closed' if self.closed else self._cluster._bootstrap}>"
 
     def _open(self) -> _Connection:
-        if self._native is None:
+        return self._current().native
+
+    def _current(self) -> "_Session":
+        if self.closed:
             raise InterfaceError("the connection is closed")
-        return self._native
+        with translated():
+            return self._session.get()
+
+
+class _Session(NamedTuple):
+    """What a connection has open in one process."""
+
+    address: str
+    native: _Connection
+    subscriptions: weakref.WeakSet[Subscription]
+
+
+def _open_session(
+    cluster: _Cluster, timeout: float, address: str, resources: ExitStack
+) -> _Session:
+    native = _Connection(cluster.properties(address), timeout)
+    resources.callback(native.close)
+    session = _Session(address, native, weakref.WeakSet())
+    resources.callback(_close_all, session.subscriptions)
+    return session
+
+
+def _close_all(subscriptions: Iterable[Subscription]) -> None:
+    for subscription in list(subscriptions):
+        subscription.close()
 
 
 def _bootstrap_of(address: Any) -> Any:

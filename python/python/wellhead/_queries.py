@@ -5,11 +5,15 @@ import decimal
 import json
 import warnings
 from collections.abc import Mapping
+from contextlib import ExitStack
+from functools import partial
 from typing import Any
 
-from ._broker import Bootstrap, borrow, give_back, nearest_cluster
+from ._broker import Bootstrap, nearest_cluster
+from ._conf import resolve_paths
 from ._parameters import AsOf, Parameters, as_of_ms, encode
 from ._record_classes import to_builtin
+from ._reopen import Reopening
 from ._wellhead import _QueryClient
 from .admin import AdminClient
 from .streams._frame import Frame
@@ -33,13 +37,7 @@ class QueryClient:
     ) -> None:
         config = config or {}
         cluster = bootstrap or config.get("bootstrap.servers") or nearest_cluster()
-        address, self._broker = borrow(cluster)
-        try:
-            self._admin = AdminClient({**config, "bootstrap.servers": address})
-        except BaseException:
-            give_back(self._broker)
-            raise
-        self._client = _QueryClient(self._admin._admin)
+        self._client = Reopening("QueryClient", cluster, partial(_open, resolve_paths(config)))
 
     def execute(
         self, script: str, timeout: float | None = 30.0, *, params: Parameters = None
@@ -55,8 +53,7 @@ class QueryClient:
     def _execute(
         self, script: str, params: Parameters, timeout: float | None, *, is_repeatable: bool
     ) -> Any:
-        self._admin._check("QueryClient")
-        results = self._client.execute(script, encode(params), timeout, is_repeatable)
+        results = self._client.get().execute(script, encode(params), timeout, is_repeatable)
         message, rows = results[-1] if results else ("", None)
         if is_repeatable and rows is None:
             # A cell also shows the warnings of its earlier statements.
@@ -72,9 +69,8 @@ class QueryClient:
 
         `as_of` is as in `wellhead.table`. It reads the table's topic.
         """
-        self._admin._check("QueryClient")
         encoded = json.dumps(to_builtin(key), default=_key_value)
-        message, rows = self._client.get(table, encoded, as_of_ms(as_of), timeout)
+        message, rows = self._client.get().get(table, encoded, as_of_ms(as_of), timeout)
         if message:
             warnings.warn(message, RuntimeWarning, stacklevel=2)
         return [] if rows is None else Frame(rows).to_pylist()
@@ -90,21 +86,23 @@ class QueryClient:
 
     def catch_up(self, timeout: float | None = 30.0) -> None:
         """Waits until the running queries have committed their current input, but not for sinks."""
-        self._admin._check("QueryClient")
-        for warning in self._client.catch_up(timeout):
+        for warning in self._client.get().catch_up(timeout):
             warnings.warn(warning, RuntimeWarning, stacklevel=2)
 
     def close(self) -> None:
         """Closes the client, and the embedded broker if the client opened it."""
-        self._admin.close()
-        broker, self._broker = self._broker, None
-        give_back(broker)
+        self._client.close()
 
     def __enter__(self) -> "QueryClient":
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+def _open(config: Mapping[str, Any], address: str, resources: ExitStack) -> _QueryClient:
+    admin = resources.enter_context(AdminClient({**config, "bootstrap.servers": address}))
+    return _QueryClient(admin._admin)
 
 
 def _key_value(value: Any) -> int | str | None:

@@ -66,9 +66,10 @@ class _Cluster:
         named = nearest_cluster() if self._bootstrap is None else self._bootstrap
         return self._registry or registry_of(named)
 
-    def properties(self) -> List[Tuple[str, str]]:
-        """The properties of a SQL session."""
-        client, url = self.client(), self.registry()
+    def properties(self, address: Optional[str] = None) -> List[Tuple[str, str]]:
+        """The properties of a SQL session. `address` is from a caller that holds the broker."""
+        client = [("bootstrap.servers", address), *self._config] if address else self.client()
+        url = self.registry()
         return client if url is None else [*client, ("schema.registry.url", url)]
 
     # At the interpreter's end the name may be gone before the last table is.

@@ -8,7 +8,7 @@ import time
 from collections import OrderedDict
 from typing import Any, Dict, Generic, Hashable, Optional, Tuple, TypeVar
 
-from ._fork import PerProcess
+from .._fork import PerProcess
 from ._model import RegisteredSchema, Schema
 
 V = TypeVar("V")

@@ -11,7 +11,7 @@ import urllib.request
 from typing import Any, Dict, List, Optional, Tuple, Union
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
-from ._fork import PerProcess
+from .._fork import PerProcess
 
 #: Connections that wait for the next request; more may be busy.
 IDLE_MAX = 8

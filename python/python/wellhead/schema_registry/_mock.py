@@ -10,7 +10,7 @@ from typing import Any, Callable, Dict, List, Optional, Tuple
 from urllib.parse import unquote
 
 from ._drive import blocking
-from ._fork import PerProcess
+from .._fork import PerProcess
 from ._model import Schema
 from ._rest import _AsyncRestClient, _RestClient
 from .error import SchemaRegistryError

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Dict, List, Optional
 
 from .._callbacks import USE_DEF, require_sync
-from ._fork import PerProcess
+from .._fork import PerProcess
 from ._rules import RuleAction, RuleExecutor
 
 __all__ = ["RuleOverride", "RuleRegistry"]

@@ -20,7 +20,7 @@ from ....serialization import SerializationError
 from ... import _rules
 from ..._extra import needs
 from ..._fields import FieldContext, FieldType
-from ..._fork import PerProcess
+from ...._fork import PerProcess
 from ..._model import RuleKind
 from ..._rules import FieldRuleExecutor, FieldTransform, RuleAction, RuleContext
 from ...rule_registry import RuleRegistry
