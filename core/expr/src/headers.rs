@@ -103,7 +103,8 @@ impl Headers {
     }
     /// The `_headers` column: a JSON object per row. Values that are not UTF-8 are base64, and the
     /// last duplicate name wins.
-    pub(crate) fn json(&self) -> StringArray {
+    #[doc(hidden)]
+    pub fn json(&self) -> StringArray {
         let text =
             |v: &[u8]| std::str::from_utf8(v).map_or_else(|_| decode::to_base64(v), str::to_owned);
         let one = |row| {

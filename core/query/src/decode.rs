@@ -7,7 +7,7 @@ use crate::warnings::QueryWarnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::RecordSet;
+use wellhead_client::{RecordRef, RecordSet};
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::types::TimestampMillisecondType;
 use wellhead_streams::arrow::arrow_array::{
@@ -19,6 +19,7 @@ use wellhead_streams::arrow::arrow_select;
 use wellhead_streams::chunk::{Chunk, kernel};
 use wellhead_streams::expr::{Bound, Expr, PSEUDO};
 use wellhead_streams::format::{Decoder, Format, KeyCheck, SourceDecoder};
+use wellhead_streams::headers::{self, Headers};
 use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::selection::matches_by_name;
 use wellhead_streams::{Field, Schema};
@@ -35,6 +36,7 @@ enum Origin {
     Topic,
     Partition,
     Offset,
+    Headers,
 }
 
 /// Decodes the projected columns of a topic.
@@ -182,6 +184,7 @@ impl RecordDecoder {
                 "_timestamp" => Origin::Time,
                 "_topic" => Origin::Topic,
                 "_partition" => Origin::Partition,
+                headers::COLUMN => Origin::Headers,
                 _ => Origin::Offset,
             }
         };
@@ -312,6 +315,11 @@ impl RecordDecoder {
                 Origin::Topic => Arc::new(StringArray::from(vec![&*set.topic; n])),
                 Origin::Partition => ints(vec![i64::from(set.partition); n]),
                 Origin::Offset => ints(pick(set.offsets().to_vec(), rows)),
+                Origin::Headers => {
+                    let records = pick(set.iter().collect(), rows);
+                    let headers = Headers::of(records.iter().map(RecordRef::headers));
+                    Arc::new(headers.map_or_else(|| StringArray::new_null(n), |h| h.json()))
+                }
             }
         };
 

@@ -17,7 +17,7 @@ use wellhead_streams::arrow::arrow_schema::{self, SchemaRef};
 use wellhead_streams::expr::PSEUDO;
 use wellhead_streams::plan::{Source, SourceKind};
 use wellhead_streams::run::selection::{Selection, SelectionReader, partition_ranges};
-use wellhead_streams::{Field, Type};
+use wellhead_streams::{Field, Type, headers};
 
 /// Properties that the user cannot override: no commits, and only committed transactions.
 const CONSUMER_OVERRIDES: [(&str, &str); 5] = [
@@ -50,6 +50,7 @@ impl Topic {
         // A declared column hides one of that name.
         let more: Vec<Field> = PSEUDO
             .into_iter()
+            .chain([(headers::COLUMN, Type::Json)])
             .filter(|(n, _)| !fields.iter().any(|f| f.name == *n))
             .map(|(n, t)| Field::new(n, t))
             .collect();
@@ -92,7 +93,7 @@ impl Topic {
             _ if column < self.source.key.len() => true,
             _ if column < self.declared => false,
             "_timestamp" => of_stream && self.source.time.is_none(),
-            "_offset" | "_partition" => of_stream,
+            "_offset" | "_partition" | headers::COLUMN => of_stream,
             _ => true,
         }
     }

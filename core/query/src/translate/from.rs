@@ -6,6 +6,7 @@ use super::{Translator, pushdown};
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::headers;
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{ColumnId, FromItem, Join, JoinKind, Select, Source};
 use wellhead_sql::rules::SUBQUERY;
@@ -17,6 +18,7 @@ impl Translator<'_> {
             None => self.unit(),
         };
         self.event_time = rows.metadata.get("_timestamp").cloned();
+        self.headers = rows.metadata.get(headers::COLUMN).cloned();
         if select.joins.is_empty() {
             return Ok(rows);
         }
@@ -99,6 +101,8 @@ impl Translator<'_> {
             && !matches!(join.kind, JoinKind::Semi | JoinKind::Anti)
         {
             *time = latest(time, other);
+            // In a continuous query they depend on the order of arrival.
+            self.headers = None;
         }
 
         if let Some(nearest) = &join.nearest {

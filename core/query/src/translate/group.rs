@@ -50,7 +50,7 @@ impl Translator<'_> {
         calls.list.extend(keys.iter().chain(&start).map(|key| key.sql.clone()));
         rows.wrap(&calls.list.join(", "), &clause("GROUP BY", &groups));
         self.bind(&ids, keys);
-        self.event_time = None;
+        (self.event_time, self.headers) = (None, None);
         Ok(Rows::new(rows.from))
     }
 

@@ -46,6 +46,7 @@ use value::Value;
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_expr::expr::{Expr, PROCTIME, Scalar};
+use wellhead_expr::headers;
 use wellhead_sql::plan::{BoundQuery, ColumnId, Columns, arguments, rewrite};
 
 pub fn translate(
@@ -67,7 +68,12 @@ pub fn translate(
     let mut output: Vec<_> = output.map(|c| (c.name.clone(), c.ty.clone())).collect();
     wellhead_sql::rules::one_off(&mut bound)?;
     let mut read = HashSet::new();
-    bound.query.visit_expressions(&mut |e| read.extend(ColumnId::all_in(e)));
+    let mut reads_headers = false;
+    bound.query.visit_expressions(&mut |e| {
+        read.extend(ColumnId::all_in(e));
+        reads_headers |= e.columns().contains(headers::COLUMN);
+    });
+    reads_headers |= read.iter().any(|id| bound.columns[*id].name == headers::COLUMN);
 
     let mut translator = Translator {
         catalog,
@@ -75,6 +81,8 @@ pub fn translate(
         read,
         values: HashMap::new(),
         event_time: None,
+        headers: None,
+        reads_headers,
         work_tables: HashMap::new(),
         names: 0,
         inputs: Vec::new(),
@@ -128,6 +136,10 @@ struct Translator<'a> {
     values: HashMap<ColumnId, Value>,
     /// The unqualified `_timestamp` of the current block.
     event_time: Option<Value>,
+    /// Its unqualified `_headers`.
+    headers: Option<Value>,
+    /// Whether the rows of scans carry their headers.
+    reads_headers: bool,
     /// The name and the columns of each recursive query.
     work_tables: HashMap<usize, (String, Vec<Value>)>,
     /// How many names have been generated.

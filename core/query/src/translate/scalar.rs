@@ -8,6 +8,7 @@ use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, Scalar, call, col, lambda, lit};
 use wellhead_expr::failures::FailureScope;
+use wellhead_expr::headers;
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{ColumnId, ForeignCall, SortKey, arguments, rewrite};
 
@@ -66,11 +67,12 @@ impl Translator<'_> {
     fn column(&self, name: &str) -> Result<Value> {
         let (name, value) = match ColumnId::parse(name) {
             Some(id) => (self.columns[id].name.as_str(), self.values.get(&id)),
+            None if name == headers::COLUMN => (name, self.headers.as_ref()),
             None => (name, self.event_time.as_ref().filter(|_| name == "_timestamp")),
         };
         value.cloned().ok_or_else(|| {
             let advice = match name {
-                "_headers" => "only a continuous query reads headers",
+                headers::COLUMN => "select it with an alias where the topic is read, or qualify it",
                 _ => "select it with an alias where the topic is read",
             };
             Error::invalid_arg(format!("there is no column \"{name}\" in these rows: {advice}"))

@@ -9,6 +9,7 @@ use arrow_schema::DataType;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, paths};
 use wellhead_expr::expr::{Expr, PSEUDO, Scalar, call, lit};
+use wellhead_expr::headers;
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{FromItem, Scan};
 use wellhead_sql::typing::{Typed, scanned};
@@ -42,6 +43,10 @@ impl Translator<'_> {
                 rows.is_stream = !scan.is_table;
                 for (name, ty) in PSEUDO {
                     rows.metadata.insert(name, self.stored(&table, name, &ty.into())?);
+                }
+                if self.reads_headers {
+                    let value = self.stored(&table, headers::COLUMN, &SqlType::Json)?;
+                    rows.metadata.insert(headers::COLUMN, value);
                 }
             }
 

@@ -11,13 +11,13 @@ use wellhead_sql::plan::{Body, ColumnId, Distinct, Located, Query, Select, Unnes
 impl Translator<'_> {
     /// The reader discards the rows that fail one of the `pushed` conditions.
     pub fn query(&mut self, query: &Query, pushed: Vec<Expr>) -> Result<Block> {
-        let outer_time = self.event_time.take();
+        let outer = (self.event_time.take(), self.headers.take());
         let block = match &query.body {
             Body::Select(select) => self.select(query, select, pushed),
             Body::SetOperation(set) => self.set_operation(set, &query.output, &pushed),
             Body::Values(rows) => self.literal_rows(rows, &query.output),
         };
-        self.event_time = outer_time;
+        (self.event_time, self.headers) = outer;
         block
     }
 
