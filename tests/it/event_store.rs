@@ -3,7 +3,7 @@
 use crate::embedded::WAIT;
 use std::path::Path;
 use std::time::Duration;
-use wellhead::admin::{ConfigResource, ResourceType};
+use wellhead::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use wellhead::event_store::{Expected, History, NewEvent, ReadOptions, StoreOptions, Version};
 use wellhead::{
     Admin, AsyncEventStore, Broker, Code, EventStore, Producer, ProducerRecord, Result,
@@ -11,7 +11,7 @@ use wellhead::{
 };
 
 /// The names of topics, which `options` configures.
-const KINDS: [&str; 3] = ["partitioned", "indexed", "plain"];
+pub(crate) const KINDS: [&str; 3] = ["partitioned", "indexed", "plain"];
 
 pub(crate) fn options(topic: &str) -> StoreOptions {
     let options = StoreOptions::default().partitions(2);
@@ -49,30 +49,30 @@ fn start(dir: &Path) -> Broker {
     Broker::start(dir, [("transaction.state.log.num.partitions", "1")]).unwrap()
 }
 
-struct Fixture {
-    admin: Admin,
+pub(crate) struct Fixture {
+    pub admin: Admin,
     broker: Broker,
     dir: tempfile::TempDir,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let broker = start(&dir.path().join("data"));
         let address = broker.bootstrap_servers();
         let admin = Admin::new([("bootstrap.servers", &*address), ("retry.backoff.ms", "1")]);
         Self { admin: admin.unwrap(), broker, dir }
     }
-    fn store(&self, topic: &str) -> EventStore {
+    pub fn store(&self, topic: &str) -> EventStore {
         EventStore::from_admin(self.admin.clone(), topic, options(topic)).unwrap()
     }
-    fn producer(&self, transactional_id: &str) -> Producer {
+    pub fn producer(&self, transactional_id: &str) -> Producer {
         let address = self.broker.bootstrap_servers();
         Producer::new([("bootstrap.servers", &*address), ("transactional.id", transactional_id)])
             .unwrap()
     }
     /// Runs a shell command beside the stopped broker's directory.
-    fn restart(self, command: &str) -> Self {
+    pub fn restart(self, command: &str) -> Self {
         drop(self.broker);
         let mut shell = std::process::Command::new("sh");
         assert!(shell.args(["-ec", command]).current_dir(&self.dir).status().unwrap().success());
@@ -167,7 +167,59 @@ fn a_history_may_span_pages() {
             assert!(history.events.iter().map(|event| event.offset).eq(offsets), "{topic}");
             assert_eq!(history.version, version);
         }
+        let pages = store.pages("k", None, 3).map(|page| page.unwrap().events.len());
+        assert_eq!(pages.collect::<Vec<_>>(), [3, 2], "{topic}");
     }
+}
+
+#[test]
+fn a_limited_read_continues_at_its_version_which_fails_an_append() {
+    let f = Fixture::new();
+    for topic in KINDS {
+        let store = f.store(topic);
+        let [a, _, head] = ["a", "b c d", "e f"].map(|w| {
+            append(&store, "other", "x", Expected::Any).unwrap();
+            append(&store, "k", w, Expected::Any).unwrap()
+        });
+        let pages = |after, limit| store.pages("k", after, limit).map(Result::unwrap);
+        let all: Vec<_> = pages(None, 2).collect();
+        let summary: Vec<_> = all.iter().map(|page| (words(page), page.more)).collect();
+        let expected = [("a b", true), ("c d", true), ("e f", false)];
+        assert_eq!(summary, expected.map(|(words, more)| (words.to_owned(), more)), "{topic}");
+        assert!(all[2].version == head && all.iter().all(|page| !page.partial), "{topic}");
+        assert_eq!(pages(None, 1).next().unwrap().version, a);
+        assert_eq!(pages(Some(a), usize::MAX).map(|p| words(&p)).collect::<String>(), "b c d e f");
+        assert_eq!(pages(Some(head), 1).map(|p| p.events.len()).collect::<Vec<_>>(), [0]);
+        if topic == "partitioned" {
+            assert_eq!(code(append(&store, "k", "x", &all[0].version)), Code::VERSION_CONFLICT);
+            assert_eq!(code(append(&store, "k", "x", &all[1].version)), Code::VERSION_CONFLICT);
+            append(&store, "k", "g", &all[2].version).unwrap();
+        }
+        for options in [ReadOptions::default().limit(0), ReadOptions::default().limit(1).last(1)] {
+            assert_eq!(code(store.read_with("k", options)), Code::INVALID_ARG);
+        }
+    }
+}
+
+#[test]
+fn a_version_that_was_read_without_the_index_works_with_it() {
+    let f = Fixture::new();
+    let set_index = |value: &str| {
+        let topic = ConfigResource { kind: ResourceType::Topic, name: "accounts".into() };
+        let (name, value) = ("wellhead.key.index".into(), Some(value.into()));
+        let changes = [(topic, vec![ConfigChange { name, value, op: AlterOp::Set }])];
+        f.admin.incremental_alter_configs(&changes, WAIT, false).unwrap().remove(0).1.unwrap();
+    };
+    f.store("accounts");
+    set_index("false");
+    let store = f.store("accounts");
+    let keys = ["ann", "bob", "cy", "dee", "eve"];
+    let versions = keys.map(|key| store.read(key).unwrap().version);
+    set_index("true");
+    let appended = keys.iter().zip(&versions).map(|(key, new)| append(&store, key, "a", new));
+    let partitions: Vec<_> = appended.map(|version| version.unwrap().partition()).collect();
+    assert!(partitions.contains(&Some(1)));
+    assert_eq!(code(append(&store, "ann", "x", &versions[0])), Code::VERSION_CONFLICT);
 }
 
 #[test]
@@ -187,6 +239,8 @@ fn without_a_partitioner_conditions_are_refused_and_reads_search_every_partition
             (store.read("k").unwrap(), store.read_with("k", after(&version)).unwrap());
         assert_eq!([words(&all), words(&rest)], ["a b", "b"]);
         assert_eq!((all.version.partition(), all.version), (Some(2), rest.version));
+        let pages = store.pages("k", None, 1).map(|page| words(&page.unwrap()));
+        assert_eq!(pages.collect::<Vec<_>>(), ["a", "b"]);
     }
 }
 

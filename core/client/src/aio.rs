@@ -10,7 +10,7 @@ mod share;
 mod transaction;
 
 pub use admin::AsyncAdmin;
-pub use event_store::AsyncEventStore;
+pub use event_store::{AsyncEventStore, AsyncFollower, AsyncPages};
 pub use share::AsyncShareConsumer;
 
 use crate::consumer::{BorrowedBatch, Consumer, Event, RecordRef, RecordSet};

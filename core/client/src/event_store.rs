@@ -5,21 +5,35 @@
 //! connections, so their appends share group commits.
 
 mod append;
+mod cloud_event;
 mod create;
+mod fetch;
+mod follow;
+#[cfg(feature = "serde")]
+mod json;
 mod key_page;
 mod operation;
+mod pages;
+mod position;
 mod producers;
 mod read;
+mod repeat;
 mod routing;
 mod scan;
+mod tail;
 mod version;
 
 pub use append::{Expected, NewEvent};
 pub use create::StoreOptions;
+pub use follow::{Change, Follower};
+#[cfg(feature = "serde")]
+pub use json::EncodedEvent;
 #[doc(hidden)]
 pub use key_page::KeyPage;
 #[doc(hidden)]
-pub use operation::Operation;
+pub use operation::{Operation, block_on};
+pub use pages::Pages;
+pub use position::FollowPosition;
 pub use read::{History, ReadOptions, RecordedEvent};
 pub use version::Version;
 
@@ -28,7 +42,7 @@ use crate::config::ProducerConfig;
 use append::Append;
 use producers::ProducerPool;
 use routing::{Call, Router};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use wellhead_base::{Code, Error, Result};
@@ -50,6 +64,7 @@ struct Shared {
     producers: ProducerPool,
     reads: Semaphore,
     appends: Semaphore,
+    seconds_warning: Once,
 }
 
 impl EventStore {
@@ -81,15 +96,33 @@ impl EventStore {
         self.read_with(key, ReadOptions::default())
     }
 
-    /// Returns the latest part of a key's history.
+    /// Returns a part of a key's history.
     pub fn read_with(&self, key: impl AsRef<[u8]>, options: ReadOptions) -> Result<History> {
         self.start_read(key.as_ref(), options)?.wait()
+    }
+
+    /// Reads the events after a version, or all, in pages of at most `limit` events.
+    pub fn pages(&self, key: impl AsRef<[u8]>, after: Option<Version>, limit: usize) -> Pages {
+        Pages::new(self.clone(), key.as_ref(), after, limit)
+    }
+
+    /// Follows all keys, from a saved position or from the default one, which is the start.
+    pub fn follow(&self, after: FollowPosition) -> Result<Follower> {
+        Follower::new(self.clone(), None, after)
+    }
+
+    /// Follows one key. Its [`Version`] converts to a position too.
+    pub fn follow_key(&self, key: impl AsRef<[u8]>, after: FollowPosition) -> Result<Follower> {
+        Follower::new(self.clone(), Some(key.as_ref()), after)
     }
 
     /// Appends all `events` or none, and returns the key's new version once they are committed.
     ///
     /// Fails with `VERSION_CONFLICT` if the key is not as expected. After `APPEND_OUTCOME_UNKNOWN`
     /// the events may be committed, now or later. After any other error they are not.
+    ///
+    /// If a conditional append with [ids](NewEvent::id) is repeated, it returns its first result.
+    /// It fails with `DUPLICATE_RESOURCE` if one of its ids was stored by a different append.
     pub fn append(
         &self,
         key: impl AsRef<[u8]>,
@@ -124,6 +157,7 @@ impl EventStore {
             producers: ProducerPool::default(),
             reads: Semaphore::new(CALLS_IN_FLIGHT_MAX),
             appends: Semaphore::new(CALLS_IN_FLIGHT_MAX),
+            seconds_warning: Once::new(),
         });
         let store = Self { shared, timeout: options.timeout };
         let call = store.call("opening the event store")?;
@@ -133,6 +167,7 @@ impl EventStore {
 
     #[doc(hidden)]
     pub fn start_read(&self, key: &[u8], options: ReadOptions) -> Result<Operation<History>> {
+        options.check()?;
         let (call, shared) = (self.call("reading a key")?, self.shared.clone());
         let work = read::run(shared, call, key.to_vec().into(), options);
         Ok(Operation::new(self.shared.router.cluster.spawn(work), Code::DESTROY))

@@ -1,10 +1,10 @@
 //! Wellhead for Rust: an embedded durable broker, and producer, consumer and admin clients for it
 //! or any Kafka cluster.
 //!
-//! The clients are always included. The features `broker`, `streams` and `tls` are on by default;
-//! `default-features = false` compiles about a third as much. `files` reads CSV, JSON, Parquet and
-//! other formats, and `sql` runs one-off SELECT queries. With `pipelines`, the broker stores and
-//! runs continuous queries.
+//! The clients are always included. The features `broker`, `serde`, `streams` and `tls` are on by
+//! default; `default-features = false` compiles about a third as much. `files` reads CSV, JSON,
+//! Parquet and other formats, and `sql` runs one-off SELECT queries. With `pipelines`, the broker
+//! stores and runs continuous queries.
 //!
 //! Calls block by default. Async applications use [`AsyncProducer`], [`AsyncConsumer`],
 //! [`AsyncAdmin`] and `streams::run::AsyncApp`, and wrap other blocking calls, such as opening a
@@ -42,8 +42,8 @@ pub type SharedBroker = wellhead_broker::ExtendedSharedBroker<pipelines::QuerySe
 pub use wellhead_client::Token;
 /// An async client API, for any runtime.
 pub use wellhead_client::aio::{
-    AsyncAdmin, AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer, Delivery,
-    Received, Written,
+    AsyncAdmin, AsyncConsumer, AsyncEventStore, AsyncFollower, AsyncPages, AsyncProducer,
+    AsyncShareConsumer, Delivery, Received, Written,
 };
 pub use wellhead_client::producer::flush_dropped_producers;
 #[doc(hidden)]

@@ -5,7 +5,9 @@ use crate::embedded::WAIT;
 use crate::event_store::{append, code, words};
 use crate::groups::Raw;
 use std::time::Duration;
-use wellhead::event_store::{Expected, ReadOptions, StoreOptions};
+use wellhead::event_store::{
+    Change, Expected, FollowPosition, Follower, ReadOptions, StoreOptions,
+};
 use wellhead::{Code, EventStore, Producer, ProducerRecord};
 use wellhead_record::{BatchBuilder, Batches, BuilderOptions};
 use wellhead_wire::event_store::{AppendIfRequest, Condition, KeyVersion, ReadKeyRequest};
@@ -308,4 +310,26 @@ fn a_topic_without_an_index_is_scanned_from_the_bucket() {
     node.alter("t", &INDEXED[..1]).unwrap();
     let page = node.admin.read_key("t", 0, b"key", 0..30, WAIT).unwrap().unwrap();
     assert_eq!(page.records.iter().map(wellhead::RecordSet::len).sum::<usize>(), 30);
+}
+
+#[test]
+fn pages_and_followers_read_the_bucket() {
+    let node = Node::start(&[]);
+    node.create("t", &[COLD, INDEXED].concat());
+    let store = EventStore::from_admin(node.admin.clone(), "t", StoreOptions::default()).unwrap();
+    let first = append(&store, "k", "a b c", Expected::New).unwrap();
+    append(&store, "k", "d e", &first).unwrap();
+    node.wait_until_cold("t");
+    let pages = store.pages("k", None, 2).map(|page| words(&page.unwrap()));
+    assert_eq!(pages.collect::<Vec<_>>(), ["a b", "c d", "e"]);
+
+    let offsets = |follower: wellhead::Result<Follower>, count| {
+        let offset = |change| match change {
+            Ok(Change::Appended { event, .. }) => event.offset,
+            other => panic!("{other:?}"),
+        };
+        follower.unwrap().take(count).map(offset).collect::<Vec<_>>()
+    };
+    assert_eq!(offsets(store.follow(FollowPosition::default()), 5), [0, 1, 2, 3, 4]);
+    assert_eq!(offsets(store.follow_key("k", (&first).into()), 2), [3, 4]);
 }

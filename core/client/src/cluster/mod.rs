@@ -695,7 +695,7 @@ pub(crate) fn check_response(code: i16, message: Option<String>) -> Result<()> {
 }
 
 /// Maps network errors to `TRANSPORT`, except those that the user can fix.
-fn transport_error(address: &Address, e: &NetError) -> Error {
+pub(crate) fn transport_error(address: &Address, e: &NetError) -> Error {
     let is_transport = matches!(e, NetError::Timeout | NetError::BadFrame(_));
     let code = if is_transport { Code::TRANSPORT } else { e.code() };
     Error::from(e.clone()).wrapped(code, format!("{address}: {e}"))

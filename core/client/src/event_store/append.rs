@@ -7,16 +7,21 @@
 
 use super::Shared;
 use super::producers::IdempotentProducer;
+use super::repeat::IdentifiedEvents;
 use super::routing::{Call, KeyIndex, Layout, Leader, check_status};
 use super::version::{EventId, Position, Version};
 use crate::cluster::{RequestClass, check_response};
 use bytes::Bytes;
+use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::{BatchBuilder, BuilderOptions, partitioner::crc32};
 use wellhead_wire::event_store::{AppendIfRequest, Condition, KeyVersion};
 use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+
+/// As seconds, these are the years 2001 to 2286. As milliseconds, they are early in 1970.
+const LIKELY_SECONDS: Range<i64> = 1_000_000_000..10_000_000_000;
 
 /// The condition of an append.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +55,12 @@ pub struct NewEvent<'a> {
     pub headers: &'a [(&'a str, Option<&'a [u8]>)],
     /// Milliseconds since the Unix epoch, or 0 for the current time.
     pub timestamp_ms: i64,
+    /// Makes the event a CloudEvent, with the header `ce_type`. Without an id it gets a random one.
+    pub event_type: Option<&'a str>,
+    /// The header `ce_id`, by which the store recognizes a repeated append.
+    pub id: Option<&'a str>,
+    /// The header `content-type`, such as `application/json`.
+    pub content_type: Option<&'a str>,
 }
 
 impl<'a> NewEvent<'a> {
@@ -61,6 +72,15 @@ impl<'a> NewEvent<'a> {
     }
     pub fn timestamp_ms(self, timestamp_ms: i64) -> Self {
         Self { timestamp_ms, ..self }
+    }
+    pub fn event_type(self, event_type: impl Into<Option<&'a str>>) -> Self {
+        Self { event_type: event_type.into(), ..self }
+    }
+    pub fn id(self, id: impl Into<Option<&'a str>>) -> Self {
+        Self { id: id.into(), ..self }
+    }
+    pub fn content_type(self, content_type: impl Into<Option<&'a str>>) -> Self {
+        Self { content_type: content_type.into(), ..self }
     }
 }
 
@@ -75,6 +95,7 @@ pub(super) struct Append {
     /// The producer and partition of the attempts in doubt. Unless one succeeds, the producer is
     /// retired: its next batch could be taken for a duplicate of this one.
     in_doubt: Option<(IdempotentProducer, i32)>,
+    identified: Option<IdentifiedEvents>,
 }
 
 /// The result of one request.
@@ -94,7 +115,17 @@ impl Append {
         let batch = encode(&store, key, events)?;
         let (key, event_count) = (Bytes::copy_from_slice(key), events.len() as i32);
         let last_event = EventId::new(-1, events.last().and_then(|event| event.value));
-        Ok(Self { store, key, expected, batch, event_count, last_event, in_doubt: None })
+        let identified = IdentifiedEvents::of(events)?;
+        Ok(Self {
+            store,
+            key,
+            expected,
+            batch,
+            event_count,
+            last_event,
+            in_doubt: None,
+            identified,
+        })
     }
 
     pub async fn run(mut self, mut call: Call) -> Result<Version> {
@@ -106,7 +137,14 @@ impl Append {
                 let last_event = Some(EventId { offset, ..self.last_event });
                 Ok(Version::new([Position { searched, last_event }].into()))
             }
-            Err(e) if self.in_doubt.is_some() && e.code != Code::VERSION_CONFLICT => {
+            Err(e) if e.code == Code::VERSION_CONFLICT => match self.identified {
+                Some(events) => {
+                    let (key, expected) = (self.key, self.expected);
+                    Box::pin(events.resolve_conflict(self.store, call, key, expected, e)).await
+                }
+                None => Err(e),
+            },
+            Err(e) if self.in_doubt.is_some() => {
                 let reason = format!(
                     "the events may or may not be appended to topic {}; read the key before you \
                      repeat the command: {e}",
@@ -159,7 +197,9 @@ impl Append {
             (Expected::New, KeyIndex::Partitioned(_)) => return Ok(Condition::New),
             (Expected::Version(version), KeyIndex::Partitioned(_)) => {
                 version.check_owner(&topic.name, topic.id, &self.key)?;
-                return Ok(Condition::Unchanged(version.latest()));
+                // A read without the index has a position in every partition.
+                let own = layout.fixed_partition(&self.key).and_then(|p| version.position(p));
+                return Ok(Condition::Unchanged(own.map_or(version.latest(), |p| p.searched)));
             }
             (_, KeyIndex::Unsupported) => {
                 (Code::UNSUPPORTED_FEATURE, "the broker is Apache Kafka or an earlier Wellhead")
@@ -294,10 +334,29 @@ fn encode(store: &Shared, key: &[u8], events: &[NewEvent<'_>]) -> Result<Bytes> 
         let timestamp_ms = match event.timestamp_ms {
             ..0 => return Err(Error::invalid_arg("an event's timestamp is negative")),
             0 => now_ms,
+            given if LIKELY_SECONDS.contains(&given) => {
+                store.seconds_warning.call_once(|| {
+                    tracing::warn!(
+                        "an event of topic {} has the timestamp {given}, which is in 1970: \
+                         timestamps are in milliseconds, not seconds",
+                        store.router.topic
+                    );
+                });
+                given
+            }
             given => given,
         };
         let headers = event.headers.iter().map(|(name, value)| (name.as_bytes(), *value));
-        builder.append(timestamp_ms, Some(key), event.value, headers).map_err(invalid)?;
+        let appended = if event.has_attributes() {
+            let attributes = event.attribute_headers(&store.router.topic)?;
+            let more =
+                attributes.iter().map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
+            let headers: Vec<_> = headers.chain(more).collect();
+            builder.append(timestamp_ms, Some(key), event.value, headers.into_iter())
+        } else {
+            builder.append(timestamp_ms, Some(key), event.value, headers)
+        };
+        appended.map_err(invalid)?;
         if builder.size_estimate() > config.message_bytes_max {
             let reason = format!(
                 "the events of one append exceed message.max.bytes={}; raise it and the topic's \

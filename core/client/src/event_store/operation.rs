@@ -1,10 +1,11 @@
 //! A call in progress, which async code awaits and a thread blocks on.
 
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::task::Task;
 
@@ -23,27 +24,16 @@ impl<T: Send + 'static> Operation<T> {
     #[doc(hidden)]
     pub fn wait(mut self) -> Result<T> {
         loop {
-            if let Poll::Ready(result) = self.poll_from_thread() {
+            if let Poll::Ready(result) = poll_from_thread(&mut |cx| Pin::new(&mut self).poll(cx)) {
                 return result;
             }
             thread::park();
         }
     }
 
-    /// Blocks for at most `timeout`. It may return earlier without a result.
+    /// Blocks for at most `timeout`.
     pub fn wait_timeout(&mut self, timeout: Duration) -> Poll<Result<T>> {
-        let first = self.poll_from_thread();
-        if first.is_ready() {
-            return first;
-        }
-        thread::park_timeout(timeout);
-        self.poll_from_thread()
-    }
-
-    fn poll_from_thread(&mut self) -> Poll<Result<T>> {
-        let waker = Waker::from(Arc::new(Unpark(thread::current())));
-        // The caller may be a Tokio task, whose budget is not renewed while it blocks.
-        pin!(tokio::task::unconstrained(self)).poll(&mut Context::from_waker(&waker))
+        block_on(timeout, &mut |cx| Pin::new(&mut *self).poll(cx))
     }
 }
 
@@ -60,6 +50,28 @@ impl<T: Send + 'static> Drop for Operation<T> {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+/// Blocks the thread until `poll` is ready, for at most `timeout`.
+pub fn block_on<T>(
+    timeout: Duration,
+    poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<T>,
+) -> Poll<T> {
+    let began = Instant::now();
+    loop {
+        let state = poll_from_thread(poll);
+        let remaining = timeout.saturating_sub(began.elapsed());
+        if state.is_ready() || remaining.is_zero() {
+            return state;
+        }
+        thread::park_timeout(remaining);
+    }
+}
+
+fn poll_from_thread<T>(poll: &mut dyn FnMut(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    // The caller may be a Tokio task, whose budget is not renewed while it blocks.
+    pin!(tokio::task::unconstrained(poll_fn(poll))).poll(&mut Context::from_waker(&waker))
 }
 
 struct Unpark(Thread);

@@ -1,5 +1,10 @@
 //! Reads a key's history page by page. A retry continues at the page that failed.
+//!
+//! A read with a limit looks for one event more, and ends its version just before that event. So
+//! the version continues the read, and an append that expects it conflicts.
 
+use super::cloud_event::{ID_HEADER, TYPE_HEADER};
+use super::follow::ERASURE_HEADER;
 use super::routing::{Call, Layout};
 use super::version::{EventId, Position, Version};
 use super::{Shared, key_page, scan};
@@ -7,16 +12,21 @@ use crate::consumer::{RecordRef, RecordSet};
 use crate::types::TimestampType;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::event_store::{KeyVersion, ReadKeyRequest};
+
+/// Bounds a page of a read with a small limit, most of which would be discarded.
+const PAGE_BYTES_PER_EVENT: usize = 1 << 10;
+const PAGE_BYTES: RangeInclusive<usize> = 16 << 10..=1 << 20;
 
 /// Which events to read. The default is all of them.
 #[derive(Clone, Debug, Default)]
 pub struct ReadOptions {
     after: Option<Version>,
     last: Option<usize>,
+    limit: Option<usize>,
 }
 
 impl ReadOptions {
@@ -27,6 +37,18 @@ impl ReadOptions {
     /// At most the latest `count` events. With 0, the read returns only the version.
     pub fn last(self, count: impl Into<Option<usize>>) -> Self {
         Self { last: count.into(), ..self }
+    }
+    /// At most the first `count` events. See [`History::more`].
+    pub fn limit(self, count: impl Into<Option<usize>>) -> Self {
+        Self { limit: count.into(), ..self }
+    }
+
+    pub(super) fn check(&self) -> Result<()> {
+        match (self.limit, self.last) {
+            (Some(0), _) => Err(Error::invalid_arg("a read's limit must be at least 1")),
+            (Some(_), Some(_)) => Err(Error::invalid_arg("a read takes limit or last, not both")),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -39,6 +61,9 @@ pub struct History {
     pub version: Version,
     /// Retention, compaction or DeleteRecords may have removed some of the requested events.
     pub partial: bool,
+    /// The limit has left out later events. The version then continues the read, and an append
+    /// that expects it conflicts.
+    pub more: bool,
 }
 
 /// A committed event.
@@ -54,12 +79,42 @@ pub struct RecordedEvent {
     pub headers: Vec<(String, Option<Vec<u8>>)>,
 }
 
+impl RecordedEvent {
+    pub(super) fn new(set: &RecordSet, record: &RecordRef<'_>) -> Self {
+        let headers = record.headers().map(|(name, value)| (name.into(), value.map(Vec::from)));
+        Self {
+            partition: set.partition,
+            offset: record.offset,
+            timestamp_ms: record.timestamp,
+            timestamp_type: record.timestamp_type,
+            value: record.value.map(Vec::from),
+            headers: headers.collect(),
+        }
+    }
+
+    /// The header `ce_type`.
+    pub fn event_type(&self) -> Option<&str> {
+        self.text_header(TYPE_HEADER)
+    }
+
+    /// The header `ce_id`.
+    pub fn id(&self) -> Option<&str> {
+        self.text_header(ID_HEADER)
+    }
+
+    fn text_header(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.headers.iter().rfind(|(given, _)| given == name)?;
+        std::str::from_utf8(value.as_ref()?).ok()
+    }
+}
+
 /// The progress of a read in one partition.
 pub(super) struct Cursor {
     pub partition: i32,
     pub after: Option<Position>,
     /// How many of the latest events are needed, at least 1.
     pub last: Option<usize>,
+    limit: Option<usize>,
     /// The offsets that remain to be searched.
     pub remaining: Range<i64>,
     pub searched: Option<KeyVersion>,
@@ -67,6 +122,7 @@ pub(super) struct Cursor {
     /// Records before this offset may have been removed from the requested range.
     pub complete_from: Option<i64>,
     pub done: bool,
+    pages: u32,
 }
 
 struct Read {
@@ -75,6 +131,7 @@ struct Read {
     /// The layout for which the cursors were made.
     layout: Option<Layout>,
     cursors: Vec<Cursor>,
+    more: bool,
 }
 
 pub(super) async fn run(
@@ -84,7 +141,7 @@ pub(super) async fn run(
     options: ReadOptions,
 ) -> Result<History> {
     let _slot = call.acquire(&store.reads).await?;
-    let mut read = Read { key, options, layout: None, cursors: Vec::new() };
+    let mut read = Read { key, options, layout: None, cursors: Vec::new(), more: false };
     while let Err(e) = read.attempt(&mut call).await {
         call.retry_after(e).await?;
     }
@@ -114,6 +171,32 @@ impl Read {
                 }
             }
         }
+        if let Some(limit) = self.options.limit {
+            Box::pin(self.apply_limit(call, &layout, limit)).await?;
+        }
+        Ok(())
+    }
+
+    /// Drops the events beyond the limit. A failure leaves the cursors unchanged.
+    async fn apply_limit(&mut self, call: &Call, layout: &Layout, limit: usize) -> Result<()> {
+        let mut kept = vec![0; self.cursors.len()];
+        for _ in 0..limit {
+            let next = |at: usize| Some((self.cursors[at].events.get(kept[at])?.timestamp_ms, at));
+            let Some((_, earliest)) = (0..kept.len()).filter_map(next).min() else { break };
+            kept[earliest] += 1;
+        }
+        let mut ends = Vec::new();
+        for (cursor, kept) in self.cursors.iter().zip(&kept) {
+            ends.push(match cursor.events.get(*kept) {
+                Some(next) => Some(cursor.position_at(call, layout, &self.key, next.offset).await?),
+                None => None,
+            });
+        }
+        self.more = ends.iter().any(Option::is_some);
+        for ((cursor, kept), end) in self.cursors.iter_mut().zip(kept).zip(ends) {
+            cursor.events.truncate(kept);
+            cursor.searched = end.or(cursor.searched);
+        }
         Ok(())
     }
 
@@ -136,7 +219,7 @@ impl Read {
         let latest = events.last().map(|e| e.partition).or_else(|| self.options.after?.partition());
         positions.sort_by_key(|position| Some(position.searched.partition) != latest);
         events.drain(..events.len().saturating_sub(self.options.last.unwrap_or(usize::MAX)));
-        History { events, version: Version::new(positions.into()), partial }
+        History { events, version: Version::new(positions.into()), partial, more: self.more }
     }
 }
 
@@ -147,19 +230,25 @@ impl Cursor {
             partition,
             after,
             last: options.last.map(|count| count.clamp(1, i32::MAX as usize)),
+            limit: options.limit,
             remaining: after.map_or(0, |position| position.searched.offset)..i64::MAX,
             searched: None,
             events: VecDeque::new(),
             complete_from: None,
             done: false,
+            pages: 0,
         }
     }
 
     /// Reads through the index, backwards if only the latest events are needed.
     async fn next_page(&mut self, call: &Call, layout: &Layout, key: &Bytes) -> Result<()> {
+        let needed = self.limit.map_or(usize::MAX, |limit| limit.saturating_add(1));
+        // The size doubles with each further page, in case the events are large.
+        let bytes = needed.saturating_mul(PAGE_BYTES_PER_EVENT << self.pages.min(10));
         let request = ReadKeyRequest {
             partition: self.partition,
             key: key.clone(),
+            max_bytes: bytes.clamp(*PAGE_BYTES.start(), *PAGE_BYTES.end()) as i32,
             after: self.after.map(|position| position.searched),
             start_offset: self.remaining.start,
             end_offset: self.remaining.end,
@@ -189,8 +278,37 @@ impl Cursor {
             self.searched = Some(page.version);
             self.remaining.start = page.resume_offset.unwrap_or(self.remaining.end);
         }
-        self.done = self.remaining.is_empty() || self.has_enough();
+        self.pages = self.pages.saturating_add(1);
+        self.done = self.remaining.is_empty() || self.has_enough() || self.exceeds_limit();
         Ok(())
+    }
+
+    /// A position within the searched offsets. Only the broker knows the batch before it.
+    async fn position_at(
+        &self,
+        call: &Call,
+        layout: &Layout,
+        key: &Bytes,
+        offset: i64,
+    ) -> Result<KeyVersion> {
+        if layout.is_indexed() {
+            let request = ReadKeyRequest {
+                partition: self.partition,
+                key: key.clone(),
+                start_offset: (offset - 1).max(0),
+                end_offset: offset,
+                ..Default::default()
+            };
+            let version = key_page::request(call, layout, request).await?.0.version;
+            if (version.topic_id, version.offset) == (layout.topic.id, offset) {
+                return Ok(version);
+            }
+        }
+        Ok(KeyVersion { offset, leader_epoch: -1, batch_crc: 0, ..self.position().searched })
+    }
+
+    pub fn exceeds_limit(&self) -> bool {
+        self.limit.is_some_and(|limit| self.events.len() > limit)
     }
 
     fn has_enough(&self) -> bool {
@@ -213,22 +331,16 @@ impl Cursor {
 
 /// Copies the records that have `key`, so that they do not keep a whole response in memory.
 pub(super) fn events_of(sets: &[RecordSet], key: &[u8]) -> Vec<RecordedEvent> {
-    let event = |partition, record: RecordRef<'_>| RecordedEvent {
-        partition,
-        offset: record.offset,
-        timestamp_ms: record.timestamp,
-        timestamp_type: record.timestamp_type,
-        value: record.value.map(Vec::from),
-        headers: record
-            .headers()
-            .map(|(name, value)| (name.into(), value.map(Vec::from)))
-            .collect(),
-    };
     let mut events = Vec::new();
     for set in sets {
-        events.extend(set.iter().filter(|r| r.key == Some(key)).map(|r| event(set.partition, r)));
+        let records = set.iter().filter(|record| record.key == Some(key) && !is_erasure(record));
+        events.extend(records.map(|record| RecordedEvent::new(set, &record)));
     }
     events
+}
+
+pub(super) fn is_erasure(record: &RecordRef<'_>) -> bool {
+    record.value.is_none() && record.headers().any(|(name, _)| name == ERASURE_HEADER)
 }
 
 /// Interleaves partitions by timestamp, and keeps the order within each.

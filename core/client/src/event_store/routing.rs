@@ -3,6 +3,7 @@
 use crate::admin::call::{AdminCall, is_transient};
 use crate::cluster::{
     BrokerConnection, Cluster, RequestClass, Target, TopicInfo, UNRESPONSIVE_AFTER, check_response,
+    transport_error,
 };
 use crate::partitioner::Partitioner;
 use parking_lot::Mutex;
@@ -93,6 +94,14 @@ impl Router {
         })
     }
 
+    pub fn check_open(&self) -> Result<()> {
+        self.cluster.check_not_forked()?;
+        if self.cluster.is_closed() {
+            return Err(Error::new(Code::STATE, "the client is closed"));
+        }
+        Ok(())
+    }
+
     /// Starts from the client's cached metadata, for a caller that handles a missing index.
     pub fn assume_index(&self) {
         let topic = self.cluster.topic(&self.topic).filter(|t| !t.partitions.is_empty());
@@ -170,10 +179,7 @@ pub(super) struct Leader {
 
 impl Call {
     pub fn new(router: Arc<Router>, operation: &'static str, timeout: Duration) -> Result<Self> {
-        router.cluster.check_not_forked()?;
-        if router.cluster.is_closed() {
-            return Err(Error::new(Code::STATE, "the client is closed"));
-        }
+        router.check_open()?;
         Ok(Self {
             deadline: AdminCall::new(router.cluster.clone(), operation, timeout),
             router,
@@ -222,6 +228,22 @@ impl Call {
             leader = connect => leader,
             reason = self.deadline_or_failover(partition, node) => Err(reason),
         }
+    }
+
+    /// Opens another connection to the same leader, outside the client's pool.
+    pub async fn connect_exclusively(&self, shared: Leader) -> Result<Leader> {
+        let (address, cluster) = (&shared.connection.address, &self.router.cluster);
+        let connect = async {
+            let connected = BrokerConnection::connect(address, cluster).await;
+            connected.map_err(|e| transport_error(address, &e))
+        };
+        Ok(Leader { connection: Arc::new(self.deadline.bounded(connect).await?), ..shared })
+    }
+
+    /// The pool does this for its own connections.
+    pub async fn reauthenticate_if_due(&self, Leader { connection, .. }: &Leader) -> Result<()> {
+        let result = connection.reauthenticate_if_due(&self.router.cluster).await;
+        result.map_err(|e| transport_error(&connection.address, &e))
     }
 
     pub async fn request<R: Request>(

@@ -3,22 +3,15 @@
 //! The scan must reach the high watermark that it saw at its start. If it stopped at the last
 //! stable offset, an unrelated open transaction would hide committed events.
 
+use super::fetch::{fetch, identifying_crc, is_whole, list_offset, omitted};
 use super::read::{Cursor, events_of};
 use super::routing::{Call, Layout, Leader};
-use crate::cluster::{RequestClass, check_response};
-use crate::consumer::records::{AbortedTransactions, FetchedBatches, TransactionState};
+use crate::cluster::RequestClass;
+use crate::consumer::records::FetchedBatches;
 use crate::offset_requests::{EARLIEST, LATEST};
 use wellhead_base::{Code, Error, Result};
 use wellhead_record::{StoredBatch, StoredBatches, partitioner::crc32};
 use wellhead_wire::event_store::KeyVersion;
-use wellhead_wire::messages::fetch_request::{FetchPartition, FetchTopic};
-use wellhead_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use wellhead_wire::messages::{FetchRequest, ListOffsetsRequest};
-
-const FETCH_BYTES: i32 = 1 << 20;
-/// A fetch of tiered records is empty until their download has ended.
-const FETCH_WAIT_MS: i32 = 500;
-const READ_COMMITTED: i8 = 1;
 
 pub(super) async fn next_page(
     cursor: &mut Cursor,
@@ -31,13 +24,13 @@ pub(super) async fn next_page(
         return start(cursor, call, layout, &leader, key).await;
     };
 
-    let mut fetched =
-        fetch(call, layout, &leader, cursor.remaining.start).await.inspect_err(|e| {
-            // Retention has overtaken the scan.
-            if e.code == Code::OFFSET_OUT_OF_RANGE {
-                cursor.searched = None;
-            }
-        })?;
+    let results = fetch(call, layout, &leader, &[(cursor.partition, cursor.remaining.start)]).await;
+    let mut fetched = results?.remove(0).ok_or_else(omitted)?.inspect_err(|e| {
+        // Retention has overtaken the scan.
+        if e.code == Code::OFFSET_OUT_OF_RANGE {
+            cursor.searched = None;
+        }
+    })?;
     let Some(extent) = fetched.extent().map_err(|corruption| corruption.error)? else {
         let reason = format!(
             "the records of {} [{}] from offset {} are behind an open transaction, or are still \
@@ -65,7 +58,7 @@ pub(super) async fn next_page(
     }
 
     (cursor.searched, cursor.remaining.start) = (Some(searched), extent.offset_next);
-    cursor.done = cursor.remaining.is_empty();
+    cursor.done = cursor.remaining.is_empty() || cursor.exceeds_limit();
     Ok(())
 }
 
@@ -77,8 +70,8 @@ async fn start(
     leader: &Leader,
     key: &[u8],
 ) -> Result<()> {
-    let log_start = list_offset(call, leader, EARLIEST).await?;
-    let end = list_offset(call, leader, LATEST).await?;
+    let log_start = list_offset(call, leader, cursor.partition, EARLIEST).await?;
+    let end = list_offset(call, leader, cursor.partition, LATEST).await?;
     let from = match cursor.after {
         Some(after) if (log_start..=end).contains(&after.searched.offset) => after.searched,
         Some(_) => return Err(stale(layout, "it lies outside the log")),
@@ -107,17 +100,13 @@ fn advance(
     layout: &Layout,
 ) -> Result<()> {
     let (base, end) = (batch.base_offset(), batch.last_offset() + 1);
-    let is_whole = i64::from(batch.record_count()) == end - base;
-    let batch_crc = match batch {
-        StoredBatch::Batch(batch) if is_whole && !batch.has_delete_horizon() => batch.crc(),
-        _ => 0,
-    };
+    let batch_crc = identifying_crc(batch);
     let is_comparable = base < searched.offset && batch_crc != 0 && searched.batch_crc != 0;
     if is_comparable && end >= searched.offset && batch_crc != searched.batch_crc {
         return Err(stale(layout, "the log has been restored or truncated"));
     }
     if end > searched.offset {
-        if !is_whole {
+        if !is_whole(batch) {
             cursor.complete_from = Some(end);
         } else if base > searched.offset {
             cursor.complete_from = Some(base);
@@ -126,55 +115,6 @@ fn advance(
         *searched = KeyVersion { offset: end, leader_epoch, batch_crc, ..*searched };
     }
     Ok(())
-}
-
-async fn list_offset(call: &Call, leader: &Leader, timestamp: i64) -> Result<i64> {
-    let partition =
-        ListOffsetsPartition { partition_index: leader.partition, timestamp, ..Default::default() };
-    let topic = ListOffsetsTopic { name: call.router.topic.clone(), partitions: vec![partition] };
-    let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-    let version = leader.connection.versions.newest::<ListOffsetsRequest>(i16::MAX)?;
-    let response = call.request(leader, version, &request).await?;
-    let result = response.topics.into_iter().flat_map(|t| t.partitions).next();
-    let result = result.ok_or_else(omitted)?;
-    check_response(result.error_code, None).map(|()| result.offset)
-}
-
-async fn fetch(call: &Call, layout: &Layout, from: &Leader, offset: i64) -> Result<FetchedBatches> {
-    let partitions = vec![FetchPartition {
-        partition: from.partition,
-        fetch_offset: offset,
-        partition_max_bytes: FETCH_BYTES,
-        ..Default::default()
-    }];
-    let (topic, topic_id) = (call.router.topic.clone(), layout.topic.id);
-    let request = FetchRequest {
-        isolation_level: READ_COMMITTED,
-        min_bytes: 1,
-        max_wait_ms: FETCH_WAIT_MS.min(call.broker_timeout_ms()),
-        topics: vec![FetchTopic { topic, topic_id, partitions }],
-        ..Default::default()
-    };
-    let version = from.connection.versions.newest::<FetchRequest>(layout.api_version_max())?;
-    let response = call.request(from, version, &request).await?;
-    check_response(response.error_code, None)?;
-    let result = response.responses.into_iter().flat_map(|t| t.partitions).next();
-    let result = result.ok_or_else(omitted)?;
-    check_response(result.error_code, None)?;
-    let aborted = result.aborted_transactions.into_iter().flatten();
-    Ok(FetchedBatches {
-        topic: layout.topic.name.clone(),
-        partition: from.partition,
-        offset,
-        records: result.records.unwrap_or_default(),
-        aborted: AbortedTransactions::new(aborted.map(|t| (t.producer_id, t.first_offset))),
-        check_crcs: true,
-        transactions: TransactionState::default(),
-    })
-}
-
-fn omitted() -> Error {
-    Error::new(Code::RETRY, "the broker omitted the partition, as it does when a quota is exceeded")
 }
 
 fn stale(layout: &Layout, cause: &str) -> Error {

@@ -64,6 +64,10 @@ impl Version {
         self.positions[0].searched
     }
 
+    pub(super) fn searched(&self) -> impl Iterator<Item = KeyVersion> {
+        self.positions.iter().map(|position| position.searched)
+    }
+
     pub(super) fn position(&self, partition: i32) -> Option<Position> {
         self.positions.iter().find(|p| p.searched.partition == partition).copied()
     }
@@ -88,12 +92,8 @@ impl Version {
     }
 
     fn decode(text: &str) -> Option<Self> {
-        let bytes = BASE64URL_NOPAD.decode(text.strip_prefix(FORMAT_PREFIX)?.as_bytes()).ok()?;
-        let (body, checksum) = bytes.split_last_chunk()?;
-        if body.is_empty() || crc32c(body).to_be_bytes() != *checksum {
-            return None;
-        }
-        let (mut reader, mut positions) = (Reader::from_slice(body), Vec::new());
+        let body = decode_text(FORMAT_PREFIX, text)?;
+        let (mut reader, mut positions) = (Reader::from_slice(&body), Vec::new());
         while reader.position() < body.len() {
             let searched = KeyVersion::read(&mut reader, 0, false).ok()?;
             let last = reader.i64().ok().filter(|last| (-1..searched.offset).contains(last))?;
@@ -127,8 +127,7 @@ impl fmt::Display for Version {
             writer.i64(event.offset);
             writer.i32(event.value_crc as i32);
         }
-        writer.i32(crc32c(writer.as_slice()) as i32);
-        write!(f, "{FORMAT_PREFIX}{}", BASE64URL_NOPAD.encode(writer.as_slice()))
+        write_text(f, FORMAT_PREFIX, writer)
     }
 }
 
@@ -138,4 +137,21 @@ impl FromStr for Version {
         let reason = || format!("\"{text:.100}\" is not a version from an event store");
         Self::decode(text).ok_or_else(|| Error::invalid_arg(reason()))
     }
+}
+
+/// Writes `body` and its checksum as URL-safe text.
+pub(super) fn write_text(
+    f: &mut fmt::Formatter<'_>,
+    prefix: &str,
+    mut body: Writer,
+) -> fmt::Result {
+    body.i32(crc32c(body.as_slice()) as i32);
+    write!(f, "{prefix}{}", BASE64URL_NOPAD.encode(body.as_slice()))
+}
+
+/// The body that [`write_text`] was given, which is not empty.
+pub(super) fn decode_text(prefix: &str, text: &str) -> Option<Vec<u8>> {
+    let bytes = BASE64URL_NOPAD.decode(text.strip_prefix(prefix)?.as_bytes()).ok()?;
+    let (body, checksum) = bytes.split_last_chunk()?;
+    (!body.is_empty() && crc32c(body).to_be_bytes() == *checksum).then(|| body.to_vec())
 }
