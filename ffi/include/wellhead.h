@@ -516,6 +516,9 @@ enum wh_code {
 // A stopped worker pool has drained.
 #define WH_EVENT_POOL_STOPPED 9
 
+// A follower's notice that a key was erased. The record in row `first` has only that key.
+#define WH_EVENT_KEY_ERASED 10
+
 // Set in a counter of wh_consumer_borrow when its remaining records may no longer be taken.
 #define WH_BORROW_ENDED (1 << 31)
 
@@ -839,6 +842,16 @@ typedef struct wh_new_event {
   uint32_t headers_len;
   uint32_t header_count;
 } wh_new_event;
+
+// An event's CloudEvents attributes, which become headers. Each is null or NUL-terminated.
+typedef struct wh_event_attributes {
+  // `ce_type`. It makes the event a CloudEvent, with a random id unless it has one.
+  const char *event_type;
+  // `ce_id`, by which the store recognizes a repeated append.
+  const char *id;
+  // `content-type`, such as `application/json`.
+  const char *content_type;
+} wh_event_attributes;
 
 // A record to send. Its key, value and headers are adjacent at `data_offset` in the arena, as in
 // wh_record. A length of -1 means null; any other negative length is INVALID_ARG. 64 bytes.
@@ -1449,6 +1462,23 @@ int32_t wh_event_store_read(uint64_t store,
                             struct wh_view *view,
                             struct wh_error *err);
 
+// Like wh_event_store_read, but returns at most the first `limit` events. If later ones exist, it
+// sets `more` to 1. The version then continues the read, and an append that expects it conflicts.
+//
+// # Safety
+// `more` points to an int32_t; the rest is as in wh_event_store_read.
+int32_t wh_event_store_read_page(uint64_t store,
+                                 const void *key,
+                                 int64_t key_len,
+                                 const char *after,
+                                 size_t limit,
+                                 int32_t timeout_ms,
+                                 struct wh_key_state *state,
+                                 int32_t *more,
+                                 uint64_t *batch,
+                                 struct wh_view *view,
+                                 struct wh_error *err);
+
 // Appends all events or none, and waits until they are committed. `expected` is a version,
 // WH_EXPECT_NEW or WH_EXPECT_ANY; a key in another state gives VERSION_CONFLICT. After
 // APPEND_OUTCOME_UNKNOWN the events may be committed, now or later. After any other error they
@@ -1467,6 +1497,25 @@ int32_t wh_event_store_append(uint64_t store,
                               struct wh_key_state *state,
                               uint64_t *batch,
                               struct wh_error *err);
+
+// Like wh_event_store_append, with the attributes of each event. If a conditional append with ids
+// is repeated, it returns its first result. It fails with DUPLICATE_RESOURCE if one of its ids was
+// stored by a different append.
+//
+// # Safety
+// `attributes` is null, or points to `event_count` of them; the rest is as in
+// wh_event_store_append.
+int32_t wh_event_store_append_typed(uint64_t store,
+                                    const void *key,
+                                    int64_t key_len,
+                                    const struct wh_new_event *events,
+                                    const struct wh_event_attributes *attributes,
+                                    size_t event_count,
+                                    const char *expected,
+                                    int32_t timeout_ms,
+                                    struct wh_key_state *state,
+                                    uint64_t *batch,
+                                    struct wh_error *err);
 
 // Closes the handle. Calls in progress continue until the admin client is closed.
 //
@@ -1488,6 +1537,50 @@ int32_t wh_key_version_parse(const char *version, struct wh_key_state *state, st
 // `a` and `b` are NUL-terminated; `equal` points to an int32_t; `err` is null or points to a
 // wh_error.
 int32_t wh_key_version_equal(const char *a, const char *b, int32_t *equal, struct wh_error *err);
+
+// Follows the committed events of `key`, or of all keys if that is null. `after` is null for the
+// start, a follower's position, or a version of the key. An outage that lasts for `timeout_ms`
+// fails a poll. Use the follower from one thread at a time.
+//
+// # Safety
+// `key` is null, valid for its length, or NUL-terminated if that is -1; `after` is null or
+// NUL-terminated; `follower` points to a uint64_t; `err` is null or points to a wh_error.
+int32_t wh_event_store_follow(uint64_t store,
+                              const void *key,
+                              int64_t key_len,
+                              const char *after,
+                              int32_t timeout_ms,
+                              uint64_t *follower,
+                              struct wh_error *err);
+
+// Waits for up to `max_records` changes, and returns the batch 0 if none arrives in time. Each is
+// an event with one record: WH_EVENT_RECORDS, or WH_EVENT_KEY_ERASED. After an error, the next
+// poll continues at the same position.
+//
+// # Safety
+// As in wh_consumer_poll.
+int32_t wh_follower_poll(uint64_t follower,
+                         size_t max_records,
+                         int32_t timeout_ms,
+                         uint64_t *batch,
+                         struct wh_view *view,
+                         struct wh_error *err);
+
+// Returns the position after the changes that were polled. The batch's arena is its URL-safe text,
+// without a final NUL.
+//
+// # Safety
+// As in wh_consumer_poll.
+int32_t wh_follower_position(uint64_t follower,
+                             uint64_t *batch,
+                             struct wh_view *view,
+                             struct wh_error *err);
+
+// Stops reading, and closes the handle.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_follower_close(uint64_t follower, struct wh_error *err);
 
 // Returns the view of an existing batch.
 //

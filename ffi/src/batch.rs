@@ -8,7 +8,7 @@
 
 use crate::boundary::flags;
 use std::ptr;
-use wellhead::event_store::RecordedEvent;
+use wellhead::event_store::{Change, RecordedEvent};
 use wellhead::{
     BorrowedBatch, DeliveryReport, Event, Persisted, PoolEvent, RecordSet, ShareEvent,
     TopicPartition, TopicPartitionOffset,
@@ -58,6 +58,8 @@ pub const WH_EVENT_ACKNOWLEDGE_FAILED: u32 = 7;
 pub const WH_EVENT_JOB_CANCELLED: u32 = 8;
 /// A stopped worker pool has drained.
 pub const WH_EVENT_POOL_STOPPED: u32 = 9;
+/// A follower's notice that a key was erased. The record in row `first` has only that key.
+pub const WH_EVENT_KEY_ERASED: u32 = 10;
 
 /// A client event. 64 bytes.
 #[repr(C)]
@@ -492,12 +494,45 @@ impl Batch {
                 count: run.len() as u32,
                 ..wh_event::default()
             });
-            run.iter().for_each(|event| self.push_recorded_event(event));
+            run.iter().for_each(|event| self.push_recorded_event(None, event));
         }
     }
 
-    fn push_recorded_event(&mut self, event: &RecordedEvent) {
+    /// Appends a follower's change, as an event with one record.
+    pub fn push_change(&mut self, change: &Change) {
+        let mut row = wh_event {
+            kind: WH_EVENT_KEY_ERASED,
+            partition: -1,
+            leader_epoch: -1,
+            offset: WH_OFFSET_INVALID,
+            first: self.records.len() as u32,
+            count: 1,
+            ..wh_event::default()
+        };
+        match change {
+            Change::Appended { key, event } => {
+                (row.kind, row.partition) = (WH_EVENT_RECORDS, event.partition);
+                row.offset = event.offset;
+                self.push_recorded_event(key.as_deref(), event);
+            }
+            Change::Erased { key } => {
+                self.records.push(wh_record {
+                    offset: WH_OFFSET_INVALID,
+                    timestamp: -1,
+                    data_offset: self.arena.len() as u64,
+                    key_len: key.len() as i32,
+                    value_len: -1,
+                    ..wh_record::default()
+                });
+                self.arena.extend_from_slice(key);
+            }
+        }
+        self.events.push(row);
+    }
+
+    fn push_recorded_event(&mut self, key: Option<&[u8]>, event: &RecordedEvent) {
         let data_offset = self.arena.len() as u64;
+        self.arena.extend_from_slice(key.unwrap_or_default());
         self.arena.extend_from_slice(event.value.as_deref().unwrap_or_default());
         let headers_at = self.arena.len();
         event.headers.iter().for_each(|(name, value)| self.push_header(name, value.as_deref()));
@@ -505,7 +540,7 @@ impl Batch {
             offset: event.offset,
             timestamp: event.timestamp_ms,
             data_offset,
-            key_len: -1,
+            key_len: key.map_or(-1, |key| key.len() as i32),
             value_len: event.value.as_ref().map_or(-1, |v| v.len() as i32),
             headers_len: (self.arena.len() - headers_at) as u32,
             header_count: event.headers.len() as u32,

@@ -8,7 +8,9 @@ use crate::handle::{self, Object};
 use crate::lists::{BatchOut, properties, wh_property};
 use crate::producer::read_headers;
 use std::ffi::{c_char, c_void};
-use wellhead::event_store::{EventStore, Expected, NewEvent, ReadOptions, StoreOptions, Version};
+use wellhead::event_store::{
+    EventStore, Expected, History, NewEvent, ReadOptions, StoreOptions, Version,
+};
 use wellhead_base::{Error, Result};
 
 /// An event to append. Fields that are zero have their default.
@@ -26,6 +28,19 @@ pub struct wh_new_event {
     pub headers: *const u8,
     pub headers_len: u32,
     pub header_count: u32,
+}
+
+/// An event's CloudEvents attributes, which become headers. Each is null or NUL-terminated.
+#[repr(C)]
+#[derive(Clone, Copy, Debug)]
+#[allow(non_camel_case_types)]
+pub struct wh_event_attributes {
+    /// `ce_type`. It makes the event a CloudEvent, with a random id unless it has one.
+    pub event_type: *const c_char,
+    /// `ce_id`, by which the store recognizes a repeated append.
+    pub id: *const c_char,
+    /// `content-type`, such as `application/json`.
+    pub content_type: *const c_char,
 }
 
 /// The state of a key after a read or an append.
@@ -103,10 +118,40 @@ pub unsafe extern "C" fn wh_event_store_read(
         };
         let options = ReadOptions::default().after(after).last(nullable_len(last, "last")?);
         let store = handle::event_store(store)?.with_timeout(timeout(timeout_ms));
-        let history = store.read_with(key, options)?;
-        let mut batch = Batch::default();
-        batch.push_history(&history.events);
-        out.put(batch, &history.version, history.partial)
+        out.put_history(&store.read_with(key, options)?)
+    })
+}
+
+/// Like wh_event_store_read, but returns at most the first `limit` events. If later ones exist, it
+/// sets `more` to 1. The version then continues the read, and an append that expects it conflicts.
+///
+/// # Safety
+/// `more` points to an int32_t; the rest is as in wh_event_store_read.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_event_store_read_page(
+    store: u64,
+    key: *const c_void,
+    key_len: i64,
+    after: *const c_char,
+    limit: usize,
+    timeout_ms: i32,
+    state: *mut wh_key_state,
+    more: *mut i32,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
+    ffi_call(err, || {
+        // SAFETY: guaranteed by the caller (tested: table.c, event_store.c).
+        let (out, more, key, after) = unsafe {
+            let out = StateOut(OutParam::new(state, "the state")?, BatchOut::new(batch, view)?);
+            let after = if after.is_null() { None } else { Some(c_str(after, "after")?.parse()?) };
+            let key = bytes(key, key_len, "the key")?.ok_or_else(null_key)?;
+            (out, OutParam::new(more, "more")?, key, after)
+        };
+        let store = handle::event_store(store)?.with_timeout(timeout(timeout_ms));
+        let history = store.read_with(key, ReadOptions::default().after(after).limit(limit))?;
+        out.put_history(&history).map(|()| more.put(history.more.into()))
     })
 }
 
@@ -131,8 +176,48 @@ pub unsafe extern "C" fn wh_event_store_append(
     batch: *mut u64,
     err: *mut wh_error,
 ) -> i32 {
+    let attributes = std::ptr::null();
+    // SAFETY: guaranteed by the caller (tested: table.c, event_store.c).
+    unsafe {
+        wh_event_store_append_typed(
+            store,
+            key,
+            key_len,
+            events,
+            attributes,
+            event_count,
+            expected,
+            timeout_ms,
+            state,
+            batch,
+            err,
+        )
+    }
+}
+
+/// Like wh_event_store_append, with the attributes of each event. If a conditional append with ids
+/// is repeated, it returns its first result. It fails with DUPLICATE_RESOURCE if one of its ids was
+/// stored by a different append.
+///
+/// # Safety
+/// `attributes` is null, or points to `event_count` of them; the rest is as in
+/// wh_event_store_append.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_event_store_append_typed(
+    store: u64,
+    key: *const c_void,
+    key_len: i64,
+    events: *const wh_new_event,
+    attributes: *const wh_event_attributes,
+    event_count: usize,
+    expected: *const c_char,
+    timeout_ms: i32,
+    state: *mut wh_key_state,
+    batch: *mut u64,
+    err: *mut wh_error,
+) -> i32 {
     ffi_call(err, || {
-        let mut parts = Vec::new();
+        let (mut parts, mut texts) = (Vec::new(), Vec::new());
         // SAFETY: guaranteed by the caller (tested: table.c, event_store.c).
         let (out, key, expected) = unsafe {
             for e in array(events, event_count, "the events")? {
@@ -140,6 +225,16 @@ pub unsafe extern "C" fn wh_event_store_append(
                 let packed = array(e.headers, e.headers_len as usize, "an event's headers")?;
                 read_headers(packed, e.header_count, &mut headers)?;
                 parts.push((bytes(e.value, e.value_len, "an event")?, headers, e.timestamp));
+            }
+            if !attributes.is_null() {
+                for a in array(attributes, event_count, "the attributes")? {
+                    let text = |p: *const c_char, what| (!p.is_null()).then(|| c_str(p, what));
+                    texts.push((
+                        text(a.event_type, "an event's type").transpose()?,
+                        text(a.id, "an event's id").transpose()?,
+                        text(a.content_type, "an event's content type").transpose()?,
+                    ));
+                }
             }
             let batch = BatchOut::new(batch, std::ptr::null_mut())?;
             let key = bytes(key, key_len, "the key")?.ok_or_else(null_key)?;
@@ -153,8 +248,12 @@ pub unsafe extern "C" fn wh_event_store_append(
         let events = parts.iter().map(|(value, headers, timestamp)| {
             value.map(NewEvent::new).unwrap_or_default().headers(headers).timestamp_ms(*timestamp)
         });
+        let mut events: Vec<_> = events.collect();
+        for (event, (event_type, id, content_type)) in events.iter_mut().zip(texts) {
+            *event = event.event_type(event_type).id(id).content_type(content_type);
+        }
         let store = handle::event_store(store)?.with_timeout(timeout(timeout_ms));
-        out.put(Batch::default(), &store.append(key, &events.collect::<Vec<_>>(), expected)?, false)
+        out.put(Batch::default(), &store.append(key, &events, expected)?, false)
     })
 }
 
@@ -214,6 +313,12 @@ pub unsafe extern "C" fn wh_key_version_equal(
 struct StateOut(OutParam<wh_key_state>, BatchOut);
 
 impl StateOut {
+    fn put_history(self, history: &History) -> Result<()> {
+        let mut batch = Batch::default();
+        batch.push_history(&history.events);
+        self.put(batch, &history.version, history.partial)
+    }
+
     fn put(self, mut batch: Batch, version: &Version, partial: bool) -> Result<()> {
         let start = batch.arena.len();
         batch.arena.extend_from_slice(format!("{version}\0").as_bytes());

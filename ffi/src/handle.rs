@@ -12,9 +12,10 @@
 use crate::batch::Batch;
 use crate::driver_handle::Driver;
 use crate::json::connection::LazyConnection;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use wellhead::event_store::Follower;
 use wellhead::streams::run::App;
 use wellhead::{Admin, Consumer, EventStore, Producer, ShareConsumer, SharedBroker, WorkerPool};
 use wellhead_base::process::PerProcess;
@@ -30,6 +31,7 @@ pub enum Object {
     WorkerPool(WorkerPool),
     Admin(Arc<AdminClient>),
     EventStore(EventStore),
+    Follower(Arc<Mutex<Follower>>),
     Batch(Arc<Batch>),
     Program(Arc<App>),
     Driver(Arc<Driver>),
@@ -45,6 +47,7 @@ impl Object {
             Object::WorkerPool(_) => "worker pool",
             Object::Admin(_) => "admin",
             Object::EventStore(_) => "event store",
+            Object::Follower(_) => "follower",
             Object::Batch(_) => "batch",
             Object::Program(_) => "streams application",
             Object::Driver(_) => "test driver",
@@ -208,6 +211,7 @@ kinds! {
     worker_pool take_worker_pool WorkerPool WorkerPool, "worker pool";
     admin take_admin Admin Arc<AdminClient>, "admin";
     event_store take_event_store EventStore EventStore, "event store";
+    follower take_follower Follower Arc<Mutex<Follower>>, "follower";
     batch take_batch Batch Arc<Batch>, "batch";
     program take_program Program Arc<App>, "streams application";
     driver take_driver Driver Arc<Driver>, "test driver";

@@ -26,6 +26,7 @@ pub mod deprecated;
 pub mod driver;
 mod driver_handle;
 pub mod event_store;
+pub mod follower;
 pub mod functions;
 pub mod handle;
 pub mod json;

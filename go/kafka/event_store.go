@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"strconv"
 	"strings"
 	"time"
@@ -65,6 +66,14 @@ type History struct {
 	Version KeyVersion
 	// Partial means that retention, compaction or DeleteRecords may have removed requested events.
 	Partial bool
+}
+
+// Page is the result of a read with a limit.
+type Page struct {
+	History
+	// More means that later events were left out. Version then continues the read, and an append
+	// that expects it conflicts.
+	More bool
 }
 
 // OpenEventStore connects with a client's configuration, and creates the topic if it is missing.
@@ -128,6 +137,40 @@ func (s *EventStore) ReadWith(ctx context.Context, key string, o ReadOptions) (H
 	if err != nil {
 		return History{}, err
 	}
+	return s.history(key, batch, state), nil
+}
+
+// ReadPage returns at most the first limit events after a version, which may be the zero value.
+func (s *EventStore) ReadPage(ctx context.Context, key string, after KeyVersion,
+	limit int) (Page, error) {
+	if limit < 1 {
+		return Page{}, errorf(ErrInvalidArg, "the limit must be at least 1: %d", limit)
+	}
+	var batch *cabi.Batch
+	var state cabi.KeyState
+	var more bool
+	_, err := s.call(ctx, func(ms int) (e *cabi.Error) {
+		batch, state, more, e = cabi.EventStoreReadPage(s.handle, key, after.String(), limit, ms)
+		return e
+	})
+	if err != nil {
+		return Page{}, err
+	}
+	return Page{s.history(key, batch, state), more}, nil
+}
+
+// Pages repeats ReadPage until an error or the last page, which has the key's current version.
+func (s *EventStore) Pages(ctx context.Context, key string, after KeyVersion,
+	limit int) iter.Seq2[Page, error] {
+	return func(yield func(Page, error) bool) {
+		page, err := s.ReadPage(ctx, key, after, limit)
+		for yield(page, err) && page.More {
+			page, err = s.ReadPage(ctx, key, page.Version, limit)
+		}
+	}
+}
+
+func (s *EventStore) history(key string, batch *cabi.Batch, state cabi.KeyState) History {
 	events, topic, keyBytes := make([]Message, len(batch.Records)), s.topic, []byte(key)
 	for _, run := range batch.Events {
 		source := borrowedBatch{topic: &topic, partition: run.Partition}
@@ -136,7 +179,7 @@ func (s *EventStore) ReadWith(ctx context.Context, key string, o ReadOptions) (H
 			events[i].Key = keyBytes
 		}
 	}
-	return History{Events: events, Version: KeyVersion{state: state}, Partial: state.Partial}, nil
+	return History{Events: events, Version: KeyVersion{state: state}, Partial: state.Partial}
 }
 
 // Append appends all events or none, and returns the key's new version once they are committed.
@@ -146,18 +189,29 @@ func (s *EventStore) ReadWith(ctx context.Context, key string, o ReadOptions) (H
 // any other error they are not committed.
 func (s *EventStore) Append(ctx context.Context, key string, expected Expected,
 	events ...NewEvent) (KeyVersion, error) {
+	rows := make([]cabi.NewEvent, len(events))
+	for i, event := range events {
+		rows[i] = event.row()
+	}
+	return s.append(ctx, key, expected, rows)
+}
+
+// row copies the event, because the library's call may outlive Append.
+func (e NewEvent) row() cabi.NewEvent {
+	row := cabi.NewEvent{Value: bytes.Clone(e.Value)}
+	row.Headers, row.HeaderCount = appendHeaders(nil, e.Headers), len(e.Headers)
+	if !e.Timestamp.IsZero() {
+		row.Timestamp = e.Timestamp.UnixMilli()
+	}
+	return row
+}
+
+func (s *EventStore) append(ctx context.Context, key string, expected Expected,
+	rows []cabi.NewEvent) (KeyVersion, error) {
 	if expected == nil || expected.condition() == "" {
 		return KeyVersion{}, errorf(ErrInvalidArg, "expected a version, ExpectNew or ExpectAny")
 	}
-	// Copies, because the library's call may outlive this one.
-	condition, rows := expected.condition(), make([]cabi.NewEvent, len(events))
-	for i, event := range events {
-		rows[i].Value = bytes.Clone(event.Value)
-		rows[i].Headers, rows[i].HeaderCount = appendHeaders(nil, event.Headers), len(event.Headers)
-		if !event.Timestamp.IsZero() {
-			rows[i].Timestamp = event.Timestamp.UnixMilli()
-		}
-	}
+	condition := expected.condition()
 	var state cabi.KeyState
 	running, err := s.call(ctx, func(timeoutMs int) (e *cabi.Error) {
 		state, e = cabi.EventStoreAppend(s.handle, key, condition, rows, timeoutMs)

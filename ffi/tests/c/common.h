@@ -14,8 +14,9 @@ enum { FAIL = -196, TRANSPORT = -195, ALL_BROKERS_DOWN = -187, INVALID_ARG = -18
 
 /* Kinds of handles, for masks. */
 enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64,
-       SHARE_CONSUMER = 128, EVENT_STORE = 256, WORKER_POOL = 512, ALL_KINDS = 1023 };
-enum { KINDS = 10 };
+       SHARE_CONSUMER = 128, EVENT_STORE = 256, WORKER_POOL = 512, FOLLOWER = 1024,
+       ALL_KINDS = 2047 };
+enum { KINDS = 11 };
 
 static int failures; /* of threads as well: __atomic */
 
@@ -93,6 +94,13 @@ static inline uint64_t open_client(int kind, const char *address) {
         OK(wh_event_store_open(admin, "events", NULL, 0, 60000, &h, &err));
         break;
     }
+    case FOLLOWER: {
+        static uint64_t store; /* It outlives the followers. */
+        if (store == 0)
+            store = open_client(EVENT_STORE, address);
+        OK(wh_event_store_follow(store, NULL, 0, NULL, 60000, &h, &err));
+        break;
+    }
     case PROGRAM: {
         wh_property of_program[] = {{TEXT("bootstrap.servers"), TEXT(address)}, {TEXT("application.id"), TEXT("c-program")}, {TEXT("create.sources"), TEXT("true")}};
         OK(wh_streams_start(TEXT(TABLE_PLAN), of_program, 3, NULL, 0, &h, &err));
@@ -113,6 +121,7 @@ static inline int32_t close_any(int kind, uint64_t h) {
     case WORKER_POOL: return wh_worker_pool_close(h, &err);
     case ADMIN: return wh_admin_close(h, &err);
     case EVENT_STORE: return wh_event_store_close(h, &err);
+    case FOLLOWER: return wh_follower_close(h, &err);
     case PROGRAM: return wh_streams_close(h, 10000, &err);
     case DRIVER: return wh_driver_close(h, &err);
     default: return wh_batch_free(h, &err);

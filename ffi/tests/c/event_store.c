@@ -1,4 +1,4 @@
-/* An event store: conditions, partial reads, and versions as text. */
+/* An event store: conditions, partial reads, versions as text, ids, and followers. */
 #include "common.h"
 
 enum { WAIT_MS = 60000 };
@@ -38,6 +38,30 @@ int main(int argc, char **argv) {
     OK(wh_key_version_equal(state.version, first.version, &different, &err));
     OK(wh_key_version_parse(first.version, &state, &err));
     CHECK(same == 1 && different == 0 && state.offset == 0);
+    for (int i = 0; i < 3; i++)
+        OK(wh_batch_free(batches[i], &err));
+
+    const wh_event_attributes attributes[] = {{.event_type = "Opened", .id = "1"}, {0}};
+    for (int i = 0; i < 2; i++) {
+        OK(wh_event_store_append_typed(store, "bob", -1, events, attributes, 2, WH_EXPECT_NEW,
+                                       WAIT_MS, &state, &batches[0], &err));
+        OK(wh_batch_free(batches[0], &err));
+    }
+    int32_t more = 0;
+    OK(wh_event_store_read_page(store, "bob", -1, NULL, 1, WAIT_MS, &state, &more, &batches[0], &v,
+                                &err));
+    CHECK(more == 1 && v.record_count == 1 && v.records[0].header_count == 4);
+
+    uint64_t follower = 0;
+    OK(wh_event_store_follow(store, "bob", -1, state.version, WAIT_MS, &follower, &err));
+    OK(wh_follower_poll(follower, 10, WAIT_MS, &batches[1], &v, &err));
+    if (failures != 0)
+        return 1;
+    CHECK(v.event_count == 1 && v.events[0].kind == WH_EVENT_RECORDS);
+    CHECK(v.records[0].key_len == 3 && v.records[0].value_len == -1);
+    OK(wh_follower_position(follower, &batches[2], &v, &err));
+    CHECK(v.arena_len > 3 && memcmp(v.arena, "p1.", 3) == 0);
+    OK(wh_follower_close(follower, &err));
     for (int i = 0; i < 3; i++)
         OK(wh_batch_free(batches[i], &err));
 

@@ -350,6 +350,17 @@ static void every_bad_argument(const world *w) {
     BAD(wh_event_store_append, INVALID_ARG, store, T, 1, events, 1, "any", 0, &o.state, NULL);
     for (const wh_new_event *bad = events + 1; bad < events + 4; bad++)
         BAD(wh_event_store_append, INVALID_ARG, store, T, 1, bad, 1, "any", 0, &o.state, &o.b);
+    const wh_event_attributes attributes[] = {{.event_type = ""}, {.id = "\xff"}};
+    for (const wh_event_attributes *bad = attributes; bad < attributes + 2; bad++)
+        BAD(wh_event_store_append_typed, INVALID_ARG, store, T, 1, events, bad, 1, "any", 0,
+            &o.state, &o.b);
+    BAD(wh_event_store_read_page, INVALID_ARG, store, T, 1, NULL, 0, 0, &o.state, &o.a, &o.b, &o.v);
+    BAD(wh_event_store_read_page, INVALID_ARG, store, T, 1, NULL, 1, 0, &o.state, NULL, &o.b, &o.v);
+    BAD(wh_event_store_follow, INVALID_ARG, store, T, 1, "p1.", 0, &o.b);
+    BAD(wh_event_store_follow, INVALID_ARG, store, T, 1, NULL, 0, NULL);
+    BAD(wh_follower_poll, INVALID_ARG, w->live[10], 0, 0, &o.b, &o.v);
+    BAD(wh_follower_poll, INVALID_ARG, w->live[10], 1, 0, NULL, &o.v);
+    BAD(wh_follower_position, INVALID_ARG, w->live[10], NULL, &o.v);
     BAD(wh_key_version_parse, INVALID_ARG, NULL, &o.state);
     BAD(wh_key_version_equal, INVALID_ARG, "new", "new", &o.a);
 
@@ -503,7 +514,8 @@ int main(int argc, char **argv) {
                 if (o.s.release != NULL)
                     o.s.release(&o.s);
                 if (o.b != 77 && o.b != 0)
-                    CHECK(wh_batch_free(o.b, &err) == 0 || wh_admin_close(o.b, &err) == 0);
+                    CHECK(wh_batch_free(o.b, &err) == 0 || wh_admin_close(o.b, &err) == 0 ||
+                          wh_follower_close(o.b, &err) == 0);
             }
     for (int k = KINDS - 1; k >= 0; k--) {
         OK(close_any(1 << k, w.live[k]));

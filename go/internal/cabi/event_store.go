@@ -17,11 +17,13 @@ const (
 	ExpectAny = C.WH_EXPECT_ANY
 )
 
-// NewEvent is a wh_new_event.
+// NewEvent is a wh_new_event with its wh_event_attributes.
 type NewEvent struct {
 	Value, Headers []byte
 	HeaderCount    int
 	Timestamp      int64
+	// Each may be empty.
+	Type, ID, ContentType string
 }
 
 // KeyState is a wh_key_state.
@@ -45,18 +47,29 @@ func EventStoreOpen(admin uint64, topic string, options []Property, ms int) (uin
 // EventStoreRead reads a key. after may be empty, and last may be -1.
 func EventStoreRead(h uint64, key, after string, last, ms int) (*Batch, KeyState, *Error) {
 	var state KeyState
-	var version *C.char
-	if after != "" {
-		version = terminated(after)
-	}
 	batch, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
 		var s C.wh_key_state
 		code := C.wh_event_store_read(C.uint64_t(h), unsafe.Pointer(terminated(key)),
-			C.int64_t(len(key)), version, C.int64_t(last), millis(ms), &s, bh, v, e)
+			C.int64_t(len(key)), optional(after), C.int64_t(last), millis(ms), &s, bh, v, e)
 		state = keyState(&s)
 		return code
 	})
 	return batch, state, err
+}
+
+// EventStoreReadPage reads at most limit events of a key, and reports whether it has more.
+func EventStoreReadPage(h uint64, key, after string,
+	limit, ms int) (*Batch, KeyState, bool, *Error) {
+	var state KeyState
+	var more C.int32_t
+	batch, err := callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+		var s C.wh_key_state
+		code := C.wh_event_store_read_page(C.uint64_t(h), unsafe.Pointer(terminated(key)),
+			C.int64_t(len(key)), optional(after), C.size_t(limit), millis(ms), &s, &more, bh, v, e)
+		state = keyState(&s)
+		return code
+	})
+	return batch, state, more != 0, err
 }
 
 // EventStoreAppend appends events, and waits until they are committed.
@@ -65,7 +78,19 @@ func EventStoreAppend(h uint64, key, expected string, events []NewEvent,
 	var pinner runtime.Pinner
 	defer pinner.Unpin()
 	rows := make([]C.wh_new_event, len(events))
+	var attributes []C.wh_event_attributes
 	for i, event := range events {
+		if event.Type != "" || event.ID != "" {
+			if attributes == nil {
+				attributes = make([]C.wh_event_attributes, len(events))
+			}
+			a := &attributes[i]
+			a.event_type, a.id = optional(event.Type), optional(event.ID)
+			a.content_type = optional(event.ContentType)
+			pinner.Pin(a.event_type)
+			pinner.Pin(a.id)
+			pinner.Pin(a.content_type)
+		}
 		value, headers := bytesPtr(event.Value), bytesPtr(event.Headers)
 		pinner.Pin(value)
 		pinner.Pin(headers)
@@ -78,9 +103,9 @@ func EventStoreAppend(h uint64, key, expected string, events []NewEvent,
 	var e C.wh_error
 	var s C.wh_key_state
 	var batch C.uint64_t
-	code := C.wh_event_store_append(C.uint64_t(h), unsafe.Pointer(terminated(key)),
-		C.int64_t(len(key)), unsafe.SliceData(rows), C.size_t(len(rows)), terminated(expected),
-		millis(ms), &s, &batch, &e)
+	code := C.wh_event_store_append_typed(C.uint64_t(h), unsafe.Pointer(terminated(key)),
+		C.int64_t(len(key)), unsafe.SliceData(rows), unsafe.SliceData(attributes),
+		C.size_t(len(rows)), terminated(expected), millis(ms), &s, &batch, &e)
 	if code != 0 {
 		return KeyState{}, errorFromC(code, &e)
 	}
@@ -109,6 +134,14 @@ func KeyVersionEqual(a, b string) bool {
 
 func keyState(s *C.wh_key_state) KeyState {
 	return KeyState{C.GoString(s.version), int64(s.offset), int32(s.partition), s.partial != 0}
+}
+
+// optional is nil for an empty string, and otherwise like terminated.
+func optional(s string) *C.char {
+	if s == "" {
+		return nil
+	}
+	return terminated(s)
 }
 
 // terminated copies s into Go memory, with a final NUL.
