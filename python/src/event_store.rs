@@ -3,6 +3,7 @@
 
 use crate::admin::Admin;
 use crate::errors;
+use crate::follower::Follower;
 use crate::message::{self, BytesArg};
 use crate::wait::{FOREVER, ForkGuard, InterruptibleWait, lock, seconds};
 use pyo3::IntoPyObjectExt;
@@ -16,10 +17,17 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use wellhead::event_store::{
-    self as engine, Expected, History, NewEvent, ReadOptions, StoreOptions,
+    self as engine, Expected, History, NewEvent, ReadOptions, RecordedEvent, StoreOptions,
 };
 use wellhead_base::Result;
 use wellhead_sys::ext::{AsRawFd, UnixStream};
+
+/// An event's value, headers and attributes.
+type EventArg<'py> = (Option<PyBackedBytes>, Bound<'py, PyAny>, Option<Attributes>);
+/// An event's type, id and content type.
+type Attributes = (Option<String>, Option<String>, Option<String>);
+/// A record's value, partition, offset, timestamp and headers.
+type Row = (Option<Vec<u8>>, i32, i64, i64, Vec<(String, Option<Vec<u8>>)>);
 
 /// The state of one key in an event store. `str(version)` and `Version(text)` convert it.
 ///
@@ -92,17 +100,30 @@ impl EventStore {
         key: &[u8],
         after: Option<&Version>,
         last: Option<usize>,
+        limit: Option<usize>,
         timeout: f64,
     ) -> PyResult<Operation> {
         let options = ReadOptions::default().after(after.map(|v| v.0.clone())).last(last);
-        Operation::new(self.with_timeout(timeout)?.start_read(key, options).map(Call::Read))
+        let read = self.with_timeout(timeout)?.start_read(key, options.limit(limit));
+        Operation::new(read.map(Call::Read))
     }
 
-    /// `events` has values and headers. Without a `version`, the key must be new unless `any`.
+    fn follow(&self, key: Option<&[u8]>, after: Option<&str>, timeout: f64) -> PyResult<Follower> {
+        let after = after.map(str::parse::<engine::FollowPosition>).transpose();
+        let after = after.map_err(|e| PyValueError::new_err(e.to_string()))?.unwrap_or_default();
+        let store = self.with_timeout(timeout)?;
+        let follower = match key {
+            Some(key) => store.follow_key(key, after),
+            None => store.follow(after),
+        };
+        follower.map(Follower::new).map_err(|e| errors::raise(&e))
+    }
+
+    /// Without a `version`, the key must be new unless `any`.
     fn append(
         &self,
         key: &[u8],
-        events: Vec<(Option<PyBackedBytes>, Bound<'_, PyAny>)>,
+        events: Vec<EventArg<'_>>,
         timestamp: i64,
         version: Option<&Version>,
         any: bool,
@@ -117,8 +138,12 @@ impl EventStore {
                     .collect()
             })
             .collect();
-        let events = events.iter().zip(&headers).map(|((value, _), headers)| {
-            let event = value.as_ref().map(NewEvent::new).unwrap_or_default();
+        let events = events.iter().zip(&headers).map(|((value, _, attributes), headers)| {
+            let mut event = value.as_ref().map(NewEvent::new).unwrap_or_default();
+            if let Some((event_type, id, content_type)) = attributes {
+                event = event.event_type(event_type.as_deref()).id(id.as_deref());
+                event = event.content_type(content_type.as_deref());
+            }
             event.headers(headers).timestamp_ms(timestamp)
         });
         let expected = match version {
@@ -195,7 +220,7 @@ impl Operation {
     }
     /// Returns the result, or else None and later adds `token` to `queue`.
     fn poll(&self, py: Python<'_>, queue: &WakeQueue, token: u64) -> PyResult<Option<Py<PyAny>>> {
-        self.step(py, Wait::Notify(Arc::new(TokenWaker(queue.0.clone(), token)).into()))
+        self.step(py, Wait::Notify(queue.waker(token)))
     }
     fn cancel(&self) {
         if self.0.in_owning_process() {
@@ -205,9 +230,12 @@ impl Operation {
 }
 
 fn history_to_py(py: Python<'_>, history: History) -> PyResult<Py<PyAny>> {
-    let events = history.events.into_iter();
-    let records = events.map(|e| (e.value, e.partition, e.offset, e.timestamp_ms, e.headers));
-    (records.collect::<Vec<_>>(), Version(history.version), history.partial).into_py_any(py)
+    let rows: Vec<_> = history.events.into_iter().map(event_to_py).collect();
+    (rows, Version(history.version), history.partial, history.more).into_py_any(py)
+}
+
+pub fn event_to_py(event: RecordedEvent) -> Row {
+    (event.value, event.partition, event.offset, event.timestamp_ms, event.headers)
 }
 
 /// The tokens of the operations to poll again. Its descriptor is readable while it has any.
@@ -218,6 +246,12 @@ struct Tokens {
     ready: Vec<u64>,
     sender: UnixStream,
     receiver: UnixStream,
+}
+
+impl WakeQueue {
+    pub fn waker(&self, token: u64) -> Waker {
+        Arc::new(TokenWaker(self.0.clone(), token)).into()
+    }
 }
 
 #[pymethods]

@@ -25,6 +25,7 @@ mod dropped_records;
 mod errors;
 mod event_store;
 mod exit;
+mod follower;
 mod frame;
 mod handle;
 #[cfg(feature = "full")]
@@ -84,6 +85,8 @@ mod _wellhead {
     use super::event_store::{EventStore, Operation, Version, WakeQueue};
     #[pymodule_export]
     use super::exit::_leaving;
+    #[pymodule_export]
+    use super::follower::Follower;
     #[pymodule_export]
     use super::frame::Frame;
     #[cfg(feature = "full")]

@@ -5,6 +5,7 @@ import dataclasses
 import datetime
 import decimal
 import pickle
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -131,6 +132,134 @@ def test_serialization(store, broker, topic):
         store.read("avro")
 
 
+def test_keys_and_timestamps(store, caplog):
+    at = datetime.datetime(2020, 1, 2, 3, 4, 5, 6999, datetime.timezone.utc)
+    for key in 7, uuid.UUID(int=7):
+        store.append(key, [{}], expected=NEW, timestamp=at)
+        assert [record.timestamp for record in store.read(str(key)).records] == [1577934245006]
+    for key, timestamp, error, message in [
+        (True, 0, TypeError, "a key must be"),
+        ("k", at.timestamp(), TypeError, "not float seconds"),
+        ("k", at.replace(tzinfo=None), ValueError, "needs a time zone"),
+        ("k", at.replace(year=1969), ValueError, "after the start of 1970"),
+    ]:
+        with pytest.raises(error, match=message):
+            store.append(key, [{}], expected=ANY, timestamp=timestamp)
+    store.append("k", [{}], expected=NEW, timestamp=int(at.timestamp()))
+    until(lambda: store.read("k") and "milliseconds, not seconds" in caplog.text)
+
+
+def test_pages(store):
+    head = store.append("k", [{"n": n} for n in range(5)], expected=NEW)
+    pages = list(store.pages("k", limit=2))
+    assert [[event["n"] for event in page.events] for page in pages] == [[0, 1], [2, 3], [4]]
+    assert [page.more for page in pages] == [True, True, False] and pages[2].version == head
+    assert store.read("k", after=pages[0].version, limit=2) == pages[1]
+    with pytest.raises(wellhead.VersionConflict):
+        store.append("k", [{}], expected=pages[1].version)
+    with pytest.raises(ValueError, match="at least 1"):
+        store.read("k", limit=0)
+
+
+def erase(store, key):
+    store.append(key, [None], expected=ANY, headers={"wellhead.erasure": None})
+
+
+def test_following(broker, topic):
+    counted = dataclasses.make_dataclass("Counted", [("n", int)])
+    with EventStore(topic, broker, types=[counted], partitions=1) as store:
+        version = store.append("ann", [counted(1)], expected=NEW)
+        store.append(b"\xff", [counted(2)], expected=NEW)
+        store.append("ann", [counted(3)], expected=version)
+        with store.follow() as follower:
+            change = next(follower)
+            assert (change.key, change.event, change.record.offset) == ("ann", counted(1), 0)
+        assert list(follower) == []
+        with store.follow(after=follower.position) as follower:
+            assert [next(follower).key, next(follower).key] == [b"\xff", "ann"]
+            assert follower.poll(0.01) is None
+            erase(store, b"\xff")
+            assert next(follower) == wellhead.Erased(b"\xff")
+
+        with store.follow("ann", after=version) as follower, ThreadPoolExecutor(1) as thread:
+            assert next(follower).event == counted(3)
+            waiting = thread.submit(list, follower)
+            follower.close()
+            assert waiting.result() == []
+        with pytest.raises(wellhead.ForeignVersion, match="only one key"):
+            store.follow(after=version)
+        with pytest.raises(ValueError, match="not a position"):
+            store.follow(after="3")
+
+
+def test_a_follower_stays_before_a_record_that_it_cannot_decode(store, broker):
+    with EventStore(store.topic, broker, format="text") as text:
+        text.append("k", ["1", "a line of text", "2"], expected=NEW)
+    with store.follow() as follower:
+        assert next(follower).event == 1
+        for _ in range(2):
+            with pytest.raises(ValueDeserializationError, match="offset 1"):
+                next(follower)
+    with EventStore(store.topic, broker, fallback=lambda record: record.value) as lenient:
+        resumed = lenient.follow(after=follower.position)
+        assert [next(resumed).event, next(resumed).event] == [b"a line of text", 2]
+
+
+def test_asyncio_pages_and_following(broker, topic):
+    async def collect(follower):
+        return [change async for change in follower]
+
+    async def main():
+        async with AsyncEventStore(topic, broker) as store:
+            version = await store.append("k", [{"n": 1}, {"n": 2}], expected=NEW)
+            assert [len(page.events) async for page in store.pages("k", limit=1)] == [1, 1]
+            async with store.follow("k", after=version) as follower:
+                assert await follower.poll(0.01) is None
+                with pytest.raises(asyncio.TimeoutError):
+                    await asyncio.wait_for(anext(follower), 0.01)
+                appending = store.append("k", [{"n": 3}], expected=version)
+                change, _ = await asyncio.gather(anext(follower), appending)
+                assert (change.key, change.event) == ("k", {"n": 3})
+
+            follower = store.follow("k", after=follower.position)
+            assert await follower.poll(0.01) is None
+            calls = collect(follower), follower.poll(), follower.close()
+            changes, refused, _ = await asyncio.gather(*calls, return_exceptions=True)
+            assert changes == [] and "another thread or task" in str(refused)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("is_embedded", [True, False])
+def test_stores_work_in_forked_children(python, tmp_path, is_embedded):
+    script = """
+        import asyncio, os, sys, wellhead
+        from wellhead import ANY
+        address = f"embedded://{sys.argv[1]}"
+        if sys.argv[2] == "False":
+            broker = wellhead.Broker(sys.argv[1], "127.0.0.1:0")
+            address = broker.listen
+        store, tasks = wellhead.EventStore("t", address), wellhead.AsyncEventStore("t", address)
+
+        def work():
+            store.append("k", [{}], expected=ANY)
+            asyncio.run(tasks.append("k", [{}], expected=ANY))
+            assert next(store.follow("k")).key == "k"
+
+        work()
+        for _ in range(2):
+            if os.fork() == 0:
+                work()
+                store.close()
+                sys.exit()
+        print([os.wait()[1], os.wait()[1]])
+        work()
+        print(len(store.read("k").events))
+    """
+    ran = python(script, tmp_path / "data", str(is_embedded))
+    assert ran.stdout.splitlines() == ["[0, 0]", "8"], ran.stderr
+
+
 def test_asyncio_tasks_share_a_store_and_can_be_cancelled(tmp_path):
     async def key_serializer(key, _context):
         await asyncio.sleep(0)
@@ -200,6 +329,8 @@ def test_read_and_write_each_need_only_their_own_acl(tmp_path):
         with store_that_may("read") as reader, store_that_may("write") as writer:
             version = writer.append("k", [{}], expected=NEW)
             assert reader.read("k") == ([{}], version)
+            with pytest.raises(KafkaException, match="with ids needs the ACL Read"):
+                writer.append("k", [wellhead.NewEvent({}, id="1")], expected=NEW)
             with pytest.raises(KafkaException) as denied:
                 writer.read("k")
             assert denied.value.args[0] == KafkaError.TOPIC_AUTHORIZATION_FAILED

@@ -56,6 +56,8 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from . import dbapi as dbapi
     from ._connection import Connection, connect
     from ._console import Console
+    from ._event_codec import NewEvent
+    from ._event_follower import Appended, Erased, Follower
     from ._event_store import (
         ANY,
         NEW,
@@ -81,6 +83,10 @@ _LATER = {
     "AsyncProducer": ".aio",
     "AsyncShareConsumer": ".aio",
     "AsyncEventStore": ".aio",
+    "NewEvent": "._event_codec",
+    "Appended": "._event_follower",
+    "Erased": "._event_follower",
+    "Follower": "._event_follower",
     "ANY": "._event_store",
     "NEW": "._event_store",
     "EventStore": "._event_store",
@@ -111,6 +117,7 @@ __all__ = [
     "ANY",
     "AcknowledgeType",
     "AdminClient",
+    "Appended",
     "AsyncConsumer",
     "AsyncEventStore",
     "AsyncProducer",
@@ -128,7 +135,9 @@ __all__ = [
     "DeserializingConsumer",
     "DeserializingShareConsumer",
     "ElectionType",
+    "Erased",
     "EventStore",
+    "Follower",
     "ForeignVersion",
     "History",
     "IllegalStateException",
@@ -141,6 +150,7 @@ __all__ = [
     "Message",
     "Messages",
     "NEW",
+    "NewEvent",
     "Node",
     "OFFSET_BEGINNING",
     "OFFSET_END",

@@ -37,6 +37,7 @@ __all__ = [
     "_Console",
     "_Consumer",
     "_EventStore",
+    "_Follower",
     "_Operation",
     "Version",
     "_WakeQueue",
@@ -872,17 +873,29 @@ class _EventStore:
         timeout: float,
     ) -> _Operation: ...
     def read(
-        self, key: bytes, after: Version | None, last: int | None, timeout: float
+        self, key: bytes, after: Version | None, last: int | None, limit: int | None, timeout: float
     ) -> _Operation: ...
+    def follow(self, key: bytes | None, after: str | None, timeout: float) -> _Follower: ...
     def append(
         self,
         key: bytes,
-        events: list[tuple[bytes | None, _HeadersType]],
+        events: list[
+            tuple[bytes | None, _HeadersType, tuple[str | None, str | None, str | None] | None]
+        ],
         timestamp: int,
         version: Version | None,
         any: bool,
         timeout: float,
     ) -> _Operation: ...
+
+@final
+class _Follower:
+    def wait(self, timeout: float | None) -> bool: ...
+    def poll(self, queue: _WakeQueue, token: int) -> bool | None: ...
+    def peek(self) -> tuple[bytes | None, Any] | None: ...
+    def pop(self) -> bool: ...
+    def position(self) -> str: ...
+    def close(self) -> None: ...
 
 @final
 class _Operation:

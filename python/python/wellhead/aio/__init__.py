@@ -6,7 +6,7 @@ them. Only infrequent requests use a thread: committed(), list_topics() and a sy
 """
 
 from ._consumer import AIOConsumer, AsyncConsumer
-from ._event_store import AsyncEventStore
+from ._event_store import AsyncEventStore, AsyncFollower
 from ._producer import AIOProducer, AsyncProducer
 from ._serdes import AsyncDeserializingConsumer, AsyncSerializingProducer
 from ._share import AsyncShareConsumer
@@ -17,6 +17,7 @@ __all__ = [
     "AsyncConsumer",
     "AsyncDeserializingConsumer",
     "AsyncEventStore",
+    "AsyncFollower",
     "AsyncProducer",
     "AsyncSerializingProducer",
     "AsyncShareConsumer",

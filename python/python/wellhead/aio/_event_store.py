@@ -1,73 +1,31 @@
 """`AsyncEventStore`: the event store for asyncio."""
 
 import asyncio
-from collections.abc import Generator, Iterable
+import datetime
+import threading
+from collections.abc import AsyncIterator, Generator, Iterable
+from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from .._event_codec import Headers
-from .._event_store import BaseEventStore, Expected, History
-from .._wellhead import Version, _Operation, _WakeQueue
-from ._watch import Watch, _settle, in_loop, in_thread
+from .._event_follower import Appended, Erased, sole_caller, take_change
+from .._event_store import BaseEventStore, Expected, History, StoreClients, specific_errors
+from .._wellhead import Version, _Follower, _Operation, _WakeQueue
+from ._watch import Turns, Watch, _settle, in_loop, in_thread
 
 S = TypeVar("S", bound="AsyncEventStore")
+F = TypeVar("F", bound="AsyncFollower")
 
 
-class AsyncEventStore(BaseEventStore):
-    """An `EventStore` for any number of tasks. Its serializers may be coroutine functions.
-
-    It connects in `async with`, when it is awaited, or in its first call. Cancelling an append
-    stops its retries, and leaves its outcome unknown.
-    """
-
-    async def read(
-        self,
-        key: Any,
-        *,
-        after: Version | None = None,
-        last: int | None = None,
-        timeout: float | None = None,
-    ) -> History:
-        """See `EventStore.read()`."""
-        return await self._read(key, after, last, timeout)
-
-    async def append(
-        self,
-        key: Any,
-        events: Iterable[Any],
-        *,
-        expected: Version | Expected,
-        headers: Headers | None = None,
-        timestamp: int = 0,
-        timeout: float | None = None,
-    ) -> Version:
-        """See `EventStore.append()`."""
-        return await self._append(key, events, expected, headers, timestamp, timeout)
-
-    async def close(self) -> None:
-        """See `EventStore.close()`."""
-        await in_thread(self._resources.close)
-
-    def __await__(self: S) -> Generator[Any, None, S]:
-        return self.__aenter__().__await__()
-
-    async def __aenter__(self: S) -> S:
-        try:
-            await self._open()
-        except BaseException:
-            await self.close()
-            raise
-        return self
-
-    async def __aexit__(self, *exception: object) -> None:
-        await self.close()
-
-    def _initialize(self) -> None:
+class _WatchedClients(StoreClients):
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self._queue = _WakeQueue()
         self._waiters: dict[int, asyncio.Future[None]] = {}
         self._watch = Watch(self._queue.fileno(), partial(_wake, self._queue, self._waiters))
 
-    async def _wait(self, operation: _Operation) -> Any:
+    async def wait(self, operation: _Operation | _Follower) -> Any:
         token = id(operation)
         with self._watch.here() as here:
             try:
@@ -78,6 +36,130 @@ class AsyncEventStore(BaseEventStore):
                     await waiter
             finally:
                 self._waiters.pop(token, None)
+
+
+class AsyncEventStore(BaseEventStore):
+    """An `EventStore` for any number of tasks. Its serializers may be coroutine functions.
+
+    It connects in `async with`, when it is awaited, or in its first call. Cancelling an append
+    stops its retries, and leaves its outcome unknown.
+    """
+
+    _clients_type = _WatchedClients
+
+    async def read(
+        self,
+        key: Any,
+        *,
+        after: Version | None = None,
+        last: int | None = None,
+        limit: int | None = None,
+        timeout: float | None = None,
+    ) -> History:
+        """See `EventStore.read()`."""
+        return await self._read(key, after, last, limit, timeout)
+
+    async def pages(
+        self, key: Any, *, after: Version | None = None, limit: int = 1000
+    ) -> AsyncIterator[History]:
+        """See `EventStore.pages()`."""
+        while True:
+            page = await self.read(key, after=after, limit=limit)
+            after, more = page.version, page.more
+            yield page
+            if not more:
+                return
+
+    def follow(self, key: Any = None, *, after: str | Version | None = None) -> "AsyncFollower":
+        """See `EventStore.follow()`."""
+        return AsyncFollower(self, key, after)
+
+    async def append(
+        self,
+        key: Any,
+        events: Iterable[Any],
+        *,
+        expected: Version | Expected,
+        headers: Headers | None = None,
+        timestamp: int | datetime.datetime = 0,
+        timeout: float | None = None,
+    ) -> Version:
+        """See `EventStore.append()`."""
+        return await self._append(key, events, expected, headers, timestamp, timeout)
+
+    async def close(self) -> None:
+        """See `EventStore.close()`."""
+        await in_thread(self._clients.close)
+
+    def __await__(self: S) -> Generator[Any, None, S]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self: S) -> S:
+        try:
+            await self._clients.get().store()
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+
+class AsyncFollower:
+    """A `Follower` for `async for`, from `AsyncEventStore.follow()`. It serves one task.
+
+    Cancelling a call loses no change.
+    """
+
+    def __init__(self, store: AsyncEventStore, key: Any, after: str | Version | None) -> None:
+        self._store, self._key, self._after = store, key, after
+        self._native: _Follower | None = None
+        self._is_closed, self._turns, self._lock = False, Turns(), threading.Lock()
+
+    @property
+    def position(self) -> str:
+        """See `Follower.position`."""
+        return str(self._after or "") if self._native is None else self._native.position()
+
+    async def poll(self, timeout: float | None = None) -> Appended | Erased | None:
+        """See `Follower.poll()`."""
+        with sole_caller(self._lock):
+            if self._native is None and not self._is_closed:
+                self._native = await self._store._follow(self._key, self._after)
+            if self._native is None or self._is_closed:
+                return None
+            with specific_errors():
+                await self._wait(self._native, None if timeout is None or timeout < 0 else timeout)
+            return await take_change(self._native, self._store._codec)
+
+    async def _wait(self, native: _Follower, timeout: float | None) -> None:
+        if self._turns.due(asyncio.get_running_loop()):
+            await asyncio.sleep(0)
+        if not native.wait(0):
+            clients = cast(_WatchedClients, self._store._clients.get())
+            with suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(clients.wait(native), timeout)
+
+    async def close(self) -> None:
+        """Stops reading, and ends the iteration. Any task may call it."""
+        self._is_closed = True
+        if self._native is not None:
+            self._native.close()
+
+    def __aiter__(self) -> AsyncIterator[Appended | Erased]:
+        return self
+
+    async def __anext__(self) -> Appended | Erased:
+        if (change := await self.poll()) is None:
+            raise StopAsyncIteration
+        return change
+
+    async def __aenter__(self: F) -> F:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
 
 
 def _wake(queue: _WakeQueue, waiters: dict[int, asyncio.Future[None]]) -> None:
