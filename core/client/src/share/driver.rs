@@ -42,6 +42,8 @@ pub(super) struct Shared {
     wake_heartbeat: Notify,
     wake_metadata: Notify,
     wake_routing: Notify,
+    /// That of the last heartbeat. It is logged when it changes.
+    warning: Mutex<Option<String>>,
     task: OnceLock<Task<()>>,
 }
 
@@ -60,6 +62,7 @@ impl Shared {
             wake_heartbeat: Notify::new(),
             wake_metadata: Notify::new(),
             wake_routing: Notify::new(),
+            warning: Mutex::default(),
             task: OnceLock::new(),
         });
         let listener = Arc::downgrade(&shared);
@@ -200,7 +203,14 @@ impl Shared {
             subscribed_topic_names: request.topics,
         };
         let r = heartbeat::send(&self.cluster, &self.cfg.group_id, &request).await?;
-        check_response(r.error_code, r.error_message)?;
+        check_response(r.error_code, r.error_message.clone())?;
+        // Without an error, the message is a warning about the subscription.
+        let previous = std::mem::replace(&mut *self.warning.lock(), r.error_message.clone());
+        if let Some(warning) =
+            r.error_message.filter(|w| !w.is_empty() && previous.as_ref() != Some(w))
+        {
+            tracing::warn!("{warning}");
+        }
         let assignment = r.assignment.map(|a| {
             heartbeat::assignment_of(
                 a.topic_partitions.into_iter().map(|t| (t.topic_id, t.partitions)),

@@ -44,6 +44,26 @@ impl MetadataImage {
         names.filter(|name| !is_internal(name)).filter_map(|name| self.topic(name)).collect()
     }
 
+    /// Warns a share group that subscribes to a queue of other groups without being one of them.
+    /// Kafka allows that, and some programs want each job twice, so it is not refused.
+    pub fn queue_mismatch(&self, group: &str, topics: &[String]) -> Option<String> {
+        let mut foreign = topics.iter().filter_map(|name| self.topic(name));
+        foreign.find_map(|topic| {
+            if self.is_queue_topic(group, topic.id) {
+                return None;
+            }
+            let owner = self.queues().find(|queue| self.is_queue_topic(queue, topic.id))?;
+            let name = &topic.name;
+            Some(format!(
+                "the topic {name} is a queue of the group {owner}, but this consumer's group is \
+                 {group}: it gets the jobs of {owner}'s workers a second time, and without that \
+                 queue's backlog, delay and retry settings. Use a consumer with group.id={owner} \
+                 for {name}. If both groups must get each job, run `wellhead group create-queue \
+                 {group} --topic {name}`"
+            ))
+        })
+    }
+
     /// The topics for which these configs make the group a queue.
     pub fn queue_topic_names<'a>(&self, group: &'a str, configs: &'a Configs) -> Vec<&'a str> {
         if configs.contains_key(QUEUE_TOPICS) || !is_queue(configs) {

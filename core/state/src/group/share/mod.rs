@@ -76,6 +76,9 @@ impl GroupMetadataManager {
                     Some(response::Assignment { topic_partitions: topics.collect() });
             }
 
+            // Kafka's clients ignore the message of a response without an error.
+            let subscribed = &group.members()[id].metadata.subscribed_topic_names;
+            response.error_message = cx.image.queue_mismatch(&request.group_id, subscribed);
             response.member_epoch = group.members()[id].current.epoch;
             response.heartbeat_interval_ms = group.heartbeat_interval_ms(cx, id);
             Ok(response)

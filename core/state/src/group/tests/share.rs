@@ -63,6 +63,17 @@ fn a_queue_exists_and_keeps_its_id_without_any_member() {
 }
 
 #[test]
+fn only_another_group_is_warned_about_a_queues_topic() {
+    let mut w = World::with_topic(1);
+    let topics = ["missing".to_owned(), "t".to_owned()];
+    assert_eq!(w.groups.snapshot.image.queue_mismatch("other", &topics), None);
+    make_queue(&mut w);
+    assert_eq!(w.groups.snapshot.image.queue_mismatch(G, &topics), None);
+    let warning = w.groups.snapshot.image.queue_mismatch("other", &topics).unwrap();
+    assert!(warning.starts_with(&format!("the topic t is a queue of the group {G}, ")));
+}
+
+#[test]
 fn every_worker_of_a_queue_gets_every_partition() {
     let mut w = World::with_topic(2);
     w.share_beat("a", 0, Some("t")).unwrap();
