@@ -385,6 +385,9 @@ pub enum Topic {
         #[arg(long, value_name = "PROPERTY")]
         delete_config: Vec<String>,
     },
+    /// Copy an event store to a new topic with more partitions
+    #[command(after_long_help = include_str!("args/help/topic-copy.txt"))]
+    Copy(TopicCopy),
     /// Delete topics and their records
     Delete {
         /// Also delete _schemas, which empties the schema registry
@@ -396,6 +399,17 @@ pub enum Topic {
     /// Create a topic from its archive in the bucket of tiered storage (docs/guides/restore.md)
     #[command(after_long_help = include_str!("args/help/restore.txt"))]
     Restore(Box<restore::TopicRestore>),
+}
+
+#[derive(Args, Debug)]
+pub struct TopicCopy {
+    /// The store's topic
+    pub source: String,
+    /// The topic to create, or an unfinished copy
+    pub target: String,
+    /// The target's number of partitions
+    #[arg(long, short = 'p', value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
+    pub partitions: i32,
 }
 
 #[derive(Args, Debug)]

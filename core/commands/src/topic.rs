@@ -1,4 +1,6 @@
-//! `wellhead topic`: creates, lists, describes, alters and deletes topics.
+//! `wellhead topic`: creates, lists, describes, alters, copies and deletes topics.
+
+mod copy;
 
 use crate::args::Topic;
 use crate::cluster::reassignment;
@@ -43,6 +45,7 @@ pub fn run(global: &Global, command: Topic) -> CommandResult {
         Topic::Alter { name, partitions, replicas, configs, delete_config } => {
             alter(&cluster, &admin, &mut out, &name, (partitions, replicas), configs, delete_config)
         }
+        Topic::Copy(args) => copy::run(&cluster, &admin, &mut out, &args),
         Topic::Delete { names, force } => {
             if !force {
                 names.iter().try_for_each(|name| protect_registry(name))?;

@@ -78,8 +78,9 @@ pub(super) fn check_can_add_partitions(topic: &Topic) -> Result<(), Error> {
         return Ok(());
     }
     let message = format!(
-        "The topic {} has {PARTITIONER}, and more partitions would separate its keys from their \
-         records: create a larger topic and copy them",
+        "The topic {0} has {PARTITIONER}, and more partitions would separate its keys from their \
+         records: create a larger topic and copy them with `wellhead topic copy {0} NEW \
+         --partitions N`",
         topic.name
     );
     Err(api_error(Code::INVALID_PARTITIONS, message))
