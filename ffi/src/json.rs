@@ -157,6 +157,8 @@ pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) ->
         "pull_query" => return queries::pull_query(&client.queries, &r, timeout),
         #[cfg(feature = "pipelines")]
         "catch_up_queries" => return queries::catch_up(&client.queries, timeout),
+        #[cfg(feature = "pipelines")]
+        "wait_for_version" => return queries::wait_for(&client.queries, &r, timeout),
         _ => security::call(admin, op, &r, timeout),
     };
     Ok(response?.to_string())

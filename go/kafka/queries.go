@@ -63,3 +63,13 @@ func (a *AdminClient) CatchUpQueries(ctx context.Context) error {
 	_, err := adminCall[struct{}](ctx, a, adminOptions{}, "catch_up_queries", nil)
 	return err
 }
+
+// WaitForVersion waits until a projection has committed the results of an event store's version.
+// name is a stored stream, table, view or query, which may read the store through others. It fails
+// with ErrState if a query on the way is paused or has failed, and with ErrForeignVersion if none
+// reads the version's topic.
+func (a *AdminClient) WaitForVersion(ctx context.Context, name string, version KeyVersion) error {
+	request := object{"name": name, "version": version.String()}
+	_, err := adminCall[struct{}](ctx, a, adminOptions{}, "wait_for_version", request)
+	return err
+}

@@ -47,3 +47,27 @@ func TestStoredQueries(t *testing.T) {
 		t.Errorf("%+v, %v", found, err)
 	}
 }
+
+func TestWaitForVersion(t *testing.T) {
+	broker := testBroker(t)
+	ctx, a, store := t.Context(), testAdmin(t, broker), testEventStore(t, broker.BootstrapServers())
+	_, err := a.ExecuteSQL(ctx, `
+		CREATE STREAM accounts (account string KEY, cents int);
+		CREATE TABLE balances AS SELECT account, sum(cents) AS n FROM accounts GROUP BY account`)
+	must(t, err)
+	var version KeyVersion
+	for _, want := range []string{`{"account":"ann","n":5}`, `{"account":"ann","n":10}`} {
+		version, err = store.Append(ctx, "ann", ExpectAny, NewEvent{Value: []byte(`{"cents":5}`)})
+		must(t, err)
+		must(t, a.WaitForVersion(ctx, "balances", version))
+		found, err := a.PullQuery(ctx, "balances", "ann")
+		if err != nil || len(found.Rows) != 1 || string(found.Rows[0]) != want {
+			t.Fatalf("%s, %v", found.Rows, err)
+		}
+	}
+
+	wantCode(t, a.WaitForVersion(ctx, "balances", KeyVersion{}), ErrInvalidArg)
+	_, err = a.ExecuteSQL(ctx, "PAUSE balances")
+	must(t, err)
+	wantCode(t, a.WaitForVersion(ctx, "balances", version), ErrState)
+}

@@ -18,6 +18,10 @@ use wellhead_base::Result;
 pub struct QueryClient(ForkGuard<Arc<Client>>);
 
 impl QueryClient {
+    pub fn of(admin: &wellhead::Admin) -> Self {
+        Self(ForkGuard::new(Arc::new(Client::from_admin(admin.clone()))))
+    }
+
     fn run<T: Send + 'static>(
         &self,
         py: Python<'_>,
@@ -54,7 +58,7 @@ fn convert(result: StatementResult) -> Result<(String, Option<Frame>)> {
 impl QueryClient {
     #[new]
     fn new(admin: &Admin) -> Self {
-        Self(ForkGuard::new(Arc::new(Client::from_admin(admin.engine.get().clone()))))
+        Self::of(admin.engine.get())
     }
     fn execute(
         &self,
@@ -92,6 +96,16 @@ impl QueryClient {
     /// Returns the warnings.
     fn catch_up(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<Vec<String>> {
         self.run(py, move |c| c.catch_up_with_warnings(seconds(timeout)))
+    }
+    /// `version` is the text of one.
+    fn wait_for(
+        &self,
+        py: Python<'_>,
+        name: String,
+        version: String,
+        timeout: Option<f64>,
+    ) -> PyResult<()> {
+        self.run(py, move |c| c.wait_for(&name, &version.parse()?, seconds(timeout)))
     }
     #[staticmethod]
     fn read_warnings(

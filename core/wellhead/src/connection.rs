@@ -1,10 +1,12 @@
 //! The connection, which runs every SQL statement.
 
 use crate::Result;
+use crate::event_store::Version;
 use crate::sql::{Output, Parameters};
 use crate::streams::Chunk;
 use std::time::Duration;
 use wellhead_session::PushQuery;
+use wellhead_session::stored::Client;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -51,6 +53,14 @@ impl Connection {
     /// without DO UPDATE is invalid, none is written.
     pub fn execute_many(&mut self, statement: &str, sets: &[Parameters]) -> Result<Output> {
         self.0.execute_many(statement, sets, &mut || true)
+    }
+
+    /// Waits until a stored view or query has committed the results of an event store's version.
+    ///
+    /// Fails with `STATE` if a query on the way is paused or has failed, with `FOREIGN_VERSION` if
+    /// none reads the version's topic, and with `TIMED_OUT`.
+    pub fn wait_for(&self, name: &str, version: &Version, timeout: Duration) -> Result<()> {
+        Client::from_admin(self.0.admin().clone()).wait_for(name, version, timeout)
     }
 
     /// Follows the result of a SELECT, from the first records of its topics on.

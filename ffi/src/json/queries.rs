@@ -19,6 +19,11 @@ pub fn pull_query(client: &Client, r: &RequestField<'_>, timeout: Duration) -> R
     client.get(r.get("table").text()?, &key, timeout)?.to_json()
 }
 
+pub fn wait_for(client: &Client, r: &RequestField<'_>, timeout: Duration) -> Result<String> {
+    let version = r.get("version").text()?.parse()?;
+    client.wait_for(r.get("name").text()?, &version, timeout).map(|()| "{}".to_owned())
+}
+
 pub fn catch_up(client: &Client, timeout: Duration) -> Result<String> {
     client.catch_up(timeout).map(|()| "{}".to_owned())
 }

@@ -14,7 +14,7 @@ from ._conf import resolve_paths
 from ._parameters import AsOf, Parameters, as_of_ms, encode
 from ._record_classes import to_builtin
 from ._reopen import Reopening
-from ._wellhead import _QueryClient
+from ._wellhead import Version, _QueryClient
 from .admin import AdminClient
 from .streams._frame import Frame
 from .streams._times import is_moment, moment_ms
@@ -29,7 +29,8 @@ class QueryClient:
 
     `bootstrap` is `host:port`, a `Broker` or `embedded://DIR`, and has the default of
     `wellhead.sql`. `config` is as for `AdminClient`. Timeouts are in seconds, or None for no limit.
-    An invalid statement raises ValueError, and any other failure KafkaException.
+    An invalid statement raises ValueError, and any other failure KafkaException. A forked child
+    reconnects when it first uses the client.
     """
 
     def __init__(
@@ -89,6 +90,24 @@ class QueryClient:
         for warning in self._client.get().catch_up(timeout):
             warnings.warn(warning, RuntimeWarning, stacklevel=2)
 
+    def wait_for(self, name: str, version: Version, timeout: float | None = 30.0) -> None:
+        """Waits until a projection has committed the results of an event store's `version`.
+
+        `name` is a stored stream, table, view or query, which may read the store through others.
+        Later reads of this client include the version. Raises KafkaException with `_STATE` if a
+        query on the way is paused or has failed, with `FOREIGN_VERSION` if none reads the version's
+        topic, and with `_TIMED_OUT`.
+        """
+        self._client.get().wait_for(name, version_text(version), timeout)
+
+    async def wait_for_async(
+        self, name: str, version: Version, timeout: float | None = 30.0
+    ) -> None:
+        """`wait_for()` for asyncio."""
+        from .aio._watch import in_thread
+
+        await in_thread(self.wait_for, name, version, timeout)
+
     def close(self) -> None:
         """Closes the client, and the embedded broker if the client opened it."""
         self._client.close()
@@ -98,6 +117,12 @@ class QueryClient:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+def version_text(version: Version) -> str:
+    if not isinstance(version, Version):
+        raise TypeError(f"expected the wellhead.Version of an append or a read, not {version!r}")
+    return str(version)
 
 
 def _open(config: Mapping[str, Any], address: str, resources: ExitStack) -> _QueryClient:

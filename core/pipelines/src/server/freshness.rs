@@ -31,7 +31,7 @@ pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Read
     let Some(mut topics) = topics else {
         let own = session.catalog.jobs().filter(|(o, _)| !o.is_sink() && session.may_manage(o));
         let stopped = own.filter_map(|(query, _)| delay(session, query)).filter(|d| d.is_stopped);
-        return ReadWarnings { lines: stopped.map(|d| d.warning).collect(), is_transient: false };
+        return ReadWarnings { lines: stopped.map(Delay::warning).collect(), is_transient: false };
     };
     let host = &session.node.host;
     topics.retain(|topic| host.permits(session.caller, Operation::Describe, Kind::Topic, topic));
@@ -79,7 +79,7 @@ impl LookupFreshness {
             && is_starting
             && let Some(query) = await_input(&session, &topics, lookup.wait_ms.min(WAIT_MAX_MS))
         {
-            let lines = vec![warning(&session, query, BEHIND)];
+            let lines = vec![out_of_date(&cause(&session, query, BEHIND))];
             return ReadWarnings { lines, is_transient: true };
         }
         warnings.lines.extend(writer_losses(&session, &topics));
@@ -127,7 +127,7 @@ fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarn
     let is_transient = stopped.is_empty() && !slow.is_empty();
     // The others may only be waiting for the stopped ones.
     let causes = if is_transient { slow } else { stopped };
-    ReadWarnings { lines: causes.into_iter().map(|d| d.warning).collect(), is_transient }
+    ReadWarnings { lines: causes.into_iter().map(Delay::warning).collect(), is_transient }
 }
 
 fn writer_losses(session: &Session<'_>, topics: &BTreeSet<String>) -> Vec<String> {
@@ -149,10 +149,21 @@ fn losses(session: &Session<'_>, query: &Object) -> Option<String> {
     session.is_visible(query).then(|| incomplete(&why))
 }
 
+/// Why a query makes no progress until a user acts, if that is so.
+pub fn stop_cause(session: &Session<'_>, query: &Object) -> Option<String> {
+    delay(session, query).filter(|delay| delay.is_stopped).map(|delay| delay.cause)
+}
+
 struct Delay {
-    warning: String,
+    cause: String,
     /// Whether it lasts until a user acts.
     is_stopped: bool,
+}
+
+impl Delay {
+    fn warning(self) -> String {
+        out_of_date(&self.cause)
+    }
 }
 
 fn delay(session: &Session<'_>, query: &Object) -> Option<Delay> {
@@ -167,15 +178,15 @@ fn delay(session: &Session<'_>, query: &Object) -> Option<Delay> {
         QueryState::Pending if status.error.is_some() => ("cannot start", true),
         _ => ("is starting", false),
     };
-    Some(Delay { warning: warning(session, query, state), is_stopped })
+    Some(Delay { cause: cause(session, query, state), is_stopped })
 }
 
-fn warning(session: &Session<'_>, query: &Object, state: &str) -> String {
+fn cause(session: &Session<'_>, query: &Object, state: &str) -> String {
     let name = if session.is_visible(query) { &query.name } else { "of another user" };
     let advice = match query.desired {
         _ if !session.may_manage(query) => String::new(),
         DesiredState::Paused => format!("; RESUME {name} continues it"),
         _ => "; see SHOW QUERIES".to_owned(),
     };
-    out_of_date(&format!("the query {name} {state}{advice}"))
+    format!("the query {name} {state}{advice}")
 }

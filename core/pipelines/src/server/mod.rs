@@ -16,6 +16,7 @@
 //! | `purposes` | the purposes of the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 //! | `freshness` | warnings for the readers of stopped or lagging queries |
+//! | `projection` | waiting for a version of an event store |
 //! | `shadowing` | stored names that are also the names of topics |
 
 mod cascade;
@@ -34,6 +35,7 @@ mod memory;
 mod node;
 mod overcommit;
 mod pipeline_edit;
+mod projection;
 mod pull;
 mod purposes;
 mod readers;
@@ -56,7 +58,7 @@ pub mod volume;
 #[cfg(test)]
 pub use {job::DORMANT, memory::MemoryLimit, node::FULL_DISK};
 
-use crate::catalog::{DesiredState, ObjectId};
+use crate::catalog::{DesiredState, Object, ObjectId};
 use crate::protocol::{
     ClientRequest, Definitions, InsertedRecord, NodeRequest, decode, encode, try_again,
 };
@@ -151,6 +153,12 @@ impl QueryServer {
             }
             ClientRequest::Upstream(topics) => encode(&upstream(&session()?, topics)),
             ClientRequest::CatchUp(id) => encode(&catch_up(&session()?, id)?),
+            ClientRequest::ProjectionQueries(request) => {
+                encode(&projection::queries(&session()?, &request)?)
+            }
+            ClientRequest::AwaitProjection { name, id, wait_ms } => {
+                encode(&projection::await_input(&session()?, &name, id, wait_ms)?)
+            }
             ClientRequest::ReadWarnings(topics) => {
                 encode(&freshness::warnings(&session()?, topics))
             }
@@ -223,15 +231,20 @@ fn upstream(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Vec<Obje
 fn catch_up(session: &Session<'_>, id: ObjectId) -> Result<()> {
     let query = session.catalog.get(id).filter(|o| o.desired == DesiredState::Running);
     let Some(query) = query.filter(|o| session.may_manage(o)) else { return Ok(()) };
+    await_query(session, query, &NodeRequest::CatchUp(id))
+}
+
+/// Sends `CatchUp` or `AwaitInput` to the nodes of a query that should be running.
+fn await_query(session: &Session<'_>, query: &Object, request: &NodeRequest) -> Result<()> {
     let status = session.status(query);
-    let outcome = match (session.catalog.node_of(id), status.error) {
+    let outcome = match (session.catalog.node_of(query.id), status.error) {
         (None, Some(why)) => Err(Error::new(Code::STATE, why)),
         (_, Some(why)) if query.is_held() => Err(Error::new(Code::STATE, why)),
         (None, None) => Err(try_again("it has no node yet")),
         (Some(_), _) if status.revision != query.revision => {
             Err(try_again("it is not running yet"))
         }
-        (Some(node), _) => scale_out::catch_up(session, query, node),
+        (Some(node), _) => scale_out::catch_up(session, query, node, request),
     };
     outcome.map_err(|e| Error::new(e.code, format!("the query {}: {}", query.name, e.message())))
 }

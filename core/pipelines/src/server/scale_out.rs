@@ -123,9 +123,14 @@ pub fn retire(node: &Node, query: &Object, instances: &[u16], fences: bool) -> R
 
 /// Waits until the query has committed the results of its current input. `first` is the node of its
 /// first instance.
-pub fn catch_up(session: &Session<'_>, query: &Object, first: i32) -> Result<()> {
+pub fn catch_up(
+    session: &Session<'_>,
+    query: &Object,
+    first: i32,
+    request: &NodeRequest,
+) -> Result<()> {
     let node = session.node;
-    let call = |to| node.call::<()>(to, &NodeRequest::CatchUp(query.id), REQUEST_TIMEOUT);
+    let call = |to| node.call::<()>(to, request, REQUEST_TIMEOUT);
     if query.instances().was_always_one() {
         return call(first);
     }

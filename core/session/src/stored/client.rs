@@ -3,18 +3,20 @@
 use super::definitions::sql_catalog;
 use super::protocol::{
     self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, Lookup, ObjectId,
-    QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
+    Projection, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, local_queries, pull, response};
 use crate::compat::server_text::{effect, staleness_of};
 use crate::connection::{interrupted, note_change};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
+use wellhead_client::event_store::Version;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::{registry, sql};
 
@@ -231,6 +233,39 @@ impl Client {
     pub fn catch_up_topics(&self, topics: &BTreeSet<String>, timeout: Duration) -> Result<()> {
         log_warnings(&self.await_writers(topics, Deadline::after(timeout))?);
         Ok(())
+    }
+
+    /// Waits until a projection has committed the results of an event store's version. Later reads
+    /// of this client, and of this process's connections, include them.
+    ///
+    /// `name` is a stored stream, table, view or query, which may read the store through others.
+    /// Each query on the way commits its current input. Windows that are not final stay open.
+    ///
+    /// Fails with `STATE` if one of those queries is paused or has failed, with `FOREIGN_VERSION`
+    /// if none reads the version's topic, and with `TIMED_OUT`.
+    pub fn wait_for(&self, name: &str, version: &Version, timeout: Duration) -> Result<()> {
+        let last_event = version.partition().zip(version.offset());
+        let projection = Projection { name: name.into(), topic_id: topic_id(version), last_event };
+        let outcome = self.writing(|| self.await_projection(&projection, Deadline::after(timeout)));
+        note_change();
+        outcome.map_err(|e| e.reworded(format!("cannot wait for {name}: {}", e.message())))
+    }
+
+    fn await_projection(&self, projection: &Projection, deadline: Deadline) -> Result<()> {
+        'edited: loop {
+            let request = ClientRequest::ProjectionQueries(projection.clone());
+            for id in self.call::<Vec<ObjectId>>(request, deadline)? {
+                // The node must answer in time to say what it is waiting for.
+                let wait_ms = deadline.remaining().as_millis() as u64 / 2;
+                let name = projection.name.clone();
+                if !self
+                    .call::<bool>(ClientRequest::AwaitProjection { name, id, wait_ms }, deadline)?
+                {
+                    continue 'edited;
+                }
+            }
+            return Ok(());
+        }
     }
 
     /// Waits for the queries that feed these topics. Returns the warnings for their reader.
@@ -459,6 +494,13 @@ impl Client {
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
     }
+}
+
+/// The stable text form of a version begins with the id of its topic.
+fn topic_id(version: &Version) -> [u8; 16] {
+    let text = version.to_string();
+    let bytes = text.split_once('.').and_then(|(_, body)| BASE64_URL_SAFE_NO_PAD.decode(body).ok());
+    bytes.and_then(|bytes| bytes.first_chunk().copied()).expect("a version has a topic")
 }
 
 fn unless_stopped(ReadWarnings { lines, is_transient }: ReadWarnings) -> Result<Vec<String>> {

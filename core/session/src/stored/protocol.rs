@@ -106,6 +106,24 @@ pub enum ClientRequest {
     Rebuild(Rebuild),
     /// The same for a topic that is about to be restored. Only a dry run has a report.
     PrepareRestore(Rebuild),
+    /// Returns the ids of the queries that carry an event to a projection, upstream first, once
+    /// they can read it. Earlier releases refuse it.
+    ProjectionQueries(Projection),
+    /// Waits until one of them has committed its current input. Returns false if it is gone.
+    AwaitProjection {
+        name: String,
+        id: ObjectId,
+        wait_ms: u64,
+    },
+}
+
+/// A relation or query, and the version of an event store that it must reach.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Projection {
+    pub name: String,
+    pub topic_id: [u8; 16],
+    /// Its partition and offset.
+    pub last_event: Option<(i32, i64)>,
 }
 
 /// Computes the queries that read a topic again, after its records were replaced.

@@ -5,6 +5,8 @@ mod admin;
 mod aio;
 mod consume;
 mod produce;
+#[cfg(feature = "pipelines")]
+mod projection;
 mod security;
 mod shared;
 mod topics_come_and_go;
