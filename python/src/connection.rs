@@ -1,6 +1,7 @@
 //! The native base of `wellhead.connect`. `wellhead/_values.py` converts the values of results.
 
 use crate::frame::Frame;
+use crate::queries::QueryClient;
 use crate::query_engine;
 use crate::session::{STACK_BYTES, Script, parameters};
 use crate::streams::raise;
@@ -18,6 +19,7 @@ use wellhead::streams::chunk::{Op, kernel};
 use wellhead::streams::logical::SqlType;
 use wellhead_base::Result;
 use wellhead_session::{Output, Parameters, PushQuery};
+use wellhead_sql::Postgres;
 
 /// How long a call may wait on the caller's thread, where Ctrl-C cannot end it.
 const UNINTERRUPTED_MAX: Duration = Duration::from_secs(1);
@@ -30,8 +32,21 @@ pub fn _bootstrap_servers(address: &str) -> PyResult<String> {
 /// A statement's rows, row count, message and warnings.
 type Executed = (Option<Rows>, Option<u64>, String, Vec<String>);
 
+/// What SET has chosen, for the connection that a forked child opens. It is locked only with the
+/// GIL, so no fork leaves it locked.
+#[pyclass(name = "_SessionSettings", module = "wellhead._wellhead", frozen)]
+pub struct SessionSettings(Mutex<Option<Postgres>>);
+
+#[pymethods]
+impl SessionSettings {
+    #[new]
+    fn new() -> Self {
+        Self(Mutex::new(Some(Postgres::default())))
+    }
+}
+
 #[pyclass(name = "_Connection", module = "wellhead._wellhead", frozen)]
-pub struct Connection(ForkGuard<Arc<Shared>>);
+pub struct Connection(ForkGuard<Arc<Shared>>, Py<SessionSettings>);
 
 struct Shared {
     connection: Mutex<wellhead_session::Connection>,
@@ -55,28 +70,47 @@ impl Connection {
         let abandoned = is_abandoned.clone();
         let outcome = wait::run_with_stack(py, STACK_BYTES, move || {
             let mut keep_waiting = || !abandoned.load(Relaxed) && !shared.is_closed.load(Relaxed);
-            work(&mut lock(&shared.connection), &mut keep_waiting)
+            let mut connection = lock(&shared.connection);
+            let before = connection.dialect_mut().clone();
+            let result = work(&mut connection, &mut keep_waiting);
+            (result, Some(connection.dialect_mut().clone()).filter(|after| *after != before))
         });
         is_abandoned.store(true, Relaxed);
-        outcome?.map_err(|e| raise(&e))
+        let (result, changed) = outcome?;
+        if let Some(dialect) = changed {
+            *lock(&self.1.get().0) = dialect;
+        }
+        result.map_err(|e| raise(&e))
     }
 }
 
 #[pymethods]
 impl Connection {
     #[new]
-    fn new(py: Python<'_>, properties: Vec<(String, String)>, timeout: f64) -> PyResult<Self> {
+    fn new(
+        py: Python<'_>,
+        properties: Vec<(String, String)>,
+        timeout: f64,
+        settings: Py<SessionSettings>,
+    ) -> PyResult<Self> {
         crate::log::install_subscriber();
         query_engine::register();
+        let dialect = lock(&settings.get().0).clone();
         let open = move || {
             let timeout = seconds(Some(timeout));
-            let connection = wellhead_session::Connection::new(&properties, timeout)?;
+            let mut connection = wellhead_session::Connection::new(&properties, timeout)?;
+            *connection.dialect_mut() = dialect;
             let admin = connection.admin().clone();
             admin.describe_cluster(timeout)?;
             Ok(Shared { connection: connection.into(), admin, is_closed: false.into(), timeout })
         };
         let shared: Result<Shared> = wait::run(py, open)?;
-        Ok(Connection(ForkGuard::new(Arc::new(shared.map_err(|e| raise(&e))?))))
+        Ok(Connection(ForkGuard::new(Arc::new(shared.map_err(|e| raise(&e))?)), settings))
+    }
+
+    /// A client whose calls do not wait for the connection's statements.
+    fn query_client(&self) -> QueryClient {
+        QueryClient::of(&self.0.get().admin)
     }
 
     fn execute(&self, py: Python<'_>, script: String, params: String) -> PyResult<Executed> {
@@ -239,6 +273,9 @@ impl Subscription {
     }
 
     fn warnings(&self, py: Python<'_>) -> Vec<String> {
+        if !self.query.in_owning_process() {
+            return Vec::new();
+        }
         py.detach(|| lock(self.query.get()).iter().flat_map(PushQuery::all_warnings).collect())
     }
 

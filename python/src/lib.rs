@@ -72,7 +72,7 @@ mod _wellhead {
     use super::compat::_is_restored;
     #[cfg(feature = "full")]
     #[pymodule_export]
-    use super::connection::{_bootstrap_servers, Connection, Rows, Subscription};
+    use super::connection::{_bootstrap_servers, Connection, Rows, SessionSettings, Subscription};
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::console::Console;

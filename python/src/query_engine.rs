@@ -2,6 +2,9 @@
 //!
 //! Passes a program to `wellhead/_executor.py` and streams the result back in batches. Without that
 //! package, the command reports that it has no engine.
+//!
+//! The package starts its threads once and for all, so its queries hang in a forked child of a
+//! process that has used it. Such a child runs them on the streams engine.
 
 use crate::sql::{PackageFunctions, Run, SqlProgram};
 use arrow_array::ffi_stream::RecordBatchStreamReader;
@@ -11,6 +14,7 @@ use arrow_schema::ArrowError;
 use pyo3::exceptions::PyModuleNotFoundError;
 use pyo3::prelude::*;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 use wellhead::streams::Schema;
@@ -26,9 +30,23 @@ use wellhead_query::{Cancellation, Request};
 /// How often a reader that waits for rows checks for cancellation.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The process that has used the package first, or 0.
+static USER_PID: AtomicU32 = AtomicU32::new(0);
+
+/// Notes a use of the package. Returns false if an ancestor of this process has used it.
+pub fn claim_package() -> bool {
+    let pid = std::process::id();
+    USER_PID.compare_exchange(0, pid, Relaxed, Relaxed).err().is_none_or(|user| user == pid)
+}
+
 /// Registers this engine with the command.
 pub fn register() {
     wellhead_commands::set_engine_factory(Box::new(|client, timeout| {
+        // This precedes the import, whose lock another thread's fork would leave held.
+        if !claim_package() {
+            wellhead_session::note_engine_lost_in_fork();
+            return Ok(None);
+        }
         Python::attach(|py| match py.import("wellhead._executor") {
             Ok(engine) => Ok(Some(Box::new(PythonQueryEngine {
                 engine: engine.unbind(),
@@ -37,7 +55,10 @@ pub fn register() {
                 cache: None,
                 timeout,
             }) as Box<dyn Engine>)),
-            Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => Ok(None),
+            Err(e) if e.is_instance_of::<PyModuleNotFoundError>(py) => {
+                USER_PID.store(0, Relaxed);
+                Ok(None)
+            }
             Err(e) => Err(Error::new(
                 Code::FAIL,
                 format!("cannot load the query engine (the datafusion package): {}", e.value(py)),

@@ -48,6 +48,7 @@ pub struct SqlProgram {
 
 impl SqlProgram {
     pub fn of(request: &Request<'_>) -> Result<SqlProgram> {
+        crate::query_engine::claim_package();
         let program = Arc::new(Program::new(request)?);
         let kind = match request.query {
             query if query.describes => "describe",

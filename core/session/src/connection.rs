@@ -240,6 +240,12 @@ impl Connection {
         self.dialect.as_ref().is_none_or(Postgres::is_utc)
     }
 
+    /// What SET has chosen. None is the dialect `classic`.
+    #[doc(hidden)]
+    pub fn dialect_mut(&mut self) -> &mut Option<Postgres> {
+        &mut self.dialect
+    }
+
     pub fn admin(&self) -> &Admin {
         &self.session.names.topics.admin
     }

@@ -1,5 +1,7 @@
 //! The interface of the engine for one-off queries, which is optional.
 
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::{Error, Result};
@@ -59,6 +61,28 @@ static ENGINE_FACTORY: OnceLock<Box<EngineFactory>> = OnceLock::new();
 /// one. Only the first call has an effect.
 pub fn set_engine_factory(maker: Box<EngineFactory>) {
     let _ = ENGINE_FACTORY.set(maker);
+}
+
+static IS_LOST_IN_FORK: AtomicBool = AtomicBool::new(false);
+
+/// For a factory that returns None because a fork has left its engine without threads.
+#[doc(hidden)]
+pub fn note_engine_lost_in_fork() {
+    IS_LOST_IN_FORK.store(true, Relaxed);
+}
+
+/// Names the engine in an error, with the way to get it.
+pub struct MissingEngine;
+
+impl fmt::Display for MissingEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if IS_LOST_IN_FORK.load(Relaxed) {
+            "DataFusion, which the parent process has used before a fork: run no query before the \
+             fork, or start child processes with the 'spawn' method"
+        } else {
+            "DataFusion: `pip install wellhead[sql]`, or Rust's feature `sql`"
+        })
+    }
 }
 
 /// None if no engine is installed.

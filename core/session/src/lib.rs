@@ -46,7 +46,9 @@ mod topics;
 
 pub use address::bootstrap_servers;
 pub use connection::{Connection, note_change};
-pub use engine::{Engine, EngineFactory, ResultStream, set_engine_factory};
+pub use engine::{
+    Engine, EngineFactory, ResultStream, note_engine_lost_in_fork, set_engine_factory,
+};
 pub use guard::QueryGuard;
 pub use namespace::{Namespace, is_file};
 pub use origin::Origin;

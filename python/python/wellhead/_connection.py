@@ -11,10 +11,11 @@ from ._broker import Broker, nearest_cluster
 from ._cursor import Cursor
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
 from ._parameters import Parameters, encode_for_connection
+from ._queries import version_text
 from ._reopen import Reopening
 from ._subscription import Subscription
 from ._topic_table import _Cluster
-from ._wellhead import _bootstrap_servers, _Connection
+from ._wellhead import Version, _bootstrap_servers, _Connection, _SessionSettings
 
 if TYPE_CHECKING:
     from ._load import Loaded
@@ -66,7 +67,7 @@ class Connection:
         with translated():
             bootstrap = _bootstrap_of(address)
             self._cluster = _Cluster(bootstrap, self._config)
-            open_session = partial(_open_session, self._cluster, timeout)
+            open_session = partial(_open_session, self._cluster, timeout, _SessionSettings())
             self._session = Reopening("connection", bootstrap or nearest_cluster(), open_session)
 
     def execute(self, script: str, parameters: Parameters = None) -> Cursor:
@@ -119,6 +120,19 @@ class Connection:
         options["_has_local_zone"] = not native.is_in_utc()
         client = {k: v for k, v in self._config.items() if not k.startswith("schema.registry.")}
         return load(source, topic, self.bootstrap_servers, client, **options)
+
+    def wait_for(self, name: str, version: Version, timeout: float | None = 30.0) -> None:
+        """See `QueryClient.wait_for()`. It raises OperationalError instead of KafkaException."""
+        with translated():
+            self._open().query_client().wait_for(name, version_text(version), timeout)
+
+    async def wait_for_async(
+        self, name: str, version: Version, timeout: float | None = 30.0
+    ) -> None:
+        """`wait_for()` for asyncio."""
+        from .aio._watch import in_thread
+
+        await in_thread(self.wait_for, name, version, timeout)
 
     def cursor(self) -> Cursor:
         """A cursor without a result."""
@@ -182,9 +196,13 @@ class _Session(NamedTuple):
 
 
 def _open_session(
-    cluster: _Cluster, timeout: float, address: str, resources: ExitStack
+    cluster: _Cluster,
+    timeout: float,
+    settings: _SessionSettings,
+    address: str,
+    resources: ExitStack,
 ) -> _Session:
-    native = _Connection(cluster.properties(address), timeout)
+    native = _Connection(cluster.properties(address), timeout, settings)
     resources.callback(native.close)
     session = _Session(address, native, weakref.WeakSet())
     resources.callback(_close_all, session.subscriptions)
