@@ -249,6 +249,10 @@ impl Message {
             MessageBody::Owned(o) => Ok(o.value.as_ref().map(|v| v.bind(py).clone())),
         }
     }
+    /// The value parsed as JSON, such as the dict of `JobQueue.put()`. None for a tombstone.
+    fn json<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        self.value(py)?.map(|value| py.import("json")?.call_method1("loads", (value,))).transpose()
+    }
     /// As `key()`; a deserializing consumer's messages hold the deserialized object.
     fn deserialized_key<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         self.key(py)

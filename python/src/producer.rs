@@ -486,6 +486,12 @@ impl Producer {
         Ok(())
     }
 
+    /// Discards the records that were never sent. Their reports have the error _PURGE_QUEUE.
+    fn _purge_unsent(&self) -> PyResult<()> {
+        self.inner()?.engine.get().purge_unsent();
+        Ok(())
+    }
+
     /// transaction.timeout.ms in seconds, or 0 without a transactional.id.
     fn _transaction_timeout(&self) -> PyResult<f64> {
         Ok(self.inner()?.engine.get().transaction_timeout().unwrap_or_default().as_secs_f64())

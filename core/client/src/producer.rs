@@ -478,6 +478,13 @@ impl Producer {
         self.0.core.mailbox.lock().purges.push((queued, in_flight));
         self.0.core.notify.notify_one();
     }
+    /// Like [`Self::purge`], but only for records that were never sent, so `PURGE_QUEUE` means that
+    /// a record is not in the log.
+    #[doc(hidden)]
+    pub fn purge_unsent(&self) {
+        self.0.core.mailbox.lock().purges_unsent = true;
+        self.0.core.notify.notify_one();
+    }
     /// A descriptor that is readable while reports are pending. Poll it; do not read or close it.
     pub fn event_fd(&self) -> RawFd {
         self.0.core.reports.fd()

@@ -74,10 +74,12 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from ._sql import sql
     from ._topic_table import TopicTable
     from .aio import AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer
+    from .aio import AsyncJobQueue
 
 #: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
 _LATER = {
     "AsyncConsumer": ".aio",
+    "AsyncJobQueue": ".aio",
     "AsyncProducer": ".aio",
     "AsyncShareConsumer": ".aio",
     "AsyncEventStore": ".aio",
@@ -113,6 +115,7 @@ __all__ = [
     "AdminClient",
     "AsyncConsumer",
     "AsyncEventStore",
+    "AsyncJobQueue",
     "AsyncProducer",
     "AsyncShareConsumer",
     "Batch",

@@ -225,7 +225,8 @@ class ShareConsumer(ShareConsumerBase):
         """
         require_sync(on_idle, "on_idle", "use a plain function")
         timeout_s = _workers.seconds(job_timeout)
-        _workers.ThreadExecutor(self, handler, workers, timeout_s).run(stop, on_idle)
+        executor = _workers.ThreadExecutor(self, handler, workers, timeout_s)
+        _workers.run_executors([executor], stop, on_idle)
 
     def commit_sync(self, timeout: float = 60) -> CommitResults:
         """Waits until the acknowledgements are durable. Check each partition's exception."""

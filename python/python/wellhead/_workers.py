@@ -5,6 +5,7 @@ import threading
 import time
 import traceback
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from datetime import timedelta
 from queue import SimpleQueue
 from typing import TYPE_CHECKING
@@ -31,6 +32,9 @@ class Executor:
     def __init__(self, consumer: "ShareConsumerBase", workers: int, job_timeout: float) -> None:
         self._consumer = consumer
         self._pool = _WorkerPool(consumer._native, workers, job_timeout)
+
+    def is_idle(self) -> bool:
+        return self._pool.is_idle()
 
     def _poll(self, start: Callable[[Message], object]) -> bool:
         """Starts the new jobs and serves the events. Returns False once the pool has stopped."""
@@ -81,24 +85,6 @@ class ThreadExecutor(Executor):
         self._handler = handler
         self._jobs: SimpleQueue[Message | None] = SimpleQueue()
         self._threads = 0
-        self._readable = select.poll()
-        self._readable.register(self._pool.event_fd(), select.POLLIN)
-
-    def run(self, stop: threading.Event | None, on_idle: Callable[[], object] | None) -> None:
-        with Sigterm() as sigterm:
-            try:
-                idle_since = time.monotonic()
-                while not (sigterm.received or (stop and stop.is_set())) and self._dispatch():
-                    if on_idle is None or not self._pool.is_idle():
-                        idle_since = time.monotonic()
-                    elif time.monotonic() - idle_since >= TICK_S:
-                        check_result(finished := on_idle(), "on_idle")
-                        if finished:
-                            break
-                        idle_since = time.monotonic()
-                    self._readable.poll(TICK_S * 1000)
-            finally:
-                self._drain()
 
     def _dispatch(self) -> bool:
         working = self._poll(self._jobs.put)
@@ -108,14 +94,9 @@ class ThreadExecutor(Executor):
             self._threads += 1
         return working
 
-    def _drain(self) -> None:
-        try:
-            self._pool.stop()
-            while self._dispatch():
-                self._readable.poll(TICK_S * 1000)
-        finally:
-            self._pool.close()
-            self._jobs.put(None)
+    def _close(self) -> None:
+        self._pool.close()
+        self._jobs.put(None)
 
     def _work(self) -> None:
         while (job := self._jobs.get()) is not None:
@@ -135,6 +116,59 @@ class ThreadExecutor(Executor):
             check_result(result, "handler")
             if isinstance(result, Awaitable):
                 raise TypeError("handler returned a task or future: wait for it before returning")
+
+
+def run_executors(
+    executors: list[ThreadExecutor],
+    stop: threading.Event | None,
+    on_idle: Callable[[], object] | None,
+) -> None:
+    """When one of them stops or fails, the others finish their running jobs."""
+    with Sigterm() as sigterm:
+        try:
+            idle_since, readable = time.monotonic(), _events_of(executors)
+            while not (sigterm.received or (stop and stop.is_set())):
+                if not all(executor._dispatch() for executor in executors):
+                    break
+                if on_idle is None or not all(executor.is_idle() for executor in executors):
+                    idle_since = time.monotonic()
+                elif time.monotonic() - idle_since >= TICK_S:
+                    check_result(finished := on_idle(), "on_idle")
+                    if finished:
+                        break
+                    idle_since = time.monotonic()
+                readable.poll(TICK_S * 1000)
+        finally:
+            _drain(executors)
+
+
+def _drain(executors: list[ThreadExecutor]) -> None:
+    """Raises the first failure when all have stopped. Ctrl-C ends the wait."""
+    failures: list[Exception] = []
+
+    def is_working(executor: ThreadExecutor) -> bool:
+        try:
+            return executor._dispatch()
+        except Exception as e:
+            failures.append(e)
+            executor._close()
+            return False
+
+    with ExitStack() as closing:
+        for executor in executors:
+            closing.callback(executor._close)
+            executor._pool.stop()
+        while executors := list(filter(is_working, executors)):
+            _events_of(executors).poll(TICK_S * 1000)
+    if failures:
+        raise failures[0]
+
+
+def _events_of(executors: list[ThreadExecutor]) -> "select.poll":
+    readable = select.poll()
+    for executor in executors:
+        readable.register(executor._pool.event_fd(), select.POLLIN)
+    return readable
 
 
 def seconds(duration: float | timedelta) -> float:

@@ -171,6 +171,12 @@ impl Driver {
                 &Error::code(Code::PURGE_INFLIGHT),
             );
         }
+        if mail.purges_unsent {
+            let (mut out, why) = (Vec::new(), Error::code(Code::PURGE_QUEUE));
+            self.sender.fail_unsent(now, &why, &mut out);
+            self.fail_waiting(now, &why);
+            self.keep_reports(out);
+        }
     }
 
     fn purge(
@@ -189,7 +195,11 @@ impl Driver {
             self.sender.fail_queued(now, why_queued, &mut out);
             self.fail_waiting(now, why_queued);
         }
-        for e in out {
+        self.keep_reports(out);
+    }
+
+    fn keep_reports(&mut self, effects: Vec<Effect>) {
+        for e in effects {
             if let Effect::Report { report, queued_bytes } = e {
                 self.reports.push((report, queued_bytes));
             }

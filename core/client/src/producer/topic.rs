@@ -333,6 +333,7 @@ pub(crate) struct Mailbox {
     pub woken: Vec<usize>,
     pub new_topics: Vec<Arc<Topic>>,
     pub purges: Vec<(bool, bool)>,
+    pub purges_unsent: bool,
 }
 pub(crate) type SharedMailbox = Mutex<Mailbox>;
 

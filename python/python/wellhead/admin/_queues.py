@@ -109,11 +109,6 @@ class _Queues(_Calls):
         arguments = (group, max_records, (topic, to_topic), dry_run, self._request_timeout(kwargs))
         return self._one(lambda: RedriveReport(*self._admin.redrive(*arguments)))
 
-    def _describe_queue(self, group: str, topic: str) -> "Future[tuple[str | None, float | None]]":
-        """Returns the delay header, and the seconds after which a job expires."""
-        timeout = self._request_timeout({})
-        return self._one(lambda: self._admin.describe_queue(group, topic, timeout))
-
     def _request_timeout(self, kwargs: dict[str, Any]) -> float:
         options = Options(self, kwargs)
         if options.validate_only:

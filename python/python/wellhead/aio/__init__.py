@@ -8,6 +8,7 @@ them. Only infrequent requests use a thread: committed(), list_topics() and a sy
 from ._consumer import AIOConsumer, AsyncConsumer
 from ._event_store import AsyncEventStore
 from ._producer import AIOProducer, AsyncProducer
+from ._queue import AsyncJobQueue
 from ._serdes import AsyncDeserializingConsumer, AsyncSerializingProducer
 from ._share import AsyncShareConsumer
 
@@ -17,6 +18,7 @@ __all__ = [
     "AsyncConsumer",
     "AsyncDeserializingConsumer",
     "AsyncEventStore",
+    "AsyncJobQueue",
     "AsyncProducer",
     "AsyncSerializingProducer",
     "AsyncShareConsumer",

@@ -57,6 +57,15 @@ impl Sender {
             self.fail_partition(now_us, index, error, out);
         }
     }
+    /// Fails the batches that were never sent. They have no sequence, so they leave no gap.
+    pub fn fail_unsent(&mut self, now_us: i64, error: &Error, out: &mut Vec<Effect>) {
+        self.quiet = None;
+        for p in &self.partitions {
+            while let Some(batch) = { p.acc.queue.lock().take() } {
+                out.push(report(&p.acc, batch, now_us, Err((error.clone(), Persisted::No))));
+            }
+        }
+    }
     /// Fails one partition's batches that are not in flight.
     pub fn fail_partition(
         &mut self,
