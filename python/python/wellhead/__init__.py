@@ -76,10 +76,12 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from ._sql import sql
     from ._topic_table import TopicTable
     from .aio import AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer
+    from .aio import AsyncJobQueue
 
 #: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
 _LATER = {
     "AsyncConsumer": ".aio",
+    "AsyncJobQueue": ".aio",
     "AsyncProducer": ".aio",
     "AsyncShareConsumer": ".aio",
     "AsyncEventStore": ".aio",
@@ -120,6 +122,7 @@ __all__ = [
     "Appended",
     "AsyncConsumer",
     "AsyncEventStore",
+    "AsyncJobQueue",
     "AsyncProducer",
     "AsyncShareConsumer",
     "Batch",
