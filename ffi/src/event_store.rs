@@ -257,6 +257,37 @@ pub unsafe extern "C" fn wh_event_store_append_typed(
     })
 }
 
+/// Erases all events of a key, which needs the ACL Delete. After APPEND_OUTCOME_UNKNOWN, call it
+/// again. The batch's arena is a JSON object: `existed` says whether the key had events, and
+/// `derived_topics` and `sinks` name the stored copies that may still hold its data.
+///
+/// # Safety
+/// As in wh_event_store_read.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn wh_event_store_erase(
+    store: u64,
+    key: *const c_void,
+    key_len: i64,
+    timeout_ms: i32,
+    batch: *mut u64,
+    view: *mut wh_view,
+    err: *mut wh_error,
+) -> i32 {
+    ffi_call(err, || {
+        // SAFETY: guaranteed by the caller (tested: table.c, event_store.c).
+        let (out, key) = unsafe {
+            (BatchOut::new(batch, view)?, bytes(key, key_len, "the key")?.ok_or_else(null_key)?)
+        };
+        let erasure = handle::event_store(store)?.with_timeout(timeout(timeout_ms)).erase(key)?;
+        let result = serde_json::json!({
+            "existed": erasure.existed,
+            "derived_topics": erasure.derived_topics,
+            "sinks": erasure.sinks,
+        });
+        out.put(Batch::text(result.to_string()))
+    })
+}
+
 /// Closes the handle. Calls in progress continue until the admin client is closed.
 ///
 /// # Safety

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"iter"
 	"strconv"
@@ -74,6 +75,17 @@ type Page struct {
 	// More means that later events were left out. Version then continues the read, and an append
 	// that expects it conflicts.
 	More bool
+}
+
+// Erasure is the result of Erase.
+type Erasure struct {
+	// Existed means that the key had events just before.
+	Existed bool
+	// DerivedTopics are those that stored queries have derived from the store, directly or not.
+	// They may still hold data of the key.
+	DerivedTopics []string `json:"derived_topics"`
+	// Sinks are the stored sinks that have written the store or those topics to other systems.
+	Sinks []string
 }
 
 // OpenEventStore connects with a client's configuration, and creates the topic if it is missing.
@@ -213,20 +225,44 @@ func (s *EventStore) append(ctx context.Context, key string, expected Expected,
 	}
 	condition := expected.condition()
 	var state cabi.KeyState
-	running, err := s.call(ctx, func(timeoutMs int) (e *cabi.Error) {
+	err := s.write(ctx, "append", func(timeoutMs int) (e *cabi.Error) {
 		state, e = cabi.EventStoreAppend(s.handle, key, condition, rows, timeoutMs)
 		return e
 	})
-	cause := ctx.Err()
-	if running != nil || cause != nil && errors.Is(err, ErrAppendOutcomeUnknown) {
-		unknown := errorf(ErrAppendOutcomeUnknown, "the append's outcome is unknown: %v", cause)
-		unknown.cause = &cause
-		return KeyVersion{}, unknown
-	}
 	if err != nil {
 		return KeyVersion{}, err
 	}
 	return KeyVersion{state: state}, nil
+}
+
+// Erase erases all events of a key for good. It needs the ACL Delete on the topic.
+//
+// Reads omit the events at once, and the brokers then remove their bytes. The key itself stays in a
+// marker. After ErrAppendOutcomeUnknown, call it again.
+func (s *EventStore) Erase(ctx context.Context, key string) (Erasure, error) {
+	var batch *cabi.Batch
+	err := s.write(ctx, "erasure", func(timeoutMs int) (e *cabi.Error) {
+		batch, e = cabi.EventStoreErase(s.handle, key, timeoutMs)
+		return e
+	})
+	var erasure Erasure
+	if err == nil {
+		err = json.Unmarshal(batch.Arena, &erasure)
+	}
+	return erasure, err
+}
+
+// write is call for a function whose outcome is unknown if ctx ends while it runs.
+func (s *EventStore) write(ctx context.Context, what string,
+	function func(timeoutMs int) *cabi.Error) error {
+	running, err := s.call(ctx, function)
+	cause := ctx.Err()
+	if running != nil || cause != nil && errors.Is(err, ErrAppendOutcomeUnknown) {
+		unknown := errorf(ErrAppendOutcomeUnknown, "the %s's outcome is unknown: %v", what, cause)
+		unknown.cause = &cause
+		return unknown
+	}
+	return err
 }
 
 // Close releases the store. If it has its own connections, the calls in progress fail.

@@ -139,9 +139,11 @@ func TestEventStorePagesAndFollowers(t *testing.T) {
 	if _, err = ann.Poll(short, 1); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
 	}
-	_, err = store.Append(ctx, "ann", head, NewEvent{Headers: []Header{{"wellhead.erasure", nil}}})
+	erasure, err := store.Erase(ctx, "ann")
 	must(t, err)
-	if notice := next(ann); !notice.Erased || string(notice.Key) != "ann" {
-		t.Fatal(notice)
+	if notice := next(ann); !erasure.Existed || !notice.Erased || string(notice.Key) != "ann" {
+		t.Fatal(erasure, notice)
 	}
+	_, err = store.Append(ctx, "ann", head, NewEvent{})
+	wantCode(t, err, ErrStaleVersion)
 }

@@ -119,6 +119,10 @@ impl EventStore {
         follower.map(Follower::new).map_err(|e| errors::raise(&e))
     }
 
+    fn erase(&self, key: &[u8], timeout: f64) -> PyResult<Operation> {
+        Operation::new(self.with_timeout(timeout)?.start_erase(key).map(Call::Erase))
+    }
+
     /// Without a `version`, the key must be new unless `any`.
     fn append(
         &self,
@@ -162,6 +166,7 @@ enum Call {
     Open(engine::Operation<engine::EventStore>),
     Read(engine::Operation<History>),
     Append(engine::Operation<engine::Version>),
+    Erase(engine::Operation<engine::Erasure>),
 }
 
 enum Wait {
@@ -199,6 +204,9 @@ impl Operation {
             Call::Open(c) => wait.on(py, c)?.map(|s| EventStore(ForkGuard::new(s)).into_py_any(py)),
             Call::Read(c) => wait.on(py, c)?.map(|history| history_to_py(py, history)),
             Call::Append(c) => wait.on(py, c)?.map(|version| Version(version).into_py_any(py)),
+            Call::Erase(c) => {
+                wait.on(py, c)?.map(|e| (e.existed, e.derived_topics, e.sinks).into_py_any(py))
+            }
         };
         if result.is_none() {
             *lock(self.0.get()) = Some(call);

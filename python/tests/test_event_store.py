@@ -161,10 +161,6 @@ def test_pages(store):
         store.read("k", limit=0)
 
 
-def erase(store, key):
-    store.append(key, [None], expected=ANY, headers={"wellhead.erasure": None})
-
-
 def test_following(broker, topic):
     counted = dataclasses.make_dataclass("Counted", [("n", int)])
     with EventStore(topic, broker, types=[counted], partitions=1) as store:
@@ -178,7 +174,7 @@ def test_following(broker, topic):
         with store.follow(after=follower.position) as follower:
             assert [next(follower).key, next(follower).key] == [b"\xff", "ann"]
             assert follower.poll(0.01) is None
-            erase(store, b"\xff")
+            store.erase(b"\xff")
             assert next(follower) == wellhead.Erased(b"\xff")
 
         with store.follow("ann", after=version) as follower, ThreadPoolExecutor(1) as thread:

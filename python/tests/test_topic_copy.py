@@ -186,3 +186,15 @@ def test_unsuitable_topics_are_refused_and_stay_unchanged(server, topic):
         arguments = "topic", "copy", topic + source, topic + target, "-p", partitions
         assert text in server.run(*arguments, status=1).stderr
     assert describe(server, f"{topic}-new") == before
+
+
+def test_an_erased_key_is_not_copied_and_an_earlier_copy_of_it_is_refused(server, topic):
+    with EventStore(topic, server.address) as store:
+        for key in ("ann", "bob", "eve"):
+            store.append(key, [{"name": key}], expected=NEW)
+        store.erase("ann")
+        copy(server, topic)
+        assert set(records(server, f"{topic}-new")) == {b"bob", b"eve"}
+
+        store.erase("bob")
+        assert "a key that was erased there" in copy(server, topic, status=1).stderr

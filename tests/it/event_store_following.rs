@@ -114,8 +114,7 @@ async fn an_erasure_is_a_notice_and_a_tombstone_is_an_event() {
     for follower in &mut followers {
         assert_eq!(describe(follower.next().await.unwrap()), "k=null");
     }
-    let marker = NewEvent::default().headers(&[("wellhead.erasure", None)]);
-    store.append("k", &[marker], Expected::Any).await.unwrap();
+    assert!(store.erase("k").await.unwrap().existed);
     for follower in &mut followers {
         assert_eq!(describe(follower.next().await.unwrap()), "k erased");
     }

@@ -104,6 +104,7 @@ ROW(wh_event_store_read_page, EVENT_STORE, 0, h, T, 1, NULL, 1, 0, &o->state, &o
 ROW(wh_event_store_append_typed, EVENT_STORE, 0, h, T, 1, NULL, NULL, 0, WH_EXPECT_ANY, 0, &o->state,
     &o->b)
 ROW(wh_event_store_follow, EVENT_STORE, 0, h, T, 1, NULL, 0, &o->b)
+ROW(wh_event_store_erase, EVENT_STORE, 0, h, T, 1, 0, &o->b, &o->v)
 ROW(wh_event_store_close, EVENT_STORE, 1, h)
 ROW(wh_follower_poll, FOLLOWER, 0, h, 1, 0, &o->b, &o->v)
 ROW(wh_follower_position, FOLLOWER, 0, h, &o->b, &o->v)

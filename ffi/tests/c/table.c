@@ -358,6 +358,8 @@ static void every_bad_argument(const world *w) {
     BAD(wh_event_store_read_page, INVALID_ARG, store, T, 1, NULL, 1, 0, &o.state, NULL, &o.b, &o.v);
     BAD(wh_event_store_follow, INVALID_ARG, store, T, 1, "p1.", 0, &o.b);
     BAD(wh_event_store_follow, INVALID_ARG, store, T, 1, NULL, 0, NULL);
+    BAD(wh_event_store_erase, INVALID_ARG, store, NULL, 0, 0, &o.b, &o.v);
+    BAD(wh_event_store_erase, INVALID_ARG, store, T, 1, 0, NULL, &o.v);
     BAD(wh_follower_poll, INVALID_ARG, w->live[10], 0, 0, &o.b, &o.v);
     BAD(wh_follower_poll, INVALID_ARG, w->live[10], 1, 0, NULL, &o.v);
     BAD(wh_follower_position, INVALID_ARG, w->live[10], NULL, &o.v);

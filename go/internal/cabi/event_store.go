@@ -113,6 +113,14 @@ func EventStoreAppend(h uint64, key, expected string, events []NewEvent,
 	return keyState(&s), nil
 }
 
+// EventStoreErase erases a key. The batch's arena is the result as JSON.
+func EventStoreErase(h uint64, key string, ms int) (*Batch, *Error) {
+	return callBatch(func(bh *C.uint64_t, v *C.wh_view, e *C.wh_error) C.int32_t {
+		return C.wh_event_store_erase(C.uint64_t(h), unsafe.Pointer(terminated(key)),
+			C.int64_t(len(key)), millis(ms), bh, v, e)
+	})
+}
+
 // EventStoreClose closes the handle.
 func EventStoreClose(h uint64) { C.wh_event_store_close(C.uint64_t(h), nil) }
 

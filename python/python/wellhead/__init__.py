@@ -61,6 +61,7 @@ if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
     from ._event_store import (
         ANY,
         NEW,
+        Erasure,
         EventStore,
         ForeignVersion,
         History,
@@ -88,6 +89,7 @@ _LATER = {
     "NewEvent": "._event_codec",
     "Appended": "._event_follower",
     "Erased": "._event_follower",
+    "Erasure": "._event_store",
     "Follower": "._event_follower",
     "ANY": "._event_store",
     "NEW": "._event_store",
@@ -139,6 +141,7 @@ __all__ = [
     "DeserializingShareConsumer",
     "ElectionType",
     "Erased",
+    "Erasure",
     "EventStore",
     "Follower",
     "ForeignVersion",

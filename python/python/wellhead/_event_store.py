@@ -4,6 +4,7 @@ import datetime
 import enum
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -85,6 +86,18 @@ class History(_EventsAndVersion):
 
     def __repr__(self) -> str:
         return f"History(events={self.events!r}, version={self.version!r}, partial={self.partial})"
+
+
+@dataclass(frozen=True)
+class Erasure:
+    """The result of `EventStore.erase()`."""
+
+    #: The key had events just before.
+    existed: bool
+    #: The topics that stored queries have derived from the store. They may still hold its data.
+    derived_topics: list[str]
+    #: The stored sinks that have written the store or those topics to other systems.
+    sinks: list[str]
 
 
 class StoreClients:
@@ -210,6 +223,12 @@ class BaseEventStore:
         appended: Version = await clients.run(operation)
         return appended
 
+    async def _erase(self, key: Any, timeout: float | None) -> Erasure:
+        clients = self._clients.get()
+        native, key = await clients.store(), await self._codec.encode_key(key)
+        operation = native.erase(key, self._timeout if timeout is None else timeout)
+        return Erasure(*await clients.run(operation))
+
 
 def _milliseconds(timestamp: int | datetime.datetime) -> int:
     if isinstance(timestamp, float):
@@ -293,6 +312,14 @@ class EventStore(BaseEventStore):
         milliseconds (0: the current time). `NewEvent` gives an event an id.
         """
         return at_once(self._append(key, events, expected, headers, timestamp, timeout))
+
+    def erase(self, key: Any, *, timeout: float | None = None) -> Erasure:
+        """Erases all events of a key for good. It needs the ACL Delete on the topic.
+
+        Reads omit the events at once, and the brokers then remove their bytes. The key itself stays
+        in a marker. After `OutcomeUnknown`, call it again.
+        """
+        return at_once(self._erase(key, timeout))
 
     def close(self) -> None:
         """Fails the calls in progress, and closes the embedded broker if the store opened it."""

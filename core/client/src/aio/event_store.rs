@@ -2,8 +2,8 @@
 
 use crate::admin::Admin;
 use crate::event_store::{
-    Change, EventStore, Expected, FollowPosition, Follower, History, NewEvent, Pages, ReadOptions,
-    StoreOptions, Version,
+    Change, Erasure, EventStore, Expected, FollowPosition, Follower, History, NewEvent, Pages,
+    ReadOptions, StoreOptions, Version,
 };
 use std::time::Duration;
 use wellhead_base::Result;
@@ -72,6 +72,10 @@ impl AsyncEventStore {
     ) -> Result<Version> {
         let encoded = crate::event_store::EncodedEvent::all(events)?;
         self.append(key, &encoded.iter().map(|e| e.event()).collect::<Vec<_>>(), expected).await
+    }
+    /// See [`EventStore::erase`].
+    pub async fn erase(&self, key: impl AsRef<[u8]>) -> Result<Erasure> {
+        self.0.start_erase(key.as_ref())?.await
     }
     /// See [`EventStore::with_timeout`].
     pub fn with_timeout(&self, timeout: Duration) -> Self {

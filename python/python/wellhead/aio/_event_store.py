@@ -10,7 +10,14 @@ from typing import Any, TypeVar, cast
 
 from .._event_codec import Headers
 from .._event_follower import Appended, Erased, sole_caller, take_change
-from .._event_store import BaseEventStore, Expected, History, StoreClients, specific_errors
+from .._event_store import (
+    BaseEventStore,
+    Erasure,
+    Expected,
+    History,
+    StoreClients,
+    specific_errors,
+)
 from .._wellhead import Version, _Follower, _Operation, _WakeQueue
 from ._watch import Turns, Watch, _settle, in_loop, in_thread
 
@@ -86,6 +93,10 @@ class AsyncEventStore(BaseEventStore):
     ) -> Version:
         """See `EventStore.append()`."""
         return await self._append(key, events, expected, headers, timestamp, timeout)
+
+    async def erase(self, key: Any, *, timeout: float | None = None) -> Erasure:
+        """See `EventStore.erase()`."""
+        return await self._erase(key, timeout)
 
     async def close(self) -> None:
         """See `EventStore.close()`."""

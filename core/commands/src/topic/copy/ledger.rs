@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use wellhead_base::env::Rng;
 use wellhead_client::partitioner::Partitioner;
+use wellhead_record::ERASURE_HEADER;
 
-const ERASURE_HEADER: &str = "wellhead.erasure";
 /// Approximates a record's framing and a header's, so that small events fill a transaction too.
 const OVERHEAD_BYTES: usize = 32;
 

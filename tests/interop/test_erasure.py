@@ -1,0 +1,82 @@
+"""An erased key, as other clients and restores see it."""
+
+import subprocess
+from datetime import datetime, timezone
+
+import pytest
+from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
+from conftest import until
+from kafka import KafkaConsumer
+from kafka import TopicPartition as KafkaPartition
+from test_tiered_copies import WAIT_S
+from test_tiered_copies import site as site
+
+from wellhead import ANY, EventStore
+
+KEPT = [(1, b"bob", b"kept"), (4, b"bob", b"kept"), (7, b"ann", None), (8, b"bob", b"last")]
+
+
+def fill(node, **config):
+    store = EventStore("t", node.address, format="text", partitions=1, config=config)
+    for key, events in [("ann", 1), ("bob", 1), ("ann", 2), ("bob", 1), ("ann", 2)]:
+        store.append(key, ["secret" if key == "ann" else "kept"] * events, expected=ANY)
+    return store
+
+
+def has_secret(*folders):
+    return subprocess.run(["grep", "-rqs", "secret", *folders]).returncode == 0
+
+
+def read_with_librdkafka(node):
+    consumer = Consumer({"bootstrap.servers": node.address, "group.id": "g", "check.crcs": True})
+    consumer.assign([TopicPartition("t", 0, OFFSET_BEGINNING)])
+    records = [consumer.poll(WAIT_S) for _ in KEPT]
+    consumer.close()
+    return [(r.offset(), r.key(), r.value()) for r in records]
+
+
+def read_with_kafka_python(node):
+    consumer = KafkaConsumer(
+        bootstrap_servers=node.address,
+        auto_offset_reset="earliest",
+        consumer_timeout_ms=WAIT_S * 1000,
+    )
+    consumer.assign([KafkaPartition("t", 0)])
+    records = [next(consumer) for _ in KEPT]
+    consumer.close()
+    return [(r.offset, r.key, r.value) for r in records]
+
+
+@pytest.mark.parametrize("codec", ["none", "gzip"])
+def test_kafka_clients_skip_the_events_before_and_after_their_removal(site, codec):
+    node = site.start("log.cleaner.backoff.ms=3600000", "log.remote.storage.enable=false")
+    with fill(node, **{"compression.type": codec}) as store:
+        store.erase("ann")
+        store.append("bob", ["last"], expected=ANY)
+    assert read_with_librdkafka(node) == read_with_kafka_python(node) == KEPT
+
+    node.stop()
+    assert not has_secret(site.data / "t-0")
+    node.start()
+    assert read_with_librdkafka(node) == read_with_kafka_python(node) == KEPT
+
+
+def test_no_restore_brings_the_events_back(site):
+    node = site.start()
+    fill(node).close()
+    site.back_up(node)
+    assert has_secret(site.bucket)
+    before = datetime.now(timezone.utc).isoformat()
+    with EventStore("t", node.address) as store:
+        store.erase("ann")
+    until(lambda: not has_secret(site.data, site.bucket), WAIT_S)
+    node.stop()
+
+    for number, option in enumerate(["", f"--until {before}"]):
+        restored = site.start(name=f"restored-{number}")
+        source = next(site.bucket.iterdir()).name if number == 0 else source
+        restored.run(f"cluster restore --execute --from {source} {option}")
+        with EventStore("t", restored.address, format="text") as store:
+            assert [store.read(key).events for key in ("ann", "bob")] == [[], ["kept"] * 2]
+        restored.stop()
+        assert not has_secret(restored.data, site.bucket)
