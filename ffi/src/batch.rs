@@ -526,6 +526,7 @@ impl Batch {
                 });
                 self.arena.extend_from_slice(key);
             }
+            _ => unreachable!("every kind of change has an event"),
         }
         self.events.push(row);
     }

@@ -71,6 +71,7 @@ impl Follower {
         let parts = change.map(|change| match change {
             Change::Appended { key, event } => (key, Some(event_to_py(event))),
             Change::Erased { key } => (Some(key), None),
+            _ => unreachable!("every kind of change has a class"),
         });
         parts.map(|parts| parts.into_py_any(py)).transpose()
     }

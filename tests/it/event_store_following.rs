@@ -19,6 +19,7 @@ fn describe(change: Change) -> String {
     match change {
         Change::Appended { key, event } => format!("{}={}", text(key), text(event.value)),
         Change::Erased { key } => format!("{} erased", text(Some(key))),
+        other => panic!("{other:?}"),
     }
 }
 

@@ -21,6 +21,7 @@ pub const ERASURE_HEADER: &str = "wellhead.erasure";
 
 /// What a [`Follower`] delivers.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Change {
     /// A committed event. Only another producer's record can lack a key.
     Appended { key: Option<Vec<u8>>, event: RecordedEvent },
