@@ -18,6 +18,7 @@ use wellhead_base::{Code, Error, Result};
 
 /// What a [`Follower`] delivers.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Change {
     /// A committed event. Only another producer's record can lack a key.
     Appended { key: Option<Vec<u8>>, event: RecordedEvent },
