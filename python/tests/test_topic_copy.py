@@ -1,6 +1,7 @@
 """`wellhead topic copy`."""
 
 import json
+import signal
 import subprocess
 from collections import defaultdict
 
@@ -126,6 +127,18 @@ def test_a_killed_run_leaves_whole_appends_and_resumes_without_duplicates(server
         run.kill()
     assert all(len(events) % 3 == 0 for events in records(server, f"{topic}-new").values())
     copy(server, topic, 3)
+    assert records(server, f"{topic}-new") == records(server, topic)
+
+
+def test_a_second_run_fences_one_that_is_still_going(server, topic):
+    with start_slow_copy(server, topic) as run:
+        run.send_signal(signal.SIGSTOP)
+        try:
+            copy(server, topic, 3)
+        finally:
+            run.send_signal(signal.SIGCONT)
+        errors = run.communicate()[1]
+    assert run.returncode == 0 or "has taken over" in errors, errors
     assert records(server, f"{topic}-new") == records(server, topic)
 
 

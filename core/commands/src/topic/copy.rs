@@ -171,12 +171,14 @@ impl StoreCopy<'_> {
         };
         let sent = producer.transaction(self.cluster.timeout, |_| events.iter().try_for_each(send));
         sent.map_err(|e| {
-            let failure = format!("Cannot write to {}: {}", self.target.name, e.message());
-            Failure::new(failure).hint(if matches!(e.code, Code::FENCED | Code::PRODUCER_FENCED) {
-                "Another run of this command has taken over."
-            } else {
-                "Run the command again to continue."
-            })
+            let why = match e.code {
+                Code::FENCED | Code::PRODUCER_FENCED => {
+                    "another run has taken over, or a transaction has timed out"
+                }
+                _ => e.message(),
+            };
+            Failure::new(format!("Cannot write to {}: {why}", self.target.name))
+                .hint("Run the command again to continue.")
         })
     }
 
