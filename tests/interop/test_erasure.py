@@ -72,10 +72,10 @@ def test_no_restore_brings_the_events_back(site):
     until(lambda: not has_secret(site.data, site.bucket), WAIT_S)
     node.stop()
 
+    (cluster,) = site.bucket.iterdir()
     for number, option in enumerate(["", f"--until {before}"]):
         restored = site.start(name=f"restored-{number}")
-        source = next(site.bucket.iterdir()).name if number == 0 else source
-        restored.run(f"cluster restore --execute --from {source} {option}")
+        restored.run(f"cluster restore --execute --cluster {cluster.name} {option}")
         with EventStore("t", restored.address, format="text") as store:
             assert [store.read(key).events for key in ("ann", "bob")] == [[], ["kept"] * 2]
         restored.stop()

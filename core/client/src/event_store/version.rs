@@ -60,6 +60,11 @@ impl Version {
         self.positions[0].last_event.map(|event| event.offset)
     }
 
+    #[doc(hidden)]
+    pub fn topic_id(&self) -> TopicId {
+        self.latest().topic_id
+    }
+
     pub(super) fn latest(&self) -> KeyVersion {
         self.positions[0].searched
     }

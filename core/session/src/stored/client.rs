@@ -9,7 +9,6 @@ use super::script::{self, parse_script, read_files};
 use super::{StatementResult, local_queries, pull, response};
 use crate::compat::server_text::{effect, staleness_of};
 use crate::connection::{interrupted, note_change};
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -245,7 +244,8 @@ impl Client {
     /// if none reads the version's topic, and with `TIMED_OUT`.
     pub fn wait_for(&self, name: &str, version: &Version, timeout: Duration) -> Result<()> {
         let last_event = version.partition().zip(version.offset());
-        let projection = Projection { name: name.into(), topic_id: topic_id(version), last_event };
+        let projection =
+            Projection { name: name.into(), topic_id: version.topic_id().0, last_event };
         let outcome = self.writing(|| self.await_projection(&projection, Deadline::after(timeout)));
         note_change();
         outcome.map_err(|e| e.reworded(format!("cannot wait for {name}: {}", e.message())))
@@ -494,13 +494,6 @@ impl Client {
             (backoff, cause) = ((backoff * 2).min(RETRY_BACKOFF_MAX), Some(error));
         }
     }
-}
-
-/// The stable text form of a version begins with the id of its topic.
-fn topic_id(version: &Version) -> [u8; 16] {
-    let text = version.to_string();
-    let bytes = text.split_once('.').and_then(|(_, body)| BASE64_URL_SAFE_NO_PAD.decode(body).ok());
-    bytes.and_then(|bytes| bytes.first_chunk().copied()).expect("a version has a topic")
 }
 
 fn unless_stopped(ReadWarnings { lines, is_transient }: ReadWarnings) -> Result<Vec<String>> {
