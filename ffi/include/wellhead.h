@@ -1517,6 +1517,20 @@ int32_t wh_event_store_append_typed(uint64_t store,
                                     uint64_t *batch,
                                     struct wh_error *err);
 
+// Erases all events of a key, which needs the ACL Delete. After APPEND_OUTCOME_UNKNOWN, call it
+// again. The batch's arena is a JSON object: `existed` says whether the key had events, and
+// `derived_topics` and `sinks` name the stored copies that may still hold its data.
+//
+// # Safety
+// As in wh_event_store_read.
+int32_t wh_event_store_erase(uint64_t store,
+                             const void *key,
+                             int64_t key_len,
+                             int32_t timeout_ms,
+                             uint64_t *batch,
+                             struct wh_view *view,
+                             struct wh_error *err);
+
 // Closes the handle. Calls in progress continue until the admin client is closed.
 //
 // # Safety

@@ -131,7 +131,9 @@ def test_projections_by_the_key_drop_its_rows(db, store, options):
         deposit(store, "ann", cents)
     assert all(rows(db, name) != only_bob[name] for name in BY_KEY)
 
-    assert store.erase("ann").derived_topics == sorted(BY_KEY)
+    derived = store.erase("ann").derived_topics
+    assert [name for name in derived if not name.startswith("wellhead-query-")] == sorted(BY_KEY)
+    assert any(name.endswith("-changelog") for name in derived)
     assert {name: rows(db, name) for name in BY_KEY} == only_bob
 
     deposit(store, "ann", 5)

@@ -85,9 +85,7 @@ fn route(plan: &Checked, at: usize, markers: &Chunk) -> Route {
 
     match op {
         NodeOp::SelectKey { columns } => {
-            let position = |(_, expr): &(String, Expr)| {
-                key.iter().position(|field| matches!(expr, Expr::Col(name) if *name == field.name))
-            };
+            let position = |(_, expr): &(String, Expr)| key_column(plan, node.inputs[0].node, expr);
             let picked: Option<Vec<usize>> = columns.iter().map(position).collect();
             match picked.filter(|picked| (0..key.len()).all(|column| picked.contains(&column))) {
                 Some(picked) => {
@@ -111,4 +109,20 @@ fn route(plan: &Checked, at: usize, markers: &Chunk) -> Route {
         }
         _ => Route::End,
     }
+}
+
+/// The key column that an expression over the output of node `at` is, under any name.
+fn key_column(plan: &Checked, at: usize, expr: &Expr) -> Option<usize> {
+    let (Expr::Col(name), node) = (expr, &plan.nodes[at]) else { return None };
+    if let Some(column) = node.schema.key_fields().iter().position(|field| field.name == *name) {
+        return Some(column);
+    }
+    let origin = match &node.kind {
+        NodeKind::Plan(NodeOp::Select { columns, .. }) => {
+            columns.iter().find(|(column, _)| column == name).map_or(expr, |(_, origin)| origin)
+        }
+        NodeKind::Plan(NodeOp::Filter { .. }) => expr,
+        _ => return None,
+    };
+    key_column(plan, node.inputs[0].node, origin)
 }
