@@ -82,6 +82,13 @@ impl Follower {
         Ok(follower.pop().is_some())
     }
 
+    fn rewind(&self) -> PyResult<()> {
+        if let State::Open(follower, _) = &mut *lock(self.state()?) {
+            follower.rewind();
+        }
+        Ok(())
+    }
+
     fn position(&self) -> PyResult<String> {
         Ok(match &*lock(self.state()?) {
             State::Open(follower, _) => follower.position().to_string(),

@@ -26,6 +26,13 @@ BY_KEY = {
           FROM accounts) AS ranked
         WHERE place <= 2
     """,
+    "keys": "SELECT DISTINCT account FROM accounts",
+    "united": """
+        SELECT account, sum(cents) AS n FROM (
+          SELECT account, cents FROM accounts WHERE cents < 150
+          UNION ALL SELECT account, cents FROM accounts WHERE cents >= 150) AS both_sizes
+        GROUP BY account
+    """,
     "chained": "SELECT account, n + 1 AS n FROM plain",
 }
 
@@ -106,6 +113,30 @@ def test_a_producer_cannot_forge_a_marker(store):
     assert len(store.read("ann").events) == 1
 
 
+def test_it_waits_for_an_open_transaction_with_the_key(db):
+    config = {"bootstrap.servers": db.bootstrap_servers, "transactional.id": "open"}
+    with EventStore("accounts", db) as store, wellhead.Producer(config) as producer:
+        with producer.transaction():
+            producer.produce("accounts", "{}", "ann")
+            producer.flush()
+            deposit(store, "bob")
+            assert store.erase("bob").existed
+            with pytest.raises(KafkaException, match="TIMED_OUT.*transaction"):
+                store.erase("ann", timeout=1)
+        assert store.erase("ann").existed
+
+
+def test_it_frees_a_follower_that_cannot_decode_an_event(db, store):
+    with EventStore("accounts", db, format="text") as texts:
+        texts.append("ann", ["not JSON"], expected=NEW)
+    with store.follow() as follower:
+        with pytest.raises(KafkaException, match="cannot decode the event"):
+            next(follower)
+        store.erase("ann")
+        # The failure has dropped the event, and the next call reads again.
+        assert next(follower) == wellhead.Erased("ann")
+
+
 def test_it_needs_the_acl_delete(secured, tmp_path):
     with EventStore("accounts", f"embedded:{tmp_path}") as owner:
         deposit(owner, "bob")
@@ -139,6 +170,18 @@ def test_projections_by_the_key_drop_its_rows(db, store, options):
     deposit(store, "ann", 5)
     assert rows(db, "plain") == [("ann", 5), ("bob", 100)]
     assert rows(db, "best_two") == [("ann", 5, 1), ("bob", 100, 1)]
+
+
+def test_a_union_keeps_the_events_that_follow_the_marker_in_its_backlog(db, store):
+    db.execute(STREAM.format(""))
+    db.execute(f"CREATE MATERIALIZED VIEW united AS {BY_KEY['united']}")
+    db.wait_for("united", deposit(store, "ann"))
+    db.execute("PAUSE united")
+    store.erase("ann")
+    for cents in (5, 500):
+        deposit(store, "ann", cents)
+    db.execute("RESUME united")
+    assert rows(db, "united") == [("ann", 505)]
 
 
 def test_other_queries_keep_running_and_do_not_count_the_marker(db, store):

@@ -11,7 +11,7 @@ from kafka import TopicPartition as KafkaPartition
 from test_tiered_copies import WAIT_S
 from test_tiered_copies import site as site
 
-from wellhead import ANY, EventStore
+from wellhead import ANY, EventStore, connect
 
 KEPT = [(1, b"bob", b"kept"), (4, b"bob", b"kept"), (7, b"ann", None), (8, b"bob", b"last")]
 
@@ -80,3 +80,27 @@ def test_no_restore_brings_the_events_back(site):
             assert [store.read(key).events for key in ("ann", "bob")] == [[], ["kept"] * 2]
         restored.stop()
         assert not has_secret(restored.data, site.bucket)
+
+
+def test_a_restore_to_an_earlier_time_does_not_bring_back_a_projections_row(site):
+    node = site.start()
+    with EventStore("t", node.address) as store, connect(node.address) as db:
+        db.execute(
+            "CREATE STREAM t (name text KEY, n bigint);"
+            "CREATE MATERIALIZED VIEW totals AS SELECT name, sum(n) AS n FROM t GROUP BY name;"
+            "CREATE MATERIALIZED VIEW names AS SELECT name FROM totals"
+        )
+        for key in ("ann", "bob"):
+            db.wait_for("names", store.append(key, [{"n": 1}], expected=ANY))
+    site.back_up(node)
+    before = datetime.now(timezone.utc).isoformat()
+    with EventStore("t", node.address) as store:
+        store.erase("ann")
+    node.stop()
+
+    restored = site.start(name="restored")
+    done = restored.attempt(f"cluster restore --execute --resume --until {before}")
+    assert "a key of t was erased later" in done.stdout + done.stderr
+    with connect(restored.address) as db:
+        assert db.execute("SELECT * FROM totals").fetchall() == [("bob", 1)]
+        assert db.execute("SELECT * FROM names").fetchall() == [("bob",)]

@@ -65,11 +65,17 @@ pub(crate) fn first_run(
         return (rows, Route::Offer);
     }
 
-    let begins_with_marker = is_marker(&rows, 0);
-    let run = (0..rows.len()).take_while(|row| is_marker(&rows, *row) == begins_with_marker);
-    let rows = rows.slice(0, run.count());
-    let route = if begins_with_marker { route(plan, at, &rows) } else { Route::Offer };
+    let rows = rows.slice(0, first_run_length(&rows));
+    let route = if is_marker(&rows, 0) { route(plan, at, &rows) } else { Route::Offer };
     (rows, route)
+}
+
+/// How many of the first rows are all markers, or all no markers.
+pub(crate) fn first_run_length(rows: &Chunk) -> usize {
+    if rows.ops.is_none() || rows.headers.is_none() {
+        return rows.len();
+    }
+    (0..rows.len()).take_while(|row| is_marker(rows, *row) == is_marker(rows, 0)).count()
 }
 
 fn route(plan: &Checked, at: usize, markers: &Chunk) -> Route {

@@ -116,6 +116,9 @@ pub struct Manifest {
     /// The log's cleaner offset at the last rewrite. What it has erased since is still here.
     #[serde(default)]
     pub(crate) cleaned_to: i64,
+    /// The offset of the last erasure marker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_erasure: Option<i64>,
 }
 
 /// `retention.ms` and `retention.bytes` at one time.

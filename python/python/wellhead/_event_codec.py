@@ -151,6 +151,8 @@ class EventCodec:
             if given_type is not None or event_id is not None:
                 is_described = given_type is not None and value is not None
                 attributes = given_type, event_id, self._content_type if is_described else None
+            if records and self._typed is not None and any(h[0] == "ce_id" for h in shared):
+                raise ValueError("events cannot share the header ce_id: use NewEvent(event, id=...)")
             records.append((value, own_headers, attributes))
         return records
 

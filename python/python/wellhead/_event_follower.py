@@ -44,8 +44,12 @@ async def take_change(native: _Follower, codec: EventCodec) -> Appended | Erased
     """A change that cannot be decoded is not taken, so the position stays before it."""
     if (next_change := native.peek()) is None:
         return None
-    key, row = await codec.decode_key(next_change[0]), next_change[1]
-    record = None if row is None else await codec.decode(row)
+    try:
+        key, row = await codec.decode_key(next_change[0]), next_change[1]
+        record = None if row is None else await codec.decode(row)
+    except Exception:
+        native.rewind()
+        raise
     change = Erased(key) if record is None else Appended(key, record.value, record)
     return change if native.pop() else None
 

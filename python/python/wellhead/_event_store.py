@@ -314,7 +314,7 @@ class EventStore(BaseEventStore):
         return at_once(self._append(key, events, expected, headers, timestamp, timeout))
 
     def erase(self, key: Any, *, timeout: float | None = None) -> Erasure:
-        """Erases all events of a key for good. It needs the ACL Delete on the topic.
+        """Erases all events of a key for good. It needs the ACLs Delete, Read and Write.
 
         Reads omit the events at once, and the brokers then remove their bytes. The key itself stays
         in a marker. After `OutcomeUnknown`, call it again.

@@ -126,6 +126,8 @@ class Put:
 
 
 def _encode(value: JobValue) -> str | bytes:
+    if isinstance(value, (list, tuple, int, float)) or hasattr(value, "__dataclass_fields__"):
+        raise TypeError(f"a job must be a dict, a str or bytes, not {type(value).__name__}")
     if not isinstance(value, Mapping):
         return value
     text = json.dumps(dict(value), ensure_ascii=False, allow_nan=False)

@@ -80,7 +80,7 @@ class ThreadExecutor(Executor):
     ) -> None:
         if not callable(handler):
             raise TypeError("handler must be callable")
-        require_sync(handler, "handler", "use AsyncShareConsumer.run()")
+        require_sync(handler, "handler", "use AsyncShareConsumer.run() or AsyncJobQueue")
         super().__init__(consumer, workers, job_timeout)
         self._handler = handler
         self._jobs: SimpleQueue[Message | None] = SimpleQueue()

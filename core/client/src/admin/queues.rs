@@ -140,9 +140,28 @@ impl QueueSetup<'_> {
             return Ok(());
         }
         let adds_topic = changes.iter().any(|c| c.op == AlterOp::Append);
+        if adds_topic {
+            self.warn_of_other_queues(&changes);
+        }
         admin.alter_group(&queue.group, changes, false, timeout)?;
         self.await_propagation(adds_topic)?;
         if adds_topic { self.start() } else { Ok(()) }
+    }
+
+    /// The queues of a group share its configs.
+    fn warn_of_other_queues(&self, changes: &[ConfigChange]) {
+        let NewQueue { topic, group, configs: requested, .. } = self.queue;
+        let is_changed = |name: &&str| changes.iter().any(|change| change.name == *name);
+        let changed: Vec<_> = requested.iter().map(|(name, _)| &**name).filter(is_changed).collect();
+        let others = self.current.queue_topics();
+        if !changed.is_empty() && !others.is_empty() {
+            tracing::warn!(
+                "the queue {topic} changes {} of its group {group}, and so of the queue {} too: \
+                 give each queue its own group",
+                changed.join(", "),
+                others.join(", ")
+            );
+        }
     }
 
     fn exists(&self) -> bool {

@@ -130,7 +130,7 @@ impl Append {
     }
 
     pub fn erasure(store: Arc<Shared>, key: &[u8]) -> Result<Self> {
-        let marker = NewEvent::default().headers(&[(ERASURE_HEADER, None)]);
+        let marker = NewEvent::default().headers(&[(ERASURE_HEADER, Some(b""))]);
         Ok(Self { expected: None, ..Self::new(store, key, &[marker], Expected::Any)? })
     }
 

@@ -36,7 +36,7 @@ pub struct Derived {
 }
 
 impl EventStore {
-    /// Erases all events of `key`, which is then new again. It needs the ACL Delete on the topic.
+    /// Erases all events of `key`, which is then new again. It needs the ACL Delete too.
     ///
     /// Reads omit the events at once, and the brokers then remove their bytes. The key itself stays
     /// in a marker. After `APPEND_OUTCOME_UNKNOWN`, call it again.
@@ -58,7 +58,9 @@ async fn run(store: Arc<Shared>, calls: (Call, Call), key: Bytes) -> Result<Eras
     let Derived { topics, sinks } = Derived::fetch(&writing).await?;
 
     let version = read::run(store.clone(), reading, key.clone(), ReadOptions::default().last(0));
-    let existed = version.await?.version.offset().is_some();
+    let is_denial = |e: &Error| e.code == Code::TOPIC_AUTHORIZATION_FAILED;
+    let read = version.await.map_err(|e| if is_denial(&e) { denial(&store.router.topic) } else { e });
+    let existed = read?.version.offset().is_some();
     Append::erasure(store, &key)?.run(writing).await?;
     Ok(Erasure { existed, derived_topics: topics, sinks })
 }

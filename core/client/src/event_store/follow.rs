@@ -99,6 +99,12 @@ impl Follower {
         Some(change)
     }
 
+    /// Drops what has arrived, so that it is read again. An erasure may have removed it meanwhile.
+    #[doc(hidden)]
+    pub fn rewind(&mut self) {
+        (self.chunk, self.tail) = (None, None);
+    }
+
     fn finish_chunk(&mut self) {
         if let Some(chunk) = self.chunk.take_if(|chunk| chunk.changes.is_empty()) {
             self.position.set(chunk.end);

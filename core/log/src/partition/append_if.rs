@@ -127,9 +127,12 @@ impl PartitionLog {
                 SequenceCheck::Duplicate { .. }
             );
             if is_duplicate && !faults::on(Bug::ConditionBeforeDuplicate)
-                || matches!(condition.expected, Expected::Any | Expected::Erase)
+                || condition.expected == Expected::Any
             {
                 return Ok(ControlFlow::Continue(log));
+            }
+            if condition.expected == Expected::Erase {
+                return Ok(rejection?.map_or(ControlFlow::Continue(log), ControlFlow::Break));
             }
             let (current, searched_end) =
                 (self.locked_key_snapshot(&log), searched.view.end.offset);
@@ -164,7 +167,11 @@ impl PartitionLog {
         }
 
         match condition.expected {
-            Expected::Any | Expected::Erase => Ok(None),
+            Expected::Any => Ok(None),
+            // The marker would remove only a part of the key's open transaction.
+            Expected::Erase => snapshot
+                .first_undecided()
+                .map_or(Ok(None), |from| self.find_conflict(snapshot, condition, from)),
             Expected::AbsentFrom(offset) | Expected::NewFrom(offset)
                 if offset < snapshot.view.log_start =>
             {
@@ -222,7 +229,8 @@ impl PartitionLog {
         let mut outcome = AppendIfOutcome::Incomplete;
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
             let is_erasure = header.is_erasure() && record.offset < view.hw.offset;
-            if snapshot.is_aborted(header) || is_new && is_erasure {
+            let is_erasable = expected == Expected::Erase && !snapshot.is_undecided(header);
+            if snapshot.is_aborted(header) || is_new && is_erasure || is_erasable {
                 return ControlFlow::Continue(());
             }
             let (offset, in_transaction) = (record.offset, snapshot.is_undecided(header));

@@ -56,6 +56,10 @@ impl KeySnapshot {
         batch.is_transactional() && self.undecided.iter().any(includes)
     }
 
+    pub(super) fn first_undecided(&self) -> Option<i64> {
+        self.undecided.iter().map(|(_, first)| *first).min()
+    }
+
     pub(super) fn is_aborted(&self, batch: &BatchHeader) -> bool {
         let aborted = || self.view.aborted_between(batch.base_offset, batch.next_offset());
         batch.is_transactional()

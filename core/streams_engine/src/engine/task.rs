@@ -274,8 +274,19 @@ impl Task {
         chunk: Chunk,
     ) -> Result<()> {
         let shared = env.shared;
-        let mut readers = shared.readers[node][port].iter().filter(|(at, _)| !shared.is_seed(*at));
-        readers.try_for_each(|reader| self.pass(env, node, *reader, chunk.clone()))
+        let readers = shared.readers[node][port].iter().filter(|(at, _)| !shared.is_seed(*at));
+
+        // Branches may meet again, where no copy of a marker may follow the key's later rows.
+        let mut rest = chunk;
+        loop {
+            let run = erasure::first_run_length(&rest);
+            if run == rest.len() {
+                return readers.clone().try_for_each(|r| self.pass(env, node, *r, rest.clone()));
+            }
+            let rows;
+            (rows, rest) = rest.split_at(run);
+            readers.clone().try_for_each(|reader| self.pass(env, node, *reader, rows.clone()))?;
+        }
     }
 
     /// Passes all rows to one reader: in steps, if there is a memory budget.

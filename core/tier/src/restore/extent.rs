@@ -42,6 +42,8 @@ pub struct Extent {
     pub has_cut: bool,
     /// The archive has committed or undecided records after it.
     pub omits_records: bool,
+    /// It lacks erased records, and ends before their marker.
+    pub omits_erasure: bool,
     /// The timestamps, and not the arrivals, have decided where it ends.
     pub is_cut_by_timestamp: bool,
     /// What [`Self::verify`] has found. A copy that salvages leaves these offsets empty.
@@ -87,6 +89,9 @@ impl Extent {
                 extent = Extent { leader_epoch: extent.leader_epoch, ..earlier };
             }
         }
+
+        let last_erasure = current.as_ref().and_then(|manifest| manifest.last_erasure);
+        extent.omits_erasure = last_erasure.is_some_and(|marker| marker >= extent.offsets.end);
 
         // An earlier manifest must not pass for the newest.
         let lacks_end = |cut: &PartitionCut| current.as_ref().is_some_and(|m| m.end < cut.end);

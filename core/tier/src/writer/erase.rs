@@ -38,6 +38,7 @@ impl Writer {
             return Ok(None);
         }
 
+        next.last_erasure = erasures.iter().map(|(_, offset)| offset).max();
         let (mut unlisted, manifest) = (Vec::new(), next.number + 1);
         for index in self.find_erased(&next.entries, &erasures).await?.into_iter().rev() {
             let entry = next.entries[index].clone();

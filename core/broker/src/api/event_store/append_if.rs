@@ -359,8 +359,8 @@ fn check_batch(records: &[u8]) -> Result<()> {
 
 fn conflict(target: &KeyTarget, offset: i64) -> Error {
     let reason = format!(
-        "the key has an event at offset {offset} of {}-{} that the expected version does not \
-         cover: read the key again and retry",
+        "the key has an event or an erasure at offset {offset} of {}-{} that the expected version \
+         does not cover: read the key again and retry",
         target.topic.name,
         target.partition.log.partition()
     );

@@ -95,6 +95,9 @@ impl Queries {
         let has_expired = |name: &str| {
             topics.get(name).is_some_and(|t| t.extents.iter().any(|e| e.offsets.start > 0))
         };
+        let omits_erasure = |name: &&String| {
+            topics.get(name.as_str()).is_some_and(|t| t.extents.iter().any(|e| e.omits_erasure))
+        };
         let needs_expired = self.needing_expired_input(&has_expired, &is_empty);
 
         let (mut lost, mut notes) = (BTreeMap::new(), Vec::new());
@@ -113,7 +116,21 @@ impl Queries {
                     continue;
                 }
                 Some(result) => format!("the restore point lacks {result}"),
-                None => continue,
+                // No marker would make the query delete the rows of that key.
+                None => match query.reads.iter().find(omits_erasure) {
+                    Some(store) if query.is_table && !needs_expired.contains(application) => {
+                        format!("a key of {store} was erased later")
+                    }
+                    Some(store) => {
+                        notes.push(format!(
+                            "{} may have data of keys that were erased from {store} later: erase \
+                             them again.",
+                            query.name
+                        ));
+                        continue;
+                    }
+                    None => continue,
+                },
             };
             lost.insert(application.clone(), reason);
         }
