@@ -145,5 +145,7 @@ func TestEventStorePagesAndFollowers(t *testing.T) {
 		t.Fatal(erasure, notice)
 	}
 	_, err = store.Append(ctx, "ann", head, NewEvent{})
+	wantCode(t, err, ErrVersionConflict)
+	_, err = store.ReadPage(ctx, "ann", head, 1)
 	wantCode(t, err, ErrStaleVersion)
 }

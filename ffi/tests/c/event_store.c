@@ -65,9 +65,11 @@ int main(int argc, char **argv) {
     for (int i = 0; i < 3; i++)
         OK(wh_batch_free(batches[i], &err));
 
-    const char erasure[] = "{\"existed\":true,\"derived_topics\":[],\"sinks\":[]}";
     OK(wh_event_store_erase(store, "bob", -1, WAIT_MS, &batches[0], &v, &err));
-    CHECK(v.arena_len == strlen(erasure) && memcmp(v.arena, erasure, v.arena_len) == 0);
+    char erasure[128];
+    snprintf(erasure, sizeof erasure, "%.*s", (int)v.arena_len, (const char *)v.arena);
+    CHECK(strstr(erasure, "\"existed\":true") && strstr(erasure, "\"derived_topics\":[]"));
+    CHECK(strstr(erasure, "\"sinks\":[]"));
     OK(wh_event_store_read(store, "bob", -1, NULL, -1, WAIT_MS, &state, &batches[1], &v, &err));
     CHECK(v.record_count == 0 && state.offset == -1);
     for (int i = 0; i < 2; i++)

@@ -59,7 +59,7 @@ class QueueClients:
             self.producer.close(EXIT_FLUSH_S)
 
 
-class BaseJobQueue:
+class _BaseJobQueue:
     """What the blocking and the asyncio queue share. They differ in `_call` and `_finish`."""
 
     _clients_type = QueueClients
@@ -222,7 +222,7 @@ class BaseJobQueue:
             raise
 
 
-class JobQueue(BaseJobQueue):
+class JobQueue(_BaseJobQueue):
     """A durable job queue with retries, delays and dead letters. It is created if it is missing.
 
         with wellhead.JobQueue("emails", "embedded://./data") as queue:
@@ -370,7 +370,7 @@ def check_handlers(handlers: Mapping[Any, Any], queue_type: type) -> None:
 
 
 def end_condition(
-    queues: Iterable[BaseJobQueue], until_empty: bool, until_idle: bool
+    queues: Iterable[_BaseJobQueue], until_empty: bool, until_idle: bool
 ) -> Callable[[], bool] | None:
     """Tells idle workers whether to return. It blocks."""
     if not (until_empty or until_idle):

@@ -1,6 +1,8 @@
 //! Background tasks: retention, compaction (Kafka's `LogCleaner`), scrubbing, log recovery and key
 //! reloading. Periodic work handles one partition at a time, so a task uses at most one core.
 
+pub(super) mod eraser;
+
 use super::{earlier_loads, guessed_retention};
 use crate::authentication::owner;
 use crate::config::{dynamic_int, dynamic_millis, dynamic_text, log_config};
@@ -42,7 +44,7 @@ pub fn start(node: &Arc<Node>) -> Vec<Task<()>> {
     if node.config.bool("log.cleaner.enable") {
         tasks.push(Task::spawn_on(&node.runtime, run_log_cleaner(node.clone())));
     }
-    tasks.push(Task::spawn_on(&node.runtime, super::eraser::run(node.clone())));
+    tasks.push(Task::spawn_on(&node.runtime, eraser::run(node.clone())));
     tasks.push(Task::spawn_on(&node.runtime, scrub(node.clone())));
     if node.dirs.is_jbod() {
         tasks.push(Task::spawn_on(&node.runtime, super::replica_mover::run(node.clone())));

@@ -6,7 +6,6 @@ pub(crate) mod attached;
 mod background;
 pub mod broker;
 mod earlier_loads;
-mod eraser;
 mod guessed_retention;
 mod hanging_transactions;
 #[cfg(feature = "ingest")]

@@ -152,7 +152,8 @@ impl QueueSetup<'_> {
     fn warn_of_other_queues(&self, changes: &[ConfigChange]) {
         let NewQueue { topic, group, configs: requested, .. } = self.queue;
         let is_changed = |name: &&str| changes.iter().any(|change| change.name == *name);
-        let changed: Vec<_> = requested.iter().map(|(name, _)| &**name).filter(is_changed).collect();
+        let changed: Vec<_> =
+            requested.iter().map(|(name, _)| &**name).filter(is_changed).collect();
         let others = self.current.queue_topics();
         if !changed.is_empty() && !others.is_empty() {
             tracing::warn!(

@@ -59,7 +59,8 @@ async fn run(store: Arc<Shared>, calls: (Call, Call), key: Bytes) -> Result<Eras
 
     let version = read::run(store.clone(), reading, key.clone(), ReadOptions::default().last(0));
     let is_denial = |e: &Error| e.code == Code::TOPIC_AUTHORIZATION_FAILED;
-    let read = version.await.map_err(|e| if is_denial(&e) { denial(&store.router.topic) } else { e });
+    let read =
+        version.await.map_err(|e| if is_denial(&e) { denial(&store.router.topic) } else { e });
     let existed = read?.version.offset().is_some();
     Append::erasure(store, &key)?.run(writing).await?;
     Ok(Erasure { existed, derived_topics: topics, sinks })

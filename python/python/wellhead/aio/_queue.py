@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from .._clients import Producer
 from .._put import JobId, JobValue, Put
-from .._queue import BaseJobQueue, QueueClients, check_handlers, check_many, end_condition
+from .._queue import _BaseJobQueue, QueueClients, check_handlers, check_many, end_condition
 from .._sigterm import Sigterm
 from .._workers import JOB_TIMEOUT_S, TICK_S, seconds
 from ..admin import RedriveReport, SharePartitionOffset
@@ -41,7 +41,7 @@ class _Reports(Watch):
             self.wake_all()
 
 
-class AsyncJobQueue(BaseJobQueue):
+class AsyncJobQueue(_BaseJobQueue):
     """A `JobQueue` for any number of tasks. Its handlers are coroutine functions.
 
     It creates the queue in `async with`, when it is awaited, or in its first call. Cancelling a

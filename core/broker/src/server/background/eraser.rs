@@ -4,7 +4,7 @@
 //! also where compaction is disabled. A last round precedes a shutdown, since a script that erases
 //! a key may end before the first interval does.
 
-use super::background::{compaction_period, partitions, throttle_cleaner};
+use super::{compaction_period, partitions, throttle_cleaner};
 use crate::node::Node;
 use crate::partition::Partition;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(super) async fn run(node: Arc<Node>) {
 }
 
 /// Call it before the node begins to stop.
-pub(super) async fn finish(node: &Arc<Node>) {
+pub(crate) async fn finish(node: &Arc<Node>) {
     if timeout(CLOSE_WAIT, run_round(node)).await.is_err() {
         tracing::warn!(
             "the broker closes with erased records on its disk; its next run removes them"
