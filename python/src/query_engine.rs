@@ -188,6 +188,9 @@ impl ResultStream for ResultBatches<'_> {
     fn warnings(&self) -> Vec<String> {
         self.run.warnings.lines()
     }
+    fn unreadable(&self) -> Option<String> {
+        self.run.warnings.all().first().map(ToString::to_string)
+    }
     fn failure(&self) -> Option<String> {
         self.run.warnings.failures().iter().next().map(|failure| failure.as_error())
     }

@@ -10,7 +10,6 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, TopicMetadata};
-use wellhead_session::Topics;
 
 const WARNINGS_MAX: usize = 10;
 
@@ -105,14 +104,8 @@ impl<'a> Request<'a> {
     }
 
     pub fn check_readable(&self, topic: &str) -> Result<()> {
-        check_readable(&self.session.names.topics, topic)
+        self.session.names.topics.check_exists_readable(topic)
     }
-}
-
-/// The broker would deny each fetch, but a consumer retries that forever.
-pub fn check_readable(topics: &Topics, name: &str) -> Result<()> {
-    describe_topic(&topics.admin, name)?;
-    topics.check_readable(name)
 }
 
 fn describe_topic(admin: &Admin, name: &str) -> Result<TopicMetadata> {

@@ -78,6 +78,9 @@ impl ResultStream for RunningQuery<'_> {
     fn warnings(&self) -> Vec<String> {
         self.0.warnings().lines()
     }
+    fn unreadable(&self) -> Option<String> {
+        self.0.warnings().all().first().map(ToString::to_string)
+    }
     fn failure(&self) -> Option<String> {
         self.0.warnings().failures().iter().next().map(|failure| failure.as_error())
     }

@@ -1,6 +1,7 @@
 //! Unreadable rows and other warnings, reported after a query's result.
 
 use std::cmp::Reverse;
+use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_expr::failures::Failures;
@@ -15,6 +16,21 @@ pub struct Unreadable {
     pub offset: i64,
     pub why: String,
     pub count: u64,
+}
+
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Unreadable { topic, partition, offset, why, count } = self;
+        let at = if *partition < 0 {
+            format!("line {offset}")
+        } else {
+            format!("partition {partition}, offset {offset}")
+        };
+        match count {
+            1 => write!(f, "1 row of {topic} was dropped as invalid: {at}: {why}"),
+            n => write!(f, "{n} rows of {topic} were dropped as invalid; the first: {at}: {why}"),
+        }
+    }
 }
 
 /// The warnings of one query, shared by its readers.
@@ -72,26 +88,12 @@ impl QueryWarnings {
     }
     /// A sentence for each.
     pub fn lines(&self) -> Vec<String> {
-        let one = |u: &Unreadable| {
-            let at = if u.partition < 0 {
-                format!("line {}", u.offset)
-            } else {
-                format!("partition {}, offset {}", u.partition, u.offset)
-            };
-            match u.count {
-                1 => format!("1 row of {} was dropped as invalid: {at}: {}", u.topic, u.why),
-                n => format!(
-                    "{n} rows of {} were dropped as invalid; the first: {at}: {}",
-                    u.topic, u.why
-                ),
-            }
-        };
         let mut failed = DroppedRecords::default();
         self.failures().iter().for_each(|failure| failed.add_failure(failure));
         self.notes()
             .into_iter()
             .chain(self.input_check.warnings())
-            .chain(self.all().iter().map(one))
+            .chain(self.all().iter().map(ToString::to_string))
             .chain(failed.entries().iter().map(ToString::to_string))
             .collect()
     }

@@ -13,7 +13,7 @@ use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
 use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
 use wellhead_streams::arrow::arrow_select::take::take_arrays;
 use wellhead_streams::chunk::kernel;
-use wellhead_streams::dropped::DroppedRecords;
+use wellhead_streams::dropped::{DropReason, DroppedRecords};
 use wellhead_streams::expr::{Bound, call, col, lit};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::ops::Functions;
@@ -207,6 +207,11 @@ impl ResultStream for BoundedRows {
 
     fn failure(&self) -> Option<String> {
         self.dropped.failure()
+    }
+
+    fn unreadable(&self) -> Option<String> {
+        let mut entries = self.dropped.entries().iter();
+        entries.find(|entry| entry.fate == DropReason::Unreadable).map(ToString::to_string)
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -40,7 +40,7 @@ pub fn note_change() {
 }
 
 pub struct Connection {
-    session: Session,
+    pub(crate) session: Session,
     /// By table: the count of changes that its rows were last known to include.
     current_tables: HashMap<String, u64>,
     lookups: PreparedLookups,
@@ -95,11 +95,30 @@ impl Connection {
             for at in 0..statements.len() {
                 result = followed_by(result, self.statement(&statements, at, keep_waiting)?);
             }
-            if matches!(&statements[..], [one] if key_lookup(one).is_some()) {
-                self.lookups.add(script, parameters);
+            if let [one] = &statements[..] {
+                self.remember_lookup(script, parameters, one);
             }
             Ok(result)
         })
+    }
+
+    /// Enables [`Connection::repeat_lookup`] for a script that has run as `parsed`, if it is one.
+    #[doc(hidden)]
+    pub fn remember_lookup(&mut self, script: &str, parameters: &Parameters, parsed: &Parsed) {
+        if key_lookup(parsed).is_some() {
+            self.lookups.add(script, parameters);
+        }
+    }
+
+    /// Whether a script may be a lookup by its placeholders, if their values are bare literals.
+    #[doc(hidden)]
+    pub fn may_be_lookup(script: &str) -> bool {
+        crate::lookups::with_marks(script).is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn options_mut(&mut self) -> &mut SessionOptions {
+        &mut self.session.options
     }
 
     /// Answers a lookup that has run before, if it need not wait for a view. It parses nothing, so
@@ -250,7 +269,8 @@ impl Connection {
         &self.session.names.topics.admin
     }
 
-    pub(crate) fn names(&self) -> &Namespace {
+    #[doc(hidden)]
+    pub fn names(&self) -> &Namespace {
         &self.session.names
     }
 

@@ -50,6 +50,11 @@ pub trait ResultStream {
     fn failure(&self) -> Option<String> {
         None
     }
+    /// Describes the first record so far that was left out because it could not be read.
+    #[doc(hidden)]
+    fn unreadable(&self) -> Option<String> {
+        None
+    }
 }
 /// Creates an engine from client properties; `None` if no engine is installed.
 pub type EngineFactory =

@@ -2,6 +2,8 @@
 
 use crate::namespace::Namespace;
 use crate::scope::Scope;
+use std::any::Any;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::Chunk;
@@ -11,6 +13,11 @@ use wellhead_streams::sql::memory::MemoryLimit;
 /// Accepts or refuses each query once its names are resolved, including those that a change runs.
 /// A session with a guard takes no name for a file.
 pub type QueryGuard = fn(&Namespace, &Statement, &Scope) -> Result<()>;
+
+/// Waits until a one-off query may start, while the callback returns true. The query holds the
+/// result until it ends.
+pub type Admission =
+    Arc<dyn Fn(&Scope, &mut dyn FnMut() -> bool) -> Result<Box<dyn Any>> + Send + Sync>;
 
 /// Counts the rows that a statement holds in memory against its session's limit.
 pub(crate) struct RowBudget {

@@ -9,7 +9,8 @@
 //! | `captured` | the columns of a declaration in Debezium's JSON that lists none |
 //! | `session`, `sink` | running a statement, and receiving its result |
 //! | `connection`, `address` | the session that changes the cluster, and reads its own writes |
-//! | `guard` | restrictions for the SQL of other users |
+//! | `describe` | the types of a statement's parameters and columns |
+//! | `guard`, `sandbox` | restrictions for the SQL of other users |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
 //! | `table_retention` | the retention of the tables that a script declares or reads |
@@ -26,16 +27,18 @@ mod change;
 pub mod compat;
 mod connection;
 mod deletions;
+mod describe;
 mod engine;
 mod guard;
 pub mod identity;
-mod information_schema;
+pub mod information_schema;
 mod lookups;
 mod namespace;
 mod origin;
 mod parameters;
 mod push;
 mod sample;
+pub mod sandbox;
 mod scope;
 mod session;
 mod sink;
@@ -46,10 +49,11 @@ mod topics;
 
 pub use address::bootstrap_servers;
 pub use connection::{Connection, note_change};
+pub use describe::Description;
 pub use engine::{
     Engine, EngineFactory, ResultStream, note_engine_lost_in_fork, set_engine_factory,
 };
-pub use guard::QueryGuard;
+pub use guard::{Admission, QueryGuard};
 pub use namespace::{Namespace, is_file};
 pub use origin::Origin;
 pub use parameters::{BoundScript, Parameter, Parameters};

@@ -47,7 +47,7 @@ impl PreparedLookups {
 }
 
 /// None unless it has placeholders, and each is the value of one condition.
-fn with_marks(script: &str) -> Option<Lookup> {
+pub fn with_marks(script: &str) -> Option<Lookup> {
     let names = Parameters::names_in(script).ok().filter(|names| !names.is_empty())?;
     let mark = |all: Parameters, name: &String| all.with_named(name, format!("{MARK}{name}"));
     let lookup = pull::parse(&names.iter().fold(Parameters::new(), mark).bind(script).ok()?.text)?;

@@ -2,7 +2,7 @@
 
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine};
-use crate::guard::QueryGuard;
+use crate::guard::{Admission, QueryGuard};
 use crate::namespace::{AwaitWriters, Namespace, is_file};
 use crate::parameters::Parameters;
 use crate::push::PushQuery;
@@ -11,7 +11,7 @@ use crate::sink::{Output, RowSink};
 use crate::stored::StatementResult;
 use crate::stored::script::parse_script;
 use std::time::Duration;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::{Parsed, Query, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::Until;
@@ -46,6 +46,11 @@ pub struct SessionOptions {
     pub replaces_declarations: bool,
     #[doc(hidden)]
     pub guard: Option<QueryGuard>,
+    #[doc(hidden)]
+    pub admission: Option<Admission>,
+    /// Whether an unreadable record fails a one-off query with `BAD_MSG`, instead of a warning.
+    #[doc(hidden)]
+    pub refuses_unreadable: bool,
 }
 
 impl Session {
@@ -197,7 +202,9 @@ impl Session {
         scope: &Scope,
         sink: &mut dyn RowSink,
     ) -> Result<()> {
-        let keeps_physical = self.options.keeps_physical;
+        let SessionOptions { keeps_physical, refuses_unreadable, .. } = self.options;
+        let admission = self.options.admission.as_ref();
+        let _slot = admission.map(|admit| admit(scope, &mut || sink.wants_more())).transpose()?;
         let engine = self.engine()?;
         if query.explains() {
             return sink.message(engine.explain(query, &scope.catalog)?);
@@ -215,6 +222,9 @@ impl Session {
             let next = result.next(&mut || sink.wants_more())?;
             if let Some(why) = result.failure().filter(|_| is_strict) {
                 return Err(Error::invalid_arg(why));
+            }
+            if let Some(why) = refuses_unreadable.then(|| result.unreadable()).flatten() {
+                return Err(Error::new(Code::BAD_MSG, why));
             }
             let Some(columns) = next else { break };
             let times = vec![0; columns.first().map_or(0, |column| column.len())];

@@ -126,6 +126,17 @@ impl Topics {
         Ok(())
     }
 
+    /// Also fails for a missing topic. The broker would deny each fetch, but a consumer retries
+    /// that forever.
+    #[doc(hidden)]
+    pub fn check_exists_readable(&self, name: &str) -> Result<()> {
+        let topics = self.admin.describe_topics(&[name], self.timeout)?;
+        match topics.iter().find_map(|topic| topic.error.as_ref()) {
+            Some(e) => Err(Error::new(e.code, format!("topic {name}: {}", e.message()))),
+            None => self.check_readable(name),
+        }
+    }
+
     pub(crate) fn discover(
         &self,
         topic: &TopicMetadata,

@@ -17,7 +17,8 @@ pub mod syntax;
 pub mod typing;
 
 pub use bind::{
-    Mode, RowScope, SYNONYMS, bind, bind_expression, clauses, column_name, in_definition,
+    Describer, Mode, NamedTarget, RowScope, SYNONYMS, bind, bind_expression, clauses, column_name,
+    in_definition,
 };
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
 pub use dialect::{Postgres, clause_of, is_postgres};

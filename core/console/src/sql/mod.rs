@@ -3,7 +3,6 @@
 mod export;
 mod grid;
 mod read;
-mod sandbox;
 mod script;
 mod write;
 

@@ -1,11 +1,10 @@
 //! A request's script, and the session in which it runs.
 
-use super::sandbox;
 use crate::request::Request;
 use serde::Deserialize;
 use serde_json::Value;
 use wellhead_base::Result;
-use wellhead_session::{Parameters, Session, SessionOptions};
+use wellhead_session::{Parameters, Session, SessionOptions, sandbox};
 use wellhead_sql::Postgres;
 use wellhead_sql::parse::parse_connection_script;
 use wellhead_sql::syntax::{Parsed, Statement};

@@ -2,13 +2,12 @@
 
 use super::grid::Grid;
 use super::read::split_query;
-use super::sandbox;
 use super::script::{self, Dialect, Script};
 use crate::request::Request;
 use serde_json::{Value, json};
 use std::time::Duration;
 use wellhead_base::{Error, Result};
-use wellhead_session::{Connection, Output, Parameters, RowSink, parse_script};
+use wellhead_session::{Connection, Output, Parameters, RowSink, parse_script, sandbox};
 
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 

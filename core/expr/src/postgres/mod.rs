@@ -7,12 +7,17 @@ pub mod interval;
 pub(crate) mod json;
 pub(crate) mod number_template;
 pub(crate) mod pattern;
-pub(crate) mod text;
+pub mod text;
 pub(crate) mod time_template;
 pub mod timestamp;
 pub mod zone;
 
 pub use text::is_canonical_uuid;
+
+/// PostgreSQL's output of a `jsonb`. None if the text is not JSON.
+pub fn print_json(text: &str) -> Option<String> {
+    Some(json::Json::parse(text)?.to_json(json::Layout::Line))
+}
 
 #[cfg(test)]
 mod tests;

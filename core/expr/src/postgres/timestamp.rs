@@ -127,7 +127,7 @@ pub fn stored_text(time: i64, is_instant: bool) -> Option<String> {
 }
 
 /// PostgreSQL's output, or with `is_json` that of `to_json`. Only an instant has a zone.
-pub(crate) fn print(time: i64, zone: Option<Zone>, is_json: bool) -> Option<String> {
+pub fn print(time: i64, zone: Option<Zone>, is_json: bool) -> Option<String> {
     let offset = zone.map_or(Some(0), |zone| zone.offset(time))?;
     let local = in_range(time.checked_add(offset)?)?;
     let (year, month, day) = date_of(local.div_euclid(DAY));

@@ -115,7 +115,9 @@ fn is_operator(previous: &Token, next: &Token) -> bool {
         Token::Word(word) => word.keyword == Keyword::NoKeyword || is_any(previous, "DATA JSONB"),
         other => *other == Token::RParen,
     };
+    let is_numbered = |token: &Token| matches!(token, Token::Placeholder(name) if name != "?");
     matches!(next, Token::SingleQuotedString(_))
+        || is_numbered(next)
         || follows_value && matches!(next, Token::Pipe | Token::Ampersand)
 }
 

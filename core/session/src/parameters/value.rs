@@ -15,6 +15,8 @@ enum Kind {
     /// A type's keyword, and the value as text.
     Typed(&'static str, String),
     List(Vec<Parameter>),
+    /// A text or null, and the name of the type to which it is cast.
+    Cast(Scalar, String),
 }
 
 impl<T: Into<Scalar>> From<T> for Parameter {
@@ -27,6 +29,12 @@ impl Parameter {
     /// A list, which can also follow IN.
     pub fn list(elements: Vec<Parameter>) -> Parameter {
         Parameter(Kind::List(elements))
+    }
+
+    /// A value in PostgreSQL's input syntax. The type's name becomes part of the statement.
+    #[doc(hidden)]
+    pub fn cast(text: Option<String>, type_name: String) -> Parameter {
+        Parameter(Kind::Cast(text.map_or(Scalar::Null, Scalar::String), type_name))
     }
 
     /// Parses a value of the type `string`, `int`, `float`, `bool`, `decimal`, `bytes` (base64),
@@ -98,6 +106,7 @@ impl Parameter {
             Kind::Scalar(scalar) => scalar.to_string(),
             Kind::Typed("JSON", text) => format!("CAST({} AS json)", quoted(text)),
             Kind::Typed(keyword, text) => format!("{keyword} {}", quoted(text)),
+            Kind::Cast(value, type_name) => format!("CAST({value} AS {type_name})"),
             Kind::List(_) => format!("ARRAY[{}]", self.elements(is_portable).unwrap_or_default()),
         }
     }

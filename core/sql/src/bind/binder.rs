@@ -1,6 +1,7 @@
 //! The binder's entry points, its state and its limits.
 
 use super::clauses::Checked;
+use super::parameters::ParameterTypes;
 use super::pitfalls::Pitfalls;
 use super::scope::Block;
 use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
@@ -27,8 +28,11 @@ pub enum Mode {
 
 /// Binds a query. It is recursive, so call it within [`crate::with_large_stack`].
 pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<BoundQuery> {
+    bind_with(query, Binder::new(&query.annotations, catalog, mode))
+}
+
+pub(super) fn bind_with(query: &syntax::Query, mut binder: Binder<'_>) -> Result<BoundQuery> {
     let (tree, position) = (query.rows()?, query.position);
-    let mut binder = Binder::new(&query.annotations, catalog, mode);
     match binder.statement(&tree) {
         Ok(query) => {
             let (columns, warnings) = (binder.columns, binder.pitfalls.into_warnings());
@@ -79,6 +83,8 @@ pub(super) struct Binder<'a> {
     pub pitfalls: Pitfalls,
     /// The expression is computed once for each row that a statement writes.
     pub writes_rows: bool,
+    /// With them, a placeholder is a null of its type, so the plan only describes the statement.
+    pub parameters: Option<&'a ParameterTypes>,
 }
 
 /// What counts against the limits of a statement.
@@ -110,6 +116,7 @@ impl<'a> Binder<'a> {
             usage,
             pitfalls,
             writes_rows,
+            parameters: None,
         }
     }
 

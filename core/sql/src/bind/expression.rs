@@ -28,6 +28,7 @@ impl Binder<'_> {
     }
 
     pub fn condition(&mut self, e: &E) -> Result<Expr> {
+        self.expect_parameter(e, SqlType::Bool);
         let value = self.expr(e)?;
         typing::condition(value.clone()).map(|condition| condition.expr).map_err(|_| {
             let Typed { expr, ty, .. } = value;
@@ -48,6 +49,9 @@ impl Binder<'_> {
     }
 
     fn node(&mut self, e: &E) -> Result<Typed> {
+        if let Some(null) = self.parameter_node(e)? {
+            return Ok(null);
+        }
         if let Some(pg) = self.postgres()
             && let Some(value) = self.postgres_node(pg, e)?
         {

@@ -11,6 +11,7 @@
 mod binder;
 mod calls;
 pub mod clauses;
+mod describe;
 mod expression;
 mod from;
 mod group_by;
@@ -19,6 +20,7 @@ mod join;
 mod naming;
 mod order_by;
 mod over;
+mod parameters;
 mod pitfalls;
 mod postgres;
 mod postgres_calls;
@@ -38,6 +40,7 @@ mod zones;
 
 pub(crate) use binder::constant;
 pub use binder::{Mode, bind, in_definition};
+pub use describe::{Describer, NamedTarget};
 pub use postgres::column_name;
 pub use row::RowScope;
 pub use standalone::bind_expression;

@@ -139,12 +139,18 @@ impl Binder<'_> {
 
     /// None for NULL.
     fn row_count(&mut self, clause: &str, e: &ast::Expr) -> Result<Option<u64>> {
+        if self.expect_parameter(e, SqlType::Int) {
+            return Ok(None);
+        }
         let mut count = None;
         let bound = self.in_block(&mut |binder| {
             binder.block().clause = Clause::Constant;
             let value = binder.expr(e)?;
             let number = constant_int(&value).and_then(|n| u64::try_from(n).ok());
-            count = (number.is_some() || value.ty == SqlType::Null).then_some(number);
+            let is_null = value.ty == SqlType::Null
+                || binder.parameters.is_some()
+                || binder.postgres().is_some() && nullable_int(&value) == Some(None);
+            count = (number.is_some() || is_null).then_some(number);
             Ok(())
         });
         count.ok_or_else(|| match (bound, e) {
@@ -156,6 +162,11 @@ impl Binder<'_> {
 
 /// The value of a constant integer, or the milliseconds of a constant duration.
 pub(super) fn constant_int(value: &Typed) -> Option<i64> {
+    nullable_int(value)?
+}
+
+/// Like [`constant_int`], but it tells null from what is not constant.
+fn nullable_int(value: &Typed) -> Option<Option<i64>> {
     let bound = Bound::new(&value.expr, &*Schema::new(Vec::new(), 0).ok()?).ok()?;
-    bound.constant()?.as_primitive_opt::<Int64Type>()?.iter().next()?
+    bound.constant()?.as_primitive_opt::<Int64Type>()?.iter().next()
 }

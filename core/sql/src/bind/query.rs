@@ -156,6 +156,11 @@ impl Binder<'_> {
                     return Err(error(to_position(row.opening_token.0.span.start), &why));
                 }
                 for (column, e) in columns.iter_mut().zip(&row.content) {
+                    if let Some(above) =
+                        column.iter().find(|value| value.ty != crate::SqlType::Null)
+                    {
+                        binder.expect_parameter(e, above.ty.clone());
+                    }
                     column.push(binder.expr(e)?);
                 }
             }

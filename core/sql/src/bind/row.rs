@@ -1,5 +1,6 @@
 //! Binds the expressions that a statement computes for each row that it writes.
 
+use super::parameters::ParameterTypes;
 use super::scope::{Binding, Block, Clause};
 use super::standalone::NoRelations;
 use super::{Binder, Mode};
@@ -29,7 +30,16 @@ impl RowScope {
 
     /// Fails for a subquery or an aggregate. Call it within [`crate::with_large_stack`].
     pub fn bind(&self, e: &ast::Expr, text: &Annotations) -> Result<Typed> {
-        let mut binder = Binder::new(text, &NoRelations, Mode::OneOff);
+        self.bind_with(e, text, None)
+    }
+
+    pub(super) fn bind_with(
+        &self,
+        e: &ast::Expr,
+        text: &Annotations,
+        parameters: Option<&ParameterTypes>,
+    ) -> Result<Typed> {
+        let mut binder = Binder { parameters, ..Binder::new(text, &NoRelations, Mode::OneOff) };
         let clause = if self.0.is_empty() { Clause::Constant } else { Clause::From };
         binder.blocks.push(Block { inputs: self.0.clone(), clause, ..Block::default() });
         binder.writes_rows = true;

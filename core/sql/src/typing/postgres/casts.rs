@@ -10,9 +10,16 @@ use wellhead_base::{Error, Result};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
+use wellhead_expr::postgres::text::parse_array;
 use wellhead_expr::postgres::timestamp::DAY;
 
 const TEXT: SqlType = SqlType::String;
+
+/// The scale that holds all numbers of an array's text. None if it has none.
+fn largest_scale(array: &str) -> Option<u8> {
+    let elements = parse_array(array)?.into_iter().flatten();
+    elements.filter_map(|text| Decimal::parse(&text)).map(Decimal::scale).max()
+}
 
 impl Postgres {
     /// `CAST(value AS target)`.
@@ -46,6 +53,11 @@ impl Postgres {
 
     fn convert_to(&self, value: Typed, target: &Target, is_assignment: bool) -> Result<Typed> {
         let (to, modifier) = (&target.ty, target.modifier);
+        if let (List(_), Modifier::AnyScale) = (to, modifier)
+            && let Some(scale) = value.text().and_then(largest_scale)
+        {
+            return self.convert(value, &list_of(SqlType::Decimal { precision: 38, scale }));
+        }
         if let (List(of), false) = (to, modifier == Modifier::None) {
             let is_array = matches!(value.ty, List(_));
             let list = if is_array { value } else { self.convert(value, &list_of(TEXT))? };

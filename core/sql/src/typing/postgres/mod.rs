@@ -20,7 +20,7 @@ mod types;
 pub use functions::{borrowed_call, is_borrowed, is_function};
 pub(super) use time::{elapsed, interval_length, of_micros, of_packed, packed};
 pub use time::{fixed_micros, from_classic, micros, to_classic};
-pub use types::{Target, number, type_name};
+pub use types::{Modifier, Target, number, type_name};
 
 use super::{Typed, physical};
 use arrow_array::Array;

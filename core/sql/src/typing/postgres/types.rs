@@ -19,12 +19,12 @@ pub(super) const WHOLE_NUMERIC: SqlType = SqlType::Decimal { precision: 20, scal
 pub struct Target {
     pub ty: SqlType,
     /// Of a list, that of its elements.
-    pub(super) modifier: Modifier,
+    pub modifier: Modifier,
 }
 
 /// What a name says beyond its [`SqlType`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Modifier {
+pub enum Modifier {
     None,
     Bits(i64),
     Length(i64),

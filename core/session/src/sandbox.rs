@@ -1,9 +1,8 @@
-//! Keeps a visitor's SQL away from the files and the network of the console's machine.
+//! Keeps the SQL of a server's users away from the files and the network of its machine.
 
-use crate::request::check_readable;
+use crate::{Namespace, Scope, parse_script};
 use sqlparser::ast;
 use wellhead_base::{Error, Result};
-use wellhead_session::{Namespace, Scope, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
@@ -43,7 +42,7 @@ pub fn check_query(names: &Namespace, statement: &Statement, scope: &Scope) -> R
         }
         Some((_, unknown)) => Err(unknown.clone()),
         None if matches!(statement, Statement::OneOff { .. } | Statement::Select(_)) => {
-            scope.topics().iter().try_for_each(|topic| check_readable(&names.topics, topic))
+            scope.topics().iter().try_for_each(|topic| names.topics.check_exists_readable(topic))
         }
         None => Ok(()),
     }
@@ -57,5 +56,5 @@ fn is_select(tree: &ast::Statement) -> bool {
 }
 
 fn refused(what: &str) -> Error {
-    Error::invalid_arg(format!("{what} needs `wellhead sql`: the console opens no files or URLs"))
+    Error::invalid_arg(format!("{what} needs `wellhead sql`: this server opens no files or URLs"))
 }

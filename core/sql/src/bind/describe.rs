@@ -1,0 +1,235 @@
+//! Describes a statement without running it: the types of its placeholders and of its columns.
+//!
+//! A column has the narrow type of its declaration, cast or literal, such as `integer`. All that is
+//! computed has the engine's own type.
+
+use super::binder::bind_with;
+use super::parameters::ParameterTypes;
+use super::{Binder, Mode, RowScope, column_name};
+use crate::plan::{Body, ColumnId, FromItem, Query, Source, TableOptions};
+use crate::syntax::{self, Action, Change, NewRows, Value, unnested};
+use crate::typing::postgres::{Modifier, Target};
+use crate::{Catalog, FunctionKind, Relation, SqlType};
+use sqlparser::ast::{self, Expr as E, SelectItem};
+use wellhead_base::Result;
+use wellhead_expr::expr::{Scalar, Signature};
+use wellhead_expr::sql::names;
+
+/// A column's name and type.
+pub type NamedTarget = (String, Target);
+
+/// Its methods are recursive, so they need a large stack.
+pub struct Describer(ParameterTypes);
+
+/// The declared type of a table's column.
+type Declared<'a> = &'a dyn Fn(&str, &str) -> Option<Target>;
+
+impl Describer {
+    /// Takes the type of each placeholder that the client has declared.
+    pub fn new(parameters: Vec<Option<Target>>) -> Describer {
+        Describer(ParameterTypes { known: parameters.into(), ..ParameterTypes::default() })
+    }
+
+    /// None for a placeholder that nothing has used.
+    pub fn into_parameters(self) -> Vec<Option<Target>> {
+        self.0.known.into_inner()
+    }
+
+    pub fn query(
+        &self,
+        query: &syntax::Query,
+        catalog: &dyn Catalog,
+        declared: Declared<'_>,
+    ) -> Result<Vec<NamedTarget>> {
+        let catalog = &WithVolatileFunctions(catalog);
+        let binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
+        let mut bound = bind_with(query, Binder { parameters: Some(&self.0), ..binder })?;
+        let stored = |(table, index): (&str, usize)| {
+            let relation = catalog.relation(table, &TableOptions::new()).ok()?;
+            declared(table, &relation.columns.get(index)?.0)
+        };
+
+        let beside_columns = self.0.beside_columns.take();
+        bound.query.visit_inputs(&mut |item| {
+            for (parameter, id) in &beside_columns {
+                if let Some(narrow) = origin_in(item, *id).and_then(stored) {
+                    self.0.known.borrow_mut()[*parameter] = Some(narrow);
+                }
+            }
+            Ok(())
+        })?;
+
+        let written = leading_items(query);
+        let describe = |(at, id): (usize, &ColumnId)| {
+            let column = &bound.columns[*id];
+            let stored = || origin(&bound.query, *id).and_then(stored);
+            let narrow = written.get(at).and_then(|e| self.written_type(e)).or_else(stored);
+            (column.name.clone(), narrowed(&column.ty, narrow))
+        };
+        Ok(bound.query.output.iter().enumerate().map(describe).collect())
+    }
+
+    /// Types the placeholders that are assigned to a column. It precedes the statement's query.
+    pub fn assignments(&self, change: &Change, table: &[NamedTarget]) {
+        let column = |name: &String| {
+            Some(&table[names::find(name, table.iter().map(|(name, _)| name.as_str()))?].1)
+        };
+        let assign = |all: &[(String, Value)]| {
+            for (name, value) in all {
+                value.iter().zip(column(name)).for_each(|(e, ty)| _ = self.0.expect(e, ty));
+            }
+        };
+
+        match &change.action {
+            Action::Update(update) => assign(&update.assignments),
+            Action::Insert { columns, rows, on_conflict } => {
+                let targets: Vec<Option<&Target>> = match columns {
+                    Some(listed) => listed.iter().map(column).collect(),
+                    None => table.iter().map(|(_, ty)| Some(ty)).collect(),
+                };
+                let rows: Vec<Vec<Option<&E>>> = match rows {
+                    NewRows::Values(rows) => {
+                        rows.iter().map(|row| row.iter().map(Option::as_ref).collect()).collect()
+                    }
+                    NewRows::Query(query) => {
+                        vec![leading_items(query).into_iter().map(Some).collect()]
+                    }
+                };
+                for (value, target) in rows.iter().flat_map(|row| row.iter().zip(&targets)) {
+                    value.iter().zip(target).for_each(|(e, ty)| _ = self.0.expect(e, ty));
+                }
+                on_conflict.iter().for_each(|clause| assign(&clause.assignments));
+            }
+            Action::Create { .. } => {}
+        }
+    }
+
+    /// Binds the expressions of a change outside its query. Returns the columns of RETURNING.
+    pub fn change(&self, change: &Change, table: &[NamedTarget]) -> Result<Vec<NamedTarget>> {
+        let columns: Vec<_> = table.iter().map(|(name, t)| (name.clone(), t.ty.clone())).collect();
+        let scope = RowScope::default().with(&change.alias, &columns);
+        let bind = |scope: &RowScope, e: &E| scope.bind_with(e, &change.text, Some(&self.0));
+
+        if let Action::Insert { rows, on_conflict, .. } = &change.action {
+            if let NewRows::Values(rows) = rows {
+                for value in rows.iter().flatten().flatten() {
+                    bind(&RowScope::default(), value)?;
+                }
+            }
+            let both = scope.clone().with("excluded", &columns);
+            if let Some(clause) = on_conflict {
+                let values = clause.assignments.iter().map(|(_, value)| value);
+                for value in values.chain([&clause.filter]).flatten() {
+                    bind(&both, value)?;
+                }
+            }
+        }
+
+        let mut returned = Vec::new();
+        for item in &change.returning {
+            let (name, e) = match item {
+                SelectItem::UnnamedExpr(e) => (column_name(e), e),
+                SelectItem::ExprWithAlias { expr, alias } => (alias.value.clone(), expr),
+                _ => {
+                    returned.extend_from_slice(table);
+                    continue;
+                }
+            };
+            let value = bind(&scope, e)?;
+            let stored = || {
+                let name = syntax::name_parts(unnested(e))?.pop()?;
+                let at = names::find(name, table.iter().map(|(name, _)| name.as_str()))?;
+                Some(table[at].1.clone())
+            };
+            returned.push((name, narrowed(&value.ty, self.written_type(e).or_else(stored))));
+        }
+        Ok(returned)
+    }
+
+    /// The type of a cast, a placeholder or a small integer.
+    fn written_type(&self, e: &E) -> Option<Target> {
+        match unnested(e) {
+            E::Cast { data_type, .. } => Target::of(data_type).ok(),
+            literal @ (E::Value(_) | E::UnaryOp { .. })
+                if literal.to_string().parse::<i32>().is_ok() =>
+            {
+                Some(Target { ty: SqlType::Int, modifier: Modifier::Bits(32) })
+            }
+            other => self.0.of(other),
+        }
+    }
+}
+
+fn narrowed(ty: &SqlType, narrow: Option<Target>) -> Target {
+    let fits = |narrow: &Target| narrow.ty == *ty;
+    narrow.filter(fits).unwrap_or_else(|| match ty {
+        // The precision of a computed value is no promise.
+        SqlType::Decimal { .. } => Target { ty: ty.clone(), modifier: Modifier::AnyScale },
+        _ => ty.clone().into(),
+    })
+}
+
+/// The items of the outermost SELECT, up to the first `*`.
+fn leading_items(query: &syntax::Query) -> Vec<&E> {
+    let ast::Statement::Query(tree) = &*query.tree else { return Vec::new() };
+    let items = tree.body.as_select().into_iter().flat_map(|select| &select.projection);
+    let expressions = items.map_while(|item| match item {
+        SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),
+        _ => None,
+    });
+    expressions.collect()
+}
+
+/// The table, and the index of its column, whose values an output has unchanged.
+fn origin(query: &Query, output: ColumnId) -> Option<(&str, usize)> {
+    let Body::Select(select) = &query.body else { return None };
+    let mut id = ColumnId::of(&select.items.iter().find(|item| item.id == output)?.expr)?;
+    if let Some(group_by) = &select.group_by {
+        let key = group_by.keys.iter().find(|key| key.id == id).map(|key| &key.expr);
+        let extreme = || {
+            let call = &group_by.aggregates.iter().find(|aggregate| aggregate.id == id)?.call;
+            call.args.first().filter(|_| matches!(call.function.as_str(), "min" | "max"))
+        };
+        id = ColumnId::of(key.or_else(extreme)?)?;
+    }
+
+    let mut inputs = select.from.iter().chain(select.joins.iter().map(|join| &join.right));
+    inputs.find_map(|item| origin_in(item, id))
+}
+
+fn origin_in(item: &FromItem, id: ColumnId) -> Option<(&str, usize)> {
+    let index = item.columns.iter().position(|column| *column == id)?;
+    match &item.source {
+        Source::Scan(scan) => Some((&scan.name, index)),
+        Source::Query(query) | Source::Definition { query, .. } => {
+            origin(query, *query.output.get(index)?)
+        }
+        _ => None,
+    }
+}
+
+/// Adds the functions that only DataFusion computes.
+struct WithVolatileFunctions<'a>(&'a dyn Catalog);
+
+impl Catalog for WithVolatileFunctions<'_> {
+    fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        self.0.relation(name, options)
+    }
+
+    fn user_function(&self, name: &str) -> Option<Signature> {
+        self.0.user_function(name)
+    }
+
+    fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
+        matches!(name, "random" | "uuid").then_some(FunctionKind::Scalar)
+    }
+
+    fn foreign_type(
+        &self,
+        _: FunctionKind,
+        name: &str,
+        _: &[(SqlType, Option<Scalar>)],
+    ) -> Result<SqlType> {
+        Ok(if name == "uuid" { SqlType::String } else { SqlType::Float })
+    }
+}
