@@ -34,8 +34,9 @@ PACKAGES := -p wellhead-cli -p wellhead-ffi
 SIMS := -p wellhead-sim -p wellhead-quorum-sim -p wellhead-cluster-sim
 
 export WELLHEAD_TEST_CARGO := --locked --quiet
-export WELLHEAD_TEST_TARGETS := --workspace --lib --bins --tests
-# The first tier is a part of that build. It enables the features that the other members would.
+export WELLHEAD_TEST_TARGETS := --workspace --features wellhead-python/postgres --lib --bins --tests
+# The first tier is a part of that build, except that its Python module lacks PostgreSQL's protocol.
+# It enables the features that the other members would.
 export WELLHEAD_FIRST_PACKAGES := \
 	-p wellhead -p wellhead-sys -p wellhead-log -p wellhead-tests -p wellhead-ffi \
 	-p wellhead-python --features wellhead-base/bugs,wellhead-log/sim

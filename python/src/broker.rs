@@ -35,6 +35,7 @@ struct Addresses {
     listeners: Vec<String>,
     registry: Option<String>,
     ingest: Option<String>,
+    postgres: Option<String>,
 }
 
 #[pymethods]
@@ -64,6 +65,9 @@ impl Broker {
     }
     fn ingest_url(&self) -> Option<String> {
         self.addresses().ingest
+    }
+    fn postgres_url(&self) -> Option<String> {
+        self.addresses().postgres
     }
     fn owner_pid(&self) -> Option<u32> {
         self.if_open(|engine| match engine {
@@ -107,6 +111,7 @@ impl Engine {
             listeners: broker.listen_addrs().iter().map(ToString::to_string).collect(),
             registry: broker.registry_url(),
             ingest: broker.ingest_url(),
+            postgres: broker.postgres_url(),
         })
     }
 }

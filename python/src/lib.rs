@@ -134,6 +134,8 @@ mod _wellhead {
         m.add("__commit__", wellhead::COMMIT)?;
         wellhead_base::build_info::set_commit(wellhead::COMMIT);
         wellhead::SharedBroker::register_scheme();
+        #[cfg(feature = "postgres")]
+        wellhead_postgres::register();
         errors::register(m)
     }
 }

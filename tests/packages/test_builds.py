@@ -35,7 +35,7 @@ def make_variable(name):
 
 
 def test_the_wheel_reuses_the_crates_of_the_command():
-    wheel = crates("--release -p wellhead-python")
+    wheel = crates("--release -p wellhead-python --features postgres")
     command = crates("--release " + make_variable("PACKAGES"))
     assert names(wheel - command) & names(command) == set()
     assert "datafusion" in names(command) - names(wheel)
@@ -43,7 +43,9 @@ def test_the_wheel_reuses_the_crates_of_the_command():
 
 def test_the_first_tier_is_a_part_of_the_test_build():
     first = crates(make_variable("WELLHEAD_FIRST_PACKAGES") + " --lib --tests")
-    assert first - crates(make_variable("WELLHEAD_TEST_TARGETS")) == set()
+    # Only the Python module is compiled again, to add PostgreSQL's protocol.
+    assert names(first - crates(make_variable("WELLHEAD_TEST_TARGETS"))) == {"_wellhead"}
+    assert "pgwire" not in names(first)
     assert "wellhead_broker" in names(first) and "datafusion" not in names(first)
 
 

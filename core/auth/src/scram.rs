@@ -207,6 +207,15 @@ pub struct ClientFirst {
 
 impl ClientFirst {
     pub fn read(message: &[u8]) -> Result<ClientFirst, &'static str> {
+        Self::read_with(message, None)
+    }
+
+    /// For a protocol that has named the user before, and so ignores the name in the message.
+    pub fn read_for(user: &str, message: &[u8]) -> Result<ClientFirst, &'static str> {
+        Ok(ClientFirst { by_token: false, ..Self::read_with(message, Some(user))? })
+    }
+
+    fn read_with(message: &[u8], user: Option<&str>) -> Result<ClientFirst, &'static str> {
         let text = text(message)?;
         let mut parts = text.splitn(3, ',');
         let (binding, authzid, bare) = match (parts.next(), parts.next(), parts.next()) {
@@ -217,7 +226,8 @@ impl ClientFirst {
             return Err("channel binding is not supported");
         }
         let mut fields = bare.split(',');
-        let user = unescaped(field(&mut fields, 'n')?)?;
+        let named = field(&mut fields, 'n')?;
+        let user = user.map_or_else(|| unescaped(named), |user| Ok(user.to_owned()))?;
         let nonce = field(&mut fields, 'r')?;
         if user.is_empty() || nonce.is_empty() {
             return Err("the SCRAM message has an empty user name or nonce");

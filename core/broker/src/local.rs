@@ -72,6 +72,7 @@ pub struct LocalNode {
     /// The bound address of the first schema registry listener.
     pub(crate) registry_address: OnceLock<std::net::SocketAddr>,
     pub(crate) ingest_address: OnceLock<std::net::SocketAddr>,
+    pub(crate) postgres_address: OnceLock<std::net::SocketAddr>,
     /// When this process last stopped accepting an old cluster secret.
     pub(crate) secret_retired: OnceLock<Mutex<std::time::Instant>>,
 }
@@ -144,6 +145,7 @@ impl LocalNode {
             endpoints: Mutex::default(),
             registry_address: OnceLock::new(),
             ingest_address: OnceLock::new(),
+            postgres_address: OnceLock::new(),
             secret_retired: OnceLock::new(),
         }
     }

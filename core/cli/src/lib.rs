@@ -15,5 +15,7 @@ where
 {
     #[cfg(feature = "sql")]
     wellhead_datafusion::session::register();
+    #[cfg(feature = "postgres")]
+    wellhead_postgres::register();
     wellhead_commands::run(args)
 }

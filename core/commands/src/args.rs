@@ -137,6 +137,9 @@ pub struct Serve {
     /// Accept JSON (POST /topics/NAME) and OTLP over HTTP at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub ingest: Option<String>,
+    /// Serve SQL over PostgreSQL's protocol at this address [default: nowhere]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub postgres: Option<String>,
     #[command(flatten)]
     pub console: NodeConsole,
     /// The format of the log on standard error; WELLHEAD_LOG sets the filter (a level, or
@@ -316,6 +319,7 @@ impl Doctor {
             admin: None,
             console: NodeConsole::default(),
             ingest: None,
+            postgres: None,
             registry: None,
             log_format: None,
             property,

@@ -61,6 +61,9 @@ pub fn run(args: &Serve) -> CommandResult {
         let _ = out.line(&format!("{url}/topics/NAME accepts JSON lines"));
         let _ = out.line(&format!("{url} is an OTLP/HTTP endpoint"));
     }
+    if let Some(url) = broker.postgres_url() {
+        let _ = out.line(&format!("{url} serves SQL to PostgreSQL's clients"));
+    }
     if let Some(console) = &console {
         let _ = out.line(&format!("{} is the web console", console.url()));
     }
@@ -177,6 +180,8 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     properties.extend(args.registry.iter().map(|r| ("registry.listeners".to_owned(), r.clone())));
     properties
         .extend(args.ingest.iter().map(|a| ("wellhead.ingest.listeners".to_owned(), a.clone())));
+    let postgres = args.postgres.iter().cloned();
+    properties.extend(postgres.map(|at| ("wellhead.postgres.listeners".to_owned(), at)));
 
     let name = "wellhead.durability";
     let durability = last(&properties, &[name])
@@ -295,6 +300,7 @@ mod tests {
             login: false,
             admin: None,
             ingest: None,
+            postgres: None,
             console: crate::console::NodeConsole::default(),
             registry: None,
             property: Vec::new(),

@@ -144,6 +144,11 @@ class Broker:
         """The base URL of HTTP ingest, or None if `wellhead.ingest.listeners` is not set."""
         return self._broker.ingest_url()
 
+    @property
+    def postgres_url(self) -> Optional[str]:
+        """The URL for PostgreSQL's clients, or None if `wellhead.postgres.listeners` is not set."""
+        return self._broker.postgres_url()
+
     def console(
         self, listen: Union[str, int] = 0, *, write: bool = False, hosts: Iterable[str] = ()
     ) -> "Console":

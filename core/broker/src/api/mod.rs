@@ -106,7 +106,7 @@ use bytes::BytesMut;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_auth::acl::{Kind, Operation};
-use wellhead_net::{Peer, ServiceReply};
+use wellhead_net::{Impersonation, Peer, ServiceReply};
 use wellhead_wire::event_store::AppendIfRequest;
 use wellhead_wire::messages::ProduceRequest;
 use wellhead_wire::{Api, ApiKey, EXTENSION_API_KEY, Reader, RequestHeader};
@@ -385,7 +385,9 @@ pub fn dispatch(node: &Arc<Node>, peer: &Arc<Peer>, frame: BytesMut) -> ServiceR
         Err(why) => return why,
     };
     let (key, version) = (context.header.api_key, context.version());
-    if peer.impersonation.get().is_some()
+    // A user's SQL session has no resources of its own, unlike a stored query.
+    let is_statement = |i: &Impersonation| key == EXTENSION_API_KEY && i.resource_prefix.is_empty();
+    if peer.impersonation.get().is_some_and(|terms| !is_statement(terms))
         && event_store::find(key).is_none()
         && matches!(
             ApiKey::from_i16(key),

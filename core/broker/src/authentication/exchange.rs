@@ -36,7 +36,9 @@ pub(crate) async fn step(
     };
     let complete = |identity| SaslStep { reply: Vec::new(), identity: Some(identity) };
     let (next, reply) = if let Some(mechanism) = Mechanism::from_name(&mechanism) {
-        let (server, reply) = scram_first(node, security, mechanism, message).await?;
+        let first = scram::ClientFirst::read(message)
+            .map_err(|reason| AuthError::invalid(mechanism.name(), reason))?;
+        let (server, reply) = scram_first(node, security, mechanism, first).await?;
         (SaslState::Scram { server: Box::new(server), raw }, reply)
     } else if mechanism == "PLAIN" {
         let given = plain::read(message).map_err(|reason| AuthError::invalid("PLAIN", reason))?;
@@ -52,15 +54,13 @@ pub(crate) async fn step(
     Ok(SaslStep { reply, identity: None })
 }
 
-async fn scram_first(
+pub(super) async fn scram_first(
     node: &Arc<Node>,
     security: &ListenerSecurity,
     mechanism: Mechanism,
-    message: &[u8],
+    first: scram::ClientFirst,
 ) -> Result<(scram::Server, Vec<u8>), AuthError> {
     let name = mechanism.name();
-    let first =
-        scram::ClientFirst::read(message).map_err(|reason| AuthError::invalid(name, reason))?;
     let is_owner = first.user == OWNER && !first.by_token;
     if !is_owner {
         if !security.mechanisms.iter().any(|enabled| enabled == name) {
@@ -99,7 +99,11 @@ async fn derive(
     node.spawn_blocking(hash).await.ok()
 }
 
-fn scram_final(node: &Node, server: &scram::Server, message: &[u8]) -> Result<SaslStep, AuthError> {
+pub(super) fn scram_final(
+    node: &Node,
+    server: &scram::Server,
+    message: &[u8],
+) -> Result<SaslStep, AuthError> {
     let (mechanism, user) = (server.mechanism(), server.user());
     let rejected = |reason: &str| {
         let kind = if server.by_token() { "delegation token" } else { "user" };

@@ -3,6 +3,7 @@
 //! A client gets the same message for every kind of bad credential; the log has the reason.
 
 mod exchange;
+pub(crate) mod gate;
 pub(crate) mod http_request;
 pub mod owner;
 pub(crate) mod session;

@@ -73,6 +73,8 @@ pub struct Config {
     pub registry: Vec<Listener>,
     /// `wellhead.ingest.listeners`.
     pub ingest: Vec<Listener>,
+    /// `wellhead.postgres.listeners`.
+    pub(crate) postgres: Vec<Listener>,
     /// The `wellhead.connection.*` properties. They hold secrets, and are never described.
     pub connections: Vec<(String, String)>,
     /// The current connection limits.
@@ -194,7 +196,7 @@ impl Config {
 
         let has_certificate = listener_security.iter().any(|d| d.tls().is_some());
         let by_http = |name, usual| http_listeners(&read, name, usual, has_certificate);
-        // The registry and ingest are as protected as the Kafka listeners.
+        // The registry, ingest and SQL are as protected as the Kafka listeners.
         let secured = SecurityProtocol {
             tls: listeners.iter().any(|l| l.protocol.tls),
             sasl: listeners.iter().any(|l| l.protocol.sasl),
@@ -206,6 +208,7 @@ impl Config {
                 "wellhead.ingest.listeners needs a build with the Cargo feature `ingest`",
             ));
         }
+        let postgres = by_http("wellhead.postgres.listeners", secured)?;
         let mut admin = by_http("wellhead.admin.listener", SecurityProtocol::default())?;
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
@@ -246,6 +249,7 @@ impl Config {
             admin: admin.pop(),
             registry,
             ingest,
+            postgres,
             connections: Vec::new(),
             admission: RwLock::new(Arc::new(admission)),
             throttles: ReplicationThrottles::default(),

@@ -198,6 +198,13 @@ impl Host {
         Err(Error::new(Code::SASL_AUTHENTICATION_FAILED, format!("{principal} {reason}")))
     }
 
+    /// Whether the client has authenticated with the password of a user that was deleted since.
+    pub fn is_deleted(&self, identity: &Identity) -> bool {
+        let has_password = |node| impersonation::has_password(node, &identity.to_principal());
+        identity.credential == CredentialKind::Password
+            && self.node.upgrade().as_deref().is_some_and(|node| !has_password(node))
+    }
+
     /// Lets clients in this process act as `identity`, with additional full access to the topics,
     /// groups and transactional ids that start with a non-empty `prefix`.
     pub fn client_access(&self, identity: &Identity, prefix: &str) -> Result<ClientAccess> {

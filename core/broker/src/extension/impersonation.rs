@@ -1,4 +1,4 @@
-//! Connections that act as the owner of a stored query.
+//! Connections that act as the owner of a stored query, or as the user of a PostgreSQL connection.
 //!
 //! The node opens each connection with its own credentials, irreversibly narrows it to the owner,
 //! and only then hands it to the query's client. The receiving node applies the owner's ACLs and

@@ -3,7 +3,9 @@
 
 mod host;
 pub(crate) mod impersonation;
+pub mod postgres;
 
+pub use crate::authentication::gate::{Denial, Gate, ScramExchange};
 pub use crate::node::extension::{Caller, Identity, Metric};
 pub use host::Host;
 pub use impersonation::ClientAccess;

@@ -64,14 +64,25 @@ impl Identity {
     }
 
     pub(crate) fn of(peer: &Peer) -> Identity {
-        let principal = peer.principal();
-        let credential = match peer.mechanism.get() {
-            _ if principal == operator() => CredentialKind::Other,
+        let mechanism = match peer.impersonation.get() {
+            Some(terms) => terms.needs_password.then_some("SCRAM"),
+            None => peer.mechanism.get().copied(),
+        };
+        Identity::authenticated(&peer.principal(), mechanism, address(peer))
+    }
+
+    pub(crate) fn authenticated(
+        principal: &Principal,
+        mechanism: Option<&str>,
+        from: Option<IpAddr>,
+    ) -> Identity {
+        let credential = match mechanism {
+            _ if *principal == operator() => CredentialKind::Other,
             _ if principal.token_authenticated => CredentialKind::DelegationToken,
-            Some(m) if *m == "PLAIN" || m.starts_with("SCRAM") => CredentialKind::Password,
+            Some(m) if m == "PLAIN" || m.starts_with("SCRAM") => CredentialKind::Password,
             _ => CredentialKind::Other,
         };
-        let host = address(peer).unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let host = from.unwrap_or(Ipv4Addr::LOCALHOST.into());
         Identity { principal: principal.to_string(), host, credential }
     }
 

@@ -33,6 +33,15 @@ impl Default for ConnectionQuotas {
     }
 }
 
+impl ConnectionQuotas {
+    /// The network whose connections count together with those of `ip`, and their limit.
+    pub fn per_ip_limit(&self, ip: IpAddr) -> (IpAddr, usize) {
+        let ip = network(ip);
+        let own = self.per_ip_overrides.iter().rev().find(|(a, _)| network(*a) == ip);
+        (ip, own.map_or(self.per_ip_max, |(_, n)| *n))
+    }
+}
+
 /// Counts a connection against the limits until it is dropped.
 pub(super) struct ConnectionPermit {
     shared: Arc<Shared>,
@@ -63,8 +72,7 @@ impl ConnectionPermit {
         if let Some(ip) = ip {
             let mut per_ip = shared.per_ip.lock();
             let n = per_ip.entry(ip).or_insert(0);
-            let own = admission.per_ip_overrides.iter().rev().find(|(a, _)| network(*a) == ip);
-            if *n >= own.map_or(admission.per_ip_max, |(_, n)| *n) {
+            if *n >= admission.per_ip_limit(ip).1 {
                 return Err("max.connections.per.ip is reached");
             }
             *n += 1;

@@ -1,4 +1,4 @@
-//! Broker properties for HTTP ingest and stored queries.
+//! Broker properties for HTTP ingest, PostgreSQL's protocol and stored queries.
 
 use super::*;
 
@@ -17,6 +17,40 @@ pub const ROWS: &[Property] = &[
         "8388608",
         "The maximum size of an HTTP ingest request's body, both before and after decompression, \
          in bytes. A JSON array may have twice that size.",
+    ),
+    row(
+        "wellhead.postgres.listeners",
+        Kind::List,
+        "",
+        "Addresses that serve SQL over PostgreSQL's protocol, as HOST:PORT, comma-separated; \
+         disabled by default. They use TLS and authentication if a Kafka listener does. The prefix \
+         PLAINTEXT:// disables TLS.",
+    ),
+    row(
+        "wellhead.postgres.max.connections",
+        Kind::Int(1, 10_000),
+        "256",
+        "The maximum number of connections to each PostgreSQL listener.",
+    ),
+    row(
+        "wellhead.postgres.max.idle.ms",
+        Kind::Int(1, MAX),
+        "86400000",
+        "A PostgreSQL connection is closed if it sends no message for this long.",
+    ),
+    row(
+        "wellhead.postgres.memory.bytes",
+        Kind::Int(0, MAX),
+        "0",
+        "The memory that the queries and messages of all PostgreSQL connections share, at least \
+         64 MiB. With 0, it is an eighth of the machine's memory, or a twelfth of the container's.",
+    ),
+    row(
+        "wellhead.postgres.allow.incomplete",
+        Kind::Bool,
+        "false",
+        "Whether a result that lacks unreadable records gives a PostgreSQL client a warning \
+         instead of an error. A session can change it with SET wellhead.allow_incomplete.",
     ),
     row(
         "wellhead.queries.enable",

@@ -6,7 +6,7 @@ use crate::security::ListenerSecurity;
 use std::net::IpAddr;
 use wellhead_net::tls;
 
-/// One warning per listener, Kafka or HTTP.
+/// One warning per listener, of any protocol.
 pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
     const OPEN: &str = "can be reached from other hosts without authentication";
     let mut warnings = Vec::new();
@@ -51,6 +51,15 @@ pub(super) fn unauthenticated(config: &Config) -> Vec<String> {
         }
     }
 
+    // SCRAM sends no password.
+    warnings.extend(config.postgres.iter().filter(is_open).filter(|l| !l.protocol.sasl).map(|l| {
+        format!(
+            "the PostgreSQL listener {} {OPEN}. Unless ACLs restrict User:ANONYMOUS, anybody can \
+             read, change and drop every table: add --tls --sasl",
+            l.text
+        )
+    }));
+
     warnings.extend(config.admin.iter().filter(is_open).map(|listener| {
         format!(
             "the admin listener {} {OPEN}. It is read-only, but shows the names of topics and \
@@ -82,4 +91,20 @@ pub(super) fn uncertified(config: &Config) -> Vec<String> {
         }
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_postgres_listener_is_open_unless_it_is_on_loopback_or_has_passwords() {
+        let warnings = |kafka: &str, postgres: &str| {
+            let properties = [("listeners", kafka), ("wellhead.postgres.listeners", postgres)];
+            unauthenticated(&Config::read(properties).unwrap()).concat()
+        };
+        assert!(warnings("127.0.0.1:0", "0.0.0.0:0").contains("the PostgreSQL listener 0.0.0.0"));
+        assert_eq!(warnings("127.0.0.1:0", "127.0.0.1:0"), "");
+        assert_eq!(warnings("SASL_PLAINTEXT://127.0.0.1:0", "0.0.0.0:0"), "");
+    }
 }

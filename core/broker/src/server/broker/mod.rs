@@ -122,7 +122,7 @@ impl Running {
         if let Some(maintenance) = self.maintenance {
             maintenance.finish().await;
         }
-        super::eraser::finish(node).await;
+        super::background::eraser::finish(node).await;
         node.hand_over().await;
         node.begin_stop();
         if let Some(server) = &self.controller_server {
@@ -297,6 +297,10 @@ impl<E: Extension> ExtendedBroker<E> {
     /// The base URL of HTTP ingest, if `wellhead.ingest.listeners` is set.
     pub fn ingest_url(&self) -> Option<String> {
         self.inner.owner.greeting.ingest_url.clone()
+    }
+    /// The URL for PostgreSQL's clients, if `wellhead.postgres.listeners` is set.
+    pub fn postgres_url(&self) -> Option<String> {
+        self.inner.owner.greeting.postgres_url.clone()
     }
     /// Whether the directory was deleted or replaced since it was opened. Writes then fail.
     pub fn is_directory_removed(&self) -> bool {
@@ -565,6 +569,13 @@ fn bind_listeners(
     #[cfg(feature = "ingest")]
     for listener in &node.config.ingest {
         let _ = node.ingest_address.set(keep(super::ingest::listen(node, listener)?));
+    }
+    if !node.config.postgres.is_empty() {
+        let service = extension::postgres::start(node)?;
+        for listener in &node.config.postgres {
+            let bound = extension::postgres::listen(node, listener, service.clone())?;
+            let _ = node.postgres_address.set(keep(bound));
+        }
     }
     set_open.send_replace(true);
     let controller_server = serve_controller_listeners(node)?;

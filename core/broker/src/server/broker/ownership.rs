@@ -15,6 +15,7 @@
 use super::credentials::{self, PendingBucket};
 use super::{BrokerKind, Running, seed};
 use crate::network::listeners::Listener;
+use crate::network::listeners::reachable;
 use crate::node::Node;
 use crate::storage::process_files::{FileLock, OwnerRecord, PresenceScan};
 use parking_lot::Mutex;
@@ -122,6 +123,7 @@ pub(crate) struct Greeting {
     pub listening: Vec<SocketAddr>,
     pub registry_url: Option<String>,
     pub ingest_url: Option<String>,
+    pub postgres_url: Option<String>,
     pub runs_stored_queries: bool,
 }
 
@@ -136,6 +138,11 @@ impl Greeting {
         };
         keep("registry.listeners", &config.registry, node.registry_address.get());
         keep("wellhead.ingest.listeners", &config.ingest, node.ingest_address.get());
+        // A successor of an earlier release would not know the property.
+        let postgres = node.postgres_address.get();
+        if postgres.is_some() {
+            keep("wellhead.postgres.listeners", &config.postgres, postgres);
+        }
         // A port that the kernel chose was for this process's own use.
         for name in ["listeners", "wellhead.admin.listener"] {
             let fixed = Some(config.text(name)).filter(|text| !text.ends_with(":0"));
@@ -149,6 +156,7 @@ impl Greeting {
             listening: listening.to_vec(),
             registry_url: node.registry_url(),
             ingest_url: ingest.map(|(listener, bound)| listener.http_url(*bound)),
+            postgres_url: postgres.map(|bound| format!("postgresql://{}", reachable(*bound))),
             runs_stored_queries: node.extension.get().is_some(),
         }
     }

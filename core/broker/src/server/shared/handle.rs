@@ -61,6 +61,10 @@ impl<E: Extension> ExtendedSharedBroker<E> {
     pub fn ingest_url(&self) -> Option<String> {
         self.handle.last_owner()?.greeting.ingest_url
     }
+    /// The URL for PostgreSQL's clients, if the owner has `wellhead.postgres.listeners`.
+    pub fn postgres_url(&self) -> Option<String> {
+        self.handle.last_owner()?.greeting.postgres_url
+    }
     /// Whether the directory was deleted or replaced since it was opened.
     pub fn is_directory_removed(&self) -> bool {
         self.handle.attachment().is_some_and(|attachment| attachment.is_removed())
