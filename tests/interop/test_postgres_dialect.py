@@ -172,3 +172,23 @@ def test_changes(both, engine):
         assert same_rows(expected.rows, found.rows, is_ordered(statement)), report
         if statement.startswith(("INSERT", "UPDATE", "DELETE")):
             assert found.count == expected.count, report
+
+
+@ENGINES
+def test_the_listener_describes_and_sends_what_a_connection_returns(both, engine, tmp_path):
+    oracle, db = both
+    queries = QUERIES + [f"SELECT id, {e} FROM t" for e in each_form(SEED, 0)]
+    config = {"wellhead.postgres.listeners": "127.0.0.1:0"}
+    with (
+        wellhead.Broker(tmp_path / "served", config=config) as broker,
+        psycopg.connect(broker.postgres_url, autocommit=True) as served,
+    ):
+        for statement in statements("tables.sql"):
+            served.execute(statement)
+        tally = Tally()
+        for query in queries:
+            found = run(served, query)
+            if found.error and not run(db, query).error:
+                tally.different.append(f"{query}\n  {found.error}")
+            tally.add(query, run(oracle, query), found, is_ordered(query))
+    tally.check(0.9)
