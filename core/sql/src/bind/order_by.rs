@@ -149,7 +149,7 @@ impl Binder<'_> {
             let number = constant_int(&value).and_then(|n| u64::try_from(n).ok());
             let is_null = value.ty == SqlType::Null
                 || binder.parameters.is_some()
-                || binder.postgres().is_some() && nullable_int(&value) == Some(None);
+                || binder.postgres().is_some() && is_constant_null(&value);
             count = (number.is_some() || is_null).then_some(number);
             Ok(())
         });
@@ -162,11 +162,13 @@ impl Binder<'_> {
 
 /// The value of a constant integer, or the milliseconds of a constant duration.
 pub(super) fn constant_int(value: &Typed) -> Option<i64> {
-    nullable_int(value)?
+    without_columns(value)?.constant()?.as_primitive_opt::<Int64Type>()?.iter().next()?
 }
 
-/// Like [`constant_int`], but it tells null from what is not constant.
-fn nullable_int(value: &Typed) -> Option<Option<i64>> {
-    let bound = Bound::new(&value.expr, &*Schema::new(Vec::new(), 0).ok()?).ok()?;
-    bound.constant()?.as_primitive_opt::<Int64Type>()?.iter().next()
+fn is_constant_null(value: &Typed) -> bool {
+    without_columns(value).is_some_and(|bound| bound.constant().is_some_and(|c| c.is_null(0)))
+}
+
+fn without_columns(value: &Typed) -> Option<Bound> {
+    Bound::new(&value.expr, &*Schema::new(Vec::new(), 0).ok()?).ok()
 }
