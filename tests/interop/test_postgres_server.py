@@ -238,6 +238,14 @@ def test_an_unreadable_record_is_an_error_unless_the_session_allows_it(node, db)
     assert any("was dropped" in text for text in notices)
 
 
+def test_an_outlier_in_a_topic_of_another_tool_is_an_error(node, db):
+    command(node, "produce gauges", '{"n": 1}\n' * 500 + '{"n": "unknown"}\n')
+    with pytest.raises(errors.DataException, match="values of another type"):
+        db.execute("SELECT sum(n) FROM gauges")
+    db.execute("SET wellhead.allow_incomplete = on")
+    assert db.execute("SELECT sum(n) FROM gauges").fetchone() == (500,)
+
+
 def test_a_value_beyond_its_declared_type_is_an_error(node, db):
     db.execute("CREATE TABLE narrow (n smallint)")
     command(node, "produce narrow", '{"n": 70000}\n')

@@ -247,6 +247,11 @@ impl<'a> RowWriter<'a> {
 /// message with the first row.
 pub const COPY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
+/// Whether a value did not fit the type that was inferred for its column.
+fn is_lost_outlier(warning: &str) -> bool {
+    warning.contains("has values of another type") && warning.contains("which are read as null")
+}
+
 fn in_column(field: &Field, mut e: SqlError) -> SqlError {
     e.message = format!("column {}: {}", field.name, e.message);
     e
@@ -266,9 +271,8 @@ impl RowSink for RowWriter<'_> {
 
     fn warnings(&mut self, warnings: Vec<String>) {
         // Drivers hide notices.
-        if let Some(why) =
-            warnings.iter().find(|w| is_incomplete(w) && !self.layout.allows_incomplete)
-        {
+        let loss = warnings.iter().find(|w| is_incomplete(w) || is_lost_outlier(w));
+        if let Some(why) = loss.filter(|_| !self.layout.allows_incomplete) {
             self.watch.stop.get_or_insert(SqlError::incomplete(why));
         }
         self.warnings = warnings;
