@@ -30,6 +30,7 @@ pub struct Erasure {
 
 /// What the query server knows of a topic's copies. Not a stable interface.
 #[derive(Debug, Default)]
+#[non_exhaustive]
 pub struct Derived {
     pub topics: Vec<String>,
     pub sinks: Vec<String>,

@@ -24,5 +24,8 @@ pub fn of_topic(session: &Session<'_>, topic: &str) -> Result<Derived> {
     }
 
     reached.remove(topic);
-    Ok(Derived { topics: reached.into_iter().collect(), sinks: sinks.into_iter().collect() })
+    let mut derived = Derived::default();
+    derived.topics.extend(reached);
+    derived.sinks.extend(sinks);
+    Ok(derived)
 }
