@@ -60,7 +60,11 @@ impl Erasures {
         for batch in Batches::new(batches).map_while(Result::ok).filter(BatchRef::is_erasure) {
             batch.verify_crc()?;
             for record in batch.records(&mut scratch, DECOMPRESSED_BATCH_BYTES_MAX)? {
-                let RecordRef { key, offset, .. } = record?;
+                let record @ RecordRef { key, offset, .. } = record?;
+                // Release 0.4 stored the unused attribute bits of a producer's batch.
+                if !record.is_erasure() {
+                    continue;
+                }
                 let by_key = Arc::make_mut(self.by_key.get_or_insert_default());
                 by_key.entry(key.unwrap_or_default().to_vec()).or_default().push(offset);
                 self.end = offset + 1;

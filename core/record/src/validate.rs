@@ -75,9 +75,6 @@ impl BatchRef<'_> {
         if self.is_control() {
             return Err(BatchError::BadHeader("producers may not write control records"));
         }
-        if self.is_erasure() || self.is_redacted() {
-            return Err(BatchError::BadHeader("only a broker may set the attributes of erasures"));
-        }
         if self.producer_id() >= 0 && self.base_sequence() < 0 {
             return Err(BatchError::BadHeader("a producer id needs a sequence"));
         }
@@ -98,7 +95,8 @@ impl BatchRef<'_> {
         let mut sum = ValidatedBatch {
             max_timestamp: NO_TIMESTAMP,
             plain_bytes: 0,
-            needs_rewrite: self.has_delete_horizon(),
+            // Only a broker sets these bits. As in Kafka, a producer's have no effect.
+            needs_rewrite: self.has_delete_horizon() || self.is_erasure() || self.is_redacted(),
             violations: Vec::new(),
         };
         let mut each = |r: RecordSummary| {

@@ -389,7 +389,7 @@ impl BlockScan {
                 if record.key != Some(&self.key) || !self.offsets.contains(&record.offset) {
                     continue;
                 }
-                let single = (!batch.is_erasure()).then(|| {
+                let single = (!(batch.is_erasure() && record.is_erasure())).then(|| {
                     single_record_batch(batch.leader_epoch(), batch.timestamp_type(), &record)
                 });
                 bytes += len_of(single.as_ref());

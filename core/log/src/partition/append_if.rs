@@ -75,7 +75,7 @@ impl PartitionLog {
     ) -> Result<AppendIfOutcome, AppendError> {
         self.folder.writable()?;
         let config = self.config();
-        // `prepare` would reject the attributes of LogAppendTime or a marker the next time.
+        // A retry needs the caller's bytes without the attributes of LogAppendTime or a marker.
         let erases = condition.expected == Expected::Erase;
         let mut copy = (config.log_append_time || erases).then(|| batch.to_vec());
         let batch = copy.as_deref_mut().unwrap_or(batch);
@@ -228,7 +228,8 @@ impl PartitionLog {
         let search = KeySearch { key, offsets, direction: Direction::Forward, max_examined_bytes };
         let mut outcome = AppendIfOutcome::Incomplete;
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
-            let is_erasure = header.is_erasure() && record.offset < view.hw.offset;
+            let is_erasure =
+                header.is_erasure() && record.is_erasure() && record.offset < view.hw.offset;
             let is_erasable = expected == Expected::Erase && !snapshot.is_undecided(header);
             if snapshot.is_aborted(header) || is_new && is_erasure || is_erasable {
                 return ControlFlow::Continue(());

@@ -97,7 +97,7 @@ impl PartitionLog {
         let remaining = search.run(&self.folder, &self.reader, view, &mut |header, record| {
             if snapshot.is_undecided(header) {
                 (end, undecided_at, is_complete) = (record.offset, Some(record.offset), true);
-            } else if header.is_erasure() {
+            } else if header.is_erasure() && record.is_erasure() {
                 erased_at = erased_at.max(Some(record.offset));
                 is_complete = direction == Direction::Backward;
             } else if !snapshot.is_aborted(header) && read.last != Some(0) {

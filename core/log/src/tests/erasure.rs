@@ -132,6 +132,24 @@ fn only_an_erasure_writes_a_marker() {
 }
 
 #[test]
+fn the_attribute_alone_erases_nothing() {
+    let (_, f) = fixture();
+    let dir = f.open();
+    let log = log(&dir, store(1 << 20));
+    // The second origin stores the attribute, as release 0.4 did for a producer.
+    for origin in [AppendOrigin::Client, AppendOrigin::Coordinator] {
+        let mut flagged = events(&[("ann", "kept")]);
+        add_attributes(&mut flagged, ATTR_ERASURE);
+        log.append(&mut flagged, AppendInfo { origin, ..info() }).unwrap();
+        log.flush().unwrap();
+        assert!(origin != AppendOrigin::Client || !log.has_pending_erasures());
+    }
+    assert_eq!(read(&log, "ann", None).0, [0, 1]);
+    remove_erased(&log).unwrap();
+    assert_eq!(read(&log, "ann", None).0, [0, 1]);
+}
+
+#[test]
 fn a_marker_erases_nothing_until_it_is_committed() {
     let (disk, f) = fixture();
     let dir = f.open();
