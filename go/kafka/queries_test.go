@@ -59,15 +59,15 @@ func TestWaitForVersion(t *testing.T) {
 	for _, want := range []string{`{"account":"ann","n":5}`, `{"account":"ann","n":10}`} {
 		version, err = store.Append(ctx, "ann", ExpectAny, NewEvent{Value: []byte(`{"cents":5}`)})
 		must(t, err)
-		must(t, a.WaitForVersion(ctx, "balances", version))
+		must(t, a.WaitForVersion(ctx, "balances", version.String()))
 		found, err := a.PullQuery(ctx, "balances", "ann")
 		if err != nil || len(found.Rows) != 1 || string(found.Rows[0]) != want {
 			t.Fatalf("%s, %v", found.Rows, err)
 		}
 	}
 
-	wantCode(t, a.WaitForVersion(ctx, "balances", KeyVersion{}), ErrInvalidArg)
+	wantCode(t, a.WaitForVersion(ctx, "balances", KeyVersion{}.String()), ErrInvalidArg)
 	_, err = a.ExecuteSQL(ctx, "PAUSE balances")
 	must(t, err)
-	wantCode(t, a.WaitForVersion(ctx, "balances", version), ErrState)
+	wantCode(t, a.WaitForVersion(ctx, "balances", version.String()), ErrState)
 }

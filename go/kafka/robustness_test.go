@@ -67,7 +67,6 @@ func argumentOf(t *testing.T, kind reflect.Type) reflect.Value {
 		[]UserScramCredentialDeletion{{User: "u", Mechanism: ScramMechanismSHA256}},
 		ElectLeadersRequest{}, func() error { return nil },
 		QueueSpecification{}, RedriveOptions{}, (*Consumer)(nil), EventStoreOptions{},
-		KeyVersion{},
 	} {
 		if reflect.TypeOf(v) == kind {
 			return reflect.ValueOf(v)
