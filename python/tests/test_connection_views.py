@@ -64,6 +64,43 @@ def test_a_read_names_a_view_that_has_failed_values(db):
             assert rows(db, "SELECT * FROM v WHERE id = ?", [1]) == [(1, None)]
 
 
+def test_a_view_stays_incomplete_until_it_is_computed_without_losses(tmp_path):
+    view = "CREATE OR REPLACE MATERIALIZED VIEW v {} AS SELECT sum({}) AS total FROM t"
+    with wellhead.connect(tmp_path) as db:
+        db.execute("CREATE TABLE t (n int); INSERT INTO t VALUES (0), (5)")
+        db.execute(view.format("", "10 / n"))
+        with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+            assert rows(db, "SELECT * FROM v") == [(2,)]
+
+    with wellhead.connect(tmp_path) as db:
+        for change, total in [("PAUSE v; RESUME v", 2), (view.format("", "20 / n"), 4)]:
+            db.execute(change)
+            with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+                assert rows(db, "SELECT * FROM v") == [(total,)]
+
+        db.execute(view.format("", "20 / nullif(n, 0)"))
+        with warnings.catch_warnings():
+            warnings.simplefilter("error")
+            assert rows(db, "SELECT * FROM v") == [(4,)]
+
+
+def test_a_backfill_clears_the_losses_of_rows_that_are_corrected(db):
+    view = "CREATE OR REPLACE MATERIALIZED VIEW v {} AS SELECT k, 10 / sum(n) FROM t GROUP BY k"
+    db.execute("CREATE TABLE t (k text, n int); INSERT INTO t VALUES ('a', 0)")
+    db.execute(view.format(""))
+    with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+        assert rows(db, "SELECT * FROM v") == [("a", None)]
+
+    db.execute("INSERT INTO t VALUES ('a', 5)")
+    with pytest.warns(dbapi.Warning, match="query v has had failed values"):
+        assert rows(db, "SELECT * FROM v") == [("a", 2)]
+
+    db.execute(view.format("WITH (backfill = true)"))
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        assert rows(db, "SELECT * FROM v") == [("a", 2)]
+
+
 @pytest.mark.parametrize("key", ["tea", "milk"])
 def test_a_read_names_a_lookup_whose_rows_came_before_their_table_rows(db, key):
     db.execute("""SET dialect = classic;

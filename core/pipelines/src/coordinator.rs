@@ -251,6 +251,7 @@ impl Coordinator {
                 status.error = sibling.error.as_ref().map(|e| format!("on node {node}: {e}"));
             }
             status.is_behind |= sibling.is_behind;
+            status.has_losses |= sibling.has_losses;
             status.has_missed_lookups |= sibling.has_missed_lookups;
             status.restarts = status.restarts.saturating_add(sibling.restarts);
             status.dropped = status.dropped.saturating_add(sibling.dropped);

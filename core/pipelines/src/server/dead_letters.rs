@@ -19,6 +19,9 @@ use wellhead_streams::run::{App, EXCLUSION_PREFIX};
 const TEXT_CHARS_MAX: usize = 700;
 const NAME_BYTES_MAX: usize = 512;
 const SKIPPED_MAX: usize = 1_000;
+const EARLIER_LOSSES: &str = "an earlier run or a rebuild has had failed values or dropped rows, \
+                              which the node's log names. Once their cause is gone, replace the \
+                              query WITH (backfill = true)";
 
 /// Stores the topic as a sink for each source's unreadable records, which release 0.3 can run.
 pub fn attach_topic(plan: &mut Plan, topic: &str) -> Result<()> {
@@ -166,11 +169,14 @@ pub fn report(app: &App, dropped_before: u64, status: &mut Status) {
     let at_start = if status.instance == 0 { counts.dropped_at_start } else { 0 };
     status.dropped = status.dropped.max(dropped_before + counts.dropped + at_start);
     status.dead_letters = counts.stored.or(status.dead_letters);
+    status.has_losses |= counts.has_losses;
+
     let checks = input_checks(app.plan());
     let warnings = checks.iter().flat_map(InputCheck::all_warnings).chain(app.timing_warnings());
     // The error already has the cause of a record that this run has lost.
     let cause = counts.cause.filter(|_| !has_error).map(|cause| format!("dead letter: {cause}"));
-    status.warnings = summary(&warnings.chain(cause).collect::<Vec<_>>());
+    let earlier = (status.has_losses && status.dropped == 0).then(|| EARLIER_LOSSES.to_owned());
+    status.warnings = summary(&warnings.chain(cause).chain(earlier).collect::<Vec<_>>());
 }
 
 fn input_checks(plan: &Checked) -> Vec<InputCheck> {

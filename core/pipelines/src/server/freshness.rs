@@ -138,7 +138,7 @@ fn writer_losses(session: &Session<'_>, topics: &BTreeSet<String>) -> Vec<String
 fn losses(session: &Session<'_>, query: &Object) -> Option<String> {
     let status = session.status(query);
     // PostgreSQL would fail where such a view has a null or lacks a row.
-    let what = if status.dropped > 0 && is_postgres(&query.statement) {
+    let what = if status.is_incomplete() && is_postgres(&query.statement) {
         "has had failed values or dropped rows, such as those later than a window's GRACE"
     } else if status.has_missed_lookups {
         "has found no match for rows that are older than their table rows"

@@ -104,7 +104,10 @@ impl JobThread {
     pub fn current_status(&self) -> Status {
         let mut status = self.status();
         if let Some(app) = self.app() {
-            status.dropped = status.dropped.max(app.dead_letter_counts().dropped);
+            let counts = app.dead_letter_counts();
+            status.dropped = status.dropped.max(counts.dropped);
+            status.dead_letters = counts.stored.or(status.dead_letters);
+            status.has_losses |= counts.has_losses;
             status.has_missed_lookups = app.has_missed_lookups();
         }
         status

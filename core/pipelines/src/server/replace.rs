@@ -85,12 +85,13 @@ pub fn plan(
     }
 }
 
-/// Whether the edit asks for the rows that the former budget has left out. No replay brings back
-/// those of a table.
+/// Whether the edit asks for the rows that were dropped, or that the former budget has left out. No
+/// replay brings back those of a table.
 fn recovers_rows(session: &Session<'_>, old: &Object, new: &Object) -> bool {
     let [was, is] = [old, new].map(|object| object.job.as_ref().map(|job| job.memory_bytes));
-    let has_letters = session.status(old).dead_letters != Some(0);
-    new.kind() == "table" && new.edit.backfill == Some(true) && is > was && has_letters
+    let status = session.status(old);
+    let had_too_little = new.kind() == "table" && is > was && status.dead_letters != Some(0);
+    new.edit.backfill == Some(true) && (had_too_little || status.has_losses)
 }
 
 /// Returns the affected jobs, and their report.

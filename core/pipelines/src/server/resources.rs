@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Host;
+use wellhead_sql::is_postgres;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::run::{MemoryPool, Supervision, ThreadAllowance};
 
@@ -74,6 +75,7 @@ impl QueryResources {
             Supervision::new(&object.name, object.edit.refill.is_some(), disk.clone());
         supervision.is_pipeline = object.pipeline.is_some();
         supervision.backfills = object.edit.backfill != Some(false);
+        supervision.remembers_losses = is_postgres(&object.statement);
         supervision.extra_threads = Some(node.extra_threads.clone());
         object.job.iter().for_each(|job| supervision.table_columns.clone_from(&job.table_columns));
         if !host.is_configured(QUERY_MEMORY) && has_default_budget(object) {

@@ -58,7 +58,10 @@ struct Losses {
 
 impl Losses {
     fn of(status: &Status) -> Losses {
-        Losses { has_dropped: status.dropped > 0, has_missed_lookups: status.has_missed_lookups }
+        Losses {
+            has_dropped: status.is_incomplete(),
+            has_missed_lookups: status.has_missed_lookups,
+        }
     }
 }
 

@@ -288,6 +288,9 @@ pub struct Status {
     pub is_behind: bool,
     pub restarts: u32,
     pub dropped: u64,
+    /// Since its last rebuild, it has dropped something that is no dead letter. Only a query in
+    /// PostgreSQL's dialect reports it.
+    pub has_losses: bool,
     /// Rows of a stream have come before the table rows that they look up.
     pub has_missed_lookups: bool,
     /// Those that are stored for a replay. None while that is not known.
@@ -298,6 +301,13 @@ pub struct Status {
     /// The records that a sink has committed, and the offsets that remain.
     pub written: Option<u64>,
     pub lag: Option<u64>,
+}
+
+impl Status {
+    /// Whether the result lacks rows or values.
+    pub fn is_incomplete(&self) -> bool {
+        self.dropped > 0 || self.has_losses || self.dead_letters > Some(0)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

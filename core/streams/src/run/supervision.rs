@@ -36,6 +36,8 @@ pub struct Supervision {
     pub is_pipeline: bool,
     /// False if an edit applies to new rows only.
     pub backfills: bool,
+    /// It stores whether it has dropped anything, since its readers expect a complete result.
+    pub remembers_losses: bool,
     /// How often its commits have ended within a transaction or an append of its input.
     pub(super) divided_writes: AtomicU64,
     /// Set after a step was too large: the next run starts with the smallest steps. It clears the
@@ -73,6 +75,7 @@ impl Supervision {
             table_columns: TableColumns::new(),
             is_pipeline: false,
             backfills: true,
+            remembers_losses: false,
             divided_writes: 0.into(),
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),

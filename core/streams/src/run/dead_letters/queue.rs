@@ -4,7 +4,7 @@
 //! letter is removed by the next record with that key, so that a replay cannot bring it back.
 
 use super::limits::LimitCache;
-use super::store::{Entry, LetterStore};
+use super::store::{Entry, LetterStore, state_version};
 use super::{Produce, copies};
 use crate::run::port::Cluster;
 use crate::run::ranges::Connection;
@@ -44,6 +44,8 @@ pub struct DeadLetterCounts {
     pub stored: Option<u64>,
     /// The record and the cause of one of them.
     pub cause: Option<String>,
+    /// The state lacks more than those letters. See `Supervision::remembers_losses`.
+    pub has_losses: bool,
 }
 
 /// All writers of a worker share it.
@@ -140,8 +142,7 @@ impl DeadLetterQueue {
 
     /// What a letter of this sink must have to be replayed. An edit of a table changes it.
     pub fn sink_version(&self, topic: &str) -> Option<String> {
-        let state = self.config.client.iter().rfind(|(name, _)| name == "state.version");
-        let versioned = |table: &String| format!("{table} {}", state.map_or("", |(_, v)| v));
+        let versioned = |table: &String| format!("{table} {}", state_version(&self.config));
         self.sinks.get(topic).map(|_| self.definitions.get(topic).map_or(String::new(), versioned))
     }
 
@@ -249,6 +250,19 @@ impl DeadLetterQueue {
             }
         }
         self.store()?.put(self.connection(), entry, out)
+    }
+
+    /// Marks the state as incomplete if the letters do not account for `dropped` records. The mark
+    /// is committed with the output, so it outlasts restarts and moves.
+    pub fn remember_losses(&self, dropped: u64, out: &mut Produce<'_>) -> Result<()> {
+        if !self.cluster.supervision().is_some_and(|node| node.remembers_losses) {
+            return Ok(());
+        }
+        let mut store = self.store()?;
+        if dropped > store.len && !store.has_losses {
+            store.mark_losses(self.connection(), out)?;
+        }
+        Ok(())
     }
 
     fn was_copied(&self, topic: &String, letter: &DeadLetter) -> Result<bool> {

@@ -2,6 +2,9 @@
 //!
 //! A record's key is the letter's id, and its value an [`Entry`]. A large letter is truncated
 //! there, and the slices of its JSON precede it under the keys `ID#0`, `ID#1` and so on.
+//!
+//! The key `losses` is no letter. It marks a `state.version` that has dropped something which no
+//! replay brings back. Earlier releases skip it, because its value is not an entry.
 
 use super::Produce;
 use crate::run::manifest::Manifest;
@@ -10,6 +13,7 @@ use crate::run::settings::letter_store_topic;
 use crate::run::{Config, topics};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_client::admin::NewTopic;
@@ -20,6 +24,7 @@ use wellhead_streams_engine::state::spill::MemoryBudget;
 use wellhead_streams_engine::state::{Store, rows};
 use wellhead_streams_plan::{Checked, SourceKind};
 
+const LOSSES_KEY: &str = "losses";
 const REMOVAL_BATCH_IDS: usize = if cfg!(test) { 2 } else { 1_000 };
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 512 << 10 };
 
@@ -53,6 +58,11 @@ pub fn source_version(
     Some(digest(format!("{topic_id} {}", changelogs.join(" ")).as_bytes()))
 }
 
+pub fn state_version(config: &Config) -> &str {
+    let property = config.client.iter().rfind(|(name, _)| name == "state.version");
+    property.map_or("", |(_, value)| value)
+}
+
 pub struct LetterStore {
     topic: NewTopic,
     exists: bool,
@@ -64,6 +74,9 @@ pub struct LetterStore {
     /// What was loaded, if an entry has another value of `dead.letter.replay`.
     pub due: Option<OffsetRanges>,
     replay: String,
+    /// The value of `LOSSES_KEY` that marks the current state.
+    loss_mark: String,
+    pub has_losses: bool,
 }
 
 impl LetterStore {
@@ -105,11 +118,17 @@ impl LetterStore {
             len: 0,
             due: None,
             replay: replay.into(),
+            loss_mark: format!("state.version={}", state_version(config)),
+            has_losses: false,
         };
         let mut is_due = false;
         connection.read(ranges.clone(), |set| {
             for record in set.iter() {
                 let Some(id) = record.key.filter(|key| !key.contains(&b'#')) else { continue };
+                if id == LOSSES_KEY.as_bytes() {
+                    store.has_losses = record.value == Some(store.loss_mark.as_bytes());
+                    continue;
+                }
                 let entry = record.value.and_then(|v| serde_json::from_slice::<Entry>(v).ok());
                 is_due |= entry.as_ref().is_some_and(|entry| entry.replay != replay);
                 store.set(id, entry.as_ref().map(|entry| (record.offset, entry)))?;
@@ -153,22 +172,35 @@ impl LetterStore {
         self.index.apply(id, value.as_deref())
     }
 
-    /// Adds or replaces a letter. The first one creates the topic.
+    /// The first record creates the topic. `cause` begins the message of a failure.
+    fn create_topic(&mut self, connection: Connection<'_>, cause: &dyn Display) -> Result<()> {
+        if !self.exists {
+            topics::create(connection.cluster, std::slice::from_ref(&self.topic)).map_err(|e| {
+                let topic = &self.topic.name;
+                let advice =
+                    format!("To keep such records, allow CREATE, READ and WRITE on {topic}");
+                Error::new(e.code, format!("{cause}. {advice} ({})", e.message()))
+            })?;
+            self.exists = true;
+        }
+        Ok(())
+    }
+
+    pub fn mark_losses(&mut self, connection: Connection<'_>, out: &mut Produce<'_>) -> Result<()> {
+        self.create_topic(connection, &"records were dropped")?;
+        self.write(LOSSES_KEY, Some(self.loss_mark.as_bytes()), out)?;
+        self.has_losses = true;
+        Ok(())
+    }
+
+    /// Adds or replaces a letter.
     pub fn put(
         &mut self,
         connection: Connection<'_>,
         mut entry: Entry,
         out: &mut Produce<'_>,
     ) -> Result<()> {
-        if !self.exists {
-            topics::create(connection.cluster, std::slice::from_ref(&self.topic)).map_err(|e| {
-                let (letter, topic) = (&entry.letter, &self.topic.name);
-                let advice =
-                    format!("To keep such records, allow CREATE, READ and WRITE on {topic}");
-                Error::new(e.code, format!("{letter}. {advice} ({})", e.message()))
-            })?;
-            self.exists = true;
-        }
+        self.create_topic(connection, &entry.letter)?;
         let large = Some(entry.letter.to_json()).filter(|json| json.len() > PART_BYTES);
         if large.is_some() {
             entry.letter = entry.letter.truncated();

@@ -25,6 +25,7 @@ use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{GroupMetadata, TopicPartition, TopicPartitionOffset};
+use wellhead_streams_engine::dead_letters::total_dropped;
 use wellhead_streams_engine::engine::{Checkpoint, Engine, EngineOptions, RepartitionMode, TaskId};
 use wellhead_streams_engine::state::Store;
 use wellhead_streams_plan::{NodeKind, NodeOp, SourceKind};
@@ -74,6 +75,7 @@ impl Deployer<'_> {
         engine.track_rebuild_rejections(self.dead_letters.store()?.len > 0);
         self.replay(&mut engine, writer, observed, target, replay, &mut offsets)?;
         let rejected = engine.take_rebuild_rejections()?;
+        let dropped = total_dropped(&engine.dropped_records());
         if self.was_compacted_during_replay(observed, target)? {
             return Ok(false);
         }
@@ -128,6 +130,7 @@ impl Deployer<'_> {
 
         self.commit_generation(writer, observed, target, generation, offsets, &|writer, ids| {
             self.update_letters(writer, observed, target, &rejected, ids)?;
+            self.dead_letters.remember_losses(dropped, &mut |all| writer.send_all(all))?;
             changes.write(writer)
         })
     }

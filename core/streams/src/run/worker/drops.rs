@@ -23,6 +23,7 @@ pub struct Drops {
     logged: DroppedRecords,
     stored: u64,
     cause: Option<String>,
+    has_losses: bool,
     shared: SharedLetters,
 }
 
@@ -72,20 +73,27 @@ impl Drops {
         transaction: &Transaction,
     ) -> Result<()> {
         write_dead_letters(cx, active, transaction)?;
-        self.cause = cx.dead_letters.store()?.cause()?;
-        (self.committing, self.stored) =
-            (active.engine.settled_drops(), cx.dead_letters.store()?.len);
+        self.committing = active.engine.settled_drops();
+        if !transaction.is_committing() {
+            // Every start counts those of global tables again.
+            let dropped = total_dropped(&self.committing).saturating_sub(self.at_start);
+            cx.dead_letters.remember_losses(dropped, &mut |all| active.writer.send_all(all))?;
+        }
+
+        let store = cx.dead_letters.store()?;
+        (self.cause, self.stored, self.has_losses) = (store.cause()?, store.len, store.has_losses);
         Ok(())
     }
 
     pub fn publish(&mut self, cx: &Context) {
-        let Drops { committing, committed, at_start, stored, cause, shared, .. } = self;
+        let Drops { committing, committed, at_start, stored, cause, has_losses, shared, .. } = self;
         committed.clone_from(committing);
         *cx.status.dead_letter_counts.lock() = DeadLetterCounts {
             dropped: total_dropped(committed).saturating_sub(*at_start),
             dropped_at_start: *at_start,
             stored: shared.count().or(Some(*stored)),
             cause: cause.clone(),
+            has_losses: *has_losses,
         };
     }
 
