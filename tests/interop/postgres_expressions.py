@@ -64,6 +64,8 @@ FORMS = {
         @float >= @int; @date < @ts; @ts <= @tz; @date = @tz; @span > @span; @json = @json
         @ints = @ints; @int BETWEEN @int AND @int; @int IN (@int, 7, @num); @int NOT IN (1, @int)
         @text IS NULL; @bool IS NOT FALSE; @int IS DISTINCT FROM @int; @text LIKE '%l_%'
+        @text LIKE @text || '/%' ESCAPE '/'; @text || '\\_' LIKE '%' || '\\/_' ESCAPE '/'
+        @text NOT ILIKE '%' || @text ESCAPE ''; @text || '%' LIKE @text || 'x%' ESCAPE 'x'
         @text ILIKE 'h%'; @text NOT LIKE '%\\_%'; @text SIMILAR TO '%(l|b)+%'; @text ~ @pattern
         @text !~* @pattern; starts_with(@text, @text); @int = ANY (@ints); @int <> ALL (@ints)
         @int < ANY (@ints); @int = ANY ('{}'); @ints @> @ints

@@ -121,6 +121,9 @@ INFERENCES = {
     "in": Inference(ids("id IN ($1, $2)"), [2, 5], ["int8", "int8"], [2, 5]),
     "any": Inference(ids("id = ANY($1)"), [[2, 5]], ["_int8"], [2, 5]),
     "any_text": Inference(ids("item = ANY($1) AND id < 4"), [["tea"]], ["_text"], [1, 3]),
+    "escape": Inference(
+        ids("item LIKE $1 || '%' ESCAPE '/' AND id < 5"), ["/c"], ["text"], [2, 4]
+    ),
     "like": Inference(ids("item LIKE $1 AND id < 5"), ["c%"], ["text"], [2, 4]),
     "limit": Inference(ids("id > 0") + " LIMIT $1 OFFSET $2", [2, 3], ["int8", "int8"], [4, 5]),
     "arithmetic": Inference("SELECT id * $1 AS n FROM orders WHERE id = 2", [21], ["int8"], [42]),

@@ -87,9 +87,34 @@ impl<'a> Binder<'a> {
             E::ILike { negated: false, any: true, expr, pattern, escape_char: None } => {
                 return self.any_element(expr, "ilike", pattern).map(Some);
             }
+            E::Like { negated, any: false, expr, pattern, escape_char: Some(escape) }
+            | E::ILike { negated, any: false, expr, pattern, escape_char: Some(escape) }
+                if !matches!(&**pattern, E::Value(v) if v.value.clone().into_string().is_some()) =>
+            {
+                let name = if matches!(e, E::Like { .. }) { "like" } else { "ilike" };
+                let args = vec![self.expr(expr)?, self.with_default_escape(pattern, escape)?];
+                let matches = self.call(name, args)?;
+                return self.negate_if(*negated, matches).map(Some);
+            }
             _ => return Ok(None),
         };
         self.call(&name, args).map(Some)
+    }
+
+    /// Rewrites a computed pattern of `LIKE ... ESCAPE` to use a backslash.
+    fn with_default_escape(&mut self, pattern: &E, escape: &E) -> Result<Typed> {
+        let escape = match self.expr(escape)?.expr {
+            Expr::Lit(Scalar::String(text)) if text.chars().count() <= 1 => text,
+            _ => return Err(Error::invalid_arg("the escape of LIKE must be a constant character")),
+        };
+        let (special, replacement) = match escape.chars().next() {
+            Some(c) if c.is_ascii_punctuation() => (format!(r"\{c}(.)|(\\)"), r"\\\1\2"),
+            Some(c) => (format!(r"{c}(.)|(\\)"), r"\\\1\2"),
+            None => (r"(\\)".to_owned(), r"\\\1"),
+        };
+        let mut args = vec![self.expr(pattern)?];
+        args.extend([&special, replacement, "g"].map(|text| typing::literal(text.into())));
+        self.call("regexp_replace", args)
     }
 
     /// A literal that is cast to text must not be read as an array or JSON, as a bare one is.
