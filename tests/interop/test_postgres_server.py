@@ -187,19 +187,36 @@ def test_a_view_stops_when_its_owner_is_deleted(start):
         until(lambda: "was deleted" in str(root.execute("SHOW QUERIES").fetchall()))
 
 
+def set_quota(node, name, value):
+    entity = [{"EntityType": "user", "EntityName": "ANONYMOUS"}]
+    entries = [{"Entity": entity, "Ops": [{"Key": name, "Value": value}]}]
+    response = Connection(node.address).ask("AlterClientQuotas", 0, {"Entries": entries})
+    assert response["Entries"][0]["ErrorCode"] == 0
+
+
 def test_the_users_quota_slows_its_scans(start):
     node = start()
-    entity = [{"EntityType": "user", "EntityName": "ANONYMOUS"}]
-    entries = [{"Entity": entity, "Ops": [{"Key": "consumer_byte_rate", "Value": 1}]}]
     with connect(node) as db:
         add_numbers(db, 5000)
         assert db.execute("SELECT count(*) FROM numbers").fetchone() == (5000,)
-        response = Connection(node.address).ask("AlterClientQuotas", 0, {"Entries": entries})
-        assert response["Entries"][0]["ErrorCode"] == 0
+        set_quota(node, "consumer_byte_rate", 1)
         db.execute("SET statement_timeout = '2s'")
         with pytest.raises(errors.QueryCanceled):
             for _ in range(3):
                 db.execute("SELECT sum(n) FROM numbers")
+
+
+def test_the_users_quota_slows_its_lookups(start):
+    node, lookup = start(), "SELECT k FROM keys WHERE k = %s"
+    with connect(node) as db:
+        db.execute("CREATE TABLE keys (k text PRIMARY KEY); INSERT INTO keys VALUES ('a')")
+        for _ in range(10):
+            assert db.execute(lookup, ["a"]).fetchall() == [("a",)]
+        db.execute("SET statement_timeout = '500ms'")
+        set_quota(node, "request_percentage", 0.002)
+        with pytest.raises(errors.QueryCanceled):
+            for _ in range(100):
+                db.execute(lookup, ["a"])
 
 
 @pytest.mark.parametrize(

@@ -63,6 +63,8 @@ impl Backend {
         let mut names = Namespace::new(&access.properties(), REQUEST_TIMEOUT)?;
         // Its URL would be asked without the user's credentials.
         names.uses_cluster_registry = server.host.is_super_user(identity);
+        let (host, user) = (server.host.clone(), identity.clone());
+        names.client.set_local_node(Box::new(move |body| host.try_call_as(&user, body)));
 
         let bulk_writes = server.limits.bulk_writes.clone();
         let (memory, server) = (server.limits.query_memory, server.clone());

@@ -211,6 +211,18 @@ impl Host {
         Ok(ClientAccess::new(&self.node()?, identity, prefix))
     }
 
+    /// Handles a client's request on this thread, which saves several thread switches. None if it
+    /// may have to wait for its admission: the caller then sends it through a connection.
+    pub fn try_call_as(&self, identity: &Identity, body: &[u8]) -> Option<Result<Vec<u8>>> {
+        let node = self.node.upgrade()?;
+        if node.stopping() || node.metadata.has_quotas() || !node.can_decide_access() {
+            return None;
+        }
+        let extension = node.extension.get()?;
+        let _permit = extension.client_requests.try_acquire().ok()?;
+        Some(extension.hooks.handle(&Caller::Client(identity.clone()), body))
+    }
+
     /// Calls the extension on a node. BROKER_NOT_AVAILABLE means that the request was not
     /// delivered, and NETWORK_EXCEPTION that its outcome is unknown.
     pub fn call(&self, to: i32, body: &[u8], timeout: Duration) -> Result<Vec<u8>> {

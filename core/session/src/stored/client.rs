@@ -11,6 +11,7 @@ use crate::compat::server_text::{effect, staleness_of};
 use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
@@ -32,6 +33,9 @@ const STATUS_WAIT: Duration = Duration::from_secs(2);
 const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
 const REGISTRY_URL: &str = "schema.registry.url";
 
+/// Answers an encoded request in this process, or declines it.
+type LocalNode = Box<dyn Fn(&[u8]) -> Option<Result<Vec<u8>>> + Send + Sync>;
+
 /// Executes SQL in the cluster, which stores the streams, tables and sinks and runs their queries.
 ///
 /// Calls block, and retry during a failover. Threads may share a client, but its requests are
@@ -44,6 +48,7 @@ pub struct Client {
     synced_tables: Mutex<BTreeSet<String>>,
     /// The index of the last submitted statement, and the dependents that its script has changed.
     updated: Mutex<(usize, Vec<String>)>,
+    local_node: OnceLock<LocalNode>,
 }
 
 #[derive(Clone, Copy)]
@@ -74,7 +79,14 @@ impl Client {
             registry_properties,
             synced_tables: Mutex::default(),
             updated: Mutex::default(),
+            local_node: OnceLock::new(),
         }
+    }
+
+    /// For a client inside a node. A connection's lookups by key then try that node directly.
+    #[doc(hidden)]
+    pub fn set_local_node(&self, node: LocalNode) {
+        let _ = self.local_node.set(node);
     }
 
     /// Shares an admin client's connections and credentials. Keep the result: a new client's first
@@ -333,7 +345,12 @@ impl Client {
         timeout: Duration,
     ) -> Option<StatementResult> {
         let request = ClientRequest::Lookup(Lookup { fresh, ..lookup.clone() });
-        let found: FoundRows = self.call(request, Deadline::after(timeout)).ok()?;
+        let local = self.local_node.get().and_then(|node| {
+            let body = response::decode(node(&response::encode_request(&request))?).ok()?;
+            protocol::decode(&body).ok()
+        });
+        let found: FoundRows =
+            local.or_else(|| self.call(request, Deadline::after(timeout)).ok())?;
         let is_current = found.warning.lines().all(|line| staleness_of(line).is_none());
         let is_right = is_current && pull::needs_no_conversion(lookup, &found);
         StatementResult::from_lookup(found).ok().filter(|_| is_right)
