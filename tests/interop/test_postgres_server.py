@@ -1,5 +1,6 @@
 """What PostgreSQL's listener does unlike PostgreSQL: the broker's rules, refusals and limits."""
 
+import asyncio
 import json
 import re
 import socket
@@ -9,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+import asyncpg
 import psycopg
 import pytest
 from confluent_kafka import Producer
@@ -207,16 +209,21 @@ def test_the_users_quota_slows_its_scans(start):
 
 
 def test_the_users_quota_slows_its_lookups(start):
-    node, lookup = start(), "SELECT k FROM keys WHERE k = %s"
-    with connect(node) as db:
-        db.execute("CREATE TABLE keys (k text PRIMARY KEY); INSERT INTO keys VALUES ('a')")
-        for _ in range(10):
-            assert db.execute(lookup, ["a"]).fetchall() == [("a",)]
-        db.execute("SET statement_timeout = '500ms'")
-        set_quota(node, "request_percentage", 0.002)
-        with pytest.raises(errors.QueryCanceled):
-            for _ in range(100):
-                db.execute(lookup, ["a"])
+    async def look_up(db, times):
+        for _ in range(times):
+            assert await db.fetchval("SELECT k FROM keys WHERE k = $1", "a") == "a"
+
+    async def main(node):
+        db = await asyncpg.connect(host="127.0.0.1", port=port_of(node), user="app")
+        await db.execute("CREATE TABLE keys (k text PRIMARY KEY); INSERT INTO keys VALUES ('a')")
+        await look_up(db, 10)
+        # Each lookup then owes several seconds.
+        set_quota(node, "request_percentage", 0.001)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(look_up(db, 20), 2)
+        db.terminate()
+
+    asyncio.run(main(start()))
 
 
 @pytest.mark.parametrize(
