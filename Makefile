@@ -242,6 +242,7 @@ fixture: test-setup ## stores this version's data for tests/compat: make fixture
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_tiered.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_pipelines.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_operators.py $(NAME)
+	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_connections.py $(NAME)
 
 test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=its-checkout
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)

@@ -41,9 +41,11 @@ FIRST_MS = 1_700_000_000_000
 
 
 @contextmanager
-def start(data: Path, bucket: Path, kind: str = "node") -> Iterator[Deployment]:
+def start(
+    data: Path, bucket: Path, kind: str = "node", tiering: list[str] = TIER_PROPERTIES
+) -> Iterator[Deployment]:
     connection = f"wellhead.connection.bucket.url=file://{bucket}"
-    properties, is_new = [*PROPERTIES, *TIER_PROPERTIES, connection], not data.exists()
+    properties, is_new = [*PROPERTIES, *tiering, connection], not data.exists()
     is_cluster = kind == "cluster"
     servers: Any = Cluster(WELLHEAD, data, *properties) if is_cluster else Server(data, *properties)
     try:

@@ -19,7 +19,7 @@ import read_rust_types
 from kit import CHECKOUT, HERE, WELLHEAD, run
 
 LISTS = HERE / "names"
-GO_PACKAGES = ["kafka", "streams", "schemaregistry"] + [
+GO_PACKAGES = ["kafka", "streams", "sqldriver", "schemaregistry"] + [
     f"schemaregistry/{name}"
     for name in (
         *("rest", "cache", "rules/cel", "rules/jsonata", "serde"),
