@@ -48,7 +48,7 @@ def main() -> None:
     pgbench = rival.postgres_tool("pgbench")
     with wellhead(sys.argv[1]) as ours, rival.postgres() as theirs:
         for url in (ours, theirs):
-            with psycopg.connect(url, autocommit=True) as db:
+            with psycopg.connect(url, autocommit=True, client_encoding="utf8") as db:
                 db.execute(TABLE)
                 db.execute(FILL)
                 found = db.execute("SELECT name, amount FROM accounts WHERE id = 6").fetchone()
