@@ -1,6 +1,7 @@
 """Job queues in services: dicts, timeouts, asyncio, gevent, and workers of several queues."""
 
 import asyncio
+import os
 import signal
 import sys
 import threading
@@ -14,6 +15,12 @@ from testkit import PATIENCE_S, Server, until
 
 import wellhead
 from wellhead import AsyncJobQueue, JobQueue, KafkaError, KafkaException, OutcomeUnknown
+
+
+def suspend(server):
+    """Its threads may still answer after the signal is sent, so this waits for all of them."""
+    server.process.send_signal(signal.SIGSTOP)
+    os.waitpid(server.process.pid, os.WUNTRACED)
 
 
 def drain(queue):
@@ -95,7 +102,7 @@ def test_a_job_that_timed_out_is_never_added_and_other_calls_go_on(server):
 def test_a_job_without_a_response_has_an_unknown_outcome(server):
     with JobQueue("jobs", server.address) as queue:
         queue.put("first")
-        server.process.send_signal(signal.SIGSTOP)
+        suspend(server)
         try:
             with pytest.raises(OutcomeUnknown, match="may be added now or later"):
                 queue.put("sent", timeout=1)
@@ -108,7 +115,7 @@ def test_a_job_without_a_response_has_an_unknown_outcome(server):
 def test_a_sent_job_is_not_withdrawn_when_its_connection_breaks(server):
     with JobQueue("jobs", server.address) as queue:
         queue.put("first")
-        server.process.send_signal(signal.SIGSTOP)
+        suspend(server)
         threading.Timer(1, server.process.kill).start()
         with pytest.raises(OutcomeUnknown):
             queue.put("sent", timeout=2)
