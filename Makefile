@@ -373,7 +373,7 @@ test-packages: package wheel venv-test ## installs the packages outside the chec
 test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing, other platforms
 	@$(STEP) "installs from source" \
 		$(PY) -m pytest -q tests/packages --compile -k "git_address or unoptimized"
-	@$(MAKE) lib examples data flights-go
+	@$(MAKE) lib examples bench-programs data flights-go
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
 	@$(STEP) "Debezium and MirrorMaker 2" $(RUN_RELEASE) connect
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
