@@ -467,6 +467,15 @@ impl LogDir {
     pub fn checkpoint(&self) -> Result<(), LogError> {
         self.shared().checkpoint()
     }
+    /// Wipes the journal if it may hold records that have left an event store's log here, as by
+    /// retention, truncation or a reassignment. Their erasure would not reach it.
+    pub fn wipe_discarded_events(&self) -> Result<(), LogError> {
+        let (mut journal, store) = (self.shared().journal.lock(), self.store());
+        if journal.has_discarded_events && store.writable().is_ok() {
+            journal.wipe(store).map_err(|e| store.go_offline(&e))?;
+        }
+        Ok(())
+    }
     /// Runs one group commit here (`CommitMode::Manual`). Returns how many partitions it worked on.
     pub fn commit_now(&self) -> Result<usize, LogError> {
         commit::run_once(self.shared())

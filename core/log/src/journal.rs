@@ -133,6 +133,9 @@ pub(crate) struct Journal {
     oversized: Option<String>,
     /// The other file still has live groups.
     occupied: bool,
+    /// The files may hold records that an event store's log has lost since, so that this replica
+    /// may never see the marker that erases them. That includes all records of an earlier run.
+    pub(crate) has_discarded_events: bool,
     buf: Vec<u8>,
 }
 
@@ -151,6 +154,7 @@ impl Journal {
         Self {
             capacity,
             unsynced_max: unsynced_max.max(1),
+            has_discarded_events: files.iter().any(Option::is_some),
             files,
             current: 0,
             at: PAGE as u64,
@@ -496,7 +500,7 @@ impl Journal {
             let truncated = file.set_len(PAGE as u64).and_then(|()| file.sync_data());
             truncated.map_err(|e| LogError::io("truncating", &path(store, index), e))?;
         }
-        self.allocated = [0; 2];
+        (self.allocated, self.has_discarded_events) = ([0; 2], false);
         Ok(())
     }
 
@@ -508,6 +512,9 @@ impl Journal {
         partitions: &[Arc<Syncer>],
         sync: bool,
     ) -> Result<(), LogError> {
+        let is_store = |p: &Arc<Syncer>| p.folder().config().key_placement.is_some();
+        self.has_discarded_events |= partitions.iter().any(is_store);
+
         let live: Vec<Arc<Syncer>> = partitions
             .iter()
             .filter(|p| self.live.contains_key(p.folder().dir_name()))

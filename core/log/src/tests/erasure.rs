@@ -117,6 +117,26 @@ fn reads_withhold_a_key_at_once_and_the_same_after_its_bytes_have_left() {
 }
 
 #[test]
+fn the_journal_forgets_the_events_of_a_replica_that_will_miss_their_marker() {
+    let discards: [fn(&PartitionLog); 2] =
+        [|log| log.delete().unwrap(), |log| log.truncate_to(0).unwrap()];
+    for discard in discards {
+        let (disk, f) = fixture();
+        let dir = f.open();
+        let log = log(&dir, store(1 << 20));
+        journal(&dir, &log, &[("ann", "secret")]).unwrap();
+        let is_journaled = || files_with(&disk, "secret").contains(&"wellhead-journal-0".into());
+
+        dir.wipe_discarded_events().unwrap();
+        assert!(is_journaled(), "the log still has the event");
+        discard(&log);
+        assert!(is_journaled());
+        dir.wipe_discarded_events().unwrap();
+        assert!(!is_journaled());
+    }
+}
+
+#[test]
 fn only_an_erasure_writes_a_marker() {
     let (_, f) = fixture();
     let dir = f.open();

@@ -34,6 +34,20 @@ pub(crate) async fn finish(node: &Arc<Node>) {
 }
 
 async fn run_round(node: &Arc<Node>) {
+    clean_stores(node).await;
+
+    let wiping = node.clone();
+    let wiped = node.spawn_blocking(move || {
+        for log in wiping.dirs.all().iter().filter_map(|dir| dir.log.as_ref().ok()) {
+            if let Err(e) = log.wipe_discarded_events() {
+                tracing::warn!("the journal may keep erased records: {e}");
+            }
+        }
+    });
+    let _ = wiped.await;
+}
+
+async fn clean_stores(node: &Arc<Node>) {
     if !node.metadata.image().topics().any(|topic| topic.key_partitioner().is_some()) {
         return;
     }
