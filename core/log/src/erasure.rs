@@ -21,7 +21,9 @@ use crate::partition_dir::PartitionDir;
 use crate::segment::Segment;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use wellhead_base::env::{Disk, OpenMode};
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use wellhead_record::layout::ATTR_REDACTED;
 use wellhead_record::patch::add_attributes;
@@ -212,11 +214,14 @@ impl Erasures {
 impl ErasureFile {
     /// If the file is damaged, all markers count as pending.
     pub(crate) fn read(folder: &PartitionDir) -> Result<Self, LogError> {
-        let path = folder.path().join(ERASURES);
-        if !folder.store.disk.exists(&path) {
+        Self::read_at(&*folder.store.disk, &folder.path().join(ERASURES))
+    }
+
+    fn read_at(disk: &dyn Disk, path: &Path) -> Result<Self, LogError> {
+        if !disk.exists(path) {
             return Ok(Self::Missing);
         }
-        let bytes = read_derived(&*folder.store.disk, &path, FILE_BYTES_MAX)?.unwrap_or_default();
+        let bytes = read_derived(disk, path, FILE_BYTES_MAX)?.unwrap_or_default();
         let text = String::from_utf8_lossy(&bytes);
         let offset = text.strip_prefix("pending ").and_then(|rest| rest.strip_suffix('\n'));
         let offset = offset.and_then(|digits| digits.parse().ok()).unwrap_or(0);
@@ -225,12 +230,38 @@ impl ErasureFile {
 
     /// Durably stores the offset of the first pending marker.
     pub(crate) fn write(folder: &PartitionDir, first: Option<i64>) -> Result<Self, LogError> {
-        let text = first.map_or(SETTLED.to_owned(), |offset| format!("pending {offset}\n"));
+        let text = first.map_or(SETTLED.to_owned(), pending_text);
         folder.store.replace_file(&folder.path().join(ERASURES), text.as_bytes(), true)?;
         Ok(first.map_or(Self::Settled, Self::PendingFrom))
+    }
+
+    /// For batches from the journal, whose markers are all pending. The file lacks them if its folder
+    /// was lost or put back from a copy. Returns its path if it has changed and needs a sync.
+    pub(crate) fn cover_replayed(
+        disk: &dyn Disk,
+        folder: &Path,
+        batches: &[u8],
+    ) -> Result<Option<PathBuf>, LogError> {
+        let marker = Batches::new(batches).map_while(Result::ok).find(BatchRef::is_erasure);
+        let Some(offset) = marker.map(|batch| batch.base_offset()) else { return Ok(None) };
+        let path = folder.join(ERASURES);
+        if Self::read_at(disk, &path)?.pending_from().is_some_and(|from| from <= offset) {
+            return Ok(None);
+        }
+
+        let written = disk.open(&path, OpenMode::Create).and_then(|file| {
+            file.set_len(0)?;
+            file.write_all_at(pending_text(offset).as_bytes(), 0)
+        });
+        written.map_err(|e| LogError::io("writing", &path, e))?;
+        Ok(Some(path))
     }
 
     pub(crate) fn pending_from(self) -> Option<i64> {
         if let Self::PendingFrom(offset) = self { Some(offset) } else { None }
     }
+}
+
+fn pending_text(offset: i64) -> String {
+    format!("pending {offset}\n")
 }

@@ -11,6 +11,7 @@
 
 use crate::case_folding;
 use crate::checkpoint as names;
+use crate::erasure::ErasureFile;
 use crate::error::LogError;
 use crate::files::{quarantine_file, remove_if_exists};
 use crate::job::SyncMode;
@@ -461,6 +462,8 @@ impl ReplayTarget<'_> {
             self.damaged.insert(e.name.to_owned(), error);
             return Ok(());
         }
+        let folder = self.root.join(e.name);
+        self.closed.extend(ErasureFile::cover_replayed(self.disk, &folder, e.bytes)?);
         file.write_all_at(e.bytes, e.pos).map_err(|e| LogError::io("writing", &path, e))
     }
 

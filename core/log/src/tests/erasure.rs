@@ -137,6 +137,27 @@ fn the_journal_forgets_the_events_of_a_replica_that_will_miss_their_marker() {
 }
 
 #[test]
+fn a_marker_from_the_journal_is_pending_in_a_folder_that_was_put_back() {
+    let (disk, f) = fixture();
+    let dir = f.open();
+    let (first, other) =
+        (log(&dir, store(1 << 20)), dir.partition("other", 0, ID, LogConfig::default()));
+    journal(&dir, &first, &[("ann", "secret")]).unwrap();
+    other.unwrap().append(&mut events(&[("bob", "x")]), info()).unwrap();
+    erase(&first, "ann").unwrap();
+    let file = first.path().join("wellhead-erasures");
+    disk.kill();
+    drop((first, dir));
+    disk.damage(&file, |bytes| *bytes = b"settled\n".to_vec());
+
+    let dir = f.open();
+    let log = log(&dir, store(1 << 20));
+    assert_eq!(read(&log, "ann", None).0, []);
+    remove_erased(&log).unwrap();
+    assert_eq!(files_with(&disk, "secret"), Vec::<String>::new());
+}
+
+#[test]
 fn only_an_erasure_writes_a_marker() {
     let (_, f) = fixture();
     let dir = f.open();
