@@ -2,6 +2,7 @@
 
 use crate::cache::{Download, Key, Value};
 use crate::codec::{self, Intact, damaged, unavailable};
+use crate::key_table;
 use crate::manifest::{Entry, Manifest, ObjectId, covers};
 use crate::reader::Reader;
 use crate::store::Store;
@@ -213,6 +214,17 @@ impl Archive {
     pub(crate) async fn get_page(&self, page: &Entry) -> Result<Vec<Entry>> {
         let key = self.key(page.object, page.index.clone());
         decode_page(&self.store.path(&key.name), &self.get(&key).await?, page)
+    }
+
+    /// Reads a new page back, including its key table.
+    pub(crate) async fn check_page(&self, page: &Entry) -> Result<()> {
+        let _memory = self.store.reserve_upload(page.index.end).await;
+        let mut table = self.get(&self.key(page.object, 0..page.index.end)).await?;
+        let (list, path) = (table.split_off(page.index.start as usize), self.chunk_path(page));
+        decode_page(&path, &list, page)?;
+
+        let check = move || key_table::slices(&path, &table).try_for_each(|slice| slice.map(drop));
+        self.store.blocking(check).await
     }
 
     pub(crate) async fn try_get_page(&self, page: &Entry) -> Result<Intact<Vec<Entry>>> {

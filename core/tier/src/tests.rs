@@ -38,6 +38,8 @@ struct Memory {
     overwrites: AtomicBool,
     stalls: AtomicBool,
     damages_pages: AtomicBool,
+    damages_chunk_tables: AtomicBool,
+    damages_page_tables: AtomicBool,
 }
 
 impl Memory {
@@ -62,7 +64,16 @@ impl Bucket for Memory {
         self.respond(move |objects| {
             let is_page = name.contains("/data/") && content.starts_with(b"wellhead-tier");
             let is_damaged = is_page && self.damages_pages.load(Relaxed);
-            let content = content.slice(usize::from(is_damaged)..);
+            let mut content = content.slice(usize::from(is_damaged)..);
+            // The key table follows a chunk's batches, and begins a page.
+            let table: usize = Batches::new(&content).map_while(Result::ok).map(|b| b.len()).sum();
+            let damages =
+                if table > 0 { &self.damages_chunk_tables } else { &self.damages_page_tables };
+            if name.contains("/data/") && !is_page && damages.load(Relaxed) {
+                let mut bytes = content.to_vec();
+                bytes[table] ^= 1;
+                content = bytes.into();
+            }
             let writes = self.overwrites.load(Relaxed) || !objects.contains_key(name);
             objects.extend(writes.then(|| (name.to_owned(), content)));
             writes

@@ -1,8 +1,9 @@
 //! Searches by key, compared with those of the log that was uploaded.
 
 use super::*;
-use wellhead_log::{KeyPage, KeyRead};
-use wellhead_record::Codec;
+use wellhead_log::{AppendCondition, Expected, KeyPage, KeyPlacement, KeyRead};
+use wellhead_record::partitioner::Partitioner;
+use wellhead_record::{Codec, ERASURE_HEADER};
 
 const KEYS: u64 = 40;
 
@@ -159,4 +160,43 @@ async fn a_damaged_table_is_never_taken_for_an_absent_key() {
     f.upload_all(&mut writer, &log).await;
     let page = f.reader(0).await.manifest.entries[3].clone();
     assert!(page.is_page && page.key_table().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_table_of_a_redacted_chunk_is_read_back() {
+    let f = Fixture::new(1 << 20, 1 << 20);
+    let (log, mut writer) = uploaded(&f, true, 5).await;
+    let key_placement = Some(KeyPlacement { partitioner: Partitioner::Consistent, partitions: 1 });
+    log.set_config(LogConfig { key_index: true, key_placement, ..LogConfig::default() });
+
+    let (mut marker, header) = (BatchBuilder::new(BuilderOptions::default()), ERASURE_HEADER);
+    marker.append(1, Some(b"0"), None, [(header.as_bytes(), None)].into_iter()).unwrap();
+    let info = AppendInfo { leader_epoch: 0, origin: AppendOrigin::Client, now_ms: 1 };
+    let (expected, max_examined_bytes) = (Expected::Erase, u64::MAX);
+    let condition = AppendCondition { key: b"0", expected, max_examined_bytes };
+    log.append_if(&mut marker.finish().unwrap(), info, condition).unwrap();
+    log.flush().unwrap();
+
+    f.bucket.damages_chunk_tables.store(true, Relaxed);
+    let error = writer.upload(&f.settings, false).await.unwrap_err();
+    assert!(error.message().contains("is damaged after its upload"), "{error}");
+    f.bucket.damages_chunk_tables.store(false, Relaxed);
+    f.upload_all(&mut writer, &log).await;
+    assert!(writer.take_erased());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_key_table_of_a_page_is_read_back() {
+    let f = Fixture::new(1 << 20, 1);
+    let (log, mut writer) = uploaded(&f, true, 1).await;
+    let mut errors = Vec::new();
+    for seed in 0..2 * LIMITS.page_chunks as u64 {
+        append_keys(&log, &mut Rng::seeded(seed), 1);
+        f.bucket.damages_page_tables.store(true, Relaxed);
+        errors.extend(writer.upload(&f.settings, false).await.err());
+        f.bucket.damages_page_tables.store(false, Relaxed);
+        f.upload_all(&mut writer, &log).await;
+    }
+    assert!(!errors.is_empty());
+    assert!(errors.iter().all(|e| e.message().contains("its key table")), "{errors:?}");
 }

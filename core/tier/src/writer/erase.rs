@@ -116,7 +116,7 @@ impl Writer {
 
         let object = ObjectId { manifest, nonce: self.rng.next_u64() };
         let page = self.archive.create_page(object, &chunks).await?;
-        self.archive.get_page(&page).await?;
+        self.archive.check_page(&page).await?;
         Ok(Some(page))
     }
 
@@ -128,7 +128,7 @@ impl Writer {
         manifest: u64,
     ) -> Result<Option<Entry>> {
         let (store, path) = (self.archive.store.clone(), self.archive.chunk_path(chunk));
-        let _memory = store.reserve_upload(2 * chunk.index.end).await;
+        let memory = store.reserve_upload(2 * chunk.index.end).await;
         let read = self.archive.try_read_chunk(chunk).await?;
         let Some((batches, footer)) = self.unless_lost(chunk, read)? else { return Ok(None) };
 
@@ -142,9 +142,10 @@ impl Writer {
         };
         let Some((entry, content)) = store.blocking(build).await? else { return Ok(None) };
         self.archive.create_object(object, content).await?;
+        drop(memory);
 
         // The log may no longer have the other records.
-        self.archive.try_read_chunk(&entry).await??;
+        self.check_upload(&entry).await?;
         Ok(Some(entry))
     }
 

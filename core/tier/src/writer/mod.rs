@@ -165,7 +165,7 @@ impl Writer {
             let object = self.new_object(&next);
             let page = self.archive.create_page(object, &next.entries[range.clone()]).await?;
             // The log may no longer have these chunks' records.
-            self.archive.get_page(&page).await?;
+            self.archive.check_page(&page).await?;
             next.entries.splice(range, [page]);
         }
 

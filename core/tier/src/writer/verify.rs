@@ -161,15 +161,18 @@ impl Writer {
             if !self.add_chunk(&mut head, from..limit, &[], settings).await? {
                 return Ok(());
             }
-            let chunk = &head.entries[head.entries.len() - 1];
-            if let Some(defect) = self.defect_of(chunk).await? {
-                let path = self.archive.store.path(&self.archive.object_name(chunk.object));
-                return Err(unavailable(format!("the object {path} {defect} after its upload")));
-            }
+            self.check_upload(&head.entries[head.entries.len() - 1]).await?;
         }
         head.trim_end(end);
         next.entries.splice(index..=index, head.entries);
         self.commit(next, settings).await.map(drop)
+    }
+
+    /// Reads a chunk back that is to replace another, including its key table.
+    pub(super) async fn check_upload(&self, chunk: &Entry) -> Result<()> {
+        let Some(defect) = self.defect_of(chunk).await? else { return Ok(()) };
+        let path = self.archive.chunk_path(chunk);
+        Err(unavailable(format!("the object {path} {defect} after its upload")))
     }
 
     async fn defect_of(&self, chunk: &Entry) -> Result<Option<&'static str>> {
