@@ -16,7 +16,7 @@ use crate::partition::replica_state::{log_ends, replica_ends, set_high_watermark
 use std::sync::atomic::Ordering;
 use wellhead_base::Code;
 use wellhead_base::bugs::{self, Bug};
-use wellhead_log::{AppendError, LogError, PartitionLog};
+use wellhead_log::{AppendError, LogError, PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
 use wellhead_state::image::PartitionRole;
 use wellhead_state::replica::{
@@ -319,6 +319,14 @@ impl Partition {
         wall_ms.saturating_sub(newest) >= config.delete_retention_ms
     }
 
+    /// Whether this replica's own damage explains why the leader's log diverges at `offset`. It is
+    /// then repaired. A read finds a segment that has lost its end, and so its later epochs.
+    fn is_damaged_at(&self, offset: i64) -> bool {
+        self.log.confirm_suspect_epoch(offset)
+            || self.log.read(offset, 1, ReadUpTo::LogEnd, true).is_err()
+                && self.log.defect().is_some()
+    }
+
     fn apply_response(
         &self,
         wall_ms: i64,
@@ -339,7 +347,7 @@ impl Partition {
 
         match step {
             FollowerStep::Ignore => return Ok(()),
-            FollowerStep::Refuse(offset) if self.log.confirm_suspect_epoch(offset) => return Ok(()),
+            FollowerStep::Refuse(offset) if self.is_damaged_at(offset) => return Ok(()),
             FollowerStep::Refuse(offset) => return Err(truncation_refused(offset, watermark)),
             FollowerStep::Truncate(offset) => {
                 self.log.truncate_as_follower(offset, epoch)?;
