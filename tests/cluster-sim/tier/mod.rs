@@ -152,7 +152,9 @@ impl Tier {
         let starts = nodes.iter().enumerate().filter(|(slot, _)| partition.counts(*slot));
         let starts = starts.filter_map(|(slot, node)| {
             let replica = (*node)?.partitions.get(partition.topic_id, partition.name.1)?;
-            Some((replica.log.offsets().ok()?.log_start, slot))
+            let start = replica.log.offsets().ok()?.log_start;
+            // One that has noticed the loss of its files neither leads nor passes its start on.
+            replica.log.defect().is_none().then_some((start, slot))
         });
         match starts.max() {
             Some((start, slot)) if start > partition.deletable && start > uploaded() => {
