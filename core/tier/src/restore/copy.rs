@@ -70,7 +70,7 @@ impl Extent {
             let is_usable = |now: &Manifest| {
                 now.number != listed.number
                     && (!self.has_cut || !target.keeps_local || now.start <= listed.start)
-                    && (!self.has_cut || now.compacted_to <= self.offsets.end)
+                    && (!self.has_cut || now.compacted_to <= self.compaction_limit)
             };
             match source.load().await {
                 Ok(now) if attempts < ATTEMPTS && is_usable(&now) => {

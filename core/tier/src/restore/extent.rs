@@ -40,6 +40,8 @@ pub struct Extent {
     pub leader_epoch: i32,
     /// It has what the partition had at the restore point.
     pub has_cut: bool,
+    /// It would not, if the archive were compacted beyond this offset.
+    pub(super) compaction_limit: i64,
     /// The archive has committed or undecided records after it.
     pub omits_records: bool,
     /// It lacks erased records, and ends before their marker.
@@ -156,10 +158,12 @@ impl Extent {
             }
         }
 
+        let unstable_from = goal.cut.and_then(|cut| cut.unstable_from);
+        extent.compaction_limit = extent.offsets.end.min(unstable_from.unwrap_or(i64::MAX));
         // Release 0.4 records no points, so one that precedes its manifest is outdated.
         extent.has_cut = goal.cut.is_some_and(|cut| {
             cut.end <= extent.offsets.end
-                && manifest.compacted_to <= extent.offsets.end
+                && manifest.compacted_to <= extent.compaction_limit
                 && (!goal.needs_start || manifest.start <= cut.start)
                 && (manifest.observed_since_ms.is_some() || manifest.number <= cut.manifest)
         });

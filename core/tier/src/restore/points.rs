@@ -38,6 +38,10 @@ pub struct PartitionCut {
     pub end: i64,
     /// A manifest that has these offsets. It is pinned while the point is the newest.
     pub manifest: u64,
+    /// The last stable offset, if it was below the end. A restore aborts the transactions that were
+    /// open, so it needs the values that they have replaced since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unstable_from: Option<i64>,
 }
 
 /// The points that one listing has found.

@@ -141,7 +141,7 @@ async fn a_pinned_manifest_keeps_its_objects_until_the_next_point() {
         writer.sweep(&f.settings).await.unwrap();
     }
 
-    let cut = Some(PartitionCut { start: 5, end: 50, manifest });
+    let cut = Some(PartitionCut { start: 5, end: 50, manifest, unstable_from: None });
     let goal = Goal { cut, ends_at_cut: true, needs_start: true, ..Goal::default() };
     let extent = Extent::of(&f.store, ID, 0, goal).await.unwrap();
     assert!(extent.has_cut);

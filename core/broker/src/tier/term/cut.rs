@@ -1,7 +1,7 @@
 //! A partition's share in restore points.
 //!
 //! From the beginning of a point until the archive has its cut, the log is neither compacted beyond
-//! the cut nor purged. From then on, the pinned manifest protects it.
+//! the cut's last stable offset nor purged. From then on, the pinned manifest protects it.
 
 use super::super::role::Role;
 use super::super::settings::{RetentionRequest, TopicSettings};
@@ -43,10 +43,22 @@ struct Pending {
     was_wanted: bool,
     /// The log's end: at the beginning, and then at the cut.
     end: i64,
-    is_cut: bool,
+    /// The last stable offset at the cut. Before it, there is none.
+    stable: Option<i64>,
     /// The last stable offset from which the log was scanned.
     scanned_from: Option<i64>,
     uploaded: Option<PartitionCut>,
+}
+
+impl Pending {
+    fn is_cut(&self) -> bool {
+        self.stable.is_some()
+    }
+
+    /// A transaction that is open at the cut must not replace earlier values when it commits.
+    fn hold(&self) -> i64 {
+        self.end.min(self.stable.unwrap_or(i64::MAX))
+    }
 }
 
 /// A run of retention that waits for a point.
@@ -87,7 +99,7 @@ impl Term {
             begun_at: Instant::now(),
             was_wanted: std::mem::take(&mut points.is_wanted),
             end,
-            is_cut: false,
+            stable: None,
             scanned_from: None,
             uploaded: None,
         });
@@ -95,9 +107,9 @@ impl Term {
 
     /// Takes the log's end, since a new leader's high watermark may be behind what was visible.
     pub fn cut(&self) -> Result<()> {
-        let end = self.partition.log.offsets().map_err(log_error)?.log_end;
-        if let Some(pending) = self.state.lock().points.pending.as_mut().filter(|p| !p.is_cut) {
-            (pending.end, pending.is_cut) = (end, true);
+        let offsets = self.partition.log.offsets().map_err(log_error)?;
+        if let Some(pending) = self.state.lock().points.pending.as_mut().filter(|p| !p.is_cut()) {
+            (pending.end, pending.stable) = (offsets.log_end, Some(offsets.last_stable));
         }
         Ok(())
     }
@@ -124,13 +136,14 @@ impl Term {
                 None => Ok(None),
             };
         };
-        if manifest.compacted_to > pending.end {
+        if manifest.compacted_to > pending.hold() {
             return Err(self.failure("was compacted during the cut"));
         }
 
         self.pins.lock().add(manifest.number);
         let (start, end) = (manifest.start.min(pending.end), pending.end);
-        pending.uploaded = Some(PartitionCut { start, end, manifest: manifest.number });
+        let (manifest, unstable_from) = (manifest.number, pending.stable.filter(|at| *at < end));
+        pending.uploaded = Some(PartitionCut { start, end, manifest, unstable_from });
         Ok(pending.uploaded)
     }
 
@@ -206,12 +219,12 @@ impl Term {
 
     /// The offset from which the log must keep all records for a pending point.
     pub fn point_hold(&self) -> Option<i64> {
-        self.state.lock().points.unfinished().map(|pending| pending.end)
+        self.state.lock().points.unfinished().map(Pending::hold)
     }
 
     /// Whether the log has stable records that a pending point needs, and the archive lacks.
     pub(super) fn is_cut_due(&self) -> bool {
-        let end = self.state.lock().points.unfinished().filter(|p| p.is_cut).map(|p| p.end);
+        let end = self.state.lock().points.unfinished().filter(|p| p.is_cut()).map(|p| p.end);
         let uploaded = self.archive.manifest().map_or(0, |manifest| manifest.end);
         end.is_some_and(|end| uploaded < end.min(self.partition.log.last_stable_offset()))
     }
