@@ -235,8 +235,8 @@ impl ErasureFile {
         Ok(first.map_or(Self::Settled, Self::PendingFrom))
     }
 
-    /// For batches from the journal, whose markers are all pending. The file lacks them if its folder
-    /// was lost or put back from a copy. Returns its path if it has changed and needs a sync.
+    /// For batches from the journal, whose markers are all pending. The file lacks them if its
+    /// folder was lost or put back from a copy. Returns its path if it has changed.
     pub(crate) fn cover_replayed(
         disk: &dyn Disk,
         folder: &Path,

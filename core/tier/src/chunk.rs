@@ -181,7 +181,16 @@ pub(crate) fn is_aborted(batch: &BatchRef<'_>, aborted: &[Aborted]) -> bool {
     batch.is_transactional() && aborted.iter().any(includes)
 }
 
-pub(crate) fn track_transaction(open: &mut OpenTransactions, batch: &BatchRef<'_>) {
+/// The transactions that are open at `offset`, given those that are open before the batches.
+pub(crate) fn open_at(batches: &[u8], mut open: OpenTransactions, offset: i64) -> OpenTransactions {
+    let batches = Batches::new(batches).map_while(Result::ok);
+    for batch in batches.take_while(|batch| batch.last_offset() < offset) {
+        track_transaction(&mut open, &batch);
+    }
+    open
+}
+
+fn track_transaction(open: &mut OpenTransactions, batch: &BatchRef<'_>) {
     if batch.is_control() {
         open.remove(&batch.producer_id());
     } else if batch.is_transactional() {

@@ -1,7 +1,7 @@
 //! Selects and converts the batches of a restored chunk, without I/O.
 
-use crate::chunk::{has_data, is_aborted, track_transaction};
-use crate::manifest::{Aborted, OpenTransactions};
+use crate::chunk::{has_data, is_aborted};
+use crate::manifest::Aborted;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -68,15 +68,6 @@ pub(super) fn append_empty(
     let mut empty = builder(offsets.start, epoch);
     empty.set_last_offset_delta(i32::try_from(offsets.end - 1 - offsets.start).unwrap_or(-1))?;
     empty.finish_into(out)
-}
-
-/// The transactions that are open at `offset`, given those that are open before the batches.
-pub(super) fn open_at(batches: &[u8], mut open: OpenTransactions, offset: i64) -> OpenTransactions {
-    let batches = Batches::new(batches).map_while(Result::ok);
-    for batch in batches.take_while(|batch| batch.last_offset() < offset) {
-        track_transaction(&mut open, &batch);
-    }
-    open
 }
 
 impl Cleaner<'_> {

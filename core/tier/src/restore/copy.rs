@@ -6,11 +6,11 @@
 //! The copy records its progress in `progress/OFFSET`, as a manifest of the chunks below that
 //! offset. Another copy of the same extent into the same archive continues there.
 
-use super::batches::{Cleaner, RecordEditor, open_at, select};
+use super::batches::{Cleaner, RecordEditor, select};
 use super::verify::list_chunks;
 use super::{Extent, patiently};
 use crate::archive::Archive;
-use crate::chunk::{ChunkContext, Footer, NewChunk};
+use crate::chunk::{ChunkContext, Footer, NewChunk, open_at};
 use crate::codec::{self, damaged, unavailable};
 use crate::manifest::{Aborted, Entry, Manifest, ObjectId};
 use bytes::Bytes;

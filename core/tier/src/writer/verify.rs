@@ -1,10 +1,10 @@
 //! Reads chunks back before the log deletes their records, and uploads lost ones again.
 
 use super::{Writer, WriterSettings, log_error};
-use crate::chunk::Footer;
+use crate::chunk::{Footer, open_at};
 use crate::codec::unavailable;
 use crate::key_table;
-use crate::manifest::{Entry, Manifest};
+use crate::manifest::{Entry, Manifest, OpenTransactions};
 use wellhead_base::{Error, Result};
 use wellhead_log::{PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, crc32c};
@@ -155,6 +155,13 @@ impl Writer {
         let limit = self.with_log(move |log| batch_end(log, end - 1)).await?;
         let mut head = Manifest { entries: vec![next.entries[index].clone()], end, ..next.clone() };
         head.trim_end(from);
+        if from == next.entries[index].offsets.start
+            && let Some(open) = self.open_after(&next.entries[..index]).await?
+        {
+            // The manifest lacks the transactions that have ended since.
+            head.open = open;
+        }
+
         self.needs_sweep = true;
         while head.end < end {
             // A new leader's last stable offset may be behind its predecessor's.
@@ -166,6 +173,21 @@ impl Writer {
         head.trim_end(end);
         next.entries.splice(index..=index, head.entries);
         self.commit(next, settings).await.map(drop)
+    }
+
+    /// The transactions that are open at the end of these entries. None if the last chunk is lost.
+    async fn open_after(&self, entries: &[Entry]) -> Result<Option<OpenTransactions>> {
+        let last = match entries.last() {
+            Some(page) if page.is_page => {
+                self.archive.try_get_page(page).await?.ok().and_then(|mut chunks| chunks.pop())
+            }
+            last => last.cloned(),
+        };
+        let Some(last) = last else { return Ok(None) };
+
+        let _memory = self.archive.store.reserve_upload(last.index.end).await;
+        let read = self.archive.try_read_chunk(&last).await?.ok();
+        Ok(read.map(|(batches, footer)| open_at(&batches, footer.open, last.offsets.end)))
     }
 
     /// Reads a chunk back that is to replace another, including its key table.
