@@ -110,11 +110,11 @@ pub(super) fn mark_sent(fetch_context: &FetchContext, fetched: &[PartitionRead])
         }
         // At worst, the offsets are sent twice.
         if let Some(e) = session.entry(f.slot).filter(|_| newest) {
-            // A follower that must truncate ignores them, and needs the log start to join the ISR.
-            (e.high_watermark, e.log_start) = match f.header.diverging {
-                Some(_) => (-1, -1),
-                None => (f.header.high_watermark, f.header.log_start),
-            };
+            // A follower ignores them if it must truncate, and in an outdated response with an
+            // error. It needs the log start to join the ISR.
+            let is_taken = f.header.diverging.is_none() && f.header.code == Code::NONE;
+            (e.high_watermark, e.log_start) =
+                if is_taken { (f.header.high_watermark, f.header.log_start) } else { (-1, -1) };
         }
     }
 }
