@@ -80,7 +80,7 @@ def renamed(to: Path, files: list[str], old: str, new: str) -> Path:
 
 def test_another_name_is_noticed(tmp_path: Path) -> None:
     c = renamed(tmp_path / "c", ["ffi/include/wellhead.h"], "wh_batch_free(", "wh_batch_drop(")
-    packages = ["go/streams", "go/schemaregistry", "go/kafka"]
+    packages = ["go/streams", "go/sqldriver", "go/schemaregistry", "go/kafka"]
     go = renamed(tmp_path / "go", packages, ") SubscribeTopics(", ") Follow(")
     rust = renamed(tmp_path / "rust", ["core"], "pub fn alter_group_offsets(", "pub fn f(")
     command = tmp_path / "wellhead"
