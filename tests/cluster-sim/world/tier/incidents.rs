@@ -137,6 +137,11 @@ impl World {
             self.tier().bucket.take_down(Some(slot), i64::MAX);
         }
         self.run_for(500)?;
+        if self.leader_of(self.target(PLAIN)?)? != slot {
+            // A reassignment has ended meanwhile, so no write would fail.
+            self.tier().bucket.heal();
+            return Ok(());
+        }
         self.isolate(Some(slot));
         if is_frozen {
             self.machines[slot].paused_until = self.now_ms + FAILOVER_MS + 500;
