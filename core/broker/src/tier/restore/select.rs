@@ -15,7 +15,9 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result, TopicId};
-use wellhead_state::image::{CATALOG_TOPIC, MetadataImage, TRANSACTIONS_TOPIC, Topic, is_internal};
+use wellhead_state::image::{
+    CATALOG_TOPIC, MetadataImage, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
+};
 use wellhead_tier::restore::{Extent, Goal, Points, RestorePoint};
 use wellhead_tier::{Archive, TopicDescription};
 
@@ -212,6 +214,11 @@ impl Selector<'_> {
                 let goal = self.goal(restored, index, point);
                 reads.push(async move {
                     let mut extent = Extent::of(store, id, index as i32, goal).await?;
+                    // Without its snapshots, queues repeat jobs, but the point still counts.
+                    if !extent.has_cut && **name == *SHARE_STATE_TOPIC {
+                        let goal = Goal { needs_start: false, ..goal };
+                        extent = Extent::of(store, id, index as i32, goal).await?;
+                    }
                     extent.verify(self.read_bytes).await.map(|()| extent)
                 });
             }
@@ -246,7 +253,8 @@ impl Selector<'_> {
             until_ms: options.until_ms.filter(|_| self.source.topic.is_some() || !is_system(topic)),
             cut,
             ends_at_cut: role != Role::Source,
-            needs_start: role == Role::Repartition,
+            // The state of queues is pruned below snapshots that may lie beyond the point.
+            needs_start: role == Role::Repartition || &*topic.name == SHARE_STATE_TOPIC,
             salvages: options.salvage || options.verify,
         }
     }
