@@ -156,6 +156,10 @@ fn sync_group(shared: &DirShared, group: &[Arc<Syncer>]) -> Result<i64, LogError
         // The journal would add a second flush, which costs more than all the write-backs.
         chosen.fill(false);
     }
+    if store.space.was_full() {
+        // The journal would grow into the space that retention frees, and keep the disk full.
+        chosen.fill(false);
+    }
 
     if chosen.contains(&true) {
         journal.reserve(store, bytes).map_err(failed)?;

@@ -86,6 +86,11 @@ impl DiskSpace {
     /// Whether the disk is full. Runs a probe if one is due.
     pub(crate) fn is_full(&self) -> bool {
         self.probe();
+        self.was_full()
+    }
+
+    /// Whether the disk was full at the last write or probe.
+    pub(crate) fn was_full(&self) -> bool {
         self.full.load(Ordering::Acquire)
     }
 

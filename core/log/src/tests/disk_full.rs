@@ -55,6 +55,27 @@ fn append(p: &PartitionLog, mut batch: Vec<u8>, origin: AppendOrigin) -> Result<
 }
 
 #[test]
+fn the_journal_does_not_take_the_space_that_is_freed() {
+    let (f, dir, p) = full_disk();
+    let marker = EndTxnMarker { commit: false, coordinator_epoch: 0 }.to_batch(1, 0, NOW);
+    append(&p, marker, AppendOrigin::Marker { v2: false, only_if_open_at: None }).unwrap();
+    p.delete_records(-1).unwrap();
+    assert_eq!(p.retain(NOW).unwrap().segments_deleted, 1);
+
+    // Each of these groups would take a page of the journal.
+    let logs = [0, 1].map(|i| dir.partition("__consumer_offsets", i, ID, LogConfig::default()));
+    let info = AppendInfo { origin: AppendOrigin::Coordinator, ..info() };
+    for _ in 0..100 {
+        for log in &logs {
+            log.as_ref().unwrap().append(&mut batch(&["a"]), info).unwrap();
+        }
+        dir.commit_now().unwrap();
+    }
+    f.clock.advance(1_000);
+    assert_eq!(dir.full(), None);
+}
+
+#[test]
 fn no_class_of_writes_exhausts_the_reserve_of_a_more_urgent_one() {
     let (f, dir, p) = full_disk();
     let exhaust = |topic| {

@@ -1,11 +1,13 @@
 //! Faults of tiered storage that random ones would rarely add up to. Each begins in a settled
 //! cluster, and the next settling restarts the machines and heals the bucket.
 
+use crate::machine::Machine;
 use crate::months::Machines;
 use crate::tier::history::{Partition, Policy};
 use crate::tier::options::{COMPACTED, PLAIN, REUSED};
 use crate::tier::{Target, Tier};
 use crate::world::{Step, World};
+use std::path::PathBuf;
 use wellhead_base::Code;
 use wellhead_log::ReadUpTo;
 use wellhead_log::sim::Chaos;
@@ -96,7 +98,12 @@ impl World {
         self.tier().bucket.heal();
         self.eventually(|w| {
             match w.machines.iter().find(|m| m.node().is_none_or(|n| n.dirs.full().is_some())) {
-                Some(machine) => Err(format!("R-SPACE machine {} stays full", machine.slot)),
+                Some(machine) => {
+                    let Machine { slot, disk, .. } = machine;
+                    let size = |path: PathBuf| Some((disk.content(&path)?.len(), path));
+                    let largest = disk.files().into_iter().filter_map(size).max();
+                    Err(format!("R-SPACE machine {slot} stays full; its largest file: {largest:?}"))
+                }
                 None => Ok(()),
             }
         })?;
