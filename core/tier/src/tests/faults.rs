@@ -96,3 +96,22 @@ async fn a_deletion_that_is_cancelled_at_any_point_leaks_nothing() {
         assert_eq!(f.bucket.count("/data/"), f.reader(0).await.manifest.entries.len(), "{calls}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_upload_leaks_nothing_if_no_other_follows() {
+    let f = Fixture::new(1 << 20, 2000);
+    let log = f.log("t", 0);
+    append(&log, 0, 12);
+    let mut writer = f.writer(&log, 0).await;
+    f.upload_all(&mut writer, &log).await;
+    writer.sweep(&f.settings).await.unwrap();
+    let objects = f.bucket.count("/data/");
+
+    append(&log, 0, 2);
+    f.bucket.damages_pages.store(true, Relaxed);
+    let error = writer.upload(&f.settings, false).await.unwrap_err();
+    assert!(error.message().contains("is damaged"), "{error}");
+    assert!(f.bucket.count("/data/") > objects);
+    writer.sweep(&f.settings).await.unwrap();
+    assert_eq!(f.bucket.count("/data/"), objects);
+}

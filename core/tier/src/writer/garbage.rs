@@ -4,7 +4,7 @@
 //! oldest pinned manifest no longer lists it, so a rewrite or a purge cannot spoil the point.
 
 use super::{Writer, WriterSettings};
-use crate::manifest::ObjectId;
+use crate::manifest::{Manifest, ObjectId};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 
@@ -79,8 +79,13 @@ impl Writer {
         if !self.needs_sweep {
             return Ok(());
         }
-        let current = self.claim(settings).await?;
+        let mut current = self.claim(settings).await?;
         let mut unlisted = self.archive.list_objects().await?;
+        if unlisted.iter().any(|object| object.manifest == current.number + 1) {
+            // They remain from a failed upload, and an idle partition would never take that number.
+            current = self.commit(Manifest::clone(&current), settings).await?;
+            unlisted = self.archive.list_objects().await?;
+        }
 
         let (mut lost, mut has_lost_page) = (BTreeSet::new(), false);
         for entry in &current.entries {
