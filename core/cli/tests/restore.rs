@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use wellhead::{Admin, Producer, ProducerRecord};
+use wellhead::{Admin, Producer, ProducerRecord, ShareConsumer, ShareEvent};
 
 const TIERED: &str = "-c remote.storage.enable=true";
 const WAIT: Duration = Duration::from_secs(60);
@@ -278,6 +278,71 @@ fn a_cluster_is_restored_with_its_groups_queues_and_paused_queries() {
     assert_eq!(target.run("consume t -G jobs --share -c 2 -f %o,"), "6,7,");
     target.feed("sql --server", "RESUME totals;");
     wait_for("the rebuilt total", || total(&target).as_deref() == Ok("{\"n\":33}\n"));
+}
+
+#[test]
+fn a_queue_keeps_its_state_at_the_point_after_pruning_or_the_plan_says_otherwise() {
+    let world = World::new();
+    let fast = "-c share.coordinator.state.topic.prune.interval.ms=20 \
+                -c wellhead.tier.interval.ms=20 -c log.retention.check.interval.ms=20";
+    let fast: Vec<&str> = fast.split_whitespace().collect();
+    // Each state record has the name, so a long one makes pruning due sooner.
+    let group = "q".repeat(2000);
+    let source = world.serve("source", &fast);
+    source.run(&format!("topic create t {TIERED}"));
+    source.run(&format!("topic create held {TIERED}"));
+    source.run(&format!("group create-queue {group} --topic t"));
+    source.feed("produce t", &"job\n".repeat(400));
+    source.run(&format!("consume t -G {group} --share -c 2"));
+    source.stop();
+
+    // A record behind an open transaction holds back all later points.
+    let source = world.serve("source", &fast);
+    let servers = ("bootstrap.servers", &*source.address);
+    let holder = [servers, ("transactional.id", "t"), ("transaction.timeout.ms", "600000")];
+    let holder = Producer::new(holder).unwrap();
+    holder.init_transactions(WAIT).unwrap();
+    holder.begin_transaction().unwrap();
+    holder.send(&ProducerRecord::to("held").value(b"open")).unwrap();
+    assert_eq!(holder.flush(WAIT), 0);
+    source.feed("produce held", "behind\n");
+
+    let worker = [servers, ("group.id", &group), ("share.acknowledgement.mode", "explicit")];
+    let (worker, mut finished) = (ShareConsumer::new(worker).unwrap(), 2);
+    worker.subscribe(&["t"]).unwrap();
+    while finished < 400 {
+        let Some(ShareEvent::Records(jobs)) = worker.poll(1, WAIT).unwrap().pop() else {
+            panic!("no job after {finished}");
+        };
+        jobs.iter().for_each(|job| worker.accept(&job).unwrap());
+        worker.commit_all(WAIT).unwrap();
+        finished += jobs.iter().count();
+    }
+    drop(worker);
+    wait_for("the upload of the pruned state", || {
+        let plan = source.run("--json topic restore __share_group_state --as x");
+        let plan: Value = serde_json::from_str(&plan).unwrap();
+        let partitions = plan["topics"][0]["partitions"].as_array().unwrap();
+        partitions.iter().any(|partition| partition["start_offset"] != 0)
+    });
+
+    let target = world.serve("target", &[]);
+    let plan = target.run("--json cluster restore");
+    let point_ms = serde_json::from_str::<Value>(&plan).unwrap()["point_ms"].as_i64().unwrap();
+    assert!(!plan.contains("repeat finished jobs"), "{plan}");
+    target.run("cluster restore --execute");
+    assert_eq!(target.run(&format!("consume t -G {group} --share -c 1 -f %o")), "2");
+
+    // A later point releases the earlier one's manifest.
+    holder.commit_transaction(WAIT).unwrap();
+    drop(holder);
+    source.stop();
+    let cluster = &serde_json::from_str::<Value>(&plan).unwrap()["cluster"];
+    let restore = format!("cluster restore --cluster {}", cluster.as_str().unwrap());
+    let plan = world.embedded("third", &format!("{restore} --until {point_ms}")).unwrap();
+    assert!(plan.contains("has been pruned since the restore point"), "{plan}");
+    let plan = world.embedded("third", &restore).unwrap();
+    assert!(!plan.contains("repeat finished jobs"), "{plan}");
 }
 
 #[test]

@@ -59,7 +59,7 @@ impl ShareManager {
                 let Some(this) = this.upgrade() else { return };
                 this.leaders.lock().retain(|_, leader| leader.is_open());
                 while this.drivers.lock().try_join_next().is_some() {}
-                this.coordinator.prune().await;
+                this.coordinator.prune(&this.tier).await;
             }
         })
     }

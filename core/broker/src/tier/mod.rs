@@ -420,7 +420,8 @@ impl Tier {
         term.raise_start(&settings, offset).await.map(|()| true)
     }
 
-    async fn wait_for_cut(&self, partition: &Partition) -> Result<()> {
+    /// Waits briefly until no pending restore point needs the log's records.
+    pub async fn wait_for_cut(&self, partition: &Partition) -> Result<()> {
         let deadline = Instant::now() + PURGE_WAIT;
         while self.point_hold(partition).is_some() {
             if Instant::now() >= deadline {

@@ -10,6 +10,7 @@ use super::runtime::{
 };
 use crate::cluster::Membership;
 use crate::inter_broker::links::Lane;
+use crate::tier::Tier;
 use futures_core::future::BoxFuture;
 use machine::{Responder, ShareMachine};
 use std::sync::Arc;
@@ -82,7 +83,7 @@ impl ShareCoordinator {
     }
 
     /// Deletes the state of deleted topics, and the records that a new checkpoint makes obsolete.
-    pub async fn prune(&self) {
+    pub async fn prune(&self, tier: &Tier) {
         for shard in self.runtime.all() {
             for key in shard.inspect(|machine| machine.keys().cloned().collect::<Vec<_>>()) {
                 if self.membership.local.metadata.image().topic_by_id(key.topic).is_none() {
@@ -90,7 +91,7 @@ impl ShareCoordinator {
                 }
             }
             if shard.inspect(ShareMachine::needs_checkpoint)
-                && let Err(code) = self.checkpoint(&shard).await
+                && let Err(code) = self.checkpoint(&shard, tier).await
             {
                 let partition = shard.partition.log.partition();
                 tracing::warn!("cannot prune {SHARE_STATE_TOPIC}-{partition}: {code}");
@@ -98,12 +99,17 @@ impl ShareCoordinator {
         }
     }
 
-    async fn checkpoint(&self, shard: &Shard<ShareMachine>) -> CoordinatorResult<()> {
+    async fn checkpoint(&self, shard: &Shard<ShareMachine>, tier: &Tier) -> CoordinatorResult<()> {
         let log = shard.partition.log.clone();
         let obsolete_below = log.log_end_offset();
         let (operation, reply) = self.operation(ShareMachine::checkpoint);
         shard.submit(operation);
         reply.await?;
+
+        // A pending restore point may end before the snapshots. The next checkpoint deletes more.
+        if tier.wait_for_cut(&shard.partition).await.is_err() {
+            return Ok(());
+        }
         let deleted =
             self.membership.local.spawn_blocking(move || log.delete_records(obsolete_below));
         deleted.await.map_err(|_| Code::COORDINATOR_NOT_AVAILABLE)?.map_err(|e| e.code())?;

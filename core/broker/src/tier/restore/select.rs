@@ -27,6 +27,7 @@ const CONCURRENT_PARTITIONS: usize = 16;
 const PARTITIONS_MAX: usize = 1 << 20;
 const NO_POINT: &str = "The bucket has no restore point for this, so the partitions end at \
     different times. Offsets of groups are lowered to those ends, and queues repeat finished jobs.";
+const PRUNED_QUEUES: &str = "The state of queues has been pruned since the restore point, so they may repeat finished jobs.";
 
 pub(super) struct Selection {
     pub topics: Vec<RestoredTopic>,
@@ -121,6 +122,9 @@ impl Selector<'_> {
             None if topics.iter().any(is_progress) => notes.push(NO_POINT.to_owned()),
             None => {}
         }
+        if topics.iter().any(|restored| self.has_pruned_queues(restored, point.as_ref())) {
+            notes.push(PRUNED_QUEUES.to_owned());
+        }
         let catalog = topics.iter().find(|t| &*t.topic.name == CATALOG_TOPIC);
         let mut queries = Queries::read(catalog.iter().flat_map(|t| &t.extents)).await?;
         notes.extend(queries.choose_rebuilt(&topics, point.is_some()));
@@ -191,6 +195,15 @@ impl Selector<'_> {
         let since_ms = restored.extents.iter().filter_map(Extent::observed_since_ms).min();
         Role::of(&topic.name) == Role::Source
             && self.options.until_ms.zip(since_ms).is_none_or(|(until_ms, ms)| ms <= until_ms)
+    }
+
+    fn has_pruned_queues(&self, restored: &RestoredTopic, point: Option<&RestorePoint>) -> bool {
+        let is_pruned = |(index, extent): (usize, &Extent)| {
+            let cut = self.goal(restored, index, point).cut;
+            cut.is_some_and(|cut| cut.start < cut.end && cut.start < extent.offsets.start)
+        };
+        &*restored.topic.name == SHARE_STATE_TOPIC
+            && restored.extents.iter().enumerate().any(is_pruned)
     }
 
     /// Completes the topic's partitions.
