@@ -7,11 +7,9 @@ Writes cluster-NAME.expected.json.gz and cluster-NAME.tar.gz, which holds
 """
 
 import argparse
-import gzip
 import json
 import shutil
 import subprocess
-import tarfile
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -32,8 +30,8 @@ from confluent_kafka.admin import (
 import kit
 import wire
 from cluster import USERS, Cluster, Json, Node, Writer, guards, http, logins, registry, until
-from kit import HERE, PROGRAMS, WELLHEAD
-from make_data import nobodys
+from kit import PROGRAMS, WELLHEAD
+from make_data import store_fixture
 from make_topics import PAST_MS, Row, configure, create, make_groups, make_shapes, send, wait
 from wire import FAR_MS
 
@@ -248,12 +246,8 @@ def main() -> None:
         clean, killed = make_clean(WELLHEAD, root), make_killed(WELLHEAD, root)
         for log in root.glob("*/node-*.log"):
             log.unlink()
-        with tarfile.open(HERE / f"cluster-{a.name}.tar.gz", "w:gz") as tar:
-            for part in sorted(root.iterdir()):
-                tar.add(part, part.name, filter=nobodys)
-    text = json.dumps({"version": version, "clean": clean, "killed": killed}, ensure_ascii=False)
-    packed = gzip.compress(text.encode(), mtime=0)
-    (HERE / f"cluster-{a.name}.expected.json.gz").write_bytes(packed)
+        expected = {"version": version, "clean": clean, "killed": killed}
+        store_fixture(f"cluster-{a.name}", sorted(root.iterdir()), expected)
 
 
 if __name__ == "__main__":

@@ -5,10 +5,7 @@ PostgreSQL's dialect, a pipeline, a view that has lost a value, typed events and
 topics are tiered, so each bucket has a restore point.
 """
 
-import gzip
-import json
 import sys
-import tarfile
 import tempfile
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
@@ -20,8 +17,8 @@ from confluent_kafka import OFFSET_END, TopicPartition
 import kit
 import make_tiered
 from cluster import Json
-from kit import HERE, PROGRAMS, WELLHEAD
-from make_data import nobodys
+from kit import PROGRAMS, WELLHEAD
+from make_data import store_fixture
 from make_features import KINDS, Deployment
 from make_pipelines import catch_up
 from make_topics import wait
@@ -83,11 +80,7 @@ def main(name: str) -> None:
                 expected[kind] = populate(d)
         for log in [root / "node/data.log", *root.glob("cluster/data/node-*.log")]:
             log.unlink()
-        with tarfile.open(HERE / f"connections-{name}.tar.gz", "w:gz") as tar:
-            for kind in KINDS:
-                tar.add(root / kind, kind, filter=nobodys)
-    packed = gzip.compress(json.dumps(expected, indent=1).encode(), mtime=0)
-    (HERE / f"connections-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"connections-{name}", [root / kind for kind in KINDS], expected)
 
 
 if __name__ == "__main__":

@@ -124,17 +124,22 @@ def nobodys(file: tarfile.TarInfo) -> tarfile.TarInfo:
     return file
 
 
+def store_fixture(name: str, folders: list[Path], expected: object) -> None:
+    """Packs the folders, and beside them what a client could read of them."""
+    with tarfile.open(HERE / f"{name}.tar.gz", "w:gz") as tar:
+        for folder in folders:
+            tar.add(folder, folder.name, filter=nobodys)
+
+    text = json.dumps(expected, ensure_ascii=False, indent=1) + "\n"
+    (HERE / f"{name}.expected.json.gz").write_bytes(gzip.compress(text.encode(), mtime=0))
+
+
 def main(name: str) -> None:
     version = subprocess.check_output([WELLHEAD, "--version"], text=True).strip()
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         expected = {"version": version, "clean": make_clean(root), "killed": make_killed(root)}
-        with tarfile.open(HERE / f"data-{name}.tar.gz", "w:gz") as tar:
-            for part in sorted(p for p in root.iterdir() if p.is_dir()):
-                tar.add(part, part.name, filter=nobodys)
-    text = json.dumps(expected, ensure_ascii=False, indent=1) + "\n"
-    packed = gzip.compress(text.encode(), mtime=0)
-    (HERE / f"data-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"data-{name}", sorted(p for p in root.iterdir() if p.is_dir()), expected)
 
 
 if __name__ == "__main__":

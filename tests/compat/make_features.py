@@ -4,10 +4,8 @@ The fixture has everything that raises the data format to 3 or 4, on a single no
 Each is populated, restarted gracefully, given more work and then killed.
 """
 
-import gzip
 import json
 import sys
-import tarfile
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,8 +18,8 @@ from confluent_kafka.admin import AdminClient
 
 import kit
 from cluster import Cluster, Json
-from kit import HERE, PROGRAMS, WELLHEAD, Server
-from make_data import nobodys
+from kit import PROGRAMS, WELLHEAD, Server
+from make_data import store_fixture
 from make_topics import create, send, until, wait
 from wire import FAR_MS, PATIENCE_S
 
@@ -238,11 +236,7 @@ def main(name: str) -> None:
             clients.clear()
         for log in [root / "node/data.log", *root.glob("cluster/data/node-*.log")]:
             log.unlink()
-        with tarfile.open(HERE / f"features-{name}.tar.gz", "w:gz") as tar:
-            for kind in KINDS:
-                tar.add(root / kind, kind, filter=nobodys)
-    packed = gzip.compress(json.dumps(expected, indent=1).encode(), mtime=0)
-    (HERE / f"features-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"features-{name}", [root / kind for kind in KINDS], expected)
 
 
 if __name__ == "__main__":

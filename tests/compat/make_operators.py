@@ -5,13 +5,11 @@ spilled. Their spill files are temporary, but they also store a temporal join's 
 segments, and the position in a partly written window.
 """
 
-import gzip
 import json
 import os
 import re
 import shutil
 import sys
-import tarfile
 import tempfile
 import threading
 from collections.abc import Iterable, Iterator
@@ -25,8 +23,8 @@ from confluent_kafka import OFFSET_END, TopicPartition
 import kit
 import wire
 from cluster import Json
-from kit import HERE, PROGRAMS, WELLHEAD, Server
-from make_data import nobodys
+from kit import PROGRAMS, WELLHEAD, Server
+from make_data import store_fixture
 from make_features import PROPERTIES, Deployment
 from make_pipelines import FIRST_MS, catch_up
 from make_topics import send, until, wait
@@ -175,10 +173,7 @@ def main(name: str) -> None:
         with start(data) as (d, server, webhook):
             populate(d, server, webhook)
         expected |= inspect(data) | {"refused": list(webhook.refused.items())}
-        with tarfile.open(HERE / f"operators-{name}.tar.gz", "w:gz") as tar:
-            tar.add(data, "data", filter=nobodys)
-    packed = gzip.compress(json.dumps(expected, indent=1).encode(), mtime=0)
-    (HERE / f"operators-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"operators-{name}", [data], expected)
 
 
 if __name__ == "__main__":

@@ -5,10 +5,7 @@ chain of stored queries, a table with history, a dead letter, a topic schema and
 Both are killed.
 """
 
-import gzip
-import json
 import sys
-import tarfile
 import tempfile
 from pathlib import Path
 
@@ -17,8 +14,8 @@ from confluent_kafka import OFFSET_END, TopicPartition
 
 import kit
 from cluster import Json
-from kit import HERE, PROGRAMS, WELLHEAD
-from make_data import nobodys
+from kit import PROGRAMS, WELLHEAD
+from make_data import store_fixture
 from make_features import KINDS, Deployment, start
 from make_topics import create, until, wait
 from wire import PATIENCE_S
@@ -85,11 +82,7 @@ def main(name: str) -> None:
                 expected[kind] = populate(d)
         for log in [root / "node/data.log", *root.glob("cluster/data/node-*.log")]:
             log.unlink()
-        with tarfile.open(HERE / f"pipelines-{name}.tar.gz", "w:gz") as tar:
-            for kind in KINDS:
-                tar.add(root / kind, kind, filter=nobodys)
-    packed = gzip.compress(json.dumps(expected, indent=1).encode(), mtime=0)
-    (HERE / f"pipelines-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"pipelines-{name}", [root / kind for kind in KINDS], expected)
 
 
 if __name__ == "__main__":

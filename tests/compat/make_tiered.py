@@ -4,10 +4,7 @@ The fixture has a single node (data format 5) and a cluster (6), each with its b
 The buckets have every kind of object: chunks, pages, key tables, manifests and metadata snapshots.
 """
 
-import gzip
-import json
 import sys
-import tarfile
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,8 +15,8 @@ from confluent_kafka import Producer, TopicPartition
 
 import kit
 from cluster import Cluster, Json
-from kit import HERE, WELLHEAD, Server
-from make_data import nobodys
+from kit import WELLHEAD, Server
+from make_data import store_fixture
 from make_features import KINDS, PROPERTIES, Deployment
 from make_topics import create, send, until, wait
 from wire import PATIENCE_S
@@ -126,11 +123,7 @@ def main(name: str) -> None:
                 expected[kind] = populate(d, data)
         for log in [root / "node/data.log", *root.glob("cluster/data/node-*.log")]:
             log.unlink()
-        with tarfile.open(HERE / f"tiered-{name}.tar.gz", "w:gz") as tar:
-            for kind in KINDS:
-                tar.add(root / kind, kind, filter=nobodys)
-    packed = gzip.compress(json.dumps(expected, indent=1).encode(), mtime=0)
-    (HERE / f"tiered-{name}.expected.json.gz").write_bytes(packed)
+        store_fixture(f"tiered-{name}", [root / kind for kind in KINDS], expected)
 
 
 if __name__ == "__main__":
