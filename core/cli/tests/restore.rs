@@ -328,8 +328,9 @@ fn a_queue_keeps_its_state_at_the_point_after_pruning_or_the_plan_says_otherwise
 
     let target = world.serve("target", &[]);
     let plan = target.run("--json cluster restore");
-    let point_ms = serde_json::from_str::<Value>(&plan).unwrap()["point_ms"].as_i64().unwrap();
     assert!(!plan.contains("repeat finished jobs"), "{plan}");
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    let (cluster, point_ms) = (plan["cluster"].as_str().unwrap(), &plan["restore_point_ms"]);
     target.run("cluster restore --execute");
     assert_eq!(target.run(&format!("consume t -G {group} --share -c 1 -f %o")), "2");
 
@@ -337,8 +338,7 @@ fn a_queue_keeps_its_state_at_the_point_after_pruning_or_the_plan_says_otherwise
     holder.commit_transaction(WAIT).unwrap();
     drop(holder);
     source.stop();
-    let cluster = &serde_json::from_str::<Value>(&plan).unwrap()["cluster"];
-    let restore = format!("cluster restore --cluster {}", cluster.as_str().unwrap());
+    let restore = format!("cluster restore --cluster {cluster}");
     let plan = world.embedded("third", &format!("{restore} --until {point_ms}")).unwrap();
     assert!(plan.contains("has been pruned since the restore point"), "{plan}");
     let plan = world.embedded("third", &restore).unwrap();
