@@ -93,7 +93,7 @@ pub(crate) fn put_origin(out: &mut Vec<u8>, chunk: &Chunk) {
 /// The origin without its offsets.
 pub(crate) fn take_origin(from: &mut &[u8]) -> Result<Option<Origin>> {
     let topic = String::from_utf8_lossy(take_bytes(from)?);
-    let partition = (take_len(from)? as i32).wrapping_sub(1);
+    let partition = i32::try_from(take_len(from)?).map_err(|_| corrupt_row())? - 1;
     let offsets = Vec::new().into();
     Ok((!topic.is_empty()).then(|| Origin { topic: topic.into(), partition, offsets }))
 }

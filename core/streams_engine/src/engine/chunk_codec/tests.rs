@@ -111,6 +111,19 @@ fn the_layout_is_the_documented_one() {
 }
 
 #[test]
+fn a_partition_number_beyond_32_bits_is_an_error() {
+    let partition = |stored: usize| {
+        let mut bytes = vec![1, b't'];
+        put_len(&mut bytes, stored);
+        take_origin(&mut &bytes[..]).map(|origin| origin.unwrap().partition).map_err(|e| e.code)
+    };
+    assert_eq!(partition(0), Ok(-1));
+    assert_eq!(partition((1 << 31) - 1), Ok(i32::MAX - 1));
+    assert_eq!(partition(1 << 31), Err(Code::BAD_MSG));
+    assert_eq!(partition(0x8fff_fef9), Err(Code::BAD_MSG));
+}
+
+#[test]
 fn damaged_bytes_are_an_error_or_another_chunk() {
     let mut rng = Rng::seeded(1);
     for _ in 0..40 {
