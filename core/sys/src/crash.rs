@@ -104,7 +104,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for (name, signal) in [("exit", None), ("abort", Some(libc::SIGABRT))] {
             let path = directory.path().join(name);
-            let mut child = Command::new(std::env::current_exe().unwrap());
+            let mut child = Command::new("env");
+            child.args(std::env::var_os("WELLHEAD_TEST_RUNNER")); // the emulator, if there is one
+            child.arg(std::env::current_exe().unwrap());
             child.arg("only_a_crash_creates_the_file").env("CRASH_FILE", &path);
             assert_eq!(child.output().unwrap().status.signal(), signal);
             assert_eq!(path.exists(), signal.is_some());
