@@ -195,7 +195,7 @@ impl Work {
             Work::SharePruning => {
                 // Pruning passes over the shards that are still loading.
                 node.shares.coordinator.runtime.for_each(|_, _| ()).await;
-                node.shares.coordinator.prune(&node.tier).await;
+                node.shares.prune().await;
             }
         }
     }

@@ -10,6 +10,7 @@ use crate::cluster::Membership;
 use crate::coordinator::share::ShareCoordinator;
 use crate::partition::Partition;
 use crate::tier::Tier;
+use futures_core::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,9 +60,18 @@ impl ShareManager {
                 let Some(this) = this.upgrade() else { return };
                 this.leaders.lock().retain(|_, leader| leader.is_open());
                 while this.drivers.lock().try_join_next().is_some() {}
-                this.coordinator.prune(&this.tier).await;
+                this.prune().await;
             }
         })
+    }
+
+    /// Shortens the state topic. A pending restore point may end before the new snapshots, so the
+    /// records stay until it has them.
+    pub async fn prune(&self) {
+        let may_delete = |partition: Arc<Partition>| -> BoxFuture<'_, bool> {
+            Box::pin(async move { self.tier.wait_for_cut(&partition).await.is_ok() })
+        };
+        self.coordinator.prune(&may_delete).await;
     }
 
     pub async fn stop(&self) {

@@ -10,7 +10,7 @@ use super::runtime::{
 };
 use crate::cluster::Membership;
 use crate::inter_broker::links::Lane;
-use crate::tier::Tier;
+use crate::partition::Partition;
 use futures_core::future::BoxFuture;
 use machine::{Responder, ShareMachine};
 use std::sync::Arc;
@@ -27,6 +27,7 @@ const LANES: i32 = 4;
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 
 type StateResult = CoordinatorResult<ShareState>;
+type MayDelete<'a> = &'a (dyn Fn(Arc<Partition>) -> BoxFuture<'a, bool> + Sync);
 
 pub(crate) struct ShareCoordinator {
     pub runtime: Arc<CoordinatorRuntime<ShareMachine>>,
@@ -83,7 +84,8 @@ impl ShareCoordinator {
     }
 
     /// Deletes the state of deleted topics, and the records that a new checkpoint makes obsolete.
-    pub async fn prune(&self, tier: &Tier) {
+    /// `may_delete` decides, after the checkpoint, whether its partition's records can go.
+    pub async fn prune(&self, may_delete: MayDelete<'_>) {
         for shard in self.runtime.all() {
             for key in shard.inspect(|machine| machine.keys().cloned().collect::<Vec<_>>()) {
                 if self.membership.local.metadata.image().topic_by_id(key.topic).is_none() {
@@ -91,7 +93,7 @@ impl ShareCoordinator {
                 }
             }
             if shard.inspect(ShareMachine::needs_checkpoint)
-                && let Err(code) = self.checkpoint(&shard, tier).await
+                && let Err(code) = self.checkpoint(&shard, may_delete).await
             {
                 let partition = shard.partition.log.partition();
                 tracing::warn!("cannot prune {SHARE_STATE_TOPIC}-{partition}: {code}");
@@ -99,16 +101,19 @@ impl ShareCoordinator {
         }
     }
 
-    async fn checkpoint(&self, shard: &Shard<ShareMachine>, tier: &Tier) -> CoordinatorResult<()> {
+    async fn checkpoint(
+        &self,
+        shard: &Shard<ShareMachine>,
+        may_delete: MayDelete<'_>,
+    ) -> CoordinatorResult<()> {
         let log = shard.partition.log.clone();
         let obsolete_below = log.log_end_offset();
         let (operation, reply) = self.operation(ShareMachine::checkpoint);
         shard.submit(operation);
         reply.await?;
 
-        // A pending restore point may end before the snapshots. The next checkpoint deletes more.
-        if tier.wait_for_cut(&shard.partition).await.is_err() {
-            return Ok(());
+        if !may_delete(shard.partition.clone()).await {
+            return Ok(()); // the next checkpoint deletes them
         }
         let deleted =
             self.membership.local.spawn_blocking(move || log.delete_records(obsolete_below));
