@@ -76,7 +76,10 @@ thread_local! {
 
 /// Marks the records that a flush waits for: all that were sent before it.
 #[pyclass(frozen)]
-struct Flush(Mark);
+struct Flush {
+    mark: Mark,
+    _guard: Box<dyn Send + Sync>,
+}
 
 #[pyclass(name = "_Producer", module = "wellhead._wellhead", subclass, frozen)]
 pub struct Producer {
@@ -167,6 +170,14 @@ impl Producer {
             .sum()
     }
 
+    /// Frees the callbacks and payloads of the records that succeeded without a report.
+    fn release_unreported(&self, inner: &Inner) {
+        for token in inner.engine.get().take_unreported_tokens().unwrap_or_default() {
+            let slot = lock(&self.slab).take(token);
+            drop(slot); // outside the lock: a destructor may call back
+        }
+    }
+
     fn fetch(&self, reports: Vec<DeliveryReport>) {
         if !reports.is_empty() {
             lock(&self.waiting).extend(reports.into_iter().map(|r| (Arc::new(r), 0)));
@@ -234,6 +245,7 @@ impl Producer {
                 if !inner.reports.swap(true, Ordering::Relaxed) {
                     inner.engine.get().set_reports(true);
                 }
+                self.release_unreported(inner);
                 lock(&self.slab).put(PendingDelivery {
                     callback,
                     topic: topic.clone().unbind(),
@@ -472,9 +484,22 @@ impl Producer {
     #[pyo3(signature = (begun = None))]
     fn _flush_now(&self, py: Python<'_>, begun: Option<Py<Flush>>) -> PyResult<(Py<Flush>, usize)> {
         let inner = self.inner()?;
-        let begun = begun.map_or_else(|| Py::new(py, Flush(inner.engine.get().mark())), Ok)?;
-        let left = self.flush_step(py, inner, begun.get().0, Duration::ZERO)?;
+        let engine = inner.engine.get();
+        let begin = || Flush { mark: engine.mark(), _guard: Box::new(engine.begin_flush()) };
+        let begun = begun.map_or_else(|| Py::new(py, begin()), Ok)?;
+
+        let mark = begun.get().mark;
+        let mut left = self.flush_step(py, inner, mark, Duration::ZERO)?;
+        // The step may have taken the last reports after it counted, and no event would follow.
+        if left > 0 && engine.flush_to(mark, Duration::ZERO) == 0 {
+            left = self.flush_step(py, inner, mark, Duration::ZERO)?;
+        }
         Ok((begun, left))
+    }
+
+    /// Overrides delivery.report.only.error. Returns whether it was set.
+    fn _report_successes(&self) -> PyResult<bool> {
+        Ok(self.inner()?.engine.get().report_successes())
     }
 
     /// Discards queued records and, with `in_flight`, unacknowledged ones. Their delivery reports

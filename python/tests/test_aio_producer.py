@@ -1,6 +1,7 @@
 """One `AsyncProducer` among others: callbacks that raise, several event loops, thousands that wait for room, and a broker that is away."""
 
 import asyncio
+import select
 import threading
 
 import pytest
@@ -191,6 +192,67 @@ def test_flush_does_not_wait_for_what_others_send_meanwhile(broker, topic):
         ends = True
         await asyncio.gather(*busy)
         await asyncio.gather(p.flush(), p.close())
+
+    asyncio.run(main())
+
+
+def test_flush_ends_if_its_own_step_has_served_the_last_report():
+    async def main():
+        p = AsyncProducer({"bootstrap.servers": NOWHERE})
+
+        def fail_the_other(_error, _message):
+            p._producer.purge()
+            assert p._producer.poll(60) == 1
+
+        first = p.produce_nowait("t", b"1", on_delivery=fail_the_other)
+        p._producer.purge()
+        assert select.select([p._producer._event_fd()], [], [], 60)[0]
+        second = p.produce_nowait("t", b"2")
+
+        # One step of the coroutine must end it, because no report is left to wake it.
+        with pytest.raises(StopIteration) as end:
+            p.flush().send(None)
+        assert end.value.value == 0
+        for future in (first, second):
+            assert future.exception().args[0].code() == KafkaError._PURGE_QUEUE
+        await p.close()
+
+    asyncio.run(main())
+
+
+def test_flush_does_not_wait_for_the_linger(broker, topic):
+    async def main():
+        conf = {"bootstrap.servers": broker.bootstrap_servers, "linger.ms": 200_000}
+        async with AsyncProducer(conf) as p:
+            for offset in range(10):
+                delivery = await p.produce(topic, b"x", partition=0)
+                await asyncio.sleep(0.01)  # the batch lingers, and the producer's thread sleeps
+                assert await p.flush(60) == 0
+                assert delivery.result().offset() == offset
+
+    asyncio.run(main())
+
+
+def test_reports_of_errors_only_still_resolve_the_futures(broker, topic):
+    errors = []
+
+    def on_delivery(error, _message):
+        errors.append(error)
+
+    async def main():
+        conf = {"bootstrap.servers": broker.bootstrap_servers, "delivery.report.only.error": True}
+        async with AsyncProducer(conf) as p:
+            sent = p.send(topic, b"x", partition=0, on_delivery=on_delivery)
+            assert (await asyncio.wait_for(sent, 60)).offset() == 0
+            assert errors == []
+
+        async with AsyncProducer({**conf, "bootstrap.servers": NOWHERE}) as p:
+            failed = await p.produce(topic, b"x", on_delivery=on_delivery)
+            await p.purge()
+            with pytest.raises(KafkaException) as raised:
+                await asyncio.wait_for(failed, 60)
+            assert raised.value.args[0].code() == KafkaError._PURGE_QUEUE
+            assert [error.code() for error in errors] == [KafkaError._PURGE_QUEUE]
 
     asyncio.run(main())
 

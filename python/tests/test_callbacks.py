@@ -2,6 +2,7 @@
 
 import threading
 import time
+import weakref
 
 import pytest
 from conftest import NOWHERE
@@ -194,3 +195,22 @@ def test_an_error_cb_of_a_producer_that_raises_comes_out_of_poll():
     with pytest.raises(Boom):
         until(lambda: False, lambda: p.poll(0.1))
     assert p.flush(0.1) == 0 and p.close()
+
+
+def test_a_delivered_record_without_a_report_is_not_kept(broker, topic):
+    conf = {"bootstrap.servers": broker.bootstrap_servers, "delivery.report.only.error": True}
+    reports, callbacks = [], weakref.WeakSet()
+
+    def new_callback():
+        def callback(error, _message):
+            reports.append(error)
+
+        callbacks.add(callback)
+        return callback
+
+    with Producer(conf) as p:
+        for _ in range(10):
+            p.produce(topic, b"x", on_delivery=new_callback())
+            assert len(callbacks) == 1
+            assert p.flush(60) == 0
+    assert reports == []

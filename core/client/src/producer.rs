@@ -116,6 +116,17 @@ pub struct DeliveryReport {
 #[derive(Clone, Copy, Debug)]
 pub struct Mark(i64);
 
+/// Sends batches without lingering, and tracks which records are settled, until it is dropped.
+struct FlushGuard(Weak<ProducerCore>);
+
+impl Drop for FlushGuard {
+    fn drop(&mut self) {
+        if let Some(core) = self.0.upgrade() {
+            core.flushing.fetch_sub(1, Ordering::AcqRel);
+        }
+    }
+}
+
 /// Writes records to topics. Clones share one client.
 ///
 /// Call [`Self::flush`] or [`Self::close`] before exiting. A dropped producer keeps delivering for
@@ -447,15 +458,32 @@ impl Producer {
         }
         let mut left = core.reports.outstanding();
         if left > 0 {
-            core.flushing.fetch_add(1, Ordering::AcqRel);
-            core.notify.notify_one();
+            let _flush = self.begin_flush();
             left = core.reports.wait_settled(mark.0, timeout);
-            core.flushing.fetch_sub(1, Ordering::AcqRel);
         }
         if left == 0 {
             core.reports.flushed();
         }
         left
+    }
+    /// Ignores `linger.ms` until the result is dropped, for a flush whose steps do not wait.
+    #[doc(hidden)]
+    pub fn begin_flush(&self) -> impl Send + Sync + use<> {
+        let core = &self.0.core;
+        core.flushing.fetch_add(1, Ordering::AcqRel);
+        core.notify.notify_one();
+        FlushGuard(Arc::downgrade(core))
+    }
+    /// Overrides `delivery.report.only.error`. Returns whether it was set.
+    #[doc(hidden)]
+    pub fn report_successes(&self) -> bool {
+        self.0.core.reports.report_successes()
+    }
+    /// The nonzero tokens whose reports `delivery.report.only.error` has dropped since the last
+    /// call, or `None` without that property. The first call starts their collection.
+    #[doc(hidden)]
+    pub fn take_unreported_tokens(&self) -> Option<Vec<u64>> {
+        self.0.core.reports.take_unreported_tokens()
     }
     /// For the async wrapper.
     pub(crate) fn reports(&self) -> &ReportQueue {

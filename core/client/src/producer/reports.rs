@@ -26,7 +26,9 @@ pub(crate) struct ReportQueue {
     /// A send failed with `QUEUE_FULL`. `flushed` is set by a flush after that.
     refused: AtomicBool,
     flushed: AtomicBool,
-    only_errors: bool,
+    only_errors: AtomicBool,
+    /// The tokens of the successes that `only_errors` has dropped, if somebody takes them.
+    unreported: Mutex<Option<Vec<u64>>>,
     records_max: usize,
     bytes_max: usize,
     /// Records queued or in flight.
@@ -72,7 +74,8 @@ impl ReportQueue {
             polled: AtomicBool::new(false),
             refused: AtomicBool::new(false),
             flushed: AtomicBool::new(false),
-            only_errors,
+            only_errors: AtomicBool::new(only_errors),
+            unreported: Mutex::default(),
             records_max,
             bytes_max,
             outstanding: AtomicUsize::new(0),
@@ -196,7 +199,11 @@ impl ReportQueue {
             for (r, queued) in reports {
                 ended += r.tokens.len();
                 bytes += queued;
-                if wanted && !(self.only_errors && r.error.is_none()) {
+                if r.error.is_none() && self.only_errors.load(Ordering::Relaxed) {
+                    if let Some(unreported) = &mut *self.unreported.lock() {
+                        unreported.extend(r.tokens.iter().filter(|token| **token != 0));
+                    }
+                } else if wanted {
                     self.waiting.fetch_add(r.tokens.len(), Ordering::Relaxed);
                     queue.push_back(r);
                 }
@@ -267,6 +274,13 @@ impl ReportQueue {
             self.mark_polled();
         }
         self.wanted.store(wanted, Ordering::Relaxed);
+    }
+    pub fn report_successes(&self) -> bool {
+        self.only_errors.swap(false, Ordering::Relaxed)
+    }
+    pub fn take_unreported_tokens(&self) -> Option<Vec<u64>> {
+        let take = || self.unreported.lock().replace(Vec::new()).unwrap_or_default();
+        self.only_errors.load(Ordering::Relaxed).then(take)
     }
     pub fn outstanding(&self) -> usize {
         self.outstanding.load(Ordering::SeqCst)

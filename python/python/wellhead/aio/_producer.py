@@ -45,6 +45,8 @@ class AsyncProducer:
         #: One entry for each `produce()` that is waiting for queue space.
         self._blocked: list[None] = []
         self._transactional = self._producer._transaction_timeout() > 0
+        #: Futures need every report, so delivery.report.only.error applies only to `on_delivery`.
+        self._only_errors = self._producer._report_successes()
 
     def produce_nowait(
         self,
@@ -139,7 +141,7 @@ class AsyncProducer:
         elif in_loop(here.loop, self._delivered, here, future, on_delivery, error, message):
             return
         # Else its loop has ended, and the callback is all that is left.
-        if on_delivery is not None:
+        if on_delivery is not None and (error is not None or not self._only_errors):
             try:
                 self._producer.tasks.spawn(on_delivery(error, message), "on_delivery")
             except Exception as e:  # noqa: B902 - it concerns this record alone
