@@ -279,9 +279,13 @@ impl PartitionLog {
         let mut log = self.log()?;
         let end = log.write_durable_snapshot(&self.syncer)?;
         drop(log);
+        self.rely_on_snapshot(end)
+    }
+
+    fn rely_on_snapshot(&self, offset: i64) -> Result<(), LogError> {
         // The snapshot would be discarded if a power failure left a shorter log.
-        self.flush_to(end)?;
-        self.log()?.rely_on_snapshot(end);
+        self.flush_to(offset)?;
+        self.log()?.rely_on_snapshot(offset);
         Ok(())
     }
 

@@ -347,7 +347,18 @@ impl PartitionLog {
             && let Err(e) = self.take_durable_snapshot()
         {
             tracing::warn!("cannot write the producer snapshot of {}: {e}", self.path().display());
+            if e.is_full()
+                && let Err(e) = self.rely_on_newest_snapshot()
+            {
+                tracing::warn!("{e}");
+            }
         }
+    }
+
+    /// The snapshot of the last roll covers the sealed segments, but is not synced.
+    fn rely_on_newest_snapshot(&self) -> Result<(), LogError> {
+        let synced = self.log()?.sync_newest_snapshot(&self.folder)?;
+        synced.map_or(Ok(()), |offset| self.rely_on_snapshot(offset))
     }
 
     /// Deletes the first `count` segments, removing their files after the lock is released. Failed

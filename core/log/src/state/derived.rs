@@ -2,6 +2,7 @@
 //! checkpoint and indexes.
 
 use super::LogState;
+use super::load_producers::read_snapshot;
 use crate::checkpoint as names;
 use crate::error::LogError;
 use crate::files::replace;
@@ -9,6 +10,7 @@ use crate::partition_dir::PartitionDir;
 use crate::producers::TxnIndexChecksums;
 use crate::segment::file_name;
 use crate::sync::Syncer;
+use wellhead_base::env::OpenMode;
 
 impl LogState {
     /// Encodes the current producer state, with the checksums of the transaction indexes.
@@ -71,6 +73,21 @@ impl LogState {
             self.snapshots.push(end);
         }
         Ok(end)
+    }
+    /// Syncs the newest intact snapshot, which needs no space, and returns its offset.
+    pub(crate) fn sync_newest_snapshot(&self, p: &PartitionDir) -> Result<Option<i64>, LogError> {
+        let disk = &*p.store.disk;
+        for &offset in self.snapshots.iter().rev() {
+            if read_snapshot(p, offset)?.is_some() {
+                let path = p.path().join(file_name(offset, "snapshot"));
+                disk.open(&path, OpenMode::ReadWrite)
+                    .and_then(|file| file.sync_data())
+                    .and_then(|()| disk.sync_dir(p.path()))
+                    .map_err(|e| LogError::io("syncing", &path, e))?;
+                return Ok(Some(offset));
+            }
+        }
+        Ok(None)
     }
     /// The log is durable up to the snapshot at `offset`, which stays until there is a newer such
     /// one.

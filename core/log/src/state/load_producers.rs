@@ -30,13 +30,10 @@ pub(super) fn load_producers(
     let (mut at, mut producers) = (0, ProducerStateManager::default());
     let mut checksums = TxnIndexChecksums::new();
     for &offset in log.snapshots.iter().rev() {
-        let path = p.path().join(file_name(offset, "snapshot"));
-        let bytes = read_derived(disk, &path, SNAPSHOT_BYTES_MAX)?;
-        if let Some(found) = bytes.as_deref().and_then(ProducerStateManager::from_snapshot) {
+        if let Some(found) = read_snapshot(p, offset)? {
             (at, (producers, checksums)) = (offset, found);
             break;
         }
-        tracing::warn!("{} is damaged and ignored", path.display());
     }
 
     let in_files =
@@ -86,6 +83,20 @@ pub(super) fn load_producers(
     log.producers =
         if bugs::on(Bug::ProducersForgotten) { ProducerStateManager::default() } else { producers };
     Ok(())
+}
+
+/// None, after a warning, if the snapshot at `offset` is damaged.
+pub(super) fn read_snapshot(
+    p: &PartitionDir,
+    offset: i64,
+) -> Result<Option<(ProducerStateManager, TxnIndexChecksums)>, LogError> {
+    let path = p.path().join(file_name(offset, "snapshot"));
+    let bytes = read_derived(&*p.store.disk, &path, SNAPSHOT_BYTES_MAX)?;
+    let found = bytes.as_deref().and_then(ProducerStateManager::from_snapshot);
+    if found.is_none() {
+        tracing::warn!("{} is damaged and ignored", path.display());
+    }
+    Ok(found)
 }
 
 /// Whether the segments have exactly the aborted transactions that a snapshot recorded.

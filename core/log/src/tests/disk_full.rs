@@ -144,6 +144,47 @@ fn a_follower_without_a_reserve_frees_what_its_leader_has_deleted() {
     assert_eq!(p.size_bytes(), 0);
 }
 
+#[test]
+fn a_producer_keeps_its_sequence_if_its_segments_go_without_space_for_a_snapshot() {
+    let send = |p: &PartitionLog, base_sequence| {
+        let options = BuilderOptions {
+            producer_id: 1,
+            producer_epoch: 0,
+            base_sequence,
+            ..Default::default()
+        };
+        let batch = batch_of(options, NOW, &[(None, Some(&"x".repeat(800)))]);
+        append(p, batch, AppendOrigin::Client)
+    };
+    let config = || LogConfig { segment_bytes: 1_000, ..LogConfig::default() };
+    for seed in 0..20 {
+        let sim = SimDisk::new();
+        let options =
+            LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..Default::default() };
+        let f = Fixture::on(sim.disk(), "/data".into(), options, None);
+        let dir = f.open();
+        let p = log(&dir, config());
+        for sequence in 0..4 {
+            send(&p, sequence).unwrap();
+            if sequence == 1 {
+                p.delete_records(1).unwrap(); // syncs a snapshot, which then becomes outdated
+            }
+        }
+        append(&p, batch(&[&"x".repeat(800)]), AppendOrigin::Client).unwrap();
+
+        sim.set_chaos(Chaos { capacity: Some(sim.bytes()), ..Chaos::default() }, 0);
+        PartitionLog::raise_starts(&[(&p, 4)]).remove(0).unwrap();
+        p.flush().unwrap();
+        sim.power_cut(seed);
+        drop((p, dir));
+
+        let dir = f.open();
+        let p = log(&dir, config());
+        assert_eq!((send(&p, 3), p.log_end_offset()), (Ok(()), 5), "a retry; seed {seed}");
+        assert_eq!((send(&p, 4), p.log_end_offset()), (Ok(()), 6), "seed {seed}");
+    }
+}
+
 /// A replica's full disk. Its only segment has two large records below the log start, an aborted
 /// transaction from offset 2 to 3, and two records above the high watermark.
 fn pinned_segment(tail_bytes: usize) -> (SimDisk, Fixture, LogDir, Arc<PartitionLog>) {
