@@ -8,7 +8,6 @@ import os
 import re
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -21,6 +20,7 @@ from urllib.parse import quote
 import pyarrow as pa
 import pyarrow.parquet as pq
 from conftest import need, until
+from jvm import free_port
 from nodes import Nodes
 
 Row = dict[str, Any]
@@ -33,11 +33,6 @@ def eventually(observe: Callable[[], object], expected: object) -> None:
     while (actual := observe()) != expected:
         assert time.monotonic() < deadline, f"expected {expected}\nbut found {actual}"
         time.sleep(0.2)
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
 
 
 def self_signed(key: Path, certificate: Path) -> None:

@@ -9,7 +9,8 @@ import pytest
 import wellhead
 from confluent_kafka import Producer
 from conftest import until
-from sink_targets import eventually, free_port
+from jvm import free_port
+from sink_targets import eventually
 from test_tiered_copies import WAIT_S, Node, Site
 
 DEFAULT_INTERVAL = "wellhead.tier.interval.ms=600000"

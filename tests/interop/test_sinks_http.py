@@ -18,8 +18,9 @@ from urllib.request import urlopen
 
 import pytest
 from conftest import WELLHEAD
+from jvm import free_port
 from sink_node import SinkNode
-from sink_targets import PASSWORD, connection, eventually, free_port, parquet_rows, self_signed
+from sink_targets import PASSWORD, connection, eventually, parquet_rows, self_signed
 from standardwebhooks import Webhook
 
 SECRETS = [f"whsec_{base64.b64encode(bytes([n]) * 32).decode()}" for n in (1, 2)]
