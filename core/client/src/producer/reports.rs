@@ -27,7 +27,7 @@ pub(crate) struct ReportQueue {
     refused: AtomicBool,
     flushed: AtomicBool,
     only_errors: AtomicBool,
-    /// The tokens of the successes that `only_errors` has dropped, if somebody takes them.
+    /// The tokens of the successes that `only_errors` has dropped. None until first requested.
     unreported: Mutex<Option<Vec<u64>>>,
     records_max: usize,
     bytes_max: usize,
