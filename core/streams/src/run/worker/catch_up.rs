@@ -38,7 +38,8 @@ impl Worker {
         }
 
         let ready = r.catch_ups.take_ready(&r.active.engine);
-        if ready.is_empty() {
+        if ready.is_empty() || r.inputs.delays_commit(&r.active.engine, self.cx.clock.mono_ms()) {
+            r.catch_ups.put_back(ready);
             return Ok(());
         }
 

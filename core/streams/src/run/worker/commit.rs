@@ -29,13 +29,15 @@ impl Worker {
         }
         let now = self.cx.clock.mono_ms();
         let since = now - r.commits.started_ms();
-        if r.commits.is_snapshot_due(&self.cx, now) && r.active.dirty {
+        let is_snapshot_due = r.commits.is_snapshot_due(&self.cx, now);
+        let is_due = r.active.dirty
+            && (is_snapshot_due || since >= self.commit_interval_ms(r))
+            && !r.inputs.delays_commit(&r.active.engine, now);
+        if is_due && is_snapshot_due {
             r.drops.log(&self.cx, &r.active, false);
             self.commit_and_snapshot(r)?;
         } else if is_full
-            || (r.active.dirty
-                && since >= self.commit_interval_ms(r)
-                && !r.inputs.delays_commit(&r.active.engine, now))
+            || is_due
             || ((since >= EXCHANGE_COMMIT_MS || r.active.engine.has_full_sender())
                 && r.active.engine.has_pending_markers())
         {
