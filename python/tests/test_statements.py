@@ -45,7 +45,14 @@ PROCESS_SEEDS = [
     31130,  # EMIT FINAL in idle partitions, without a repartition
     FIRST_SEED + 4,  # a window Top-N
 ]
-COMMIT_SEEDS = seeds("WELLHEAD_COMMIT_SEEDS", [*range(14), *range(FIRST_SEED, FIRST_SEED + 8)])
+COMMIT_SEEDS = seeds(
+    "WELLHEAD_COMMIT_SEEDS",
+    [
+        *range(14),
+        *range(FIRST_SEED, FIRST_SEED + 8),
+        FIRST_SEED + 29,  # a full join without a TTL
+    ],
+)
 
 
 @pytest.fixture(scope="module")

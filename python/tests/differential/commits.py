@@ -22,6 +22,11 @@ def follows_input(case: Case) -> bool:
     return case.query.is_table and not case.query.branches and not re.search(timed, text)
 
 
+def has_interval_join(case: Case) -> bool:
+    """It orders rows by event time, so its commits are whole only without a backlog."""
+    return bool(re.search(r"\b[ab]\.ts (>|BETWEEN)", case.query.continuous("")))
+
+
 def as_pipeline(case: Case, prefix: str) -> str:
     statements = case.query.continuous(prefix).split(";\n")
     sources = len(case.query.relation.sources)
@@ -55,7 +60,7 @@ def check_commits(case: Case, topics: Topics) -> None:
             producer.begin_transaction()
             topics.send(producer, records[start:end])
             producer.commit_transaction(TIMEOUT_S)
-            if rng.random() < 0.2:
+            if rng.random() < 0.2 or has_interval_join(case):
                 client.catch_up(TIMEOUT_S)
         client.catch_up(TIMEOUT_S)
 
