@@ -42,8 +42,36 @@ def passed_ms():
     return now_ms
 
 
-def chunks(site, content):
-    return [path for path, data in site.objects().items() if content in data]
+def objects_with(site, folder, content):
+    """Objects also hold timestamps and random ids, so `content` must be more than a few digits."""
+    objects = site.objects().items()
+    return [path for path, data in objects if path.parent.name == folder and content in data]
+
+
+def read_json(path):
+    """The body of a manifest or a restore point, which follows a header line."""
+    return json.loads(path.read_text().partition("\n")[2])
+
+
+def newest(paths):
+    """A file with `#` in its name is an upload that has not finished."""
+    return max(path for path in paths if "#" not in path.name)
+
+
+def newest_point(site):
+    return read_json(newest(site.bucket.glob("*/points/*")))
+
+
+def newest_manifest(site, topic):
+    (entry,) = [entry for entry in newest_point(site)["topics"].values() if entry["name"] == topic]
+    return newest(site.bucket.glob(f"*/{entry['archive']}/0/manifests/*"))
+
+
+def has_point_after(node, earlier_ms):
+    """The status first shows the bucket's point, while the node is about to take its own."""
+    asked_ms = time.time() * 1000
+    age_ms = json.loads(node.run("--json cluster status"))["tiered_storage"]["restore_point_age_ms"]
+    return age_ms is not None and int(asked_ms) - age_ms > earlier_ms
 
 
 def transaction(node, name, topics, value):
@@ -90,14 +118,17 @@ def test_a_transaction_that_only_one_archive_has_is_left_out_and_named(site):
     node.run("topic create a b")
     transaction(node, "first", "ab", 1).commit_transaction()
     node.stop()
+    shutdown_ms = newest_point(site)["ms"]
     node.start()
     node.wait_for_status("works")
-    until(lambda: "restore point is" in node.run("cluster status"), WAIT_S)
+    until(lambda: has_point_after(node, shutdown_ms), WAIT_S)
+
+    # The second transaction's record has offset 3. Only `a` gets enough records for a chunk.
     node.write("a", [2])
     transaction(node, "second", "ab", 3).commit_transaction()
     for _ in range(2):
         node.write("a", range(1000, 1200))
-    until(lambda: chunks(site, b"1199"), WAIT_S)
+    until(lambda: read_json(newest_manifest(site, "a"))["end"] > 3, WAIT_S)
     node.kill()
 
     node = site.start(name="restored")
@@ -145,13 +176,13 @@ def test_deleted_topics_return_with_their_schemas_and_last_records(site):
 def test_a_verification_has_the_leader_repair_and_a_restore_salvages_the_rest(site):
     node = site.start()
     node.run("topic create t")
-    for number in (7001, 7002, 7003):
-        node.write("t", [number])
+    for value in ("first", "second", "third"):
+        node.write("t", [value])
         node.wait_for_upload("t")
 
     def damage():
-        (chunk,) = [path for path in chunks(site, b"7002") if path.parent.name == "data"]
-        chunk.write_bytes(chunk.read_bytes().replace(b"7002", b"XXXX"))
+        (chunk,) = objects_with(site, "data", b"second")
+        chunk.write_bytes(chunk.read_bytes().replace(b"second", b"XXXXXX"))
         return chunk.name
 
     name, verified = damage(), node.attempt("cluster verify")
@@ -162,7 +193,7 @@ def test_a_verification_has_the_leader_repair_and_a_restore_salvages_the_rest(si
     name, node = damage(), site.start(name="restored")
     assert f"{name} is damaged" in node.attempt("cluster restore --execute").stderr
     assert f"{name} is damaged" in node.run("cluster restore --salvage --execute")
-    assert node.run("consume t -e -f %o=%s,") == "0=7001,2=7003,"
+    assert node.run("consume t -e -f %o=%s,") == "0=first,2=third,"
 
 
 def test_a_new_bucket_gets_everything_and_none_is_needed_afterwards(site):
@@ -232,7 +263,7 @@ def test_an_idle_embedded_directory_claims_no_archive(site):
     # Each start writes a record to the partition of the queue's group.
     changed = run("first") ^ run()
     assert len({path.parent.parent for path in changed if path.parent.name != "points"}) <= 1
-    assert run("second") and chunks(site, b"second")
+    assert run("second") and objects_with(site, "data", b"second")
 
 
 def test_a_verification_finds_and_replaces_lost_manifests_state_and_metadata(site):
@@ -244,20 +275,20 @@ def test_a_verification_finds_and_replaces_lost_manifests_state_and_metadata(sit
     node.start()
     until(lambda: "All objects are intact" in node.attempt("cluster verify").stdout, WAIT_S)
 
-    for manifest in {path.parent for path in chunks(site, b'-changelog","id"')}:
-        for chunk in manifest.parent.glob("data/*"):
+    for folder in {path.parent for path in objects_with(site, "manifests", b'-changelog","id"')}:
+        for chunk in folder.parent.glob("data/*"):
             chunk.unlink()
-    max(site.bucket.glob("*/metadata/*")).write_bytes(b"damaged")
+    newest(site.bucket.glob("*/metadata/*")).write_bytes(b"damaged")
     assert "-changelog-" in node.attempt("cluster verify").stdout
     until(lambda: "All objects are intact" in node.attempt("cluster verify").stdout, WAIT_S)
     order(node, 1)
     node.stop()
 
     shutil.copytree(site.bucket, site.home / "intact")
-    point = json.loads(max(site.bucket.glob("*/points/*")).read_text().partition("\n")[2])
+    point = newest_point(site)
     (orders,) = [topic for topic in point["topics"].values() if topic["name"] == "orders"]
     for folder in site.bucket.glob(f"*/{orders['archive']}/*/manifests"):
-        max(folder.iterdir()).unlink()
+        newest(folder.iterdir()).unlink()
     node = site.start(name="restored")
     assert "cannot restore orders: the manifest" in node.attempt("cluster restore").stderr
 
