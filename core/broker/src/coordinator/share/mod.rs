@@ -3,6 +3,8 @@
 
 mod machine;
 mod remote;
+#[cfg(test)]
+mod tests;
 
 use super::runtime::{
     CoordinatorResult, CoordinatorRuntime, Operation, RuntimeConfig, Shard, partition_of,
@@ -13,6 +15,8 @@ use crate::inter_broker::links::Lane;
 use crate::partition::Partition;
 use futures_core::future::BoxFuture;
 use machine::{Responder, ShareMachine};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -33,6 +37,14 @@ pub(crate) struct ShareCoordinator {
     pub runtime: Arc<CoordinatorRuntime<ShareMachine>>,
     pub membership: Arc<Membership>,
     pub write_timeout: Duration,
+    /// The last checkpoint of each partition whose obsolete records could not be deleted yet.
+    postponed: Mutex<BTreeMap<i32, Checkpoint>>,
+}
+
+#[derive(Clone, Copy)]
+struct Checkpoint {
+    leader_epoch: i32,
+    obsolete_below: i64,
 }
 
 impl ShareCoordinator {
@@ -44,6 +56,7 @@ impl ShareCoordinator {
             runtime: CoordinatorRuntime::new(membership, (), config),
             membership: membership.clone(),
             write_timeout: Duration::from_millis(setting("share.coordinator.write.timeout.ms")),
+            postponed: Mutex::default(),
         })
     }
 
@@ -84,7 +97,8 @@ impl ShareCoordinator {
     }
 
     /// Deletes the state of deleted topics, and the records that a new checkpoint makes obsolete.
-    /// `may_delete` decides, after the checkpoint, whether its partition's records can go.
+    /// `may_delete` decides, after the checkpoint, whether its partition's records can go. If not,
+    /// the next call asks again.
     pub async fn prune(&self, may_delete: MayDelete<'_>) {
         for shard in self.runtime.all() {
             for key in shard.inspect(|machine| machine.keys().cloned().collect::<Vec<_>>()) {
@@ -92,34 +106,44 @@ impl ShareCoordinator {
                     drop(self.submit(&key, StateRequest::Delete));
                 }
             }
-            if shard.inspect(ShareMachine::needs_checkpoint)
-                && let Err(code) = self.checkpoint(&shard, may_delete).await
-            {
+            if let Err(code) = self.prune_shard(&shard, may_delete).await {
                 let partition = shard.partition.log.partition();
                 tracing::warn!("cannot prune {SHARE_STATE_TOPIC}-{partition}: {code}");
             }
         }
     }
 
-    async fn checkpoint(
+    async fn prune_shard(
         &self,
         shard: &Shard<ShareMachine>,
         may_delete: MayDelete<'_>,
     ) -> CoordinatorResult<()> {
         let log = shard.partition.log.clone();
-        let obsolete_below = log.log_end_offset();
+        let postponed = self.postponed.lock().remove(&log.partition());
+        let checkpoint = if shard.inspect(ShareMachine::needs_checkpoint) {
+            Some(self.checkpoint(shard).await?)
+        } else {
+            postponed.filter(|checkpoint| checkpoint.leader_epoch == shard.epoch)
+        };
+        let Some(checkpoint) = checkpoint else { return Ok(()) };
+
+        if !may_delete(shard.partition.clone()).await {
+            self.postponed.lock().insert(log.partition(), checkpoint);
+            return Ok(());
+        }
+        let delete = move || log.delete_records(checkpoint.obsolete_below);
+        let deleted = self.membership.local.spawn_blocking(delete).await;
+        deleted.map_err(|_| Code::COORDINATOR_NOT_AVAILABLE)?.map_err(|e| e.code())?;
+        shard.partition.followers.wake();
+        Ok(())
+    }
+
+    async fn checkpoint(&self, shard: &Shard<ShareMachine>) -> CoordinatorResult<Checkpoint> {
+        let obsolete_below = shard.partition.log.log_end_offset();
         let (operation, reply) = self.operation(ShareMachine::checkpoint);
         shard.submit(operation);
         reply.await?;
-
-        if !may_delete(shard.partition.clone()).await {
-            return Ok(()); // the next checkpoint deletes them
-        }
-        let deleted =
-            self.membership.local.spawn_blocking(move || log.delete_records(obsolete_below));
-        deleted.await.map_err(|_| Code::COORDINATOR_NOT_AVAILABLE)?.map_err(|e| e.code())?;
-        shard.partition.followers.wake();
-        Ok(())
+        Ok(Checkpoint { leader_epoch: shard.epoch, obsolete_below })
     }
 
     async fn attempt(&self, key: &SharePartitionKey, request: &StateRequest) -> StateResult {
