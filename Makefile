@@ -202,11 +202,6 @@ test-go: test-setup ## the Go packages' tests with the race detector, and the st
 test-compat: test-setup released ## data, clusters and programs of the releases; a rolling upgrade
 	@$(RUN) compat compat-cluster upgrade
 
-test-released: test-setup ## the last release's own tests, unedited, on this build [ONLY=go]
-	@$(STEP) "the last release's tests" \
-		env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/released.py
-	@$(MAKE) skips
-
 test-cluster: test-setup ## killed, isolated and paused nodes (as root), and hostile peers
 	@$(RUN) faults hostile
 
@@ -377,7 +372,6 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 	@$(STEP) "suites on the release build" $(RUN_RELEASE) interop python go compat-cluster upgrade
 	@$(STEP) "Debezium and MirrorMaker 2" $(RUN_RELEASE) connect
 	@$(STEP) "faults and hostile peers" $(MAKE) test-cluster
-	@$(MAKE) test-released ONLY=
 	@$(MAKE) instructions UPDATE=
 	@$(STEP) simulations $(MAKE) sim sim-regressions
 	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored

@@ -20,7 +20,6 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 REPO = Path(__file__).resolve().parents[2]
 TIMES = REPO / "build" / "test-times"
@@ -65,7 +64,6 @@ class Job:
     command: list[str]
     folder: Path = REPO
     env: dict[str, str] = field(default_factory=dict)
-    seconds_max: int = JOB_SECONDS_MAX
 
 
 @dataclass
@@ -82,18 +80,13 @@ def cargo(command: str, *options: str) -> list[str]:
     return ["cargo", command, *os.environ["WELLHEAD_TEST_CARGO"].split(), *options]
 
 
-def build_messages(first_tier: bool = False) -> list[Any]:
-    """Cargo's messages about the test build or its first tier, which name every artifact."""
+def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
+    """Each test binary of the test build or of its first tier, with the name of its target."""
     first = os.environ["WELLHEAD_FIRST_PACKAGES"] + " --lib --tests"
     targets = first if first_tier else os.environ["WELLHEAD_TEST_TARGETS"]
     build = cargo("build", *targets.split(), "--message-format=json")
     messages = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
-    return [json.loads(line) for line in messages.splitlines()]
-
-
-def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
-    """Each test binary of the test build or of its first tier, with the name of its target."""
-    for message in build_messages(first_tier):
+    for message in map(json.loads, messages.splitlines()):
         if not message.get("executable") or message["target"]["kind"] == ["bench"]:
             continue
         if message["profile"]["test"]:
@@ -244,8 +237,8 @@ def run(job: Job) -> Outcome:
         )
         running.add(process.pid)
         while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
-            if time.monotonic() - began > job.seconds_max:
-                os.write(log.fileno(), f"\nKilled after {job.seconds_max} s\n".encode())
+            if time.monotonic() - began > JOB_SECONDS_MAX:
+                os.write(log.fileno(), f"\nKilled after {JOB_SECONDS_MAX} s\n".encode())
                 end_group(process.pid)
             time.sleep(0.05)
         _, status, usage = ended
@@ -258,7 +251,7 @@ def run(job: Job) -> Outcome:
     return Outcome(job, process.returncode == 0, seconds, cpu_seconds, output)
 
 
-def run_all(jobs: list[Job], on_outcome: Callable[[Outcome], None]) -> list[Outcome]:
+def run_all(jobs: list[Job]) -> list[Outcome]:
     # Background commands ignore SIGINT and SIGQUIT, and `nohup` ignores SIGHUP. Children inherit an
     # ignored signal, so the tests that send one would hang; a handler is reset for them.
     under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
@@ -275,7 +268,7 @@ def run_all(jobs: list[Job], on_outcome: Callable[[Outcome], None]) -> list[Outc
         try:
             futures = [pool.submit(run, job) for job in jobs]
             for future in as_completed(futures):
-                on_outcome(future.result())
+                report(future.result())
         finally:
             pool.shutdown(wait=False, cancel_futures=True)
             for group in list(running):
@@ -312,7 +305,7 @@ def main(names: list[str]) -> int:
         sys.exit(f"{__doc__}\nSuites: {' '.join(SUITES)}")
     # Jobs start in this order, so the longest suites are named first.
     jobs = [job for name in names for job in SUITES[name]()]
-    failed = [outcome.job.name for outcome in run_all(jobs, report) if not outcome.passed]
+    failed = [outcome.job.name for outcome in run_all(jobs) if not outcome.passed]
     if failed:
         print(f"Failed: {', '.join(failed)}")
     return bool(failed)
