@@ -199,7 +199,7 @@ test-python: test-setup ## the Python package's tests, the streams examples and 
 test-go: test-setup ## the Go packages' tests with the race detector, and the streams examples
 	@$(RUN) go
 
-test-compat: test-setup released ## data, clusters and programs of the releases; a rolling upgrade
+test-compat: test-setup released ## the data and clusters of the releases; rolling upgrades
 	@$(RUN) compat compat-cluster upgrade
 
 test-cluster: test-setup ## killed, isolated and paused nodes (as root), and hostile peers
@@ -227,9 +227,6 @@ skips:
 		if [ -n "$$WELLHEAD_NO_SKIP" ]; then echo "WELLHEAD_NO_SKIP forbids that"; exit 1; fi; \
 	else echo "Nothing was skipped."; fi
 
-surface: test-setup ## adds new public names to the lists in tests/compat
-	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/surface.py
-
 fixture: test-setup ## stores this version's data for tests/compat: make fixture NAME=v5
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_data.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_cluster.py $(NAME)
@@ -238,6 +235,7 @@ fixture: test-setup ## stores this version's data for tests/compat: make fixture
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_pipelines.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_operators.py $(NAME)
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_connections.py $(NAME)
+	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/compat/make_expressions.py
 
 test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=its-checkout
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)

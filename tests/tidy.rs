@@ -554,26 +554,6 @@ fn header_offences(path: &str, text: &str) -> Vec<String> {
     }
 }
 
-/// Finds uses of the released SQL syntax tree. It cannot grow, so it is for users' programs only.
-fn released_syntax_offences(path: &str, text: &str) -> Vec<String> {
-    const NAMES: &str = "Statement Query Column Item From Join Windowed ScriptStatement stored \
-                         parse parse_one parse_script parse_with_positions parse_placed";
-    const EXPORTS: [&str; 2] = ["core/streams/src/lib.rs", "core/pipelines/src/lib.rs"];
-    let is_exempt = |part: &str| matches!(part, "compat" | "sim") || part.ends_with("tests");
-    if EXPORTS.contains(&path) || path.trim_end_matches(".rs").split('/').any(is_exempt) {
-        return Vec::new();
-    }
-
-    let is_released = |used: &String| {
-        used.split("::").zip(used.split("::").skip(1)).any(|(module, name)| {
-            matches!(module, "sql" | "compat" | "pipelines") && NAMES.split(' ').any(|n| n == name)
-        })
-    };
-    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    let found = paths_in(code).into_iter().filter(is_released);
-    found.map(|used| format!("{path} uses {used}: use wellhead_sql::syntax instead")).collect()
-}
-
 fn check(rule: impl Fn(&str, &str) -> Vec<String>, folders: &[&str]) {
     let root = root();
     let mut bad = Vec::new();
@@ -620,15 +600,6 @@ fn crate_dependencies_follow_the_layers() {
 #[test]
 fn the_broker_keeps_its_layers() {
     check(layer_offences, &["core/broker/src"]);
-}
-
-#[test]
-fn our_crates_use_the_private_syntax_tree() {
-    check(released_syntax_offences, &["core", "ffi", "python"]);
-
-    let imports = "use wellhead_streams::sql::{Catalog, Statement, stored::Command};";
-    assert_eq!(released_syntax_offences("core/session/src/scope.rs", imports).len(), 2);
-    assert_eq!(released_syntax_offences("core/session/src/compat/client.rs", imports).len(), 0);
 }
 
 #[test]

@@ -241,10 +241,10 @@ def go_run(program: Path, module: Path, *arguments: object) -> str:
     return run("go", "run", ".", *arguments, cwd=module)
 
 
-def run(*command: object, cwd: Path | None = None, env: dict[str, str] | None = None) -> str:
+def run(*command: object, cwd: Path | None = None) -> str:
     """What a command prints; it must succeed."""
     words = [str(c) for c in command]
-    done = subprocess.run(words, capture_output=True, text=True, cwd=cwd, env=env)
+    done = subprocess.run(words, capture_output=True, text=True, cwd=cwd)
     told = (done.stdout + done.stderr)[-3000:]
     assert done.returncode == 0, f"{' '.join(words)}: exit {done.returncode}\n{told}"
     return done.stdout

@@ -88,7 +88,7 @@ fn scripts_use_only_what_macos_has() {
     let root = root();
     let makefile = root.join("Makefile");
     let mut scripts = vec![(makefile.clone(), std::fs::read_to_string(makefile).unwrap())];
-    for folder in ["examples", "packaging", "tests/compat/programs"] {
+    for folder in ["examples", "packaging"] {
         scripts.extend(files(&root.join(folder), &[".sh"]));
     }
     let tools = files(&root.join("tests/tools"), &[""]);
