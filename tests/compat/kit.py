@@ -235,7 +235,7 @@ def go_run(program: Path, module: Path, *arguments: object) -> str:
     module.mkdir()
     shutil.copy(program, module)
     (module / "go.mod").write_text(
-        f"module program\ngo 1.24\nrequire {GO_MODULE} v0.0.0\n"
+        f"module program\ngo 1.27\nrequire {GO_MODULE} v0.0.0\n"
         f"replace {GO_MODULE} => {CHECKOUT / 'go'}\n"
     )
     return run("go", "run", ".", *arguments, cwd=module)
