@@ -17,7 +17,7 @@ fi
 
 tools=${WELLHEAD_CACHE:-$PWD/build}/wheel-tools
 test -x "$tools/bin/pip" || "${PYTHON:-python3}" -m venv "$tools"
-"$tools/bin/pip" install -q maturin==1.16.0
+"$tools/bin/pip" install -q maturin==1.17.3
 rm -rf "$out"
 mkdir -p "$out"
 cd python

@@ -24,10 +24,10 @@ REPO = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests" / "interop"))
 
 # What the tests need beside those of `make venv-test`.
-PACKAGES = ["pytest-asyncio==1.4.0", "pytest-timeout==2.4.0"]
+PACKAGES = ["pytest-asyncio==1.5.0", "pytest-timeout==2.4.0"]
 # What those of the registry need, with all that these need themselves.
-FORMATS = """fastavro==1.14.0 avro==1.12.2 protobuf==7.37.1 googleapis-common-protos==1.76.0
-jsonschema==4.26.0 orjson==3.13.0 httpx==0.29.0 respx==0.23.1 requests==2.34.2 pyflakes
+FORMATS = """fastavro==1.16.0 avro==1.12.2 protobuf==7.37.1 googleapis-common-protos==1.76.1
+jsonschema==4.26.0 orjson==3.13.0 httpx==0.29.0 respx==0.23.1 requests==2.34.2 pyflakes==4.1.0
 cel-python==0.5.0 jsonata-python==0.7.2""".split()
 
 # Everything that needs no container.
