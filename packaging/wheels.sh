@@ -3,8 +3,8 @@
 #   wheels.sh OUT native    for machines like this one; what `make wheel` does
 #   wheels.sh OUT           for x86-64 and arm64, old glibc and musl: compiles everything four times
 # Zig's C compiler (from PyPI) links for other architectures and for the old glibc in a wheel's tag,
-# so no container or second machine is needed. Each target has two wheels: one for CPython 3.10 and
-# later, and one for free-threaded 3.14.
+# so no container or second machine is needed. Each target has two wheels: one for CPython 3.15 and
+# later, and one for free-threaded 3.15.
 set -euo pipefail
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
@@ -49,6 +49,6 @@ for target in "${targets[@]}"; do
     cross=(build --release --locked --zig --target "$target" --compatibility "$tag")
     maturin "${cross[@]}"
     # Free-threaded Python does not support abi3 wheels. Only the extension module is recompiled.
-    maturin "${cross[@]}" --interpreter python3.14t
+    maturin "${cross[@]}" --interpreter python3.15t
 done
 ls -sh "$out"

@@ -737,7 +737,7 @@ def test_representations():
 def test_a_program_is_checked(tmp_path):
     def mypy(text):
         (tmp_path / "program.py").write_text(text)
-        return mypy_strict("--python-version", "3.10", "program.py", cwd=tmp_path)
+        return mypy_strict("program.py", cwd=tmp_path)
 
     out = mypy(
         """

@@ -44,7 +44,7 @@ for b in c.batches():
     print(len(b), b[0].value())
 """
     )
-    out = mypy_strict("--python-version", "3.10", "program.py", cwd=tmp_path)
+    out = mypy_strict("program.py", cwd=tmp_path)
     assert out.returncode == 0, out.stdout + out.stderr
     (tmp_path / "program.py").write_text('from wellhead import Producer\nProducer({}).produce(5)\n')
     out = mypy_strict("program.py", cwd=tmp_path)
@@ -55,7 +55,7 @@ for b in c.batches():
 def test_a_commit_that_waits_gives_a_list(tmp_path):
     (tmp_path / "program.py").write_text(
         """
-from typing_extensions import assert_type
+from typing import assert_type
 from wellhead import AsyncConsumer, Batch, Consumer, TopicPartition
 Done = list[TopicPartition]
 async def commits(c: Consumer, a: AsyncConsumer, b: Batch, either: bool) -> None:

@@ -1,6 +1,6 @@
-"""The Python package on what this machine is not: another processor, another C library, a later
-interpreter, one without a global lock. Runs them with what Debian has for that: mmdebstrap, qemu's
-user mode and musl-tools."""
+"""The Python package on what this machine is not: another processor, another C library, an
+interpreter without a global lock. Runs them with what Debian has for that: mmdebstrap, qemu's user
+mode and musl-tools."""
 
 import os
 import platform
@@ -18,7 +18,7 @@ WHEELS = Path(os.environ.get("WELLHEAD_WHEELS_ALL", REPO / "build" / "wheels-all
 MIRROR = os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")
 #: CPython's sources, as a .tar.xz.
 CPYTHON = os.environ.get(
-    "CPYTHON_SOURCES", f"{MIRROR}/pool/main/p/python3.14/python3.14_3.14.7.orig.tar.xz"
+    "CPYTHON_SOURCES", f"{MIRROR}/pool/main/p/python3.15/python3.15_3.15.2.orig.tar.xz"
 )
 
 pytestmark = pytest.mark.compiles
@@ -31,7 +31,7 @@ def tools() -> None:
             skip(f"the Python package on other platforms: {tool} is missing, or root's rights")
 
 
-@pytest.mark.parametrize("python", ["cp310-abi3", "cp314-cp314t"])
+@pytest.mark.parametrize("python", ["cp315-abi3", "cp315-cp315t"])
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
 @pytest.mark.parametrize("library", ["manylinux2014", "musllinux_1_2"])
 def test_each_platform_has_a_wheel(library: str, machine: str, python: str) -> None:
@@ -41,16 +41,14 @@ def test_each_platform_has_a_wheel(library: str, machine: str, python: str) -> N
 def unpacked(wheels: Path, platform_tag: str, into: Path) -> Path:
     """What pip takes for this platform, without running anything there."""
     pip = [sys.executable, "-m", "pip", "install", "-q", "--no-index", "--find-links", wheels]
-    names = ["--only-binary=:all:", "--platform", platform_tag, "--python-version", "3.13"]
+    names = ["--only-binary=:all:", "--platform", platform_tag, "--python-version", "3.15"]
     run([*pip, *names, "--target", into, "wellhead"])
     return into
 
 
-@pytest.mark.parametrize(
-    ("machine", "suite", "python"),
-    [("arm64", "trixie", "python3.13"), ("amd64", "sid", "python3.14")],
-)
-def test_debians_interpreter_runs_it(machine: str, suite: str, python: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("machine", ["arm64", "amd64"])
+def test_debians_interpreter_runs_it(machine: str, tmp_path: Path) -> None:
+    suite, python = "sid", "python3.15"
     root = tmp_path / "root"
     get = ["mmdebstrap", "--quiet", "--variant=extract", f"--architectures={machine}"]
     # A mirror may be behind, and its list is old then.
@@ -72,7 +70,7 @@ def compiled(into: Path, *options: str, env: dict[str, str | Path] | None = None
     with urllib.request.urlopen(CPYTHON, timeout=60) as answer, sources.open("wb") as out:
         shutil.copyfileobj(answer, out)
     with tarfile.open(sources) as tar:
-        tar.extractall(into, filter="data")
+        tar.extractall(into)
     (source,) = into.glob("Python-*")
     home = into / "python"
     run([source / "configure", "-q", f"--prefix={home}", *options], cwd=source, env=env)
@@ -121,7 +119,7 @@ with wellhead.Broker("./threads") as broker:
 @pytest.fixture(scope="module")
 def free(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A free-threaded CPython: this machine's, or one that is compiled for the test."""
-    if found := shutil.which("python3.14t"):
+    if found := shutil.which("python3.15t"):
         return Path(found)
     return compiled(tmp_path_factory.mktemp("free"), "--disable-gil", "--disable-test-modules")
 

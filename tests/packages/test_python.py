@@ -1,29 +1,16 @@
 """The Python package from an empty folder, in an environment that has nothing else."""
 
-import os
 import re
 import shutil
 import subprocess
 import sys
 import tarfile
+import tomllib
 import zipfile
 from pathlib import Path
 
 import pytest
 from stranger import HELLO, REPO, python_package, run
-
-
-def interpreters() -> dict[str, str]:
-    """Every CPython of this machine that the package promises to run on, by its version."""
-    places = [*os.get_exec_path(), *map(str, Path.home().glob(".pyenv/versions/*/bin"))]
-    found = {f"{sys.version_info[0]}.{sys.version_info[1]}": sys.executable}
-    for version in ("3.10", "3.11", "3.12", "3.13", "3.14"):
-        if at := shutil.which(f"python{version}", path=os.pathsep.join(places)):
-            # A version manager leaves commands that only say that the version is not there.
-            tried = subprocess.run([at, "-c", "import venv, ensurepip"], capture_output=True)
-            if tried.returncode == 0:
-                found.setdefault(version, at)
-    return found
 
 
 def installed(
@@ -40,18 +27,24 @@ def installed(
     return python
 
 
-@pytest.mark.parametrize("version", interpreters())
-def test_the_wheel_needs_nothing(version: str, tmp_path: Path) -> None:
+def test_the_wheel_needs_nothing(tmp_path: Path) -> None:
     wheel = python_package("*.whl")
     with zipfile.ZipFile(wheel) as files:
         assert b"Tokio Contributors" in files.read("wellhead/licenses.txt")
-    installed(tmp_path, "--no-index", wheel, by=interpreters()[version])
+    installed(tmp_path, "--no-index", wheel)
+
+
+def test_the_wheel_has_the_abi_of_the_required_python() -> None:
+    """Cargo.toml sets the ABI, and pyproject.toml sets the requirement."""
+    project = tomllib.loads((REPO / "python" / "pyproject.toml").read_text())["project"]
+    version = project["requires-python"].removeprefix(">=").replace(".", "")
+    assert f"-cp{version}-abi3-" in python_package("*.whl").name
 
 
 @pytest.fixture
 def source(tmp_path: Path) -> Path:
     with tarfile.open(python_package("*.tar.gz")) as tar:
-        tar.extractall(tmp_path, filter="data")
+        tar.extractall(tmp_path)
     (folder,) = tmp_path.iterdir()
     return folder
 
