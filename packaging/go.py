@@ -83,7 +83,6 @@ def main_module(to: Path, platforms: list[str]) -> None:
     (cabi / "include").mkdir()
     shutil.copy(REPO / "ffi" / "include" / "wellhead.h", cabi / "include")
     (cabi / "link_static.go").unlink()
-    (cabi / "link_checkout.go").unlink()
     (cabi / "header.go").write_text(HEADER)
     with (to / "go.mod").open("a") as mod:
         for platform in platforms:

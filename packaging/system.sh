@@ -2,7 +2,6 @@
 # Sourced by the scripts that place the C library. It sets the suffix of a shared library, the
 # option that strips one, and the system libraries that the static one needs. Those come from
 # `rustc --print native-static-libs`, without the ones that a C compiler adds by itself.
-# go/internal/cabi/link_checkout.go has the same lists.
 system=$(uname)
 if [ "$system" = Darwin ]; then
     shared=dylib strip_option=-x

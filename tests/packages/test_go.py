@@ -11,6 +11,7 @@ import pytest
 from stranger import MADE, REPO, at_home, commit, one, read, run, serving, skip
 
 MODULE = "github.com/wellhead-io/wellhead/go"
+BUILT = shutil.ignore_patterns("lib", "include", "stamp.h", "built.go")
 
 
 @pytest.fixture(scope="module")
@@ -104,13 +105,41 @@ def test_a_git_address_links_with_the_installed_library(sdk: Path, tmp_path: Pat
         assert read(command, "my-topic", address) == "Hello Kafka!\n"
 
 
+@pytest.mark.parametrize("machine", ["bare", "installed", "no pkg-config"])
+def test_a_checkout_links_its_own_library(machine: str, sdk: Path, tmp_path: Path) -> None:
+    if machine != "no pkg-config" and not shutil.which("pkg-config"):
+        skip("packages for Go: pkg-config is not installed")
+    checkout = tmp_path / "a checkout"
+    for folder in ("go", "ffi/include", "packaging", "tests/tools"):
+        shutil.copytree(REPO / folder, checkout / folder, ignore=BUILT)
+    run([checkout / "tests/tools/go-library", sdk / "lib" / "libwellhead.so"])
+    env: dict[str, str | Path] = {
+        "PKG_CONFIG_PATH": sdk / "lib" / "pkgconfig" if machine == "installed" else "",
+        "PKG_CONFIG_LIBDIR": tmp_path,
+        "GOFLAGS": "-mod=mod",
+    }
+    if machine == "no pkg-config":
+        env |= {"PKG_CONFIG": "false", "GOFLAGS": "-mod=mod -tags=wellhead_checkout"}
+    command = [sdk / "bin" / "wellhead"]
+    with serving(command, tmp_path / "data") as address:
+        program = tmp_path / "hello"
+        program.mkdir()
+        text = at_home(REPO / "examples/hello/go/producer/main.go", address)
+        (program / "main.go").write_text(text)
+        go(program, env, "mod init hello", f"mod edit -require={MODULE}@v0.0.0")
+        run(["go", "mod", "edit", f"-replace={MODULE}={checkout / 'go'}"], cwd=program, env=env)
+        go(program, env, "build")
+        assert f"{checkout}/go/internal/cabi/lib/libwellhead.so" in run(["ldd", program / "hello"])
+        run([program / "hello"])
+        assert read(command, "my-topic", address) == "Hello Kafka!\n"
+
+
 def test_what_is_missing_is_said(tmp_path: Path) -> None:
     """The sources as git has them, without a library; and any of them without cgo."""
     if not shutil.which("go"):
         skip("packages for Go: go is not installed")
     bare = tmp_path / "go"
-    built = shutil.ignore_patterns("lib", "include", "stamp.h", "built.go")
-    shutil.copytree(REPO / "go", bare, ignore=built)
+    shutil.copytree(REPO / "go", bare, ignore=BUILT)
 
     def refused(cgo: str) -> str:
         env = {**os.environ, "CGO_ENABLED": cgo, "PKG_CONFIG_LIBDIR": str(tmp_path)}
