@@ -53,9 +53,10 @@ TEST_BUILD := cargo build $(filter-out $(if $(CI),,--quiet),$(WELLHEAD_TEST_CARG
 export PROPTEST_RNG_SEED ?= 1
 export WELLHEAD_DATA := $(DATA)
 export WELLHEAD_FLIGHTS_GO := $(CURDIR)/build/flights-go
-RUN := env WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/run.py
+C_LIBRARY := WELLHEAD_C_LIBRARY=$(DEBUG)/libwellhead_c.$(SHARED)
+RUN := env $(C_LIBRARY) WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/tools/run.py
 # The first tier has no DataFusion, so it runs the command of the Python package.
-RUN_FIRST := env WELLHEAD_BIN=$(dir $(TEST_PY))wellhead $(TEST_PY) tests/tools/run.py
+RUN_FIRST := env $(C_LIBRARY) WELLHEAD_BIN=$(dir $(TEST_PY))wellhead $(TEST_PY) tests/tools/run.py
 RUN_RELEASE := env WELLHEAD_BIN=$(BIN)/wellhead $(PY) tests/tools/run.py
 
 # The Go package finds its library with pkg-config, which a newcomer need not have.
@@ -81,7 +82,8 @@ checkout:
 	@$(NEEDS) rust
 	@mkdir -p build $(CARGO_TARGET_DIR)
 	@if [ "$$(cat $(CARGO_TARGET_DIR)/checkout 2>/dev/null)" != "$(CURDIR)" ]; then \
-		rm -rf $(CARGO_TARGET_DIR)/*/.fingerprint/wellhead-*; \
+		for profile in dev demo sim release; do \
+			cargo clean --locked --quiet --workspace --profile $$profile || exit; done; \
 		echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
 
 data: ## the flights data set, from PyPI, as build/flights
@@ -153,10 +155,10 @@ demo-logs: examples ## follows log files into a topic and tails them from anothe
 # ---- Tests on the test build
 
 tools:
-	@$(NEEDS) rust-sql c++ go python-tests
+	@$(NEEDS) rust c++ go python
 
 test: ## the first tier: log, broker, clients, streams and stored data, in three languages
-	@$(NEEDS) rust c++ go python-tests
+	@$(NEEDS) rust c++ go python
 	@mkdir -p build; rm -f build/skipped build/test-times
 	@$(STEP) "make test" $(MAKE) test-first
 
@@ -329,7 +331,7 @@ docs: ## the manual as a site in build/manual; needs mdBook (`cargo install mdbo
 # ---- The release build
 
 build: ## the optimized command and C library
-	@$(NEEDS) rust-sql
+	@$(NEEDS) rust
 	@$(MAKE) checkout
 	@$(STEP) "release build" cargo build --locked --release $(PACKAGES)
 

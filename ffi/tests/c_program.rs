@@ -6,10 +6,14 @@
 //! They use AddressSanitizer if the C compiler has it. `make asan` also instruments the library and
 //! passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as skipped.
 
+#[path = "../../tests/kit/artifact.rs"]
+mod artifact;
+
 use std::collections::BTreeSet;
 use std::env::consts::DLL_SUFFIX;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 /// What `rustc --print native-static-libs` names on Linux, for the static library of `make asan`.
@@ -32,17 +36,12 @@ fn library(folder: &Path) -> Vec<PathBuf> {
     if let Some(lib) = sanitized_library() {
         return [lib].into_iter().chain(SYSTEM_LIBRARIES.iter().map(PathBuf::from)).collect();
     }
-    // Cargo puts it next to the test binary, or one folder up if it was built as a named target.
-    let exe = std::env::current_exe().unwrap();
-    let deps = exe.parent().unwrap();
-    let name = format!("libwellhead_c{DLL_SUFFIX}");
-    let built = [deps.join(&name), deps.join("..").join(&name)]
-        .into_iter()
-        .filter(|p| p.exists())
-        .max_by_key(|p| p.metadata().and_then(|m| m.modified()).ok())
-        .expect("cargo builds the shared library with the crate");
+    static SHARED: LazyLock<PathBuf> = LazyLock::new(|| {
+        let name = format!("libwellhead_c{DLL_SUFFIX}");
+        artifact::artifact("WELLHEAD_C_LIBRARY", &name, &["--test", "c_program"])
+    });
     let link = folder.join(format!("libwellhead{DLL_SUFFIX}"));
-    std::os::unix::fs::symlink(built, &link).unwrap();
+    std::os::unix::fs::symlink(&*SHARED, &link).unwrap();
     vec![link, format!("-Wl,-rpath,{}", folder.display()).into()]
 }
 
@@ -88,7 +87,7 @@ impl Program {
             .is_ok_and(|o| o.status.success());
         let exe = tmp.path().join(name);
         let mut build = Command::new(&cc);
-        build.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-g"]);
+        build.args(["-std=gnu23", "-Wall", "-Wextra", "-Werror", "-g"]);
         if asan {
             build.args(sanitizer);
         } else {
@@ -237,7 +236,7 @@ fn the_header_is_cpp_too() {
     std::fs::write(&file, text).unwrap();
     let mut check = Command::new(cpp);
     check
-        .args(["-std=c++11", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-I"])
+        .args(["-std=c++23", "-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-I"])
         .arg(here().join("include"))
         .arg(&file);
     let done = check.output().unwrap();

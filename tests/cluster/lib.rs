@@ -2,6 +2,8 @@
 //! (`net`), and workloads with their checks (`workload`, `schemas`). Tests wait for conditions, and
 //! fail after [`STUCK`].
 
+#[path = "../kit/artifact.rs"]
+mod artifact;
 pub mod isolation;
 pub mod net;
 pub mod nodes;

@@ -1,9 +1,11 @@
 //! A cluster of three nodes, embedded or as `wellhead serve` processes.
 
+use crate::artifact::artifact;
 use crate::until;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::sync::LazyLock;
 use wellhead_broker::Broker;
 
 /// How many there are; they are numbered from 0, and their ids from 1.
@@ -138,10 +140,10 @@ pub struct Command {
 
 /// The path of the command.
 pub fn program() -> PathBuf {
-    // Cargo puts the command one folder above the tests.
-    let built = || std::env::current_exe().ok().map(|exe| exe.with_file_name("../wellhead"));
-    let path = std::env::var_os("WELLHEAD_BIN").map(PathBuf::from).or_else(built);
-    path.filter(|p| p.exists()).expect("the command is not built: run `make test-cluster`")
+    static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
+        artifact("WELLHEAD_BIN", "wellhead", &["--bin", "wellhead", "--test", "processes"])
+    });
+    PROGRAM.clone()
 }
 
 impl RunningNode for Process {
