@@ -13,7 +13,7 @@
 
 use crate::{Secret, constant_time_eq};
 use data_encoding::BASE64;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256, Sha512};
 use std::fmt;
 

@@ -6,6 +6,9 @@
 //!
 //! Log targets begin with `wellhead_cli`, the name that users' `WELLHEAD_LOG` filters have.
 
+// For their features alone; see Cargo.toml.
+use {arrow_ipc as _, crossbeam_utils as _, parquet as _, tokio_util as _, uuid as _};
+
 mod access;
 mod address;
 mod args;

@@ -30,6 +30,9 @@ mod tests;
 mod unix;
 mod wake;
 
+// Only `portable` calls it, and a manifest cannot test what build.rs selects.
+#[cfg(not(portable))]
+use if_addrs as _;
 #[cfg(target_os = "linux")]
 use linux as system;
 #[cfg(not(portable))]

@@ -2,7 +2,7 @@
 //! token and the handshake's HMAC proofs. No I/O.
 
 use data_encoding::{Encoding, HEXLOWER_PERMISSIVE, Specification};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::sync::LazyLock;

@@ -10,7 +10,7 @@ pub(crate) mod revocation;
 pub(crate) mod salvage;
 
 use crate::partition::Partition;
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockReadGuard};
 use revocation::Revocation;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -47,7 +47,8 @@ const SNAPSHOT_BATCH_RECORDS: usize = 10_000;
 
 /// The image and its log.
 pub struct MetadataStore {
-    image: Arc<RwLock<MetadataImage>>,
+    /// Readers may nest, which in an ordinary `RwLock` would deadlock with a waiting writer.
+    image: Arc<RecursiveRwLock<MetadataImage>>,
     pub(crate) revocation: Revocation,
     /// Notified when the image changes.
     pub(crate) changed: tokio::sync::Notify,
@@ -223,7 +224,7 @@ impl MetadataStore {
         Ok(MetadataStore {
             has_acls: AtomicBool::new(!replayed.image.acls().is_empty()),
             has_quotas: AtomicBool::new(!replayed.image.quotas().is_empty()),
-            image: Arc::new(RwLock::new(replayed.image)),
+            image: Arc::new(RecursiveRwLock::new(replayed.image)),
             revocation: Revocation::default(),
             changed: tokio::sync::Notify::new(),
             copy: Mutex::new((1, None)),
@@ -260,9 +261,8 @@ impl MetadataStore {
     }
 
     /// The current image. The guard blocks commands, so never hold it across an await.
-    pub fn image(&self) -> RwLockReadGuard<'_, MetadataImage> {
-        // Readers may nest, which would otherwise deadlock with a waiting writer.
-        self.image.read_recursive()
+    pub fn image(&self) -> RecursiveRwLockReadGuard<'_, MetadataImage> {
+        self.image.read()
     }
 
     /// Copies the image, unless only leaders and ISRs have changed since the last call.
@@ -286,7 +286,7 @@ impl MetadataStore {
     }
 
     /// For readers that outlive a borrow. They must lock it as [`Self::image`] does.
-    pub(crate) fn shared_image(&self) -> Arc<RwLock<MetadataImage>> {
+    pub(crate) fn shared_image(&self) -> Arc<RecursiveRwLock<MetadataImage>> {
         self.image.clone()
     }
 

@@ -8,7 +8,7 @@ use crate::metadata::MetadataStore;
 use crate::security::ListenerSecurity;
 use crate::security::audit::{AuditLog, clip};
 use crate::security::sasl_state::address;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock};
 use serde_json::json;
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -177,7 +177,7 @@ struct AclSubject {
     /// A stored query needs no ACL for its own topics, groups and transactional ids.
     owned_prefix: Option<String>,
     /// Not a snapshot: holding one would make every ACL change copy all ACLs.
-    image: Arc<RwLock<MetadataImage>>,
+    image: Arc<RecursiveRwLock<MetadataImage>>,
     audit: Arc<AuditLog>,
     always: bool,
     allow_if_no_acl: bool,
@@ -268,7 +268,7 @@ impl RequestAuthorizer {
 
 impl AclSubject {
     fn check(&self, allowed: impl FnOnce(&Acls) -> bool) -> bool {
-        let image = self.image.read_recursive();
+        let image = self.image.read();
         !self.always && image.acls().is_empty() || allowed(image.acls())
     }
 

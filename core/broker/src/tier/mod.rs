@@ -136,8 +136,7 @@ impl Tier {
             Box::new(move |work| drop(blocking.spawn(&runtime, work))),
         );
         let image = local.metadata.shared_image();
-        let store =
-            Arc::new(store.with_folder(move || image.read_recursive().archive_folder().to_owned()));
+        let store = Arc::new(store.with_folder(move || image.read().archive_folder().to_owned()));
         let (terms, has_work, controller, restore) = Default::default();
         let membership = membership.clone();
         let tier = Arc::new(Tier {

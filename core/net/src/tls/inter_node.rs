@@ -7,7 +7,7 @@
 use super::generate::self_signed;
 use super::pinned::{PinnedKeys, fingerprint};
 use super::{Client, Server, provider};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;

@@ -247,7 +247,7 @@ impl CachedScan {
 }
 
 fn hash(text: &str) -> String {
-    format!("{:x}", Sha256::digest(text))
+    data_encoding::HEXLOWER.encode(&Sha256::digest(text))
 }
 
 /// Chunks that end at multiples of `offsets`, and then short ones for the rest.

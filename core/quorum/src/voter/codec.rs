@@ -25,7 +25,7 @@ const INDEX_MAX: u64 = i64::MAX as u64 - 1;
 /// A joint membership has two sets of voters.
 const VOTER_SETS_MAX: usize = 2;
 
-pub(crate) type Payload = EntryPayload<MetadataBatch, u64, Member>;
+pub(crate) type Payload = EntryPayload<MetadataBatch, Membership>;
 
 /// A decoding error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

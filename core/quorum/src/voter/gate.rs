@@ -112,7 +112,7 @@ impl ElectionGate {
         }
         // A sole voter has only the learners to compare with.
         let needed = if voters.is_empty() {
-            self.members.membership().learner_ids().collect()
+            self.members.membership().non_write_voter_ids().collect()
         } else {
             voters
         };

@@ -11,7 +11,7 @@ use super::types::{Metrics, Types, to_quorum_error};
 use crate::QuorumError;
 use crate::members::Member;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, Fatal, ForwardReason, RaftError};
 use openraft::raft::TransferLeaderRequest;
 use openraft::{ChangeMembers, Instant, Raft};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +26,7 @@ pub(crate) struct Leadership {
     pub raft: Raft<Types, Applier>,
     /// A voter that was silent for this long is not a transfer target.
     pub contact_timeout: Duration,
+    pub heartbeat_interval: Duration,
     /// A leader whose sync takes this long transfers the leadership.
     pub sync_timeout: Duration,
     /// Changes have several steps, and no other one may come between them.
@@ -74,16 +75,35 @@ impl Leadership {
     }
 
     async fn write(&self, change: Change, retain: bool) -> Result<(), QuorumError> {
+        let deadline = tokio::time::Instant::now() + 2 * self.contact_timeout;
         loop {
-            match self.raft.change_membership(change.clone(), retain).await {
+            let refusal = match self.raft.change_membership(change.clone(), retain).await {
                 Ok(_) => return Ok(()),
+                Err(RaftError::APIError(refusal)) => refusal,
+                Err(e) => return Err(to_quorum_error(e)),
+            };
+
+            match refusal {
                 // An earlier leader's change is not committed yet.
-                Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
-                    ChangeMembershipError::InProgress(_),
-                ))) => {
+                ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
                     self.membership_committed().await?;
                 }
-                Err(e) => return Err(to_quorum_error(e)),
+                // A change of one voter has no joint step. It is safe only once the leader has
+                // committed an entry of its own term.
+                ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::UncommittedLeaderLog(e),
+                ) => {
+                    let is_committed = |m: &Metrics| m.local_committed >= Some(e.leader_log_id);
+                    self.until(|m| (is_committed(m) || !m.state.is_leader()).then_some(())).await?;
+                }
+                // The lease is usually renewed soon.
+                ClientWriteError::ForwardToLeader(f)
+                    if f.reason == ForwardReason::LeaseExpired
+                        && tokio::time::Instant::now() < deadline =>
+                {
+                    tokio::time::sleep(self.heartbeat_interval).await;
+                }
+                _ => return Err(to_quorum_error(RaftError::APIError(refusal))),
             }
         }
     }
@@ -106,7 +126,7 @@ impl Leadership {
         let same_node = |id: &u64| {
             *id != number && members.get_node(id).is_some_and(|m| m.node_id == member.node_id)
         };
-        let replaced: BTreeSet<u64> = members.learner_ids().filter(same_node).collect();
+        let replaced: BTreeSet<u64> = members.non_write_voter_ids().filter(same_node).collect();
         let mut changes = vec![Change::SetNodes(BTreeMap::from([(number, member)]))];
         if !replaced.is_empty() {
             changes.push(Change::RemoveNodes(replaced));
@@ -147,8 +167,10 @@ impl Leadership {
         let now = self.membership_committed().await?;
         let members = now.membership_config.membership();
         let votes = |old: &Member| new.iter().any(|m| m.node_id == old.node_id);
-        let replaced: BTreeSet<u64> =
-            members.learner_ids().filter(|l| members.get_node(l).is_some_and(votes)).collect();
+        let replaced: BTreeSet<u64> = members
+            .non_write_voter_ids()
+            .filter(|l| members.get_node(l).is_some_and(votes))
+            .collect();
         if !replaced.is_empty() {
             self.write(Change::RemoveNodes(replaced), true).await?;
         }

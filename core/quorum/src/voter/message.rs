@@ -10,7 +10,7 @@ use super::codec::{Malformed, Read, Reader, Writer};
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types, Vote, fit_one_log};
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use std::collections::BTreeMap;
@@ -36,8 +36,8 @@ pub(crate) struct Request {
 #[derive(Debug, Clone)]
 pub(crate) enum RequestBody {
     Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
+    Vote(Ballot),
+    PreVote(Ballot),
     SnapshotChunk(SnapshotChunk),
     TransferLeader(TransferLeaderRequest<Types>),
     /// The sender's membership. Sent only in reply to [`Rejection::NeedsMembers`].
@@ -49,6 +49,53 @@ impl PartialEq for RequestBody {
         write_body(&mut bytes[0], self);
         write_body(&mut bytes[1], other);
         bytes[0].out == bytes[1].out
+    }
+}
+
+/// A candidate's request for a vote or a pre-vote.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Ballot {
+    pub vote: Vote,
+    pub last_log_id: Option<LogId>,
+    /// The leader of the previous term has named the candidate as its successor.
+    pub is_transfer: bool,
+}
+
+impl Ballot {
+    /// The request for a voter whose own vote is `mine`. openraft waives a leader's lease only if
+    /// the request names that leader, and the term is enough to identify it.
+    pub fn into_request(self, mine: Vote) -> VoteRequest<Types> {
+        let Self { vote, last_log_id, is_transfer } = self;
+        let is_predecessor = mine.committed && mine.leader_id.term + 1 == vote.leader_id.term;
+        let leadership_transfer_from = (is_transfer && is_predecessor).then_some(mine);
+        VoteRequest { vote, last_log_id, leadership_transfer_from }
+    }
+}
+
+impl From<VoteRequest<Types>> for Ballot {
+    fn from(request: VoteRequest<Types>) -> Self {
+        let VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        Self { vote, last_log_id, is_transfer: leadership_transfer_from.is_some() }
+    }
+}
+
+/// A follower's answer to AppendEntries. It takes all of the entries or none.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum AppendResponse {
+    Success,
+    /// Its log lacks the entry that precedes them.
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<Types>> for AppendResponse {
+    fn from(result: AppendResult<Types>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            // The protocol has no field for the hint, so the leader searches for the common prefix.
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
     }
 }
 
@@ -83,7 +130,7 @@ pub(crate) struct PeerStatus {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Response {
     PeerStatus(PeerStatus),
-    Append(AppendEntriesResponse<Types>),
+    Append(AppendResponse),
     Vote(VoteResponse<Types>),
     /// The snapshot is installed, or is not needed, or the sender leads no more: the receiver's
     /// vote.
@@ -145,8 +192,8 @@ impl Request {
         let (kind, from, to) = (r.u8()?, r.u64()?, r.u64()?);
         let body: RequestBody = match kind {
             0 => RequestBody::Append(read_append(r)?),
-            1 => RequestBody::Vote(read_vote_request(r)?),
-            2 => RequestBody::PreVote(read_vote_request(r)?),
+            1 => RequestBody::Vote(read_ballot(r)?),
+            2 => RequestBody::PreVote(read_ballot(r)?),
             3 => RequestBody::SnapshotChunk(read_chunk(r)?),
             4 => RequestBody::TransferLeader(TransferLeaderRequest::new(
                 leader(r.vote()?)?,
@@ -198,7 +245,7 @@ fn write_body(w: &mut Writer, body: &RequestBody) {
             }
         }
         RequestBody::Vote(v) | RequestBody::PreVote(v) => {
-            w.vote(&v.vote).maybe_log_id(v.last_log_id.as_ref()).flag(v.leadership_transfer);
+            w.vote(&v.vote).maybe_log_id(v.last_log_id.as_ref()).flag(v.is_transfer);
         }
         RequestBody::SnapshotChunk(p) => {
             w.vote(&p.vote)
@@ -251,16 +298,15 @@ fn read_append(r: &mut Reader) -> Read<AppendEntriesRequest<Types>> {
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-fn read_vote_request(r: &mut Reader) -> Read<VoteRequest<Types>> {
-    let (vote, last_log_id, leadership_transfer) =
-        (r.vote()?, r.option(Reader::log_id)?, r.flag()?);
+fn read_ballot(r: &mut Reader) -> Read<Ballot> {
+    let (vote, last_log_id, is_transfer) = (r.vote()?, r.option(Reader::log_id)?, r.flag()?);
     if vote.committed {
         return Err(Malformed("a leader asks for votes"));
     }
     if last_log_id.is_some_and(|l| l.leader_id.term >= vote.leader_id.term) {
         return Err(Malformed("a candidate has entries of the term that it asks for"));
     }
-    Ok(VoteRequest { vote, last_log_id, leadership_transfer })
+    Ok(Ballot { vote, last_log_id, is_transfer })
 }
 
 fn read_chunk(r: &mut Reader) -> Read<SnapshotChunk> {
@@ -292,12 +338,9 @@ impl Response {
         let mut w = Writer::default();
         w.u8(VERSION);
         match self {
-            Self::Append(AppendEntriesResponse::Success) => w.u8(0),
-            Self::Append(AppendEntriesResponse::PartialSuccess(id)) => {
-                w.u8(1).maybe_log_id(id.as_ref())
-            }
-            Self::Append(AppendEntriesResponse::Conflict) => w.u8(2),
-            Self::Append(AppendEntriesResponse::HigherVote(v)) => w.u8(3).vote(v),
+            Self::Append(AppendResponse::Success) => w.u8(0),
+            Self::Append(AppendResponse::Conflict) => w.u8(2),
+            Self::Append(AppendResponse::HigherVote(v)) => w.u8(3).vote(v),
             Self::Vote(v) => {
                 w.u8(4).vote(&v.vote).flag(v.vote_granted).maybe_log_id(v.last_log_id.as_ref())
             }
@@ -337,10 +380,9 @@ impl Response {
         }
 
         let response = match kind {
-            0 => Self::Append(AppendEntriesResponse::Success),
-            1 => Self::Append(AppendEntriesResponse::PartialSuccess(r.option(Reader::log_id)?)),
-            2 => Self::Append(AppendEntriesResponse::Conflict),
-            3 => Self::Append(AppendEntriesResponse::HigherVote(r.vote()?)),
+            0 => Self::Append(AppendResponse::Success),
+            2 => Self::Append(AppendResponse::Conflict),
+            3 => Self::Append(AppendResponse::HigherVote(r.vote()?)),
             4 => {
                 let (vote, vote_granted, last_log_id) =
                     (r.vote()?, r.flag()?, r.option(Reader::log_id)?);

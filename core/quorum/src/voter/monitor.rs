@@ -13,14 +13,14 @@
 use super::apply::{Applier, Progress};
 use super::gate::{Blocked, ElectionGate};
 use super::leadership::Leadership;
-use super::message::{PeerStatus, Rejection, Request, RequestBody, Response};
+use super::message::{Ballot, PeerStatus, Rejection, Request, RequestBody, Response};
 use super::state_file::{StateFile, replace};
 use super::types::{Metrics, StoredMembership, Types, Vote};
 use super::validate;
 use crate::damage::{REPAIR_MARKER, RESET_MARKER, under_repair};
 use crate::{Blocking, Member, Peers, QuorumOptions, QuorumTiming};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::{Instant as _, Raft};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,7 +178,11 @@ impl Monitor {
             }
         }
         let may = admitted && !state.resigned && state.diverged.is_none();
-        self.raft.runtime_config().elect(may);
+        // Each call of `elect` wakes openraft's core, and this runs for every request.
+        let config = self.raft.runtime_config();
+        if config.is_elect_enabled() != may {
+            config.elect(may);
+        }
         may
     }
 
@@ -244,7 +248,7 @@ impl Monitor {
         }
     }
 
-    fn deny_vote(&self, ballot: &VoteRequest<Types>, binding: bool) -> Option<Response> {
+    fn deny_vote(&self, ballot: &Ballot, binding: bool) -> Option<Response> {
         let (mine, mut state) = (self.position(), self.state.lock());
         let gate = state.gate.as_mut()?;
         // A member becomes a voter only after it has the log.
@@ -308,7 +312,8 @@ impl Monitor {
 
     async fn probe(self: Arc<Self>, peer: Member) {
         let (id, before) = (peer.number(), self.position());
-        let body = RequestBody::PreVote(VoteRequest::new(Vote::new(0, self.me), None));
+        let ballot = Ballot { vote: Vote::new(0, self.me), last_log_id: None, is_transfer: false };
+        let body = RequestBody::PreVote(ballot);
         let request = Request { from: self.me, to: id, body }.encode();
         let response =
             self.peers.send(&peer, request, false, self.election_timeout() * 2 / 3).await;

@@ -1,7 +1,9 @@
 //! The client side of openraft's network: sends requests and snapshot chunks over [`Peers`], and
 //! validates the responses. `receiver` is the server side.
 
-use super::message::{CHUNK_BYTES, Rejection, Request, RequestBody, Response, SnapshotChunk};
+use super::message::{
+    AppendResponse, CHUNK_BYTES, Rejection, Request, RequestBody, Response, SnapshotChunk,
+};
 use super::monitor::WarnLimit;
 use super::types::{MetricsReceiver, SnapshotMeta, Types, Vote};
 use super::validate;
@@ -14,7 +16,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::type_config::alias::SnapshotOf;
@@ -175,7 +177,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         let within = self.append_timeout.unwrap_or(option.hard_ttl());
         let request = self.request(RequestBody::Append(rpc));
         let response = self.call(&request, within).await?;
@@ -183,8 +185,9 @@ impl RaftNetworkV2<Types> for PeerClient {
         else {
             return Err(self.unexpected_response());
         };
-        validate::check_response(sent, &response).map_err(|why| self.invalid_response(why))?;
-        if response == AppendEntriesResponse::Conflict
+        let result =
+            validate::append_result(sent, response).map_err(|why| self.invalid_response(why))?;
+        if response == AppendResponse::Conflict
             && self
                 .metrics
                 .get()
@@ -201,7 +204,7 @@ impl RaftNetworkV2<Types> for PeerClient {
                 );
             }
         }
-        Ok(response)
+        Ok(result)
     }
 
     async fn vote(
@@ -209,7 +212,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        self.request_vote(RequestBody::Vote(rpc), &option).await
+        self.request_vote(RequestBody::Vote(rpc.into()), &option).await
     }
 
     async fn pre_vote(
@@ -217,7 +220,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        self.request_vote(RequestBody::PreVote(rpc), &option).await
+        self.request_vote(RequestBody::PreVote(rpc.into()), &option).await
     }
 
     async fn full_snapshot(

@@ -180,6 +180,7 @@ impl Quorum {
         let leadership = Arc::new(Leadership {
             raft: raft.clone(),
             contact_timeout,
+            heartbeat_interval: Duration::from_millis(o.times.heartbeat_ms),
             sync_timeout: append_timeout,
             change_lock: tokio::sync::Mutex::default(),
         });
@@ -317,7 +318,7 @@ impl Quorum {
         Box::pin(self.leadership.add(member))
     }
 
-    /// Makes these members the voters, all at once by a joint change, and the others learners.
+    /// Makes these members the voters, all at once, and the others learners.
     /// Waits until newcomers have the log. A member whose node votes with another directory now is
     /// removed.
     pub fn set_voters(&self, voters: Vec<Member>) -> BoxFuture<'_, Result<(), QuorumError>> {
@@ -435,7 +436,7 @@ fn status(m: &Metrics) -> QuorumStatus {
         pending_voters: of(&mut members
             .voter_ids()
             .filter(|id| settled.is_some_and(|s| !s.contains(id)))),
-        learners: of(&mut members.learner_ids()),
+        learners: of(&mut members.non_write_voter_ids()),
         changing: members.get_joint_config().len() > 1
             || m.membership_config.log_id() != m.committed_membership_config.log_id(),
         last: m.last_log_index,
@@ -463,7 +464,7 @@ fn config(times: &QuorumTiming) -> io::Result<Config> {
         enable_elect: false,
         // A follower that lost entries gets them again.
         allow_log_reversion: Some(true),
-        backoff: format!("{0}ms {0}ms {0}ms", times.heartbeat_ms.max(1)),
+        backoff: Some(format!("{0}ms {0}ms {0}ms", times.heartbeat_ms.max(1))),
         ..Config::default()
     };
     config.validate().map_err(io::Error::other)

@@ -152,10 +152,9 @@ impl Shared {
         let failed = self.log.failed();
         let durable = self.log.high_watermark();
         let mut waiting = self.waiting.lock();
-        while let Some((end, ..)) = waiting.front()
-            && (failed.is_some() || *end <= durable)
+        while let Some((end, _, flushed)) =
+            waiting.pop_front_if(|(end, ..)| failed.is_some() || *end <= durable)
         {
-            let (end, _, flushed) = waiting.pop_front().expect("it was looked at");
             flushed.io_completed(match &failed {
                 Some(e) if end > durable => Err(io(e.clone())),
                 _ => Ok(()),

@@ -102,17 +102,21 @@ impl Receiver {
                 // A heartbeat waits for nothing.
                 let _order =
                     if a.entries.is_empty() { None } else { Some(self.order.read().await) };
-                Response::Append(self.raft.append_entries(a).await.ok()?)
+                Response::Append(self.raft.append_entries(a).await.ok()?.into())
             }
             RequestBody::Members(..) => Response::PeerStatus(self.monitor.position()),
-            RequestBody::Vote(v) => Response::Vote(self.raft.vote(v).await.ok()?),
-            RequestBody::PreVote(v) => Response::Vote(self.raft.pre_vote(v).await.ok()?),
+            RequestBody::Vote(ballot) => {
+                Response::Vote(self.raft.vote(ballot.into_request(self.vote())).await.ok()?)
+            }
+            RequestBody::PreVote(ballot) => {
+                Response::Vote(self.raft.pre_vote(ballot.into_request(self.vote())).await.ok()?)
+            }
             RequestBody::TransferLeader(t) => {
                 Response::TransferLeader(self.raft.handle_transfer_leader(t).await.ok()?)
             }
 
             RequestBody::SnapshotChunk(p) => {
-                let mine = self.raft.metrics().borrow_watched().vote;
+                let mine = self.vote();
                 if p.vote.partial_cmp(&mine).is_none_or(std::cmp::Ordering::is_lt) {
                     return Some(Response::Installed(mine));
                 }
@@ -137,6 +141,10 @@ impl Receiver {
                 }
             }
         })
+    }
+
+    fn vote(&self) -> Vote {
+        self.raft.metrics().borrow_watched().vote
     }
 
     /// Appends a chunk. Until the snapshot is complete, returns the next expected position as the

@@ -1,16 +1,16 @@
 //! Message decoding with arbitrary bytes, and a single voter on a real disk. tests/quorum covers
 //! several voters and faults.
 
-use super::message::{PeerStatus, Rejection, Request, RequestBody, Response, SnapshotChunk};
+use super::message::{
+    AppendResponse, Ballot, PeerStatus, Rejection, Request, RequestBody, Response, SnapshotChunk,
+};
 use super::types::{
-    Entry, LogId, Membership, SnapshotMeta, StoredMembership, Types, Vote, fit_one_log, log_id,
+    Entry, LogId, Membership, SnapshotMeta, StoredMembership, Vote, fit_one_log, log_id,
 };
 use crate::*;
 use bytes::Bytes;
 use openraft::EntryPayload;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteResponse};
 use parking_lot::Mutex;
 use proptest::collection::{btree_set, vec};
 use proptest::option::of;
@@ -59,7 +59,7 @@ fn memberships() -> impl Strategy<Value = Membership> {
         Membership::new(vec![voters], nodes).unwrap()
     })
 }
-fn payloads() -> impl Strategy<Value = EntryPayload<MetadataBatch, u64, Member>> {
+fn payloads() -> impl Strategy<Value = EntryPayload<MetadataBatch, Membership>> {
     prop_oneof![
         Just(EntryPayload::Blank),
         vec("[a-z]{0,20}", 1..4).prop_map(|v| EntryPayload::Normal(batch(
@@ -72,12 +72,12 @@ fn leaders() -> impl Strategy<Value = Vote> {
     (1_000..2_000u64, any::<u64>()).prop_map(|(t, n)| Vote::new_committed(t, n))
 }
 
-fn elections() -> impl Strategy<Value = VoteRequest<Types>> {
+fn elections() -> impl Strategy<Value = Ballot> {
     let parts = (any::<u64>(), 1_000..2_000u64, of(ids()), any::<bool>());
-    parts.prop_map(|(n, term, last_log_id, leadership_transfer)| VoteRequest {
+    parts.prop_map(|(n, term, last_log_id, is_transfer)| Ballot {
         vote: Vote::new(term, n),
         last_log_id,
-        leadership_transfer,
+        is_transfer,
     })
 }
 
@@ -127,10 +127,9 @@ fn asks() -> impl Strategy<Value = RequestBody> {
 
 fn answers() -> impl Strategy<Value = Response> {
     prop_oneof![
-        Just(Response::Append(AppendEntriesResponse::Success)),
-        Just(Response::Append(AppendEntriesResponse::Conflict)),
-        of(ids()).prop_map(|id| Response::Append(AppendEntriesResponse::PartialSuccess(id))),
-        votes().prop_map(|v| Response::Append(AppendEntriesResponse::HigherVote(v))),
+        Just(Response::Append(AppendResponse::Success)),
+        Just(Response::Append(AppendResponse::Conflict)),
+        votes().prop_map(|v| Response::Append(AppendResponse::HigherVote(v))),
         (votes(), any::<bool>(), of(ids())).prop_map(|(vote, vote_granted, last_log_id)| {
             Response::Vote(VoteResponse { vote, vote_granted, last_log_id })
         }),
@@ -200,11 +199,7 @@ proptest! {
 /// Voters of different versions interoperate, so the encoding must not change.
 #[test]
 fn a_request_for_votes_in_bytes() {
-    let ask = VoteRequest {
-        vote: Vote::new(5, 1),
-        last_log_id: Some(log_id(4, 9)),
-        leadership_transfer: false,
-    };
+    let ask = Ballot { vote: Vote::new(5, 1), last_log_id: Some(log_id(4, 9)), is_transfer: false };
     let number = |n: u8| [0, 0, 0, 0, 0, 0, 0, n];
     let expected = [
         &[1, 1][..],
@@ -219,6 +214,33 @@ fn a_request_for_votes_in_bytes() {
     ]
     .concat();
     assert_eq!(Request { from: 1, to: 2, body: RequestBody::Vote(ask) }.encode(), expected);
+}
+
+#[test]
+fn answers_to_appends_in_bytes() {
+    let number = |n: u8| [0, 0, 0, 0, 0, 0, 0, n];
+    let higher_vote = [&[1, 3][..], &number(5), &number(1), &[1]].concat();
+    for (response, expected) in [
+        (AppendResponse::Success, vec![1, 0]),
+        (AppendResponse::Conflict, vec![1, 2]),
+        (AppendResponse::HigherVote(Vote::new_committed(5, 1)), higher_vote),
+    ] {
+        assert_eq!(Response::Append(response).encode(), expected);
+    }
+}
+
+#[test]
+fn a_transfer_waives_only_the_lease_of_the_previous_term() {
+    let transfer = Ballot { vote: Vote::new(5, 2), last_log_id: None, is_transfer: true };
+    let waived = |ballot: Ballot, mine| ballot.into_request(mine).leadership_transfer_from;
+    let leader = Vote::new_committed(4, 1);
+
+    assert_eq!(waived(transfer, leader), Some(leader));
+    assert_eq!(Ballot::from(transfer.into_request(leader)), transfer);
+    assert_eq!(waived(Ballot { is_transfer: false, ..transfer }, leader), None);
+    for other in [Vote::new_committed(3, 1), Vote::new_committed(5, 3), Vote::new(4, 1)] {
+        assert_eq!(waived(transfer, other), None, "{other}");
+    }
 }
 
 #[test]
@@ -517,8 +539,8 @@ fn odd_asks() -> impl Strategy<Value = RequestBody> {
     );
 
     let votes = (0..6u64, speakers(), of(near()), any::<[bool; 2]>()).prop_map(
-        |(t, n, last_log_id, [leadership_transfer, pre])| {
-            let request = VoteRequest { vote: Vote::new(t, n), last_log_id, leadership_transfer };
+        |(t, n, last_log_id, [is_transfer, pre])| {
+            let request = Ballot { vote: Vote::new(t, n), last_log_id, is_transfer };
             if pre { RequestBody::PreVote(request) } else { RequestBody::Vote(request) }
         },
     );

@@ -4,9 +4,9 @@
 //!
 //! No I/O. `message` has the stateless checks.
 
-use super::message::{PeerStatus, RequestBody};
+use super::message::{AppendResponse, PeerStatus, RequestBody};
 use super::types::{LogId, Metrics, Types, Vote, fit_one_log};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
 type Append = AppendEntriesRequest<Types>;
 
@@ -69,26 +69,25 @@ pub(crate) fn reverted(sent: &Append, to: u64, mine: &Metrics) -> bool {
     sent.prev_log_id.zip(acknowledged).is_some_and(|(prev, acked)| prev.index <= acked.index)
 }
 
-/// Checks that an AppendEntries response is safe for openraft.
-pub(crate) fn check_response(
+/// Converts an AppendEntries response for openraft, if it is safe.
+pub(crate) fn append_result(
     sent: &Append,
-    response: &AppendEntriesResponse<Types>,
-) -> Result<(), &'static str> {
-    match response {
-        AppendEntriesResponse::Success => Ok(()),
-        AppendEntriesResponse::PartialSuccess(upto) => {
-            let there =
-                *upto == sent.prev_log_id || sent.entries.iter().any(|e| Some(e.log_id) == *upto);
-            if there { Ok(()) } else { Err("it confirms entries that it was not sent") }
+    response: AppendResponse,
+) -> Result<AppendResult<Types>, &'static str> {
+    Ok(match response {
+        AppendResponse::Success => Ok(sent.last_log_id()),
+        AppendResponse::Conflict => {
+            let log_id = sent.prev_log_id.ok_or("it reports a conflict before the first entry")?;
+            Err(AppendError::Conflict { log_id, hint: None })
         }
-        AppendEntriesResponse::Conflict => {
-            sent.prev_log_id.map(drop).ok_or("it reports a conflict before the first entry")
+        AppendResponse::HigherVote(vote) => {
+            if two_leaders(&vote, &sent.vote) {
+                return Err("it follows another leader of the same term");
+            }
+            check_vote(&vote, &sent.vote)?;
+            Err(AppendError::HigherVote(vote))
         }
-        AppendEntriesResponse::HigherVote(vote) if two_leaders(vote, &sent.vote) => {
-            Err("it follows another leader of the same term")
-        }
-        AppendEntriesResponse::HigherVote(vote) => check_vote(vote, &sent.vote),
-    }
+    })
 }
 
 /// Checks that a peer votes for this voter only in a term that it requested.

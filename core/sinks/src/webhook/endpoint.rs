@@ -10,7 +10,7 @@ use crate::policy::{BACKOFF_MAX_MS, BACKOFF_MIN_MS, Policy, WriteMode};
 use crate::relation::Relation;
 use crate::target::{Connection, Destination, Environment, Target};
 use data_encoding::{BASE64, BASE64_NOPAD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use std::fmt;
 use std::sync::Arc;
