@@ -93,9 +93,18 @@ pub fn optional(value: Option<impl Display>) -> String {
     value.map_or_else(|| "None".to_owned(), |value| format!("Some({value})"))
 }
 
-/// A Rust string literal. The escapes are those of the standard library, which the test pins.
+/// A string literal, as `Debug` wrote it in Rust 1.95.
 pub fn quoted(text: &str) -> String {
-    format!("{text:?}")
+    let mut literal = String::from('"');
+    for c in text.chars() {
+        // Later versions escape the Hangul fillers, but not the half-width voicing marks.
+        match c {
+            '\'' | '\u{115f}' | '\u{1160}' | '\u{3164}' | '\u{ffa0}' => literal.push(c),
+            '\u{ff9e}' | '\u{ff9f}' => literal.extend(c.escape_unicode()),
+            _ => literal.extend(c.escape_debug()),
+        }
+    }
+    literal + "\""
 }
 
 fn list(items: &mut dyn Iterator<Item = String>) -> String {
@@ -110,6 +119,15 @@ mod tests {
         let mut options = ReadOptions::default();
         settings.iter().for_each(|(name, value)| options.set(name, value).unwrap());
         options.fingerprint()
+    }
+
+    #[test]
+    fn escapes_do_not_follow_the_compiler() {
+        assert_eq!(super::quoted("ｺｰﾄ\u{ff9e}ﾊ\u{ff9f}"), r#""ｺｰﾄ\u{ff9e}ﾊ\u{ff9f}""#);
+        let fillers = "\u{115f}\u{1160}\u{3164}\u{ffa0}";
+        assert_eq!(super::quoted(fillers), format!("\"{fillers}\""));
+        let invisible = "\0\u{ad}\u{200b}\u{3000}\u{fe0f}\u{feff}";
+        assert_eq!(super::quoted(invisible), r#""\0\u{ad}\u{200b}\u{3000}\u{fe0f}\u{feff}""#);
     }
 
     #[test]
