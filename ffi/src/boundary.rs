@@ -60,10 +60,7 @@ pub(crate) fn ffi_call(err: *mut wh_error, body: impl FnOnce() -> Result<()>) ->
     if !err.is_null() && err.is_aligned() {
         let text = e.message();
         let mut message = [0; 500];
-        let mut n = text.len().min(message.len() - 1);
-        while !text.is_char_boundary(n) {
-            n -= 1;
-        }
+        let n = text.floor_char_boundary(message.len() - 1);
         for (to, from) in message.iter_mut().zip(&text.as_bytes()[..n]) {
             // The message may quote input with a NUL, where C would stop reading.
             *to = if *from == 0 { b'?' } else { *from } as c_char;
@@ -162,7 +159,7 @@ impl<T> OutParam<T> {
 
 /// Converts a timeout in milliseconds. A negative value means no limit (one year).
 pub fn timeout(ms: i32) -> Duration {
-    u64::try_from(ms).map_or(Duration::from_secs(365 * 86_400), Duration::from_millis)
+    u64::try_from(ms).map_or(Duration::from_hours(8760), Duration::from_millis)
 }
 
 #[cfg(test)]

@@ -246,7 +246,7 @@ pub unsafe extern "C" fn wh_event_store_append_typed(
             version => Expected::Version(version.parse()?),
         };
         let events = parts.iter().map(|(value, headers, timestamp)| {
-            value.map(NewEvent::new).unwrap_or_default().headers(headers).timestamp_ms(*timestamp)
+            value.map_or_default(NewEvent::new).headers(headers).timestamp_ms(*timestamp)
         });
         let mut events: Vec<_> = events.collect();
         for (event, (event_type, id, content_type)) in events.iter_mut().zip(texts) {

@@ -143,7 +143,7 @@ impl EventStore {
             })
             .collect();
         let events = events.iter().zip(&headers).map(|((value, _, attributes), headers)| {
-            let mut event = value.as_ref().map(NewEvent::new).unwrap_or_default();
+            let mut event = value.as_ref().map_or_default(NewEvent::new);
             if let Some((event_type, id, content_type)) = attributes {
                 event = event.event_type(event_type.as_deref()).id(id.as_deref());
                 event = event.content_type(content_type.as_deref());

@@ -6,6 +6,8 @@
 
 // Python methods take `self` even if they do not use it, and Python tuples map to tuple types.
 #![allow(clippy::unused_self, clippy::type_complexity)]
+// An underscore makes a name private in Python, and PyO3's wrapper calls it.
+#![allow(clippy::used_underscore_items)]
 
 mod admin;
 mod arrow;

@@ -139,7 +139,7 @@ impl Script {
         crate::log::install_subscriber();
         let statements = self.statements.clone();
         let has_earlier_scripts = declared.is_some();
-        let mut declared = declared.map(|catalog| catalog.0.clone()).unwrap_or_default();
+        let mut declared = declared.map_or_default(|catalog| catalog.0.clone());
         let work = move || {
             for (name, source, columns) in topics {
                 let typed = columns.into_iter().map(|(name, ty)| Ok((name, SqlType::parse(&ty)?)));

@@ -107,7 +107,7 @@ impl TopicPartition {
             partition: t.partition,
             offset: t.offset,
             // librdkafka-based clients include the C string's terminating NUL in commit metadata.
-            metadata: t.metadata.as_deref().map(|m| m.strip_suffix('\0').unwrap_or(m).to_owned()),
+            metadata: t.metadata.as_deref().map(|m| m.trim_suffix('\0').to_owned()),
             leader_epoch: (t.leader_epoch >= 0).then_some(t.leader_epoch),
             error,
         })

@@ -16,7 +16,7 @@ use wellhead_base::{Code, Result};
 
 pub const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A finite stand-in for no timeout, so that deadline arithmetic cannot overflow.
-pub const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
+pub const FOREVER: Duration = Duration::from_hours(8760);
 
 static FORKS: AtomicU32 = AtomicU32::new(0);
 

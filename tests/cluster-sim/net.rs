@@ -79,8 +79,7 @@ impl DeliveryQueue {
         now_ms: i64,
         mut take: impl FnMut(Bytes) -> Result<(), TrySendError<Bytes>>,
     ) -> bool {
-        while self.queue.front().is_some_and(|(at, _)| *at <= now_ms) {
-            let Some((_, bytes)) = self.queue.pop_front() else { break };
+        while let Some((_, bytes)) = self.queue.pop_front_if(|(at, _)| *at <= now_ms) {
             match take(bytes) {
                 Ok(()) => {}
                 Err(TrySendError::Full(bytes)) => {

@@ -133,7 +133,7 @@ impl Proxy {
 /// The mutable positions of a response, one per field. Only an array's first element is used.
 pub fn places(m: &Message, version: i16, body: &[u8]) -> Vec<Mark> {
     let mut out: Vec<Mark> = Vec::new();
-    for mark in walk::marks(m, version, body).map(|m| m.0).unwrap_or_default() {
+    for mark in walk::marks(m, version, body).map_or_default(|m| m.0) {
         // Names of hosts would be looked up.
         let host = mark.kind == Kind::Text && mark.path.ends_with(".Host");
         if !host && !out.iter().any(|o| o.path == mark.path && o.kind == mark.kind) {
@@ -146,7 +146,7 @@ pub fn places(m: &Message, version: i16, body: &[u8]) -> Vec<Mark> {
 /// Whether a corruption names another valid host or port. The client would then connect to a socket
 /// that the test does not own. Ports that are out of range are still tested.
 fn redirects(m: &Message, version: i16, body: &[u8], corrupt: &[u8]) -> bool {
-    let marks = walk::marks(m, version, body).map(|m| m.0).unwrap_or_default();
+    let marks = walk::marks(m, version, body).map_or_default(|m| m.0);
     corrupt.len() == body.len()
         && marks.iter().any(|mark| {
             let field = &corrupt[mark.at..][..mark.len];

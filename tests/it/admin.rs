@@ -27,7 +27,7 @@ fn ask(at: SocketAddr, head: &str) -> (u16, String) {
         .nth(1)
         .and_then(|n| n.parse().ok())
         .unwrap_or_else(|| panic!("no status: {text}"));
-    (status, text.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default())
+    (status, text.split_once("\r\n\r\n").map_or_default(|(_, body)| body.to_owned()))
 }
 fn get(at: SocketAddr, path: &str) -> (u16, String) {
     ask(at, &format!("GET {path} HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\n\r\n"))

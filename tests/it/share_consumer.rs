@@ -163,7 +163,7 @@ fn an_expired_lock_fails_its_acknowledgement_and_a_renewed_one_holds() {
     slow.accept(&expired).unwrap();
     assert_eq!(slow.close(WAIT).unwrap_err().code, Code::INVALID_RECORD_STATE);
     assert!(
-        matches!(&slow.take_events()[..], [ShareEvent::Acknowledged(r)] if r.offsets == [1..=1])
+        matches!(&slow.take_events()[..], [ShareEvent::Acknowledged(r)] if r.offsets == std::slice::from_ref(&(1..=1)))
     );
 }
 

@@ -56,8 +56,7 @@ fn read_all(bootstrap: &str, topic: &str) -> Vec<(String, String)> {
     c.assign(&(0..n as i32).map(|p| TopicPartition::new(topic, p).at(-2)).collect::<Vec<_>>())
         .expect("assign");
     let (mut out, mut ends, until) = (Vec::new(), 0, Instant::now() + WAIT);
-    let text =
-        |b: Option<&[u8]>| b.map(|b| String::from_utf8_lossy(b).into_owned()).unwrap_or_default();
+    let text = |b: Option<&[u8]>| b.map_or_default(|b| String::from_utf8_lossy(b).into_owned());
     while ends < n {
         assert!(Instant::now() < until, "the ends of {topic} are not reached");
         for e in c.poll(100_000, Duration::from_millis(100)).expect("poll") {

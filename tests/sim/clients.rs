@@ -464,9 +464,7 @@ impl Sim {
         for round in 0.. {
             let mut due = 0;
             for p in 0..self.producers.len() {
-                for l in 0..self.producers[p].lanes.len() {
-                    due += self.producers[p].lanes[l].open.len();
-                }
+                due += self.producers[p].lanes.iter().map(|lane| lane.open.len()).sum::<usize>();
                 self.send_due(p)?;
             }
             self.world.tick(2)?;

@@ -12,7 +12,7 @@ pub type Keys = BTreeMap<String, String>;
 pub fn by_name(properties: &[(String, String)]) -> Result<BTreeMap<&str, Keys>> {
     let mut connections: BTreeMap<&str, Keys> = BTreeMap::new();
     for (property, value) in properties {
-        let unprefixed = property.strip_prefix(PREFIX).unwrap_or(property);
+        let unprefixed = property.trim_prefix(PREFIX);
         let (name, key) = unprefixed.split_once('.').ok_or_else(|| {
             Error::invalid_arg(format!("{property} lacks a key: write {property}.url"))
         })?;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Buffers get the time to drain at this rate, in bytes per second, up to `DRAIN_TIME_MAX`.
 const DRAIN_RATE_MIN: u64 = 1 << 10;
-const DRAIN_TIME_MAX: Duration = Duration::from_secs(2 * 3600);
+const DRAIN_TIME_MAX: Duration = Duration::from_hours(2);
 
 /// Runs a transfer of `len` bytes. While those that it has sent may still be draining, each
 /// successful liveness check counts as its progress.

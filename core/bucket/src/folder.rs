@@ -25,7 +25,7 @@ pub enum Purpose {
 /// How often a write makes its folders again after concurrent deletions have removed them.
 const ATTEMPTS_MAX: usize = 100;
 /// A staged file of this age was left by a crash.
-const STAGED_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
+const STAGED_AGE_MAX: Duration = Duration::from_hours(24);
 
 pub struct Folder {
     root: PathBuf,

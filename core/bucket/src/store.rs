@@ -42,7 +42,7 @@ impl Store {
             Some(("s3", location)) => Backend::S3(crate::s3::S3::parse(location, options)?),
             _ => return Ok(None),
         };
-        let url = url.strip_suffix('/').unwrap_or(url).to_owned();
+        let url = url.trim_suffix('/').to_owned();
         Ok(Some(Store { url, backend, threads: Threads::new() }))
     }
 
@@ -208,7 +208,7 @@ impl Bucket for Store {
 
 /// Ignores a trailing slash. `#` marks the staged files of a folder.
 fn validated(name: &str) -> Result<String> {
-    let name = name.strip_suffix('/').unwrap_or(name);
+    let name = name.trim_suffix('/');
     if name.split('/').any(|part| ["", ".", ".."].contains(&part))
         || name.contains(|c: char| c == '#' || c.is_control())
     {

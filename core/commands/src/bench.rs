@@ -600,7 +600,7 @@ impl Setup {
     fn clean_when_ended(&self) -> CommandResult {
         let (admin, temporary, timeout) =
             (self.admin.clone(), self.temporary.clone(), self.cluster.timeout);
-        let topic = Some(self.topic.clone()).filter(|_| self.own_topic && temporary.is_none());
+        let topic = (self.own_topic && temporary.is_none()).then_some(self.topic.clone());
         stop::listen(move |stop| {
             if let Some(t) = topic {
                 let _ = admin.delete_topics(&[&t], timeout);

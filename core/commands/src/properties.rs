@@ -164,15 +164,10 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
 /// Java reads Latin-1, editors write UTF-8 and Windows UTF-16, so the detected encoding takes
 /// precedence.
 fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units = bytes[2..].chunks_exact(2).map(|b| unit([b[0], b[1]]));
-        char::decode_utf16(units)
-            .collect::<std::result::Result<String, _>>()
-            .map_err(|_| "it is damaged UTF-16; save it as UTF-8")
-    };
+    let damaged = |_| "it is damaged UTF-16; save it as UTF-8";
     let text = match bytes {
-        [0xFF, 0xFE, ..] => utf16(u16::from_le_bytes)?,
-        [0xFE, 0xFF, ..] => utf16(u16::from_be_bytes)?,
+        [0xFF, 0xFE, rest @ ..] => String::from_utf16le(rest).map_err(damaged)?,
+        [0xFE, 0xFF, rest @ ..] => String::from_utf16be(rest).map_err(damaged)?,
         [0xEF, 0xBB, 0xBF, rest @ ..] => String::from_utf8_lossy(rest).into_owned(),
         _ => match std::str::from_utf8(bytes) {
             Ok(text) => text.to_owned(),
@@ -224,7 +219,7 @@ fn split(line: &str) -> std::result::Result<(String, String), String> {
     });
     let Some((at, _)) = end else { return Ok((unescape(line)?, String::new())) };
     let rest = line[at..].trim_start();
-    let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start();
+    let rest = rest.trim_prefix(['=', ':']).trim_start();
     let name = unescape(&line[..at])?;
     match unescape(rest.trim_end()) {
         Err(_) if is_secret(&name, rest) => {

@@ -64,7 +64,7 @@ impl TierHealth {
 
         if let Some(point) = self.point().filter(|point| point.delay_ms > DELAY_MAX_MS) {
             let (seconds, obstacle) = (point.delay_ms / 1000, point.obstacle.as_deref());
-            let cause = obstacle.map(|obstacle| format!(": {obstacle}")).unwrap_or_default();
+            let cause = obstacle.map_or_default(|obstacle| format!(": {obstacle}"));
             let what = format!("is {seconds} s late with its restore point{cause}");
             found.push(Finding {
                 is_failure: false,

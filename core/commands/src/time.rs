@@ -28,7 +28,7 @@ fn parse(s: &str) -> Option<i64> {
     if !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit()) {
         return s.parse().ok();
     }
-    calendar::parse_lenient(s.strip_suffix("UTC").unwrap_or(s))
+    calendar::parse_lenient(s.trim_suffix("UTC"))
 }
 
 #[cfg(test)]

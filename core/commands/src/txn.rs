@@ -111,7 +111,7 @@ impl TxnTool {
                 t.producer_epoch,
                 t.coordinator_id,
                 t.timeout_ms,
-                started.map(|time| format!(", started {time}")).unwrap_or_default()
+                started.map_or_default(|time| format!(", started {time}"))
             ))?;
             if !t.partitions.is_empty() {
                 let rows = t.partitions.iter().map(|tp| [json!(&*tp.topic), json!(tp.partition)]);

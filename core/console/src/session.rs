@@ -18,7 +18,7 @@ const SESSIONS_MAX: usize = 256;
 /// A further sign-in ends the user's oldest session.
 const SESSIONS_PER_USER_MAX: usize = 8;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
-const LIFETIME: Duration = Duration::from_secs(12 * 3600);
+const LIFETIME: Duration = Duration::from_hours(12);
 const REGISTRY_URL: &str = "schema.registry.url";
 
 pub struct Sessions {

@@ -5,7 +5,7 @@
 
 use arrow_buffer::i256;
 use serde::{Deserialize, Serialize};
-use std::fmt::{self, Write};
+use std::fmt::{self, NumBuffer};
 
 /// The maximum precision, which is that of Arrow's `Decimal128`.
 pub const DIGITS_MAX: u8 = 38;
@@ -136,7 +136,7 @@ impl<'a> NumberParts<'a> {
 pub fn write(units: i128, scale: u8, out: &mut String) {
     let scale = usize::from(scale);
     let start = out.len() + usize::from(units < 0);
-    write!(out, "{units}").expect("writing to memory cannot fail");
+    out.push_str(units.format_into(&mut NumBuffer::new()));
     if scale > 0 {
         while out.len() - start <= scale {
             out.insert(start, '0');

@@ -154,7 +154,7 @@ struct Pending {
 }
 
 fn in_scope<T: Default>(f: impl FnOnce(&mut ScopeState) -> T) -> T {
-    SCOPE.with_borrow_mut(|state| state.as_mut().map(f).unwrap_or_default())
+    SCOPE.with_borrow_mut(|state| state.as_mut().map_or_default(f))
 }
 
 /// Adds pending failures. `example` describes one of the rows.

@@ -219,9 +219,7 @@ impl Schema {
     pub fn find(&self, name: &str) -> Result<usize> {
         self.index(name).ok_or_else(|| {
             let names: Vec<&str> = self.fields.iter().map(|f| f.name.as_str()).collect();
-            let near = nearest(name, &names)
-                .map(|n| format!("; did you mean \"{n}\"?"))
-                .unwrap_or_default();
+            let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
             Error::invalid_arg(format!(
                 "there is no column \"{name}\" among {}{near}",
                 names.join(", ")

@@ -49,7 +49,7 @@ pub fn normalize(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
 
 /// A sign, digits and perhaps a fraction, with a digit in it.
 fn is_plain(text: &str) -> bool {
-    let digits = text.strip_prefix('-').unwrap_or(text);
+    let digits = text.trim_prefix('-');
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let all = |t: &str| t.bytes().all(|b| b.is_ascii_digit());
     all(whole) && all(fraction) && !(whole.is_empty() && fraction.is_empty())
@@ -149,7 +149,7 @@ pub struct NumberFit {
 
 /// None where the digits are a name and no amount, such as 0047.
 pub fn classify(plain: &str) -> Option<NumberFit> {
-    let digits = plain.strip_prefix('-').unwrap_or(plain);
+    let digits = plain.trim_prefix('-');
     if digits.len() > 1 && digits.starts_with('0') && digits.as_bytes()[1].is_ascii_digit() {
         return None;
     }

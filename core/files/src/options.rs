@@ -128,9 +128,7 @@ impl Options {
         let known = NAMES.iter().find(|(n, _)| *n == name);
         let Some((name, _)) = known else {
             let names: Vec<&str> = NAMES.iter().map(|(n, _)| *n).collect();
-            let near = nearest(name, &names)
-                .map(|n| format!("; did you mean \"{n}\"?"))
-                .unwrap_or_default();
+            let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
             return Err(Error::invalid_arg(format!(
                 "files have no option \"{name}\" among {}{near}",
                 names.join(", ")

@@ -16,7 +16,7 @@ pub struct HivePartitioning {
 
 /// The directory above the first `name=value`, and the partition values below it.
 fn split(path: &Path) -> (PathBuf, Vec<(String, String)>) {
-    let parts: Vec<_> = path.parent().map(|p| p.components().collect()).unwrap_or_default();
+    let parts: Vec<_> = path.parent().map_or_default(|p| p.components().collect());
     let text = |i: usize| {
         Path::new(&parts[i])
             .to_str()

@@ -488,8 +488,7 @@ fn open_format(
         } else {
             Format::Text
         };
-        let why =
-            named.map(|n| format!(", although its name says {}", n.name())).unwrap_or_default();
+        let why = named.map_or_default(|n| format!(", although its name says {}", n.name()));
         found.push(Finding::open("format", format!("{}{why}", format.name()), "file_format"));
         format
     });

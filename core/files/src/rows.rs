@@ -35,8 +35,7 @@ impl Column {
 pub fn column<'a>(names: impl Iterator<Item = &'a str>, name: &str) -> Result<usize> {
     let names: Vec<&str> = names.collect();
     names.iter().position(|n| *n == name).ok_or_else(|| {
-        let near =
-            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
         let some: Vec<&str> = names.iter().copied().take(20).collect();
         let more = if names.len() > some.len() { ", ..." } else { "" };
         Error::invalid_arg(format!(

@@ -74,7 +74,7 @@ impl SetInference {
 
     /// What the other files decide about this one.
     pub fn overrides(&self, path: &Path) -> Overrides {
-        self.files.get(path).map(|file| file.overrides.clone()).unwrap_or_default()
+        self.files.get(path).map_or_default(|file| file.overrides.clone())
     }
 
     pub fn open(&self, path: &Path) -> Result<Reader> {

@@ -267,7 +267,7 @@ fn extension(name: &str, packing: Option<Compression>) -> String {
             .find_map(|e| stem.strip_suffix(e))
             .unwrap_or(stem);
     }
-    stem.rsplit_once('.').map(|(_, e)| e.to_owned()).unwrap_or_default()
+    stem.rsplit_once('.').map_or_default(|(_, e)| e.to_owned())
 }
 
 pub fn describe_io_error(e: &io::Error) -> String {

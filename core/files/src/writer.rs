@@ -37,14 +37,12 @@ impl Writer {
         let (file, pending_rename) = if special {
             (OpenOptions::new().write(true).open(&path).map_err(cannot)?, None)
         } else {
-            let last =
-                path.file_name().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
+            let last = path.file_name().map_or_default(|n| n.to_string_lossy().into_owned());
             let part = path.with_file_name(format!(".{last}.{}.part", std::process::id()));
             (File::create(&part).map_err(cannot)?, Some((part, path.clone())))
         };
         let to = BufWriter::with_capacity(1 << 18, file);
-        let ending =
-            path.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default();
+        let ending = path.extension().map_or_default(|e| e.to_string_lossy().to_ascii_lowercase());
         let sink = match ending.as_str() {
             "gz" => Sink::Gzip(GzEncoder::new(to, flate2::Compression::default())),
             "zst" => Sink::Zstd(zstd::Encoder::new(to, 0).map_err(cannot)?),

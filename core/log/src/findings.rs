@@ -65,7 +65,7 @@ impl Findings {
         if kept.contains(&finding) {
             return false;
         }
-        let remedy = finding.way_out.as_ref().map(|w| format!("; {w}")).unwrap_or_default();
+        let remedy = finding.way_out.as_ref().map_or_default(|w| format!("; {w}"));
         let how = if finding.passable {
             " (`wellhead doctor` shows the command and what would be lost)"
         } else {

@@ -551,8 +551,8 @@ impl Journal {
     /// Removes the files at a clean shutdown, after `drain_all`.
     pub(crate) fn remove_files(&mut self, store: &Store) -> Result<(), LogError> {
         assert!(self.live.is_empty(), "the ring is emptied before its files go");
-        for file in 0..JOURNAL_FILES.len() {
-            if self.files[file].take().is_some() {
+        for (file, open) in self.files.iter_mut().enumerate() {
+            if open.take().is_some() {
                 crate::files::remove_if_exists(&*store.disk, &path(store, file))?;
             }
         }

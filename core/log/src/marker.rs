@@ -10,7 +10,7 @@ use wellhead_base::env::Disk;
 const NAME: &str = "replica.incomplete";
 
 pub(crate) fn write(disk: &dyn Disk, folder: &Path, from: Option<i64>) -> Result<(), LogError> {
-    let text = from.map(|offset| offset.to_string()).unwrap_or_default();
+    let text = from.map_or_default(|offset| offset.to_string());
     replace(disk, &folder.join(NAME), text.as_bytes(), true)
 }
 

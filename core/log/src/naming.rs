@@ -55,7 +55,7 @@ pub(crate) fn has_suffix(name: &str, suffix: &str) -> bool {
 
 /// Whether this file name is one that a partition log uses.
 pub(crate) fn is_partition_file(name: &str) -> bool {
-    let bare = name.strip_suffix(".tmp").unwrap_or(name);
+    let bare = name.trim_suffix(".tmp");
     let of_segment = bare
         .split_once('.')
         .is_some_and(|(base, suffix)| parse_name(bare, suffix).is_some() && !base.is_empty());

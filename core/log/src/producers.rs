@@ -471,7 +471,7 @@ impl ProducerStateManager {
 
         let mut map: HashMap<i64, ProducerEntry> = HashMap::with_capacity(count as usize);
         let mut checksums = TxnIndexChecksums::new();
-        for b in entries.chunks_exact(ENTRY_BYTES) {
+        for b in entries.as_chunks::<ENTRY_BYTES>().0 {
             let i64_at = |at: usize| i64::from_be_bytes(b[at..at + 8].try_into().expect("8 bytes"));
             let i32_at = |at: usize| i32::from_be_bytes(b[at..at + 4].try_into().expect("4 bytes"));
             if i64_at(0) < 0 {

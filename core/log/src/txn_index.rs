@@ -43,7 +43,7 @@ impl AbortedTxn {
         out[2..].copy_from_slice(fields.map(i64::to_be_bytes).as_flattened());
         out
     }
-    fn decode(entry: &[u8]) -> Self {
+    fn decode(entry: &[u8; ENTRY_BYTES]) -> Self {
         let field = |at: usize| i64::from_be_bytes(entry[at..at + 8].try_into().expect("8 bytes"));
         Self {
             producer_id: field(2),
@@ -100,7 +100,7 @@ impl TxnIndex {
     pub(crate) fn read_file(&self, disk: &dyn Disk) -> Result<Vec<AbortedTxn>, LogError> {
         // An entry is less than half of its marker, and a segment has at most 2 GiB.
         let bytes = read_derived(disk, &self.path, 1 << 30)?.unwrap_or_default();
-        Ok(bytes.chunks_exact(ENTRY_BYTES).map(AbortedTxn::decode).collect())
+        Ok(bytes.as_chunks::<ENTRY_BYTES>().0.iter().map(AbortedTxn::decode).collect())
     }
 
     pub(crate) fn append(&self, disk: &dyn Disk, entry: AbortedTxn) {

@@ -236,7 +236,7 @@ pub fn redact_url(url: &str) -> String {
 /// The path of a `file:` URL, in the forms that Java accepts.
 pub fn file_path(url: &str) -> Option<std::path::PathBuf> {
     let path = url.strip_prefix("file:")?;
-    Some(path.strip_prefix("//").unwrap_or(path).into())
+    Some(path.trim_prefix("//").into())
 }
 
 /// Percent-encodes a path segment or form value.

@@ -249,7 +249,7 @@ impl Object {
         ObjectId(fnv::hash(&[&self.id.0.to_be_bytes(), member.name.as_bytes()]))
     }
     pub fn instances(&self) -> Instances {
-        self.job.as_ref().map(|job| job.instances).unwrap_or_default()
+        self.job.as_ref().map_or_default(|job| job.instances)
     }
     /// The `transactional.id` and `group.instance.id` of an instance.
     pub fn instance_id(&self, instance: u16) -> String {

@@ -141,7 +141,7 @@ impl World {
         let (writes, plan, definition) = Default::default();
         let reads = BTreeSet::from_iter((name == "q1").then(|| "q0".to_owned()));
         let relation = Some(Relation { topic: Some(name.clone()), is_stream: true, definition });
-        let edit = catalog.named(&name).map(|old| old.edit.clone()).unwrap_or_default();
+        let edit = catalog.named(&name).map_or_default(|old| old.edit.clone());
         let wanted = if self.has_faults { 1 + self.rng.below(3) as u16 } else { 1 };
         let ids = catalog.named(&name).map_or(wanted, |old| old.instances().ids.max(wanted));
         let object = Object {

@@ -108,7 +108,7 @@ impl Budget {
 impl Reservation {
     #[must_use]
     pub fn grow(&mut self, bytes: usize) -> bool {
-        let fits = self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(bytes)).is_ok();
+        let fits = self.left.try_update(Relaxed, Relaxed, |left| left.checked_sub(bytes)).is_ok();
         self.bytes += if fits { bytes } else { 0 };
         fits
     }

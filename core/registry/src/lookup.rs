@@ -249,7 +249,7 @@ pub fn apply_metadata_and_rules(
 fn metadata_matches(new: Option<&Metadata>, stored: &StoredVersion) -> bool {
     let old = stored.metadata.as_ref();
     let counts = |m: Option<&Metadata>| m.and_then(Metadata::version);
-    let rest = |m: Option<&Metadata>| m.map(Metadata::without_version).unwrap_or_default();
+    let rest = |m: Option<&Metadata>| m.map_or_default(Metadata::without_version);
     match (counts(new), counts(old)) {
         (None, Some(_)) => rest(new) == rest(old),
         (Some(number), None) => number == stored.version.version && rest(new) == rest(old),

@@ -450,7 +450,7 @@ fn reserved_field_violations(
             .collect::<BTreeSet<_>>()
     };
     let now = reserved(&new.version);
-    let before = latest.map(|l| reserved(&l.version)).unwrap_or_default();
+    let before = latest.map_or_default(|l| reserved(&l.version));
     let removed = before.difference(&now);
     let removed = removed.map(|f| {
         let what = "removed from its metadata which is present in the old schema's metadata.";

@@ -46,8 +46,8 @@ pub fn has_prefix(subject: &str, prefix: &str) -> bool {
 
 /// Converts the segment after `/contexts/` to a subject prefix; `None` if it is invalid.
 pub fn of_path(context: &str) -> Option<String> {
-    let bare = context.strip_prefix(':').unwrap_or(context);
-    let bare = bare.strip_suffix(':').unwrap_or(bare);
+    let bare = context.trim_prefix(':');
+    let bare = bare.trim_suffix(':');
     let dot = if bare.starts_with('.') { "" } else { "." };
     (!bare.contains(':')).then(|| prefix(&format!("{dot}{bare}")))
 }

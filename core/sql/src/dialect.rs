@@ -81,7 +81,7 @@ impl Postgres {
 
 /// The clause of a dialect. The classic one has none.
 pub fn clause_of(dialect: Option<&Postgres>) -> String {
-    dialect.map(Postgres::clause).unwrap_or_default()
+    dialect.map_or_default(Postgres::clause)
 }
 
 /// Whether a text ends with the clause of this dialect.

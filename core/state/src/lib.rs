@@ -19,9 +19,5 @@ mod simulation;
 
 /// Truncates `s` to at most `max` bytes, at a character boundary.
 fn clip(s: &str, max: usize) -> &str {
-    let mut end = max.min(s.len());
-    while !s.is_char_boundary(end) {
-        end -= 1;
-    }
-    &s[..end]
+    &s[..s.floor_char_boundary(max)]
 }

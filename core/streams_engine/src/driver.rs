@@ -164,8 +164,7 @@ impl TestDriver {
             return Ok(());
         }
         let topics: Vec<&str> = self.partition_counts.keys().map(String::as_str).collect();
-        let suggestion =
-            nearest(topic, &topics).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let suggestion = nearest(topic, &topics).map_or_default(|n| format!("; did you mean {n}?"));
         Err(Error::new(
             Code::UNKNOWN_TOPIC_OR_PART,
             format!("the plan does not read {topic}; it reads {}{suggestion}", topics.join(", ")),

@@ -122,7 +122,7 @@ pub fn uses_event_time(a: &Agg) -> bool {
 
 /// The modifiers of an aggregate, including those that its function implies.
 pub fn modifiers_of(a: &Agg) -> Modifiers {
-    let mut modifiers = a.arg.as_ref().map(|e| Modifiers::split(e).1).unwrap_or_default();
+    let mut modifiers = a.arg.as_ref().map_or_default(|e| Modifiers::split(e).1);
     modifiers.ignore_nulls |= skips_nulls(&a.function) || a.function == "string_agg";
     modifiers
 }

@@ -40,8 +40,7 @@ impl Checked {
                 } else {
                     format!(" <- {}", inputs.join(", "))
                 };
-                let store =
-                    node.store.as_ref().map(|s| format!("  store {}", s.name)).unwrap_or_default();
+                let store = node.store.as_ref().map_or_default(|s| format!("  store {}", s.name));
                 let _ = writeln!(out, "  {n:>3} {}{from}  {}{store}", self.label(*n), node.schema);
             }
         }
@@ -104,7 +103,7 @@ impl Checked {
                 NodeOp::Aggregate(a) => format!(
                     "aggregate by {} {}",
                     a.by.join(", "),
-                    a.window.map(window_text).unwrap_or_default()
+                    a.window.map_or_default(window_text)
                 ),
                 NodeOp::Map { function, .. }
                 | NodeOp::Process { function, .. }
@@ -113,7 +112,7 @@ impl Checked {
                 | NodeOp::Over(Over { by, order, limit, .. }) => {
                     let order: Vec<String> = order.iter().map(ToString::to_string).collect();
                     let (by, order) = (by.join(", "), order.join(", "));
-                    let limit = limit.map(|n| format!(" limit {n}")).unwrap_or_default();
+                    let limit = limit.map_or_default(|n| format!(" limit {n}"));
                     format!("{} by ({by}) order ({order}){limit}", op.word())
                 }
                 NodeOp::UnboundedJoin(_) => {

@@ -194,9 +194,8 @@ impl<'a> OptionReader<'a> {
             }
             "registry" => self.registered(default_subject, None, names, "")?,
             other => {
-                let near = nearest(other, &FORMATS)
-                    .map(|n| format!("; did you mean '{n}'?"))
-                    .unwrap_or_default();
+                let near =
+                    nearest(other, &FORMATS).map_or_default(|n| format!("; did you mean '{n}'?"));
                 return Err(Error::invalid_arg(format!(
                     "unknown format '{text}': use one of {}{near}",
                     FORMATS.join(", ")
@@ -359,8 +358,7 @@ impl<'a> OptionReader<'a> {
                     .filter(|k| !wellhead_sql::syntax::option::ALL.contains(k))
                     .filter(|k| KSQLDB_ALIASES.iter().all(|(there, _)| there != k))
                     .collect();
-                let near =
-                    nearest(n, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+                let near = nearest(n, &known).map_or_default(|n| format!("; did you mean {n}?"));
                 Err(Error::invalid_arg(format!(
                     "there is no option {n} here: use {}{near}",
                     known.join(", ")

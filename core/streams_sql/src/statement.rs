@@ -10,7 +10,7 @@ use wellhead_sql::syntax::{Query, Statement, option};
 /// The streams, tables, views and files that its query names, as they are written.
 pub fn inputs(statement: &Statement) -> Vec<(String, Position)> {
     if let Statement::Create { with, .. } = statement.body() {
-        let names = view_text(with).map(names_in).unwrap_or_default();
+        let names = view_text(with).map_or_default(names_in);
         return names.into_iter().map(|name| (name, Position::default())).collect();
     }
     let relations = statement.query().into_iter().flat_map(|query| &query.relations);

@@ -268,7 +268,7 @@ impl Archive {
 
     fn report_read_error(&self, error: &Error) {
         if self.read_error().is_none() {
-            let topic = self.manifest().map(|m| m.topic.name.clone()).unwrap_or_default();
+            let topic = self.manifest().map_or_default(|m| m.topic.name.clone());
             tracing::error!(topic, "cannot read tiered records: {}", error.message());
             *self.read_error.lock() = Some((Instant::now(), error.clone()));
         }

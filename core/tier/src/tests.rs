@@ -48,8 +48,7 @@ impl Memory {
         f: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T + Send + 'a,
     ) -> BoxFuture<'a, Result<T>> {
         Box::pin(async move {
-            sleep(if self.stalls.load(Relaxed) { Duration::from_secs(86_400) } else { LATENCY })
-                .await;
+            sleep(if self.stalls.load(Relaxed) { Duration::from_hours(24) } else { LATENCY }).await;
             Ok(f(&mut self.objects.lock()))
         })
     }

@@ -135,7 +135,7 @@ pub fn broker_synonym(name: &str) -> Option<&'static Property> {
 pub fn bounds(name: &str) -> [Option<&'static Property>; 2] {
     ["min", "max"].map(|bound| {
         let (protocol, rest) = name.split_once('.')?;
-        let rest = rest.strip_prefix("num.").unwrap_or(rest);
+        let rest = rest.trim_prefix("num.");
         find(broker::TABLE, &format!("group.{protocol}.{bound}.{rest}"))
     })
 }

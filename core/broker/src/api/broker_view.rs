@@ -71,8 +71,7 @@ impl BrokerView {
         let left = node
             .cluster()
             .filter(|_| software == Some(ClientSoftware::Librdkafka))
-            .map(|c| c.recently_fenced(image, peer.id))
-            .unwrap_or_default();
+            .map_or_default(|c| c.recently_fenced(image, peer.id));
 
         for broker in image.nodes() {
             let address = match &peer.local {
@@ -100,8 +99,7 @@ impl BrokerView {
         });
         if leads.is_some() || software != Some(ClientSoftware::Wellhead) {
             let all = || view.with_listener.iter().map(|b| b.id).collect();
-            let successors =
-                node.cluster().map(|c| c.possible_successors(|_| all())).unwrap_or_default();
+            let successors = node.cluster().map_or_default(|c| c.possible_successors(|_| all()));
             view.controller = view.first_active(leads.into_iter().chain(successors).chain([me]));
         }
         view

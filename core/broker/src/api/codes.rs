@@ -5,7 +5,7 @@ use wellhead_base::{Code, Error};
 /// A code's description without the client-side "Broker: " prefix.
 pub(super) fn default_message(code: Code) -> String {
     let text = code.description();
-    format!("{}.", text.strip_prefix("Broker: ").unwrap_or(text))
+    format!("{}.", text.trim_prefix("Broker: "))
 }
 
 /// An error as most responses carry it: code and message.

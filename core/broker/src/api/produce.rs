@@ -643,9 +643,5 @@ fn encode_detailed(
 
 /// Bounds a message that may contain client input.
 pub(super) fn truncate_message(message: &str) -> &str {
-    let mut end = message.len().min(1000);
-    while !message.is_char_boundary(end) {
-        end -= 1;
-    }
-    &message[..end]
+    &message[..message.floor_char_boundary(1000)]
 }

@@ -89,7 +89,7 @@ async fn create_topics(
     {
         return Err(failed(&denied.name, "the member lacks the Create permission"));
     }
-    let first = topics.first().map(|topic| topic.name.clone()).unwrap_or_default();
+    let first = topics.first().map_or_default(|topic| topic.name.clone());
     let admitted =
         tokio::time::timeout(QUOTA_WAIT, async { Some(quota.as_ref()?.admit().await) }).await;
     let _admitted = admitted

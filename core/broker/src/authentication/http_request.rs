@@ -49,7 +49,7 @@ pub(crate) async fn authenticate<B>(
         Ok(None) => Principal::anonymous(),
         Err(error) => {
             if let AuthError::Rejected { reason, .. } = &error {
-                let host = from.map(host::text).unwrap_or_default();
+                let host = from.map_or_default(host::text);
                 authorizer.audit.warn(&format!("HTTP authentication from {host} failed: {reason}"));
                 failed(node, from, reason).await;
             }

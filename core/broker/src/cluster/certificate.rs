@@ -129,7 +129,7 @@ fn cover(dir: &Path, names: &[String]) -> Result<()> {
     }
     let old = old.unwrap_or_default();
     let identity = tls::identity(old.as_bytes(), None, None).ok();
-    let leaf = identity.as_ref().map(tls::leaf_certificate).unwrap_or_default();
+    let leaf = identity.as_ref().map_or_default(tls::leaf_certificate);
     let earlier = tls::names(&leaf);
     // Names in a certificate have no trailing dot.
     let names = names.iter().map(|name| name.trim_end_matches('.').to_owned());

@@ -162,7 +162,7 @@ impl Cluster {
         let image = local.metadata.image();
         let number = usize::try_from(partition).ok();
         let state = image.topic(topic).zip(number).and_then(|(t, p)| t.partitions.get(p));
-        state.filter(|s| s.leader == self.node_id).map(|s| s.isr.to_vec()).unwrap_or_default()
+        state.filter(|s| s.leader == self.node_id).map_or_default(|s| s.isr.to_vec())
     }
     /// The followers that cause this broker to fence itself.
     pub(crate) fn unreachable_followers(&self) -> Vec<i32> {

@@ -140,8 +140,7 @@ impl Cluster {
     /// it.
     pub(crate) fn recently_fenced(&self, image: &MetadataImage, connection: u64) -> BTreeSet<i32> {
         self.now()
-            .map(|now_ms| self.liveness.update(image, now_ms).fenced(now_ms, connection))
-            .unwrap_or_default()
+            .map_or_default(|now_ms| self.liveness.update(image, now_ms).fenced(now_ms, connection))
     }
 
     /// Whether a failover or this node's registration is pending.

@@ -128,7 +128,7 @@ pub(super) fn assign_changed(membership: &Membership, records: &[Record]) {
                 }
                 Record::PartitionChange(u) => drop(keys.insert((u.topic, u.partition))),
                 Record::Config { resource: Resource::Topic(name), .. } => {
-                    keys.extend(image.topic(name).map(|t| of_topic(t)).unwrap_or_default());
+                    keys.extend(image.topic(name).map_or_default(|t| of_topic(t)));
                 }
                 _ if r.is_bookkeeping() => {}
                 Record::Config { resource: Resource::Broker(_), .. }

@@ -598,7 +598,7 @@ mod tests {
     #[test]
     fn config_errors_are_reported_and_kafka_properties_accepted() {
         let error = |k: &str, v: &str| {
-            Config::read([(k, v)]).err().map(|e| e.message().to_owned()).unwrap_or_default()
+            Config::read([(k, v)]).err().map_or_default(|e| e.message().to_owned())
         };
         assert!(error("num.partition", "3").contains("num.partitions"));
         assert!(error("num.partitions", "many").contains("num.partitions"));

@@ -131,7 +131,7 @@ pub fn broker_synonyms(
 /// The current value of a dynamic broker config. `name` must be in the table.
 pub fn dynamic_text(config: &Config, image: &MetadataImage, name: &str) -> String {
     let property = broker::find(name).expect("it is in the table");
-    broker_synonyms(config, image, property).into_iter().next().map(|s| s.value).unwrap_or_default()
+    broker_synonyms(config, image, property).into_iter().next().map_or_default(|s| s.value)
 }
 
 /// As an integer, or -1 if it is unset.
@@ -228,11 +228,7 @@ pub(crate) fn topic_value(
     name: &str,
 ) -> String {
     let row = props::find(topic::TABLE, name).expect("callers name rows of the table");
-    topic_synonyms(config, image, topic, row)
-        .into_iter()
-        .next()
-        .map(|s| s.value)
-        .unwrap_or_default()
+    topic_synonyms(config, image, topic, row).into_iter().next().map_or_default(|s| s.value)
 }
 
 /// The features that this node registers with, and its defaults for replicated topics.

@@ -127,7 +127,7 @@ impl Host {
 
     /// The value or default of a property in the broker's table.
     pub fn property(&self, name: &str) -> String {
-        self.node().map(|node| node.config.text(name)).unwrap_or_default()
+        self.node().map_or_default(|node| node.config.text(name))
     }
 
     /// Whether the node was started with a value for the property.

@@ -92,7 +92,7 @@ impl Node {
         }
         let now_ms = self.clock.mono_ms();
         let due = |at_ms| (now_ms >= at_ms).then_some(now_ms + WARNING_INTERVAL_MS);
-        if self.conflict.next_warning_ms.fetch_update(Relaxed, Relaxed, due).is_ok() {
+        if self.conflict.next_warning_ms.try_update(Relaxed, Relaxed, due).is_ok() {
             tracing::warn!("{reason}");
         }
     }

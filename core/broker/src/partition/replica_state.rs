@@ -163,7 +163,7 @@ impl ReplicaState {
 
 /// Zero for an unusable log, which reports its error on the next read.
 pub(crate) fn log_ends(log: &PartitionLog) -> ReplicaEnds {
-    log.ends().map(replica_ends).unwrap_or_default()
+    log.ends().map_or_default(replica_ends)
 }
 
 pub(crate) fn replica_ends(ends: LogEnds) -> ReplicaEnds {

@@ -422,6 +422,6 @@ mod tests {
     fn the_cleaner_pauses_for_what_it_read_and_wrote() {
         assert_eq!(throttle_time(3_000_000, 1_000_000.0), Duration::from_secs(3));
         assert_eq!(throttle_time(u64::MAX, f64::MAX), Duration::ZERO);
-        assert_eq!(throttle_time(u64::MAX, 0.0), Duration::from_secs(86_400));
+        assert_eq!(throttle_time(u64::MAX, 0.0), Duration::from_hours(24));
     }
 }

@@ -227,7 +227,7 @@ impl ShareLeader {
         let settings = local.metadata.image().group_settings(&self.key.group).clone();
         let state = &mut *self.state.lock();
         let now = now(local);
-        let before = state.machine.as_ref().map(SharePartition::totals).unwrap_or_default();
+        let before = state.machine.as_ref().map_or_default(SharePartition::totals);
         if let Some(machine) = &mut state.machine {
             // No record counts as deleted while the archive's start is unknown.
             let start =

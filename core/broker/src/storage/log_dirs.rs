@@ -53,7 +53,7 @@ impl LogDirPaths {
     }
     /// Each path, and whether it may hold partitions.
     pub fn all(&self) -> impl Iterator<Item = (&PathBuf, bool)> {
-        let apart = Some((&self.metadata, false)).filter(|_| !self.dirs.contains(&self.metadata));
+        let apart = (!self.dirs.contains(&self.metadata)).then_some((&self.metadata, false));
         self.dirs.iter().map(|d| (d, true)).chain(apart)
     }
 }

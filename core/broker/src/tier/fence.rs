@@ -94,7 +94,7 @@ impl State {
     }
 
     fn origin(&self) -> Origin {
-        self.origin.lock().as_ref().map(OriginFile::origin).unwrap_or_default()
+        self.origin.lock().as_ref().map_or_default(OriginFile::origin)
     }
 }
 

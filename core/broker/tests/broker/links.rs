@@ -204,7 +204,7 @@ fn inter_broker_apis_require_node_authentication() {
         let before = broker.node().metadata.offset();
         let mut keys: Vec<(i16, i16)> = Vec::new();
         for row in TABLE.iter().filter(|r| r.audience == Audience::Nodes) {
-            assert!(row.route == Route::Local);
+            assert_eq!(row.route, Route::Local);
             keys.extend((row.key.api().min..=row.key.api().max).map(|v| (row.key as i16, v)));
         }
         assert!(keys.iter().any(|(k, _)| *k == ApiKey::Envelope as i16), "{keys:?}");

@@ -55,7 +55,7 @@ use wellhead_wire::{APIS, Reader, Request, RequestHeader};
 /// Long enough for any busy machine; nothing waits for its end.
 const LONG: Duration = Duration::from_secs(30);
 /// For a call that must end for another reason than its timeout.
-const NEVER: Duration = Duration::from_secs(86_400);
+const NEVER: Duration = Duration::from_hours(24);
 /// For calls that are to run out of time.
 const SHORT: Duration = Duration::from_millis(300);
 

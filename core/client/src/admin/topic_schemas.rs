@@ -108,8 +108,8 @@ async fn compare_and_set(call: AdminCall, topic: &str, update: &Update) -> Resul
         value: Some(value.to_owned()),
     };
     let (mut configs, mut rest) = (vec![entry("version", &stored.version)], text.as_str());
-    while let Some(end) = (1..=rest.len().min(CHUNK_BYTES_MAX)).rfind(|i| rest.is_char_boundary(*i))
-    {
+    while !rest.is_empty() {
+        let end = rest.floor_char_boundary(CHUNK_BYTES_MAX);
         configs.push(entry("chunk", &rest[..end]));
         rest = &rest[end..];
     }

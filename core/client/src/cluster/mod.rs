@@ -157,7 +157,7 @@ impl Cluster {
         self.check_not_forked()?;
         let mut closed = self.closed.subscribe();
         let bounded = self.log_context.scope(async move {
-            let timeout = timeout.min(Duration::from_secs(86_400));
+            let timeout = timeout.min(Duration::from_hours(24));
             tokio::select! {
                 biased;
                 r = tokio::time::timeout(timeout, work) => {

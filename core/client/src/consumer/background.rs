@@ -32,7 +32,7 @@ pub(super) async fn with_retries<T, F: Future<Output = Result<T, (Error, bool)>>
     timeout: Duration,
     mut once: impl FnMut(Duration) -> F,
 ) -> Result<T> {
-    let deadline = Instant::now() + timeout.min(Duration::from_secs(86_400));
+    let deadline = Instant::now() + timeout.min(Duration::from_hours(24));
     let mut failures = 0;
     loop {
         let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -117,7 +117,7 @@ fn refresh_every(inner: &Inner, i: &Interests) -> Duration {
         _ if i.leaderless => LEADERLESS_REFRESH,
         _ if i.missing || i.patterns => MISSING_TOPIC_REFRESH,
         Some(usual) if inner.membership().leader => usual.min(GROUP_LEADER_REFRESH),
-        _ => usual.unwrap_or(Duration::from_secs(86_400)),
+        _ => usual.unwrap_or(Duration::from_hours(24)),
     }
 }
 

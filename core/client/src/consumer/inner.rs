@@ -315,7 +315,7 @@ impl Inner {
         };
         let done = async { while pending() && tick.changed().await.is_ok() {} };
         tokio::select! {
-            _ = tokio::time::timeout(timeout.min(Duration::from_secs(86_400)), done) => {}
+            _ = tokio::time::timeout(timeout.min(Duration::from_hours(24)), done) => {}
             () = self.cluster.outage(CLOSE_OUTAGE_TIMEOUT) => {}
         }
     }
@@ -340,7 +340,7 @@ pub(super) fn expelled() -> Error {
 
 /// Capped at a day, to avoid overflowing `Instant`.
 fn deadline_after(timeout: Duration) -> tokio::time::Instant {
-    tokio::time::Instant::now() + timeout.min(Duration::from_secs(86_400))
+    tokio::time::Instant::now() + timeout.min(Duration::from_hours(24))
 }
 
 /// The event's error is that of the request, or else of the first failed partition.

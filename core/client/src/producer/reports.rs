@@ -248,7 +248,7 @@ impl ReportQueue {
         self.mark_polled();
         let mut queue = self.queue.lock();
         if queue.is_empty() && !timeout.is_zero() {
-            let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
+            let until = Instant::now() + timeout.min(Duration::from_hours(24));
             while queue.is_empty()
                 && self.connection_errors.lock().is_empty()
                 && !self.ended.load(Ordering::SeqCst)
@@ -295,7 +295,7 @@ impl ReportQueue {
     /// Blocks until all records sent up to `sent_us` have a report, and returns 0. After a timeout,
     /// returns the outstanding count.
     pub fn wait_settled(&self, sent_us: i64, timeout: Duration) -> usize {
-        let until = Instant::now() + timeout.min(Duration::from_secs(86_400));
+        let until = Instant::now() + timeout.min(Duration::from_hours(24));
         let settled = || self.settled_us.load(Ordering::SeqCst) > sent_us;
         let mut lock = self.idle_lock.lock();
         while self.outstanding() > 0 && !settled() && !self.ended.load(Ordering::SeqCst) {

@@ -13,8 +13,7 @@ const REASON_BYTES_MAX: usize = 512;
 const EVENTS_MAX: usize = 10_000;
 
 pub(super) fn bounded_reason(reason: &str) -> Option<Arc<str>> {
-    let end = (1..=reason.len().min(REASON_BYTES_MAX)).rfind(|n| reason.is_char_boundary(*n))?;
-    Some(reason[..end].into())
+    (!reason.is_empty()).then(|| reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].into())
 }
 
 /// One acknowledgement of consecutive offsets.

@@ -150,7 +150,7 @@ impl AcquiredBatches {
             }
             (self.decoded_end, self.corrupt) = (corruption.at, Some((end, corruption.cause)));
         } else {
-            self.undecoded = decoded.rest.map(|rest| rest.records).unwrap_or_default();
+            self.undecoded = decoded.rest.map_or_default(|rest| rest.records);
             let batches = StoredBatches::new(&records[..records.len() - self.undecoded.len()]);
             self.decoded_end =
                 batches.flatten().last().map_or(0, |b| b.last_offset().saturating_add(1));

@@ -254,7 +254,7 @@ impl ShareSession {
     pub fn reset(&mut self) -> impl Iterator<Item = (PartitionId, AckRanges)> + use<> {
         (self.epoch, self.had_records, self.exclusive_until_ms) = (0, false, 0);
         self.added.clear();
-        let sent = self.in_flight.take().map(|(_, sent)| sent).unwrap_or_default();
+        let sent = self.in_flight.take().map_or_default(|(_, sent)| sent);
         sent.partitions.into_iter().chain(std::mem::take(&mut self.pending).partitions)
     }
 }

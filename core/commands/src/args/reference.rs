@@ -13,8 +13,8 @@ The options of `wellhead` itself apply to every command.
 
 fn row(arg: &Arg) -> String {
     let short = arg.get_short().filter(|_| arg.get_long().is_some());
-    let short = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();
-    let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let short = short.map_or_default(|short| format!("`-{short}`, "));
+    let mut help = arg.get_help().map_or_default(ToString::to_string);
     if arg.get_action().takes_values() {
         let values: Vec<_> =
             arg.get_possible_values().iter().map(|v| v.get_name().to_owned()).collect();

@@ -418,7 +418,7 @@ impl RunningLoad<'_> {
         let mut sending = FileSender {
             job,
             files,
-            overrides: path.as_deref().map(|path| files.overrides(path)).unwrap_or_default(),
+            overrides: path.as_deref().map_or_default(|path| files.overrides(path)),
             producer: replacement.as_ref().map_or(&self.producer, |r| &r.producer).clone(),
             replacement: replacement.as_mut(),
             observer: &mut *observer,

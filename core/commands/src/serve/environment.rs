@@ -122,7 +122,7 @@ fn select(
 }
 
 fn property_name(suffix: &str) -> String {
-    let name = suffix.strip_prefix("CFG_").unwrap_or(suffix).to_ascii_lowercase();
+    let name = suffix.trim_prefix("CFG_").to_ascii_lowercase();
     name.replace('_', ".").replace("...", "-").replace("..", "_")
 }
 

@@ -20,7 +20,7 @@ pub fn values(
 ) -> Outcome<String> {
     let (entry, ..) = catalog.find(into)?;
     let records = catalog.encode_rows(into, columns, rows)?;
-    let topic = entry.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
+    let topic = entry.sink.as_ref().map_or_default(|s| s.topic.clone());
     if records.iter().any(|record| record.timestamp.is_some()) {
         declare_purpose(cluster, admin, &topic, Purpose::Output);
     }

@@ -88,7 +88,7 @@ impl Rows {
             if chunk.op(row) == Op::Delete {
                 let start = row.checked_sub(1).and_then(|r| gone_ends.get(r)).copied().unwrap_or(0);
                 let key = gone_ends.get(row).map_or(&b"{}"[..], |end| &gone[start..*end]);
-                let members = String::from_utf8_lossy(key.strip_suffix(b"}").unwrap_or(key));
+                let members = String::from_utf8_lossy(key.trim_suffix(b"}"));
                 let comma = if key.len() > 2 { "," } else { "" };
                 self.out.line(&format!("{members}{comma}\"_deleted\":true}}"))?;
             } else if terminal {

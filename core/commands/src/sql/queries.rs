@@ -346,8 +346,7 @@ impl ContinuousQueries {
         let current = id.strip_prefix("made_").map_or(id.to_owned(), |id| format!("create_{id}"));
         let Some(at) = self.running.iter().position(|q| q.id == id || q.id == current) else {
             let near = nearest(self.running.iter().map(|q| q.id.as_str()), id)
-                .map(|n| format!("; did you mean {n}?"))
-                .unwrap_or_default();
+                .map_or_default(|n| format!("; did you mean {n}?"));
             return Err(Error::invalid_arg(format!("there is no query {id}{near}")).into());
         };
         Ok(self.end(at)?)

@@ -370,7 +370,7 @@ impl Session {
             return Ok(());
         };
         if let Some(e) = &entry {
-            let topic = e.sink.as_ref().map(|s| s.topic.clone()).unwrap_or_default();
+            let topic = e.sink.as_ref().map_or_default(|s| s.topic.clone());
             if delete_topic {
                 crate::topic::protect_registry(&topic)?;
             }

@@ -106,7 +106,7 @@ impl<'a> Scanner<'a> {
                 self.at += 8;
                 continue;
             }
-            let below = (stop & stop.wrapping_neg()).wrapping_sub(1);
+            let below = stop.isolate_lowest_one().wrapping_sub(1);
             self.saw_non_ascii |= w & HIGH_BITS & below != 0;
             self.at += (stop.trailing_zeros() / 8) as usize;
             match self.peek() {

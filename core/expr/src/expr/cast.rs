@@ -26,7 +26,7 @@ use arrow_array::{
     TimestampMillisecondArray,
 };
 use std::borrow::Cow;
-use std::fmt::Write;
+use std::fmt::{NumBuffer, Write};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 
@@ -276,7 +276,9 @@ pub(crate) fn write_value(
     match ty {
         Type::Bool => out.push_str(if a.as_boolean().value(row) { "true" } else { "false" }),
         Type::Int => {
-            let _ = write!(out, "{}", a.as_primitive::<Int64Type>().value(row));
+            out.push_str(
+                a.as_primitive::<Int64Type>().value(row).format_into(&mut NumBuffer::new()),
+            );
         }
         Type::Float => {
             let x = a.as_primitive::<Float64Type>().value(row);

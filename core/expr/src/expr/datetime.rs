@@ -110,12 +110,11 @@ pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
                 u.trim_end_matches('s')
             )));
         }
-        other => other.strip_suffix('s').unwrap_or(other),
+        other => other.trim_suffix('s'),
     };
     UNITS.iter().find(|(n, _)| *n == full).map(|(_, ms)| *ms).ok_or_else(|| {
         let known: Vec<&str> = UNITS.iter().map(|(n, _)| *n).collect();
-        let near =
-            nearest(full, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let near = nearest(full, &known).map_or_default(|n| format!("; did you mean {n}?"));
         let shown = if unit.is_empty() { "nothing".to_owned() } else { format!("\"{unit}\"") };
         Error::invalid_arg(format!(
             "{shown} is not a unit: use {} (or ms, s, m, h, d, w){near}",

@@ -397,8 +397,7 @@ impl Args<'_> {
                 .unwrap_or(&word)
                 .to_owned());
         }
-        let near =
-            nearest(&word, known).map(|n| format!("; did you mean '{n}'?")).unwrap_or_default();
+        let near = nearest(&word, known).map_or_default(|n| format!("; did you mean '{n}'?"));
         Err(self.error(format!("'{text}' is not {what}: one of {}{near}", known.join(", "))))
     }
 }

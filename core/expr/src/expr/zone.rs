@@ -27,7 +27,7 @@ impl Zone {
         };
         let minutes = match minutes {
             "" => 0,
-            _ => number(minutes.strip_prefix(':').unwrap_or(minutes)).filter(|m| *m < 60)?,
+            _ => number(minutes.trim_prefix(':')).filter(|m| *m < 60)?,
         };
         let offset_ms = (number(hours).filter(|h| *h <= 18)? * 60 + minutes) * 60_000;
         Some(Zone::Fixed { offset_ms: if text.starts_with('-') { -offset_ms } else { offset_ms } })

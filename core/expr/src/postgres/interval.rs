@@ -64,7 +64,7 @@ impl Interval {
 
         while !rest.is_empty() {
             let is_negative = rest.starts_with('-');
-            rest = rest.strip_prefix(['+', '-']).unwrap_or(rest).trim_start();
+            rest = rest.trim_prefix(['+', '-']).trim_start();
             let amount = take(&mut rest, |c| c.is_ascii_digit() || ".:-".contains(c));
             let unit = take(&mut rest, |c| c.is_ascii_alphabetic());
             let before_clock = rest.split(' ').next().is_some_and(|next| next.contains(':'));

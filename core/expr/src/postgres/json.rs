@@ -37,7 +37,7 @@ impl Json {
         *rest = rest.trim_ascii_start();
         let Some(inner) = rest.strip_prefix(['[', '{']) else { return Json::read_scalar(rest) };
         let (is_object, mut items) = (rest.starts_with('{'), Vec::new());
-        *rest = Some(inner).filter(|_| depth < DEPTH_MAX)?;
+        *rest = (depth < DEPTH_MAX).then_some(inner)?;
         loop {
             *rest = rest.trim_start_matches([' ', '\t', '\n', '\r', ',', ':']);
             if let Some(after) = rest.strip_prefix([']', '}']) {

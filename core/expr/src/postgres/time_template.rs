@@ -196,7 +196,7 @@ pub fn parse(text: &str, template: &str) -> Option<i64> {
                 rest = rest.strip_prefix(literal)?;
                 continue;
             }
-            Piece::Field(field) => Some(field.name).filter(|_| field.suffix.is_none())?,
+            Piece::Field(field) => field.suffix.is_none().then_some(field.name)?,
         };
 
         let is_adjacent = matches!(pieces.get(at + 1), Some(Piece::Field(_)));

@@ -51,7 +51,7 @@ pub fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
         _ => return None,
     };
 
-    let rest = rest.strip_prefix(['T', 't']).unwrap_or(rest).trim_start();
+    let rest = rest.trim_prefix(['T', 't']).trim_start();
     let has_clock = rest.starts_with(|c: char| c.is_ascii_digit());
     let (clock, zone) = if has_clock { parse_clock(rest)? } else { (0, rest) };
     let zone = match zone {
@@ -132,7 +132,7 @@ pub fn print(time: i64, zone: Option<Zone>, is_json: bool) -> Option<String> {
     let local = in_range(time.checked_add(offset)?)?;
     let (year, month, day) = date_of(local.div_euclid(DAY));
     let (between, clock) = (if is_json { 'T' } else { ' ' }, time::format(local.rem_euclid(DAY)));
-    let offset = zone.map(|_| offset_text(offset, is_json)).unwrap_or_default();
+    let offset = zone.map_or_default(|_| offset_text(offset, is_json));
     Some(format!("{year:04}-{month:02}-{day:02}{between}{clock}{offset}"))
 }
 

@@ -182,7 +182,7 @@ fn parse(
     }
     let (name, rest) = text.split_at(text.find(['<', '(']).unwrap_or(text.len()));
     let between = |open, close| rest.strip_prefix(open)?.strip_suffix(close);
-    let arguments = between('<', '>').or_else(|| between('(', ')')).map(split).unwrap_or_default();
+    let arguments = between('<', '>').or_else(|| between('(', ')')).map_or_default(split);
     match (name.trim().to_ascii_lowercase().as_str(), &arguments[..]) {
         ("list" | "array", [element]) => Ok(SqlType::List(Box::new(inner(element)?))),
         ("map", [key, value]) => SqlType::map(&inner(key)?, inner(value)?),

@@ -201,7 +201,7 @@ impl ColumnStats {
             return is_iso && (self.has_time || cell.len() == "2024-01-31".len());
         }
         let is_digits = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_digit);
-        let mut parts = cell.strip_prefix(b"-").unwrap_or(cell).splitn(2, |b| *b == b'.');
+        let mut parts = cell.trim_prefix(b"-").splitn(2, |b| *b == b'.');
         let has_fractions = self.point.fraction && !self.all(self.comma.fit);
         self.all(self.point.fit)
             && self.point.not_days

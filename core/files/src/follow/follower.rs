@@ -25,7 +25,7 @@ impl Batch {
     pub fn lines(&self) -> impl Iterator<Item = (&str, &[u8])> {
         self.chunks.iter().flat_map(|(path, lines)| {
             let lines = lines[..lines.len() - 1].split(|b| *b == b'\n');
-            lines.map(|line| (path.as_str(), line.strip_suffix(b"\r").unwrap_or(line)))
+            lines.map(|line| (path.as_str(), line.trim_suffix(b"\r")))
         })
     }
 }

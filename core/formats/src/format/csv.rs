@@ -39,8 +39,8 @@ impl CsvCodec {
     }
     fn row(&mut self, line: &[u8], rows: &mut RowBuilder) -> Result<(), String> {
         let line = std::str::from_utf8(super::strip_bom(line)).map_err(|e| super::not_utf8(&e))?;
-        let line = line.strip_suffix('\n').unwrap_or(line);
-        let line = line.strip_suffix('\r').unwrap_or(line);
+        let line = line.trim_suffix('\n');
+        let line = line.trim_suffix('\r');
         let bytes = line.as_bytes();
 
         let (mut at, mut n) = (0, 0);
@@ -108,7 +108,7 @@ impl CsvCodec {
                 .map(|d| (line.matches(d).count(), d))
                 .max()
                 .filter(|(count, _)| count + 1 >= self.fields.len());
-            let hint = other.map(|(_, d)| format!(": is its delimiter {d:?}?")).unwrap_or_default();
+            let hint = other.map_or_default(|(_, d)| format!(": is its delimiter {d:?}?"));
             return Err(format!(
                 "found {n} field{}, but {} columns are declared{hint}",
                 if n == 1 { "" } else { "s" },

@@ -449,7 +449,7 @@ pub use json::{write_text as write_json_text, write_value as write_json};
 
 /// Removes the UTF-8 byte-order mark that Windows programs write.
 pub(crate) fn strip_bom(text: &[u8]) -> &[u8] {
-    text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
+    text.trim_prefix(b"\xef\xbb\xbf")
 }
 
 /// Decodes base64, ignoring whitespace.

@@ -5,6 +5,7 @@ use super::{Decoded, Decoder, Encoder, check_single_field, json, single_column};
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, StringArray, cast::AsArray};
 use arrow_buffer::OffsetBuffer;
+use std::fmt::NumBuffer;
 use std::io::Write;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -112,7 +113,7 @@ pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>)
         }
         Type::Bytes => super::write_base64(column.as_binary::<i32>().value(row), out),
         Type::Int => {
-            write!(out, "{}", super::integers(column)[row]).expect("writing to memory cannot fail");
+            out.extend(super::integers(column)[row].format_into(&mut NumBuffer::new()).as_bytes());
         }
         // Debug keeps ".0" and uses exponents for extreme values. Both round-trip.
         Type::Float => write!(out, "{:?}", column.as_primitive::<Float64Type>().value(row))

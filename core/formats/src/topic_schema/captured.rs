@@ -75,7 +75,7 @@ impl CapturedTable {
 /// Null if the record has none.
 fn schema_of(record: &[u8]) -> Value {
     let mut record: Value = serde_json::from_slice(record).unwrap_or_default();
-    record.get_mut("schema").map(Value::take).unwrap_or_default()
+    record.get_mut("schema").map_or_default(Value::take)
 }
 
 fn fields(schema: &Value) -> impl Iterator<Item = (&str, &Value)> {

@@ -329,7 +329,7 @@ pub(crate) fn is_outlier(value: &[u8], column: &SqlType) -> bool {
 
 /// Accepts the usual spelling of a decimal without allocating.
 fn fits_decimal(number: &[u8], precision: u8, scale: u8) -> bool {
-    let parts = number.strip_prefix(b"-").unwrap_or(number).split(|b| *b == b'.');
+    let parts = number.trim_prefix(b"-").split(|b| *b == b'.');
     parts.zip([precision - scale, scale]).all(|(digits, max)| {
         digits.len() <= usize::from(max) && digits.iter().all(u8::is_ascii_digit)
     })

@@ -52,7 +52,7 @@ pub(super) struct StoredRuns {
 
 impl StoredRuns {
     pub(super) fn end(&self) -> Boundary {
-        self.runs.last().map(|run| run.end).unwrap_or_default()
+        self.runs.last().map_or_default(|run| run.end)
     }
 
     pub(super) fn file_end(&self) -> u64 {

@@ -356,7 +356,7 @@ impl PartitionLog {
         if self.syncer.view().first_unstable.is_none() {
             return Vec::new();
         }
-        self.log().map(|log| log.producers().list_open()).unwrap_or_default()
+        self.log().map_or_default(|log| log.producers().list_open())
     }
 
     // ---- truncation and removal ----

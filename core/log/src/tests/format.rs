@@ -15,7 +15,7 @@ fn verify_segment(f: &Fixture, base: i64) -> (usize, usize) {
     let (index, times) = (fs::read(name("index")).unwrap(), fs::read(name("timeindex")).unwrap());
     assert_eq!((index.len() % 8, times.len() % 12), (0, 0), "trimmed to whole entries");
     let mut last = (-1i64, -1i64);
-    for e in index.chunks_exact(8) {
+    for e in index.as_chunks::<8>().0 {
         let offset = base + i64::from(u32::from_be_bytes(e[..4].try_into().unwrap()));
         let pos = i64::from(u32::from_be_bytes(e[4..].try_into().unwrap()));
         assert!(offset > last.0 && pos > last.1, "both columns rise");
@@ -24,7 +24,7 @@ fn verify_segment(f: &Fixture, base: i64) -> (usize, usize) {
     }
     let mut last = (-1i64, -1i64);
     let batches: Vec<_> = Batches::new(&log).map(|b| b.unwrap()).collect();
-    for e in times.chunks_exact(12) {
+    for e in times.as_chunks::<12>().0 {
         let ts = i64::from_be_bytes(e[..8].try_into().unwrap());
         let offset = base + i64::from(u32::from_be_bytes(e[8..].try_into().unwrap()));
         assert!(ts > last.0 && offset > last.1, "both columns rise");

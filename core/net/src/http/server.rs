@@ -77,7 +77,7 @@ impl HttpService {
             connections_max: 512,
             header_bytes_max: 16 << 10,
             header_timeout: Duration::from_secs(120),
-            connection_lifetime: Duration::from_secs(24 * 3600),
+            connection_lifetime: Duration::from_hours(24),
             tls,
             check_host: Box::new(refuse_domains_on_loopback),
             response_headers: &[],

@@ -42,7 +42,7 @@ pub fn covers(certificate: &[u8], host: &str) -> bool {
 
 /// Whether a certificate can have this host name, wildcard name or IP address.
 pub fn is_valid_name(name: &str) -> bool {
-    ServerName::try_from(name.strip_prefix("*.").unwrap_or(name)).is_ok()
+    ServerName::try_from(name.trim_prefix("*.")).is_ok()
 }
 
 /// The host names and IP addresses in a certificate's subject alternative names.

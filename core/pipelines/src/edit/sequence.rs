@@ -31,7 +31,7 @@ pub fn order(
     for at in 0..jobs.len() {
         let Impact { object, topic, action, .. } = &mut jobs[at];
         // An unfinished edit may have left it waiting for a query that it no longer reads.
-        let reads = object.job.as_ref().map(|job| job.reads.clone()).unwrap_or_default();
+        let reads = object.job.as_ref().map_or_default(|job| job.reads.clone());
         object.edit.awaits_ready.retain(|id| {
             before.get(*id).is_some_and(|writer| writer.output_topics().any(|t| reads.contains(t)))
         });

@@ -505,7 +505,7 @@ fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
 
 /// Stored statements are compiled again, so `MB` stays binary as in release 0.3: it is read as `M`.
 fn size(option: &str, text: &str, min_bytes: u64) -> Result<u64> {
-    let bytes = parse_size(option, text.strip_suffix(['B', 'b']).unwrap_or(text));
+    let bytes = parse_size(option, text.trim_suffix(['B', 'b']));
     bytes.ok().map(|bytes| bytes as u64).filter(|bytes| *bytes >= min_bytes).ok_or_else(|| {
         Error::invalid_arg(format!(
             "the option {option} is '{text}', but must be a size of at least '{} MiB'",

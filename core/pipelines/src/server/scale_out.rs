@@ -111,7 +111,7 @@ pub fn retire(node: &Node, query: &Object, instances: &[u16], fences: bool) -> R
     if fences {
         fence(&client, &ids)?;
     }
-    let mut members = describe(&client, &group)?.map(|group| group.members).unwrap_or_default();
+    let mut members = describe(&client, &group)?.map_or_default(|group| group.members);
     members.retain(|member| member.group_instance_id.as_ref().is_some_and(|id| ids.contains(id)));
     let members: Vec<&str> = members.iter().map(|member| member.member_id.as_str()).collect();
     if members.is_empty() {

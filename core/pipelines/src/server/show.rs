@@ -94,7 +94,7 @@ pub fn sinks(session: &Session<'_>) -> Executed {
     shown.columns.extend(["written", "lag"].map(|name| Field::new(name, Type::Int)));
     for row in &mut shown.rows {
         let sink = row["name"].as_str().and_then(|name| session.catalog.named(name));
-        let status = sink.map(|sink| session.status(sink)).unwrap_or_default();
+        let status = sink.map_or_default(|sink| session.status(sink));
         (row["written"], row["lag"]) = (json!(status.written), json!(status.lag));
     }
     shown

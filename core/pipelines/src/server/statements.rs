@@ -194,7 +194,7 @@ impl<'a> Execution<'a> {
             };
 
         let (name, kind) = (object.name.clone(), object.kind());
-        let warning = warning.map(|warning| format!("\n{warning}")).unwrap_or_default();
+        let warning = warning.map_or_default(|warning| format!("\n{warning}"));
         let old = session.catalog.get(object.id);
         if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
             let (state, effect) = if self.request.updated.contains(&name) {

@@ -392,7 +392,7 @@ impl RowDecoder {
     /// The records' sortable keys, their rows, and why some of them are unreadable.
     fn decode(&mut self, set: &RecordSet) -> Result<(Rows, Rows, BTreeMap<usize, String>)> {
         let (keys, values): (Vec<_>, Vec<_>) = set.iter().map(|r| (r.key, r.value)).unzip();
-        let key = self.key.as_mut().map(|decoder| decoder.decode(&keys)).unwrap_or_default();
+        let key = self.key.as_mut().map_or_default(|decoder| decoder.decode(&keys));
         let value = self.value.decode(&values);
         key.stop.or(value.stop).map_or(Ok(()), Err)?;
         let keyless = (0..keys.len()).filter(|at| self.key.is_some() && keys[*at].is_none());

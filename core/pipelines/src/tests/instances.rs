@@ -27,7 +27,7 @@ impl User {
 
     fn members(&self, group: &str) -> Vec<MemberDescription> {
         let found = self.admin.describe_groups(&[group], TIMEOUT).unwrap().remove(0).1;
-        found.map(|group| group.members).unwrap_or_default()
+        found.map_or_default(|group| group.members)
     }
 
     /// Waits until this many instances run, and each has partitions.

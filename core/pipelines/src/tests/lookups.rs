@@ -30,7 +30,7 @@ impl User {
     fn config_of_taxed(&self, name: &'static str) -> String {
         let topic = [ConfigResource { kind: ResourceType::Topic, name: "taxed".into() }];
         let (_, configs) = self.admin.describe_config(&topic, name, TIMEOUT).unwrap().remove(0);
-        configs.map(|mut configs| configs.remove(0).value.unwrap()).unwrap_or_default()
+        configs.map_or_default(|mut configs| configs.remove(0).value.unwrap())
     }
 
     /// Writes a record of the key `tea`, and waits for the queries.

@@ -404,7 +404,7 @@ impl Source {
         for (column, name) in shape.columns.iter_mut().zip(alias.iter().flat_map(|a| &a.columns)) {
             column.name = name_of(&name.name);
         }
-        Source { name: alias.map(|a| name_of(&a.name)).unwrap_or_default(), shape, relation: None }
+        Source { name: alias.map_or_default(|a| name_of(&a.name)), shape, relation: None }
     }
 }
 

@@ -53,7 +53,7 @@ impl Export {
             return Err(Error::invalid_arg(why));
         }
 
-        let local = filename.strip_prefix("file://").unwrap_or(filename);
+        let local = filename.trim_prefix("file://");
         if local.contains("://") {
             let why = format!("COPY writes local files: use a sink for {filename}");
             return Err(Error::invalid_arg(why));
@@ -188,7 +188,7 @@ impl ResultSink {
 }
 
 fn extension(path: &Path) -> String {
-    path.extension().map(|e| e.to_string_lossy().to_ascii_lowercase()).unwrap_or_default()
+    path.extension().map_or_default(|e| e.to_string_lossy().to_ascii_lowercase())
 }
 
 /// `COPY ... TO 'file' CSV HEADER` means `(FORMAT csv, HEADER)`.

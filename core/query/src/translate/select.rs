@@ -69,7 +69,7 @@ impl Translator<'_> {
             rows.filter.push(format!("{} = 1", number.sql));
         }
         // DataFusion reads these as signed, and adds them.
-        let count = |n: Option<u64>| n.map(|n| n.min(1 << 61).to_string()).unwrap_or_default();
+        let count = |n: Option<u64>| n.map_or_default(|n| n.min(1 << 61).to_string());
         let offset = clause("OFFSET", &count(Some(query.offset).filter(|n| *n > 0)));
         let tail = format!("{order}{}{offset}", clause("LIMIT", &count(query.limit)));
         Ok(Block { rows, output: self.lookup(&query.output)?, tail })

@@ -117,10 +117,7 @@ impl<'a> Checker<'a> {
             .iter()
             .map(|c| NODE_BYTES + c.description.len() + c.additional_info.len())
             .sum();
-        self.budget
-            .allocate(NODE_BYTES + bytes)
-            .map(|()| incompatibilities.to_vec())
-            .unwrap_or_default()
+        self.budget.allocate(NODE_BYTES + bytes).map_or_default(|()| incompatibilities.to_vec())
     }
     fn within<T>(&mut self, path: impl ToString, f: impl FnOnce(&mut Self) -> T) -> T {
         self.path.push(path.to_string());
@@ -258,7 +255,7 @@ impl<'a> Checker<'a> {
         if let Some(same) = candidates.iter().position(|c| name.is_some() && *c == writer) {
             candidates.swap(0, same);
         }
-        self.budget.spend(candidates.len() / 4).map(|()| candidates).unwrap_or_default()
+        self.budget.spend(candidates.len() / 4).map_or_default(|()| candidates)
     }
 
     fn mismatch(&self, reader: &Node, writer: &Node) -> Vec<Incompatibility> {

@@ -213,7 +213,7 @@ impl Reader<'_> {
         }
         let full = match namespace {
             Some(namespace) if !name.contains('.') => format!("{namespace}.{name}"),
-            _ => name.strip_prefix('.').unwrap_or(name).to_owned(),
+            _ => name.trim_prefix('.').to_owned(),
         };
         // An undeclared name may be a forward reference within the namespace.
         let bare = !self.declared.contains(&full) && self.declared.contains(name);

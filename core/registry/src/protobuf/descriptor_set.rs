@@ -135,7 +135,7 @@ mod tests {
             .split(|c: char| c != '.' && !c.is_ascii_alphabetic())
             .filter_map(|w| w.strip_prefix(".google.protobuf.").or(w.strip_prefix(".confluent.")))
             // The key of the field that follows may be a capital letter.
-            .map(|w| w.strip_suffix('B').unwrap_or(w))
+            .map(|w| w.trim_suffix('B'))
             .collect();
         named.sort_unstable();
         named.dedup();

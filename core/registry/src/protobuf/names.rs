@@ -127,7 +127,7 @@ impl<'a> SymbolTable<'a> {
     pub fn extension_name(&self, scope: &str, name: &str) -> String {
         let resolve =
             |name: &str| self.candidates(scope, name).find(|n| self.extensions.contains_key(n));
-        let full = resolve(name).unwrap_or_else(|| name.strip_prefix('.').unwrap_or(name).into());
+        let full = resolve(name).unwrap_or_else(|| name.trim_prefix('.').into());
         let is_shadowed = resolve(&full).is_some_and(|other| other != full);
         if is_shadowed || full.is_empty() { format!(".{full}") } else { full }
     }

@@ -78,7 +78,7 @@ fn oneof(o: &Oneof) -> String {
 }
 
 fn group(g: &Group) -> String {
-    let label = g.label.map(|l| format!("{} ", l.name())).unwrap_or_default();
+    let label = g.label.map_or_default(|l| format!("{} ", l.name()));
     braced(
         &format!("{label}group {} = {}", g.name, g.number),
         &[g.fields.iter().map(field).collect()],
@@ -136,7 +136,7 @@ impl FieldType {
 }
 
 fn field(f: &Field) -> String {
-    let label = f.label.map(|l| format!("{} ", l.name())).unwrap_or_default();
+    let label = f.label.map_or_default(|l| format!("{} ", l.name()));
     let mut all = f.options.clone();
     if let Some(default) = &f.default {
         // Confluent quotes only strings, but cannot parse an unquoted default of several tokens.

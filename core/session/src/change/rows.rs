@@ -183,7 +183,7 @@ impl<'a> Evaluator<'a> {
             let value =
                 Columns::blank(1).evaluate(if is_key { value_of(column)? } else { &null }).ok()?;
             let fits = *value.data_type() == ty.physical().arrow() && value.is_valid(0) == is_key;
-            arrays.push(Some(value).filter(|_| fits)?);
+            arrays.push(fits.then_some(value)?);
         }
         Some(Columns::new(self.table.columns.clone(), arrays, 1))
     }

@@ -161,8 +161,7 @@ impl Table {
 
     /// By partition.
     pub fn end_offsets(&self, names: &Namespace) -> Result<HashMap<i32, i64>> {
-        let partitions =
-            names.topics.find(&self.topic)?.map(|topic| topic.partitions).unwrap_or_default();
+        let partitions = names.topics.find(&self.topic)?.map_or_default(|topic| topic.partitions);
         let spec = |id| (TopicPartition::new(self.topic.as_str(), id), OffsetSpec::Latest);
         let specs: Vec<_> = partitions.iter().map(|partition| spec(partition.id)).collect();
         let found = names.topics.admin.list_offsets(&specs, true, names.topics.timeout)?;

@@ -31,7 +31,7 @@ impl Connection for StoreConnection {
         source: &Relation,
     ) -> Result<Arc<dyn Destination>> {
         let path = options.get("path").unwrap_or(&source.schema.topic);
-        let path = path.strip_suffix('/').unwrap_or(path).to_owned();
+        let path = path.trim_suffix('/').to_owned();
         if path.len() > PATH_BYTES_MAX || !path.split('/').all(is_plain_name) {
             return Err(Error::invalid_arg(format!(
                 "'{path}' is not a valid path: set path to a relative one of up to \

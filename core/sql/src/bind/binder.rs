@@ -64,7 +64,7 @@ pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed>
 pub fn in_definition(name: &str, is_view: bool, e: &Error) -> Error {
     let (why, at) = wellhead_expr::sql::split_position(e).unwrap_or((e.message(), ""));
     let at = at.strip_suffix(')').filter(|_| is_view);
-    let at = at.map(|at| format!("; at line {at} of the query of {name}")).unwrap_or_default();
+    let at = at.map_or_default(|at| format!("; at line {at} of the query of {name}"));
     Error::new(e.code, format!("in {name}: {why}{at}"))
 }
 
@@ -226,7 +226,7 @@ impl<'a> Binder<'a> {
     }
 
     pub fn position(&self, e: &ast::Expr) -> Position {
-        self.source().start(e).map(to_position).unwrap_or_default()
+        self.source().start(e).map_or_default(to_position)
     }
 
     /// Reports a refused clause at the first use of its keyword from `start` on.

@@ -23,7 +23,7 @@ impl Binder<'_> {
     pub fn table(&mut self, factor: &TableFactor) -> Result<Input> {
         let position = match factor {
             TableFactor::UNNEST { array_exprs, .. } => {
-                array_exprs.first().map(|e| self.position(e)).unwrap_or_default()
+                array_exprs.first().map_or_default(|e| self.position(e))
             }
             _ => table_position(factor),
         };

@@ -289,7 +289,7 @@ fn no_column(bindings: &[Binding], of: Option<&str>, name: &str) -> Error {
             && of.map_or(!b.qualifier.is_empty(), |of| b.qualifier == of)
     });
     let all: Vec<&str> = declared.map(|b| b.name.as_str()).collect();
-    let near = nearest(name, &all).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+    let near = nearest(name, &all).map_or_default(|n| format!("; did you mean \"{n}\"?"));
     let among = if all.is_empty() { "" } else { " among " };
     let subject = of.map_or("there is".to_owned(), |of| format!("{of} has"));
     let all = names::listed(all.into_iter());

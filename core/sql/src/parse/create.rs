@@ -83,8 +83,7 @@ impl TokenCursor<'_> {
                 Some(_) if word.starts_with("TEMP") => "every table is stored: DROP it afterwards",
                 _ => hint,
             })
-            .map(|hint| format!("; {hint}"))
-            .unwrap_or_default();
+            .map_or_default(|hint| format!("; {hint}"));
         Err(self.unexpected(format!("expected STREAM or TABLE after {after}{other}")))
     }
 

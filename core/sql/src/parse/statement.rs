@@ -125,7 +125,7 @@ impl TokenCursor<'_> {
                 Token::EOF => script.get(offset(script, start)..),
                 _ => Some(self.text(start, self.location())),
             };
-            let text = text.map(|text| self.with_clause(text.trim_end())).unwrap_or_default();
+            let text = text.map_or_default(|text| self.with_clause(text.trim_end()));
             found.push(Parsed { statement, text, position });
         }
     }
@@ -207,8 +207,7 @@ impl TokenCursor<'_> {
             return Err(self.unexpected(format!("{word} is not supported: {hint}")));
         }
         let word = self.peek().to_string();
-        let near =
-            nearest(&word, &STATEMENTS).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let near = nearest(&word, &STATEMENTS).map_or_default(|n| format!("; did you mean {n}?"));
         let changes = if self.postgres.is_some() { "UPDATE, DELETE, ALTER, SET, " } else { "" };
         Err(self.unexpected(format!(
             "a statement begins with CREATE, SELECT, INSERT, {changes}SHOW, DESCRIBE, EXPLAIN, \

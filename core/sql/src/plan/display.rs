@@ -126,7 +126,7 @@ impl Printer<'_> {
     }
 
     fn condition(&mut self, keyword: &str, condition: Option<&Located>) {
-        self.line(keyword, &condition.map(|c| self.expr(&c.expr)).unwrap_or_default());
+        self.line(keyword, &condition.map_or_default(|c| self.expr(&c.expr)));
     }
 
     fn group_by(&mut self, group_by: &GroupBy) {
@@ -225,5 +225,5 @@ fn word(value: &dyn Debug) -> String {
 }
 
 fn optional(label: &str, value: Option<impl Debug>) -> String {
-    value.map(|value| format!(" {label} {}", word(&value))).unwrap_or_default()
+    value.map_or_default(|value| format!(" {label} {}", word(&value)))
 }

@@ -39,7 +39,7 @@ fn visit(query: &mut Query, is_sorted: bool, columns: &mut Columns) -> bool {
         has_changed |= visit(child, needs_order && nth == 0, columns);
     }
     let (Body::Select(select), true) = (&mut query.body, needs_order) else { return has_changed };
-    let keys = select.from.as_mut().map(|item| export_order(item, columns)).unwrap_or_default();
+    let keys = select.from.as_mut().map_or_default(|item| export_order(item, columns));
 
     for order in unordered_calls(select) {
         order.clone_from(&keys);

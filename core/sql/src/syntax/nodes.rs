@@ -83,7 +83,7 @@ pub(crate) fn to_position(at: Location) -> Position {
 
 pub(crate) fn name_position(name: &ast::ObjectName) -> Position {
     let first = name.0.first().and_then(|part| part.as_ident());
-    first.map(|name| to_position(name.span.start)).unwrap_or_default()
+    first.map_or_default(|name| to_position(name.span.start))
 }
 
 pub(crate) fn query_position(query: &ast::Query) -> Position {

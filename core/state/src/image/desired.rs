@@ -83,8 +83,7 @@ impl MetadataImage {
         changes: &[AlterConfig],
     ) -> Result<BTreeMap<String, String>, Error> {
         self.check_upgraded()?;
-        let mut state =
-            self.brokers.get(Self::CONTROLLER_STATE).map(|s| (**s).clone()).unwrap_or_default();
+        let mut state = self.brokers.get(Self::CONTROLLER_STATE).map_or_default(|s| (**s).clone());
         let invalid = || {
             api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.")
         };

@@ -176,11 +176,7 @@ impl<T> ShareStateManager<T> {
                     // record, and so cannot return stale state.
                     self.snapshot(now, key);
                 }
-                return Ok(self
-                    .entries
-                    .get(key)
-                    .map(|entry| entry.state.clone())
-                    .unwrap_or_default());
+                return Ok(self.entries.get(key).map_or_default(|entry| entry.state.clone()));
             }
 
             StateRequest::Write(update) => self.update(key, update)?,

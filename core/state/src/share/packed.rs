@@ -202,9 +202,7 @@ fn overlay(
     value: &StateBatch,
     stays: Precedence,
 ) {
-    while stored.front().is_some_and(|(range, _)| range.start < offsets.end)
-        && let Some((range, old)) = stored.pop_front()
-    {
+    while let Some((range, old)) = stored.pop_front_if(|(range, _)| range.start < offsets.end) {
         if range.end > offsets.end {
             stored.push_front((offsets.end..range.end, old.clone()));
         }

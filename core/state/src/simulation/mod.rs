@@ -45,7 +45,7 @@ fn promises_hold_whatever_fails() {
                 torn += world.torn;
             }
             Err((why, _)) => {
-                let trace = run(seed, true).err().map(|(_, trace)| trace).unwrap_or_default();
+                let trace = run(seed, true).err().map_or_default(|(_, trace)| trace);
                 let from = trace.len().saturating_sub(80);
                 panic!("{why}\n{}", trace[from..].join("\n"));
             }

@@ -497,7 +497,7 @@ proptest! {
                 1 | 2 => markers = c.write_markers(),
                 3 => c.fail_writes(),
                 4 => c.fail_over(),
-                5 => c.send(init(Some(producer).filter(|_| n > 3))),
+                5 => c.send(init((n > 3).then_some(producer))),
                 6..=8 => c.send(add(producer, n as i32)),
                 9 | 10 => c.send(end(producer, step == 9, V2)),
                 _ => drop(c.sync()),

@@ -97,8 +97,7 @@ pub fn check_property_name(name: &str) -> Result<()> {
     let names = TABLE.iter().flat_map(|p| std::iter::once(p.name).chain(p.aliases.iter().copied()));
     let suggestion =
         nearest(STREAMS_PROPERTIES.iter().chain(settings::NAMES).copied().chain(names), name)
-            .map(|n| format!(" (did you mean \"{n}\"?)"))
-            .unwrap_or_default();
+            .map_or_default(|n| format!(" (did you mean \"{n}\"?)"));
     Err(Error::invalid_arg(format!("No such configuration property: \"{name}\"{suggestion}")))
 }
 

@@ -101,7 +101,7 @@ pub trait Cluster {
     }
     /// Whose remedies the application's errors name.
     fn front_end(&self) -> FrontEnd {
-        self.supervision().map(|node| FrontEnd::stored_query(&node.query)).unwrap_or_default()
+        self.supervision().map_or_default(|node| FrontEnd::stored_query(&node.query))
     }
     /// Aborts the open transaction of the configured `transactional.id`, if there is one.
     fn fence_predecessor(&self);

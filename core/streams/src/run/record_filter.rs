@@ -91,7 +91,7 @@ impl RecordFilter {
     fn matches(&mut self, tp: &TopicPartition, all: &InputBatch<'_>) -> Option<Vec<usize>> {
         let keys = match self.decoder.as_mut().map(|decoder| decoder.decode(all.keys)) {
             Some(keys) if keys.stop.is_some() || !keys.bad.is_empty() => return None,
-            keys => keys.map(|keys| keys.columns).unwrap_or_default(),
+            keys => keys.map_or_default(|keys| keys.columns),
         };
         let mut rows = Chunk::new(self.key.clone(), keys, all.times.to_vec());
         let (topic, offsets) = (tp.topic.clone(), all.offsets.to_vec().into());

@@ -125,7 +125,7 @@ impl StoreToRestore {
             self.spec.source = (!is_logged).then(|| table.source.to_string());
         }
         let commit = committed.get(&self.changelog()).filter(|o| o.offset >= 0);
-        let checkpoint = commit.map(checkpoint).unwrap_or_default();
+        let checkpoint = commit.map_or_default(checkpoint);
         // When the grace period changes, closed windows stay closed and open ones open.
         // Earlier releases recorded none, and added nothing for upstream operators.
         let shift = engine.grace(&self.spec.name).map_or(0, |(grace, held)| {

@@ -24,11 +24,10 @@ pub const COMMITS_SUFFIX: &str = "-streams-commits";
 
 /// Validates a `topic.NAME` property and converts it to a topic config.
 pub fn setting(property: &str, value: &str) -> Result<(String, String)> {
-    let name = property.strip_prefix("topic.").unwrap_or(property);
+    let name = property.trim_prefix("topic.");
     let p = find(topic::TABLE, name).ok_or_else(|| {
         let suggestion = nearest_of(topic::TABLE.iter().map(|p| p.name), name)
-            .map(|n| format!(" (did you mean \"topic.{n}\"?)"))
-            .unwrap_or_default();
+            .map_or_default(|n| format!(" (did you mean \"topic.{n}\"?)"));
         Error::invalid_arg(format!("No such configuration property: \"{property}\"{suggestion}"))
     })?;
     Ok((p.name.to_owned(), p.check(value)?))
@@ -121,8 +120,7 @@ pub fn sources(
             let is_stored = Settings::parse(&config.client).is_ok_and(|s| s.fixed_identity);
             let suggestion = nearest(missing[0], &names)
                 .filter(|_| !is_stored)
-                .map(|n| format!("; did you mean {n}?"))
-                .unwrap_or_default();
+                .map_or_default(|n| format!("; did you mean {n}?"));
             return Err(Error::new(
                 Code::UNKNOWN_TOPIC_OR_PART,
                 format!(

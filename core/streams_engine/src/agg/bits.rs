@@ -43,7 +43,7 @@ impl AggregateFunction for BitAggregate {
         let values = arg.expect("the function has an argument").as_primitive::<Int64Type>();
         for (slot, value) in slots.iter().zip(values) {
             let Some(value) = value else { continue };
-            let bits = 0..i64::BITS - value.leading_zeros();
+            let bits = 0..value.cast_unsigned().bit_width();
             states[*slot as usize].add(sign, bits.map(|bit| (value >> bit & 1) * sign));
         }
         Ok(())

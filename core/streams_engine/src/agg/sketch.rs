@@ -95,7 +95,7 @@ fn estimate(registers: &[u8; REGISTERS]) -> f64 {
     }
     let mut z = m * tau(1.0 - f64::from(counts[Q + 1]) / m);
     for c in counts[1..=Q].iter().rev() {
-        z = 0.5 * (z + f64::from(*c));
+        z = f64::midpoint(z, f64::from(*c));
     }
     z += m * sigma(f64::from(counts[0]) / m);
     m * m / (2.0 * std::f64::consts::LN_2 * z)

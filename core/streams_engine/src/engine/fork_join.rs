@@ -31,8 +31,7 @@ impl ThreadLease {
         let Some(allowance) = allowance.filter(|_| wanted > 1) else {
             return ThreadLease { threads: wanted, allowance: None };
         };
-        let (Ok(free) | Err(free)) =
-            allowance.0.fetch_update(Relaxed, Relaxed, |n| Some(n.saturating_sub(wanted - 1)));
+        let free = allowance.0.update(Relaxed, Relaxed, |n| n.saturating_sub(wanted - 1));
         ThreadLease { threads: wanted.min(1 + free), allowance: Some(allowance.clone()) }
     }
 }

@@ -70,7 +70,7 @@ impl Rejections {
         let Some(all) = &mut *self.of_rebuild.lock() else { return };
         all.is_complete &= at.is_some();
         if let Some(at) = at.filter(|_| all.is_complete || letter.is_some()) {
-            let json = letter.map(|letter| letter.to_json()).unwrap_or_default();
+            let json = letter.map_or_default(|letter| letter.to_json());
             if let Err(e) = all.records.apply(at.to_string().as_bytes(), Some(&json)) {
                 all.error = Some(e);
             }

@@ -109,7 +109,7 @@ impl StoreLayout {
         let inputs = logical_inputs(plan, at);
         let columns = |&n: &usize| lineage[n].columns.split_at(plan.nodes[n].schema.key_len());
         let (key, values) = columns(&inputs[0]);
-        let (right_key, right_values) = inputs.get(1).map(columns).unwrap_or_default();
+        let (right_key, right_values) = inputs.get(1).map_or_default(columns);
         let (input, own) = (&plan.nodes[inputs[0]], &lineage[at]);
 
         let (mut rows, mut aggregates) = (&own.rows, Vec::new());
@@ -237,7 +237,7 @@ impl AggregateLayout {
             function: a.function.clone(),
             origin: input.aggregated(a),
             argument: argument.as_ref().map(|arg| arg.value_type().clone()),
-            sort_keys: argument.as_ref().map(Argument::key_types).unwrap_or_default(),
+            sort_keys: argument.as_ref().map_or_default(Argument::key_types),
         }
     }
 

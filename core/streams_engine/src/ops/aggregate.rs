@@ -721,7 +721,7 @@ impl Operator for GroupBy {
         let group = keys.prefix(self.key_types.len());
         // If the key includes the window start, only one window can match.
         let only = keys.prefix(self.key_types.len() + 1).filter(|_| self.spec.window.is_some());
-        let mut one = group.map(<[u8]>::to_vec).unwrap_or_default();
+        let mut one = group.map_or_default(<[u8]>::to_vec);
         let mut wanted = Smallest::new(keys);
         let mut key = Vec::new();
 

@@ -95,8 +95,7 @@ pub fn build(
 
 pub(super) fn unknown_function<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> Error {
     let known: Vec<&str> = known.map(String::as_str).collect();
-    let suggestion =
-        nearest(name, &known).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+    let suggestion = nearest(name, &known).map_or_default(|n| format!("; did you mean \"{n}\"?"));
     Error::invalid_arg(format!(
         "no function \"{name}\" is registered with the application{suggestion}"
     ))

@@ -146,7 +146,7 @@ impl CatalogObject {
     }
 
     fn view_inputs(&self) -> Vec<String> {
-        self.definition.as_deref().filter(|_| self.is_view()).map(names_in).unwrap_or_default()
+        self.definition.as_deref().filter(|_| self.is_view()).map_or_default(names_in)
     }
 }
 

@@ -20,7 +20,7 @@ impl Catalog {
     /// The declared names that a statement reads, including views and what those read.
     #[doc(hidden)]
     pub fn reads(&self, statement: &Statement) -> BTreeSet<String> {
-        statement.to_syntax().map(|s| crate::reads(self, &s)).unwrap_or_default()
+        statement.to_syntax().map_or_default(|s| crate::reads(self, &s))
     }
 }
 
@@ -34,7 +34,7 @@ impl Statement {
     /// The streams, tables, views and files that its query names, as they are written.
     #[doc(hidden)]
     pub fn inputs(&self) -> Vec<(String, Position)> {
-        self.to_syntax().map(|s| crate::inputs(&s)).unwrap_or_default()
+        self.to_syntax().map_or_default(|s| crate::inputs(&s))
     }
 
     /// The option `history` of a valid declaration. That of a query is in its plan.

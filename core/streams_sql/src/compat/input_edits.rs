@@ -82,7 +82,7 @@ fn rename(table: &mut TableFactor, old: &From, new: &From) {
         TableFactor::UNNEST { alias, .. } => alias,
         _ => return,
     };
-    let columns = alias.take().map(|alias| alias.columns).unwrap_or_default();
+    let columns = alias.take().map_or_default(|alias| alias.columns);
     *alias =
         Some(ast::TableAlias { explicit: true, name: new.qualifier().into(), columns, at: None });
 }

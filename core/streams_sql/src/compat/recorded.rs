@@ -11,7 +11,7 @@ use wellhead_sql::syntax::{self, Statement};
 pub fn text(statement: &Statement) -> String {
     match statement {
         Statement::OneOff { query, .. } => query.text.clone(),
-        _ => released(statement).map(|s| s.to_string() + &dialect(statement)).unwrap_or_default(),
+        _ => released(statement).map_or_default(|s| s.to_string() + &dialect(statement)),
     }
 }
 
@@ -27,7 +27,7 @@ fn dialect(statement: &Statement) -> String {
 
 /// Like [`text`] for a CREATE, with the physical types of its columns.
 pub fn physical_text(create: &Statement) -> String {
-    released(create).map(|s| format!("{s:#}")).unwrap_or_default()
+    released(create).map_or_default(|s| format!("{s:#}"))
 }
 
 /// A query's tokens, with one spelling for all columns that its joins equate.

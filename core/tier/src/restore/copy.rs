@@ -122,7 +122,7 @@ impl Extent {
         let (count, mut copies) = (chunks.len(), Vec::new());
         for chunk in chunks {
             let (object, last_epoch) = (new_object(rng), listed.epoch_of(chunk.offsets.end - 1));
-            let source = Some(&**source).filter(|_| !self.salvages || !self.is_damaged(&chunk));
+            let source = (!self.salvages || !self.is_damaged(&chunk)).then_some(&**source);
             copies.push(copy_chunk(source, chunk, last_epoch, aborted.clone(), target, object));
         }
 

@@ -102,7 +102,7 @@ async fn alter_topics(
         .await;
         responses.push(AlterShareGroupOffsetsResponseTopic {
             topic_name: requested.topic_name,
-            topic_id: topic.map(|topic| topic.id).unwrap_or_default(),
+            topic_id: topic.map_or_default(|topic| topic.id),
             partitions,
         });
     }

@@ -106,7 +106,7 @@ impl Query {
         for (topic_name, indexes) in topics {
             let access = authorizer.topic(Operation::Describe, &topic_name);
             let topic = self.node.topic(&topic_name).filter(|_| access.is_ok());
-            let topic_id = topic.as_ref().map(|topic| topic.id).unwrap_or_default();
+            let topic_id = topic.as_ref().map_or_default(|topic| topic.id);
 
             let describe = |partition_index| {
                 let (this, topic) = (self.clone(), topic.clone());

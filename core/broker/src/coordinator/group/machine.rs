@@ -38,7 +38,7 @@ pub(crate) struct GroupContext {
 impl GroupContext {
     /// Takes the image's lock, so it must not be called under a shard's.
     pub fn image(&self) -> ImageSnapshot {
-        self.membership.upgrade().map(|m| m.local.metadata.image_snapshot()).unwrap_or_default()
+        self.membership.upgrade().map_or_default(|m| m.local.metadata.image_snapshot())
     }
 }
 

@@ -118,7 +118,7 @@ pub async fn gather(node: &Arc<Node>, connections: usize, by_topic: bool) -> Met
         requests: node.meters.read(),
         ingest_responses: node.meters.ingest_responses.lock().clone().into_iter().collect(),
         ingest_records: node.meters.ingest_records.lock().clone().into_iter().collect(),
-        extension: node.extension.get().map(|e| e.hooks.metrics()).unwrap_or_default(),
+        extension: node.extension.get().map_or_default(|e| e.hooks.metrics()),
         share: super::share::metrics(node),
         key_index: super::key_index::metrics(node),
         tier: super::tier::metrics(node),

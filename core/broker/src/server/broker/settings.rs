@@ -124,7 +124,7 @@ fn delete_superseded_limits(node: &Arc<Node>) -> Result<()> {
 /// When the last broker still ran. Zero if the files do not tell, or if it may have ended before
 /// its first retention check: an overdue segment then says nothing about its retention.
 fn last_run_ms(dir: &Path) -> i64 {
-    const FIRST_CHECK: Duration = Duration::from_secs(6 * 60);
+    const FIRST_CHECK: Duration = Duration::from_mins(6);
     let started = OwnerRecord::metadata(dir).and_then(|file| file.modified().ok());
     let last = dir.join(CHECKPOINT_FILE).metadata().and_then(|file| file.modified()).ok();
     let last = last.filter(|last| {

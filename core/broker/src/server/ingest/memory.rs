@@ -57,13 +57,9 @@ impl Reservation {
             );
             return Err(IngestError::new(Code::MESSAGE_TOO_LARGE, reason));
         }
-        free_bytes.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).map_err(
-            |_| {
-                IngestError::unavailable(
-                    "the ingest buffer is full, and nothing was written; retry",
-                )
-            },
-        )?;
+        free_bytes.try_update(Relaxed, Relaxed, |free| free.checked_sub(bytes)).map_err(|_| {
+            IngestError::unavailable("the ingest buffer is full, and nothing was written; retry")
+        })?;
         self.bytes += bytes;
         Ok(())
     }

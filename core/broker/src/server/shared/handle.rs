@@ -51,7 +51,7 @@ impl<E: Extension> ExtendedSharedBroker<E> {
     }
     /// The owner's TCP addresses.
     pub fn listen_addrs(&self) -> Vec<SocketAddr> {
-        self.handle.last_owner().map(|owner| owner.greeting.listening).unwrap_or_default()
+        self.handle.last_owner().map_or_default(|owner| owner.greeting.listening)
     }
     /// The value for a client's `schema.registry.url`, if the owner has `registry.listeners`.
     pub fn registry_url(&self) -> Option<String> {

@@ -33,7 +33,7 @@ use wellhead_tier::{Archive, Manifest};
 
 const CONCURRENT_PARTITIONS: usize = 16;
 /// How long an interrupted copy can be continued.
-const ORPHAN_DELAY_MAX: Duration = Duration::from_secs(86_400);
+const ORPHAN_DELAY_MAX: Duration = Duration::from_hours(24);
 
 impl Tier {
     pub(super) async fn execute_restore(&self, restore: Restore, job: &Job) -> Result<()> {

@@ -64,7 +64,7 @@ impl Driver {
     /// Fails the records that wait for their topic's metadata.
     pub(super) fn fail_waiting(&mut self, now: i64, reason: &Error) {
         for name in self.unknown.clone() {
-            let lost = self.topics.get(&name).map(|t| take_waiting(&t.topic)).unwrap_or_default();
+            let lost = self.topics.get(&name).map_or_default(|t| take_waiting(&t.topic));
             self.report_failed(&name, lost.into_iter().map(|w| (w, reason.clone())).collect(), now);
         }
     }

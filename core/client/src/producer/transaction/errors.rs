@@ -55,7 +55,7 @@ pub(super) fn abortable(what: &str, cause: &Error) -> Error {
         }
         _ => "Abort the transaction; the producer can then begin another",
     };
-    let topic = cause.location().map(|l| format!(" (topic \"{}\")", l.topic)).unwrap_or_default();
+    let topic = cause.location().map_or_default(|l| format!(" (topic \"{}\")", l.topic));
     let reason = cause.message().trim_end_matches('.');
     let message = format!("the transaction failed because {what}{topic}: {reason}. {next}");
     let error = cause.reworded(message).into_abortable();
@@ -127,7 +127,7 @@ pub(super) fn unfinished(operation: &str, earlier: &str) -> Error {
 }
 
 pub(super) fn still_running(call: &str, last_error: Option<&Error>) -> Error {
-    let cause = last_error.map(|e| format!(" (last error: {e})")).unwrap_or_default();
+    let cause = last_error.map_or_default(|e| format!(" (last error: {e})"));
     let message =
         format!("{call} timed out{cause} and continues in the background: call it again to resume");
     Error::new(Code::TIMED_OUT, message)

@@ -146,7 +146,9 @@ fn a_successful_renewal_is_not_an_event() {
     q.accept(&batch, 1);
     q.pass(LOCK_MS);
     let events = q.s.take_events();
-    assert!(matches!(&events[..], [ShareEvent::Acknowledged(r)] if r.offsets == [1..=1]));
+    assert!(
+        matches!(&events[..], [ShareEvent::Acknowledged(r)] if r.offsets == std::slice::from_ref(&(1..=1)))
+    );
 }
 
 #[test]

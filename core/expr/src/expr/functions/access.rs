@@ -54,8 +54,7 @@ fn call(
 fn member(value: TypedNode, members: &[Field], name: &str) -> Result<TypedNode> {
     let names: Vec<&str> = members.iter().map(|m| m.name.as_str()).collect();
     let Some(index) = names.iter().position(|n| *n == name) else {
-        let hint =
-            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let hint = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
         let names = names.join(", ");
         return Err(Error::invalid_arg(format!(
             "there is no field \"{name}\" among {names}{hint}"

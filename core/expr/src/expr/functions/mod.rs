@@ -101,8 +101,7 @@ pub fn find(name: &str) -> Result<&'static Function> {
     lookup(name).ok_or_else(|| {
         let known: Vec<&str> =
             all().flat_map(|f| std::iter::once(f.name).chain(f.aliases.iter().copied())).collect();
-        let near =
-            nearest(name, &known).map(|n| format!("; did you mean {n}?")).unwrap_or_default();
+        let near = nearest(name, &known).map_or_default(|n| format!("; did you mean {n}?"));
         Error::invalid_arg(format!("there is no function {name}{near}"))
     })
 }

@@ -273,7 +273,7 @@ fn generations_that_were_rotated_while_stopped_are_read_in_order() {
     logs.write("app.log.2.gz", logs.gzipped("app.log"));
     logs.write("app.log.1", "c\n");
     logs.write("app.log", "d\n");
-    assert!(logs.restart() == backlog.replace('\n', " ") + "c d ");
+    assert_eq!(logs.restart(), backlog.replace('\n', " ") + "c d ");
     assert_eq!((logs.restart(), logs.warnings), (String::new(), vec![]));
 }
 

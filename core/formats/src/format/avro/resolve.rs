@@ -112,8 +112,7 @@ impl Resolver<'_> {
         self.nodes.len() - 1
     }
     fn describe(&self, w: Id) -> String {
-        let name =
-            self.writer.named.get(&w).map(|n| format!(" \"{}\"", n.name)).unwrap_or_default();
+        let name = self.writer.named.get(&w).map_or_default(|n| format!(" \"{}\"", n.name));
         let kind = match self.writer.node(w) {
             Node::Null => "null",
             Node::Bool => "boolean",

@@ -221,8 +221,7 @@ impl Schema {
     pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields("value")?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
-        let near =
-            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
         Ok(Error::invalid_arg(format!(
             "the Avro schema has no field \"{name}\" among {}{near}",
             names.join(", ")

@@ -68,7 +68,7 @@ impl AvroEncoder {
             return Err(schema.unknown_field(&fields[i].name)?);
         }
         if let (inner, Some(null)) = schema.nullable(schema.root) {
-            debug_assert!(inner != schema.root);
+            debug_assert_ne!(inner, schema.root);
             plan =
                 vec![WritePlan::Record(Some((null, 1 - null, (0..fields.len()).collect())), plan)];
         }

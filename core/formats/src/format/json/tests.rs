@@ -302,8 +302,8 @@ fn records_of_any_size_and_shape_keep_their_rows_across_blocks() {
     assert!(decoded.bad.iter().map(|(row, _)| *row).eq(bad));
     let numbers: arrow_array::Int64Array =
         (0..).zip(&texts).map(|(row, text)| text.as_ref().map(|_| row)).collect();
-    assert!(decoded.columns[0].as_ref() == &numbers);
-    assert!(decoded.columns[1].as_ref() == &arrow_array::StringArray::from(texts));
+    assert_eq!(decoded.columns[0].as_ref(), &numbers);
+    assert_eq!(decoded.columns[1].as_ref(), &arrow_array::StringArray::from(texts));
 }
 
 #[test]

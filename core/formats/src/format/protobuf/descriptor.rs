@@ -155,9 +155,8 @@ impl DescriptorSet {
             _ => {
                 let names: Vec<&str> =
                     messages.iter().filter(|m| !m.map_entry).map(|m| m.name.as_str()).collect();
-                let near = nearest(wanted, &names)
-                    .map(|n| format!("; did you mean \"{n}\"?"))
-                    .unwrap_or_default();
+                let near =
+                    nearest(wanted, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
                 return Err(Error::invalid_arg(format!(
                     "the descriptors have no message \"{wanted}\" among {}{near}",
                     names.join(", ")
@@ -295,8 +294,7 @@ impl DescriptorSet {
     pub(super) fn unknown_field(&self, name: &str) -> Result<Error> {
         let known = self.fields()?;
         let names: Vec<&str> = known.iter().map(|f| f.name.as_str()).collect();
-        let near =
-            nearest(name, &names).map(|n| format!("; did you mean \"{n}\"?")).unwrap_or_default();
+        let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
         let message = &self.messages[self.root].name;
         Ok(Error::invalid_arg(format!(
             "{message} has no field \"{name}\" among {}{near}",

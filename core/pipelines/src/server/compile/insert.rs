@@ -53,7 +53,7 @@ impl Compiler<'_> {
         self.define_insert(&mut object, statement, named)?;
         object.uses.insert(into.clone());
         self.check_replacement(&object, None)?;
-        let target = self.source_of(&into).map(|source| source.topic).unwrap_or_default();
+        let target = self.source_of(&into).map_or_default(|source| source.topic);
         let old = stored.get(object.id).and_then(|old| old.job.as_ref());
         if old.is_some_and(|job| !job.writes.contains(&target)) {
             let why = format!("{name} writes to another stream: TERMINATE {name} first");
@@ -77,7 +77,7 @@ impl Compiler<'_> {
         statement: &Statement,
         named: Option<CreateQuery>,
     ) -> Result<()> {
-        let mut with = named.map(|query| query.with).unwrap_or_default();
+        let mut with = named.map_or_default(|query| query.with);
         let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
         let disk_bytes = parse_disk(take(&mut with, "disk"))?;
         let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;

@@ -110,11 +110,7 @@ impl Member {
         self.protocols.iter().any(|(n, _)| n == protocol)
     }
     fn metadata(&self, protocol: &str) -> Bytes {
-        self.protocols
-            .iter()
-            .find(|(n, _)| n == protocol)
-            .map(|(_, m)| m.clone())
-            .unwrap_or_default()
+        self.protocols.iter().find(|(n, _)| n == protocol).map_or_default(|(_, m)| m.clone())
     }
     fn matches(&self, protocols: &[JoinGroupRequestProtocol]) -> bool {
         self.protocols.len() == protocols.len()

@@ -50,7 +50,7 @@ impl ClassicGroup {
 
         self.unsynced.remove(id);
         if self.state == GroupState::Stable {
-            let assignment = self.members.get(id).map(|m| m.assignment.clone()).unwrap_or_default();
+            let assignment = self.members.get(id).map_or_default(|m| m.assignment.clone());
             self.renew_session(now, id);
             return fx.reply(token, Reply::Sync(self.sync_response(assignment)));
         }

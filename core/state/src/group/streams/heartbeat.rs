@@ -305,7 +305,7 @@ fn update_layout(group: &mut StreamsGroup, cx: &Context<'_>) {
 
 impl Streams {
     fn tasks(&self) -> Vec<(Task, bool)> {
-        self.topology.as_ref().map(|topology| self.layout.tasks(topology)).unwrap_or_default()
+        self.topology.as_ref().map_or_default(|topology| self.layout.tasks(topology))
     }
 
     fn status(&self, now: Now) -> Vec<Status> {

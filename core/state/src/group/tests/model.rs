@@ -71,8 +71,7 @@ proptest! {
                 Act::Sync(m) => {
                     let (id, generation) = ids[m].clone();
                     let everyone: Vec<String> = w.groups.get(G)
-                        .map(|g| g.classic().member_ids().map(str::to_owned).collect())
-                        .unwrap_or_default();
+                        .map_or_default(|g| g.classic().member_ids().map(str::to_owned).collect());
                     let assign: Vec<(&str, &str)> =
                         everyone.iter().map(|m| (m.as_str(), &m[m.len() - 4..])).collect();
                     let t = w.sync(&id, generation, &assign);

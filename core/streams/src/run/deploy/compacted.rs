@@ -73,7 +73,7 @@ impl Deployer<'_> {
 
             // Only a table that is restored from its own changelog retracts a deleted topic's rows.
             let is_recreated = partitions(&topic).any(|tp| {
-                let commit = observed.committed.get(&tp).map(checkpoint).unwrap_or_default();
+                let commit = observed.committed.get(&tp).map_or_default(checkpoint);
                 commit.get(RECREATED).is_some()
                     && commit.get(CONVERTED) != Some(1)
                     && (is_replayed || table.is_none_or(|t| !observed.logs(t, tp.partition)))

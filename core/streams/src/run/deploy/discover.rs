@@ -98,7 +98,7 @@ impl Deployer<'_> {
 
         let mut suspects = self.suspects.to_vec();
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
-        let recorded = active.as_ref().map(|a| history.recorded(a)).unwrap_or_default();
+        let recorded = active.as_ref().map_or_default(|a| history.recorded(a));
         self.await_topics(&mut topics, &recorded.topics(application))?;
         self.await_topics(&mut topics, &recorded.sink_ids.keys().cloned().collect::<Vec<_>>())?;
         let mut observed = ObservedState {

@@ -113,7 +113,7 @@ impl SinkRows {
             let has_key = key.split_off_first() == Some(&1);
             each(SinkRow {
                 topic: &topic,
-                key: Some(rows::take_bytes(&mut key)?).filter(|_| has_key),
+                key: has_key.then_some(rows::take_bytes(&mut key)?),
                 partition: rows::take_u64(&mut key)? as i32,
                 time: rows::take_u64(&mut value)? as i64,
                 value: rows::take_optional(&mut value)?,

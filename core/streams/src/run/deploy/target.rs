@@ -75,7 +75,7 @@ impl ObservedState {
     pub fn store_checkpoint(&self, application: &str, store: &str, partition: i32) -> Checkpoint {
         let changelog = self.recorded.options(application).changelog_topic(store);
         let commit = self.committed.get(&TopicPartition::new(changelog, partition));
-        commit.map(checkpoint).unwrap_or_default()
+        commit.map_or_default(checkpoint)
     }
 
     fn was_deleted(&self, changelog: &str) -> bool {
@@ -151,7 +151,7 @@ pub fn describe(
         Partitioning {
             partitions: partitions[plan.nodes[at].subtopology],
             partitioner: name.map(|name| partitioner(name).name().to_owned()),
-            key_encoding: group.map(|group| group.encoding.fingerprint()).unwrap_or_default(),
+            key_encoding: group.map_or_default(|group| group.encoding.fingerprint()),
         }
     };
     let stores = evolve::describe(plan).into_iter().map(|layout| {

@@ -89,7 +89,7 @@ impl AsOfFilter {
                 kept.extend((*time_ms <= self.time_ms).then_some(record));
             }
         }
-        Ok(page.records.first().map(|set| set.gather(&kept)).unwrap_or_default())
+        Ok(page.records.first().map_or_default(|set| set.gather(&kept)))
     }
 
     /// Call it after the last page, and before any row is shown. May return a warning.

@@ -62,6 +62,6 @@ impl KeyLookup {
         }
         let mut records: Vec<_> = ready.iter().flat_map(RecordSet::iter).collect();
         records.sort_by_key(|record| record.offset);
-        Some(ready.first().map(|set| set.gather(&records)).unwrap_or_default())
+        Some(ready.first().map_or_default(|set| set.gather(&records)))
     }
 }

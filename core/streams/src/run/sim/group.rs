@@ -106,8 +106,7 @@ impl Group {
         let ids: Vec<Id> = self.members.keys().copied().collect();
         let first = rng.below(ids.len() as u64) as usize;
         if let Some(leader) = self.assignors.get(&ids[first]) {
-            let data =
-                |id| self.assignors.get(id).map(|a| a.subscription_data()).unwrap_or_default();
+            let data = |id| self.assignors.get(id).map_or_default(|a| a.subscription_data());
             let members: Vec<_> = ids.iter().map(|id| (Member::default(), data(id))).collect();
             for (id, (has, data)) in ids.iter().zip(leader.assign(&members, topics)) {
                 self.assignors.get(id).inspect(|assignor| assignor.on_assignment(data));

@@ -20,7 +20,7 @@ pub fn log_of(application: &str) -> TopicPartition {
 }
 
 pub fn application_of(topic: &str) -> &str {
-    topic.strip_suffix(COMMITS_SUFFIX).unwrap_or(topic)
+    topic.trim_suffix(COMMITS_SUFFIX)
 }
 
 /// The last stable offsets, by application.

@@ -217,8 +217,8 @@ impl Output {
 
     /// Applies the claims whose records are processed. Returns the watermark in event time.
     pub fn advance(&mut self, demand: &SourceDemand) -> i64 {
-        while self.claims.front().is_some_and(|claim| claim.is_reached(demand)) {
-            let time = self.claims.pop_front().map(|claim| claim.time);
+        while let Some(claim) = self.claims.pop_front_if(|claim| claim.is_reached(demand)) {
+            let time = Some(claim.time);
             debug_assert!(self.claimed < time, "a writer's watermark goes back to {time:?}");
             self.claimed = time;
         }

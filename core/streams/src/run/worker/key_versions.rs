@@ -14,7 +14,7 @@ pub fn resume(active: &ActiveTasks, committed: &CommittedOffsets) {
     // A conversion commits a task's changelogs, but not its new repartition topics.
     let started: BTreeSet<i32> = committed.keys().map(|tp| tp.partition).collect();
     for tp in active.assignment.iter().filter(|tp| started.contains(&tp.partition)) {
-        let from = committed.get(tp).map(checkpoint).unwrap_or_default();
+        let from = committed.get(tp).map_or_default(checkpoint);
         active.engine.resume_key_versions(&tp.topic, tp.partition, &from);
     }
 }

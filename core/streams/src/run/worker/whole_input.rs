@@ -70,7 +70,7 @@ impl WholeInput {
 
     /// The partitions to pause.
     pub fn ahead(&self) -> BTreeSet<TopicPartition> {
-        self.gate.as_ref().map(TransactionGate::ahead).unwrap_or_default()
+        self.gate.as_ref().map_or_default(TransactionGate::ahead)
     }
 }
 

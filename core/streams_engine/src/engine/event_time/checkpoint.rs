@@ -108,7 +108,7 @@ impl Checkpoint {
     }
 
     pub fn lookup_audit(&self) -> AuditSummary {
-        self.list(LOOKUPS).try_into().map(AuditSummary::from_values).unwrap_or_default()
+        self.list(LOOKUPS).try_into().map_or_default(AuditSummary::from_values)
     }
 
     /// Of a joined table: whether `lookup_audit` is incomplete. Release 0.3 has no audit, and does

@@ -115,7 +115,7 @@ impl Operator for LookupJoin {
 
         let lookahead = self.lookahead.as_ref().map(|l| l.lock());
         let lookahead = lookahead.filter(|l| self.audited().is_some() || !l.is_empty());
-        let times = lookahead.as_ref().map(|l| l.lookup_times(&chunk)).unwrap_or_default();
+        let times = lookahead.as_ref().map_or_default(|l| l.lookup_times(&chunk));
         let has_gaps = lookahead.as_ref().is_some_and(|l| l.inputs.has_gaps);
         // Without queued versions, tasks run in parallel.
         let lookahead = lookahead.filter(|l| !l.is_empty());

@@ -73,9 +73,9 @@ impl JoinLayout {
         let mut id = [0; 35];
         id[0] = 1;
         let bytes = [left, right].map(u64::to_be_bytes);
-        for (digits, byte) in id[1..].chunks_exact_mut(2).zip(bytes.as_flattened()) {
+        for (digits, byte) in id[1..].as_chunks_mut().0.iter_mut().zip(bytes.as_flattened()) {
             let digit = |n: u8| b"0123456789abcdef"[usize::from(n & 15)];
-            digits.copy_from_slice(&[digit(byte >> 4), digit(*byte)]);
+            *digits = [digit(byte >> 4), digit(*byte)];
         }
         Some(id)
     }

@@ -217,7 +217,7 @@ fn every_row_of_a_long_batch_may_become_the_top_row() {
     let expected: Vec<String> = (0..5000).map(|n| format!("x,{n}")).collect();
     let rows: Vec<_> = expected.iter().map(|row| (None, Some(row.as_bytes()), 1)).collect();
     run.driver.pipe_batch("a", 0, &rows).unwrap();
-    assert!(run.output() == expected);
+    assert_eq!(run.output(), expected);
 }
 
 #[test]

@@ -36,7 +36,7 @@ impl RunFilter {
             words = keys_max.saturating_mul(BITS_PER_KEY_MAX).div_ceil(64).min(free / 4 / 8);
             (words > 0 && words * 64 / BITS_PER_KEY_MIN >= keys_max).then(|| free - words * 8)
         };
-        free_bytes.fetch_update(Relaxed, Relaxed, take).ok()?;
+        free_bytes.try_update(Relaxed, Relaxed, take).ok()?;
         let probes = (words * 64 / keys_max).div_ceil(2).min(5);
         Some(RunFilter { words: vec![0; words].into(), probes, free_bytes: free_bytes.clone() })
     }

@@ -54,11 +54,11 @@ fn reads_equal_those_of_a_map() {
             let (old, from) = (tree.snapshot(), key(start.saturating_sub(rng.below(9))));
             let before = first(&old, &from, 9);
             write(&file, &mut tree, &changes);
-            assert!(first(&old, &from, 9) == before);
+            assert_eq!(first(&old, &from, 9), before);
             model.extend(changes);
             let live = model.range(from.clone()..).filter(|(_, value)| value.is_some());
             assert!(live.take(9).eq(&first(&tree.snapshot(), &from, 9)), "round {round}");
-            assert!(tree.snapshot().get(&from).unwrap() == model.get(&from).cloned().flatten());
+            assert_eq!(tree.snapshot().get(&from).unwrap(), model.get(&from).cloned().flatten());
         }
     }
 }

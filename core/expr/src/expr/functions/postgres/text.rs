@@ -63,7 +63,7 @@ pub(super) const TABLE: &[Function] = &[
             let range = found.get(0)?.range();
             out.push_str(&whole[copied..range.start]);
             pattern::expand(r.text(2), &found, &mut out);
-            copied = Some(range.end).filter(|_| out.len() <= result_bytes_max())?;
+            copied = (out.len() <= result_bytes_max()).then_some(range.end)?;
         }
         Some(out + &whole[copied..])
     }),
