@@ -67,7 +67,7 @@ async function* poll(route: string, args: object, signal: AbortSignal) {
     const started = performance.now();
     // This request is never aborted, since cancelling needs its answer.
     let response = await post(route, args);
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       id = response.headers.get("x-wellhead-scan");
       const bytes = await response.arrayBuffer();
       signal.throwIfAborted();

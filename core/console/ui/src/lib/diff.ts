@@ -31,7 +31,7 @@ export function diffLines(before: string, after: string): DiffLine[] {
   }
 
   const lines: DiffLine[] = [];
-  for (let i = 0, j = 0; i < a.length || j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length || j < b.length;) {
     if (a[i] === b[j]) {
       lines.push({ change: "same", text: a[i++] ?? "" });
       j++;
