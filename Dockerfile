@@ -1,8 +1,9 @@
 # Builds an image from source, with only the command and the libraries that it links.
 #   docker build -t wellhead --build-arg WELLHEAD_COMMIT=$(git rev-parse HEAD) .
 #   docker run -p 9092:9092 -v wellhead:/data wellhead
-FROM docker.io/library/rust:1.95.0-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends python3
+FROM docker.io/library/rust:1.100-trixie AS build
+# Python collects the license notices.
+COPY --from=docker.io/library/python:3.15-slim-trixie /usr/local/ /usr/local/
 WORKDIR /src
 COPY . .
 ARG WELLHEAD_COMMIT=unknown

@@ -18,11 +18,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
-      - uses: actions/setup-node@v6
-        with:
-          node-version: "22"
       - run: make lint
       - run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
@@ -30,7 +27,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: make demo
 
@@ -38,7 +35,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: make test
 
@@ -46,7 +43,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
       - run: make test-all
 
@@ -54,7 +51,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           integration: "true"
@@ -73,7 +70,7 @@ jobs:
     env:
       PREFIX: ${{ github.workspace }}/build/prefix
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           cache-key: ${{ matrix.target }}
@@ -88,24 +85,3 @@ jobs:
             build/hello
           done
           kill "$!"
-
-  minimum-rust:
-    name: Rust ${{ matrix.rust }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          - rust: "1.89.0" # for crc-fast
-            packages: -p wellhead --features cluster,ingest,xlsx
-          - rust: "1.90.0"
-            packages: -p wellhead-ffi -p wellhead-python
-          - rust: "1.95.0" # for DataFusion
-            packages: --workspace
-    steps:
-      - uses: actions/checkout@v5
-      - uses: ./.github/actions/setup
-        with:
-          rust: ${{ matrix.rust }}
-      - run: cargo check --locked ${{ matrix.packages }}

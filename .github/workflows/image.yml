@@ -16,6 +16,6 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - run: docker build --build-arg "WELLHEAD_COMMIT=$GITHUB_SHA" --tag wellhead .
       - run: .github/test-image wellhead

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - name: Check that the tag matches the sources
         if: github.event_name == 'push'
         run: |
@@ -31,7 +31,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: ./.github/actions/setup
@@ -52,10 +52,11 @@ jobs:
         arch: [x86_64, aarch64]
         libc: [gnu, musl]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           cache: "false"
+          gcc: "false"
       - run: packaging/wheels.sh build/wheels ${{ matrix.arch }}-unknown-linux-${{ matrix.libc }}
       - name: Install the wheel that this runner can load
         if: matrix.arch == 'x86_64' && matrix.libc == 'gnu'
@@ -63,7 +64,7 @@ jobs:
       - name: Keep only one source distribution
         if: strategy.job-index != 0
         run: rm build/wheels/*.tar.gz
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-wheels-${{ matrix.arch }}-${{ matrix.libc }}
           path: build/wheels/*
@@ -77,13 +78,13 @@ jobs:
       matrix:
         runner: [macos-15, macos-15-intel]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           cache: "false"
       - run: packaging/wheels.sh build/wheels native
       - run: pip install --no-index build/wheels/*.whl && wellhead --version
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-wheels-${{ matrix.runner }}
           path: build/wheels/*.whl
@@ -100,24 +101,25 @@ jobs:
     env:
       ARCH: ${{ matrix.arch }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/setup
         with:
           cache: "false"
+          gcc: "false"
       - run: make package
       - name: Build the image, and check that it can write to its volume
         run: |
           docker build --tag "wellhead:$ARCH" build/package/image
           .github/test-image "wellhead:$ARCH"
           docker save --output "build/$ARCH.tar" "wellhead:$ARCH"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-packages-${{ matrix.arch }}
           path: |
             build/package/*.tar.gz
             build/package/*.deb
           if-no-files-found: error
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.arch }}
           path: build/${{ matrix.arch }}.tar
@@ -134,13 +136,13 @@ jobs:
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v7
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: dist-*
           path: build/dist
           merge-multiple: true
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: image-*
           path: build/images

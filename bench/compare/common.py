@@ -114,7 +114,7 @@ def jars(project="java", folder="jars"):
     of = made / "pom.xml"
     if not of.exists() or of.read_text() != pom.read_text():
         shutil.rmtree(made, ignore_errors=True)
-        run(["mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", f"-DoutputDirectory={made}"])
+        run(["mvn", "-q", "-B", "-f", pom, "validate", "dependency:copy-dependencies", f"-DoutputDirectory={made}"])
         shutil.copy(pom, of)
     return made
 

@@ -136,7 +136,7 @@ class Flink:
 
     def __init__(self, broker: Wellhead, jars: Path) -> None:
         classes, source = BUILD / "classes", HERE / FLINK / "SqlRunner.java"
-        common.run(["javac", "-proc:none", "-cp", f"{jars}/*", "-d", classes, source])
+        common.run(["javac", "-cp", f"{jars}/*", "-d", classes, source])
         heap = ["-Xms2g", f"-XX:MaxRAMPercentage={75 if OPTIONS.scale > 1 else 40}"]
         jvm = [*heap, "-XX:+UseParallelGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
         checkpoints = [(broker.folder / "checkpoints").as_uri(), shortened(CHECKPOINT_INTERVAL_S)]

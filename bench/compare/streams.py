@@ -32,7 +32,7 @@ def java_side():
     if lib is None:
         return None
     classes.mkdir(parents=True, exist_ok=True)
-    run(["javac", "-nowarn", "-proc:none", "-cp", f"{lib}/*", "-d", classes, HERE / "java" / "Measure.java"])
+    run(["javac", "-nowarn", "-cp", f"{lib}/*", "-d", classes, HERE / "java" / "Measure.java"])
     return ["java", "-Xms1g", "-Xmx2g", "-XX:+UseParallelGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", f"{classes}:{lib}/*", "Measure"]
 
 

@@ -73,7 +73,7 @@ def c_program() -> list[str]:
 @cache
 def java_program() -> list[str]:
     jars, classes = f"{common.jars()}/*", BUILD / "classes"
-    run(["javac", "-proc:none", "-cp", jars, "-d", classes, HERE / "java" / "TransactionLoad.java"])
+    run(["javac", "-cp", jars, "-d", classes, HERE / "java" / "TransactionLoad.java"])
     quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"
     return ["java", "-Xmx1g", quiet, "-cp", f"{classes}:{jars}", "TransactionLoad"]
 

@@ -65,6 +65,7 @@ def dependencies(name: str, pom: Path, version: str = BASELINE) -> Path:
                 "-B",
                 "-f",
                 str(pom),
+                "validate",
                 "dependency:copy-dependencies",
                 f"-DoutputDirectory={to}",
                 f"-Dkafka.version={version}",

@@ -74,7 +74,7 @@ def librdkafka(folder: Path) -> None:
     patch(tests / "0098-consumer-txn.cpp", r'\["ls_offset"\].GetInt\(\);', rf"\g<0> {resample}")
     link_librdkafka_tests(folder, LIBRDKAFKA_TESTS)
     producer = tests / "java" / "TransactionProducerCli.java"
-    run(need("javac"), "-proc:none", "-cp", f"{jvm.jars()}/*", "-d", folder, producer, cwd=folder)
+    run(need("javac"), "-cp", f"{jvm.jars()}/*", "-d", folder, producer, cwd=folder)
 
 
 @pytest.mark.parametrize("number", LIBRDKAFKA_TESTS)
@@ -132,8 +132,8 @@ def test_confluent_kafka_python(cluster: Cluster, tmp_path: Path) -> None:
 def kafka_streams(folder: Path) -> None:
     modules = ["streams-integration-tests", "streams", "clients", "server-common"]
     artifacts = [f"org.apache.kafka:kafka-{module}:4.3.1:jar:test" for module in modules]
-    artifacts += ["org.junit.platform:junit-platform-console-standalone:1.13.1"]
-    artifacts += ["org.hamcrest:hamcrest:3.0", "org.mockito:mockito-core:5.20.0"]
+    artifacts += ["org.junit.platform:junit-platform-console-standalone:6.1.3"]
+    artifacts += ["org.hamcrest:hamcrest:3.0", "org.mockito:mockito-core:5.25.0"]
     copy = ["-B", "-f", jvm.HERE / "pom.xml", "dependency:copy", f"-DoutputDirectory={folder}"]
     for artifact in artifacts:
         run(need("mvn"), *copy, f"-Dartifact={artifact}", cwd=folder)
@@ -153,7 +153,7 @@ def test_kafka_streams(cluster: Cluster, tmp_path: Path, test: str) -> None:
     classes = tmp_path / "classes"
     path = ["-cp", f"{classes}:{jvm.jars()}/*:{built(kafka_streams)}/*"]
     sources = (jvm.HERE / "streams").glob("*.java")
-    run(need("javac"), "-proc:none", *path, "-d", classes, *sources, cwd=tmp_path)
+    run(need("javac"), *path, "-d", classes, *sources, cwd=tmp_path)
     java = ["java", "-Xmx1g", f"-Djava.io.tmpdir={tmp_path}", *jvm.FAST, *jvm.LOGGING, *path]
     junit = ["org.junit.platform.console.ConsoleLauncher", "execute", "--fail-if-no-tests"]
     junit += ["--details=testfeed"]

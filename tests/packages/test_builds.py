@@ -77,7 +77,11 @@ TOOLS = {
     "cc": "",
     "c++": "",
     "go": "echo go version go1.30rc1 linux/amd64",
-    "python3": "echo Python 3.11.4",
+    "python3": "echo Python 3.15.0",
+    "javac": "echo javac 25",
+    "mvn": "echo Apache Maven 3.10.0",
+    "node": "echo v26.0.0",
+    "npm": "",
 }
 
 
@@ -87,14 +91,18 @@ TOOLS = {
         ({}, []),
         ({"uname": "echo Darwin"}, []),
         ({"uname": "echo MINGW64_NT-10.0"}, ["on Windows, use WSL 2"]),
-        ({"cargo": "echo cargo 1.9.0"}, ["Rust 1.9.0 is older than 1."]),
+        ({"cargo": "echo cargo 1.99.0"}, ["Rust 1.99.0 is older than 1."]),
         ({"rustc": "echo rustc 1.75.0"}, ["rustc 1.75.0 is older than 1."]),
         ({"cargo": "exit 1"}, ["`cargo --version` failed"]),
         ({"cargo": None, "cc": None}, ["cargo is not on the PATH", "cc is not on the PATH"]),
         ({"c++": None, "go": "echo go1.19.8"}, ["C++ compiler", "Go 1.19.8 is older than 1."]),
         ({"go": "[ $1 = env ] && echo 0 || echo go1.30"}, ["CGO_ENABLED=1"]),
-        ({"python3": "echo Python 3.11.2"}, ["Python 3.11.2 is older than 3.11.4"]),
-        ({"python3": "[ $1 != -c ] && echo Python 3.12.0"}, ["lacks pip or venv"]),
+        ({"python3": "echo Python 3.14.7"}, ["Python 3.14.7 is older than 3.15"]),
+        ({"python3": "[ $1 != -c ] && echo Python 3.15.0"}, ["lacks pip or venv"]),
+        ({"javac": "echo javac 21.0.9"}, ["Java 21.0.9 is older than 25"]),
+        ({"mvn": "echo Apache Maven 3.9.11"}, ["Maven 3.9.11 is older than 3.10"]),
+        ({"node": "echo v24.1.0"}, ["Node.js 24.1.0 is older than 26"]),
+        ({"npm": None}, ["npm is not on the PATH"]),
     ],
 )
 def test_preflight_names_each_unusable_tool(changes, errors, tmp_path):
@@ -104,7 +112,7 @@ def test_preflight_names_each_unusable_tool(changes, errors, tmp_path):
         if script is not None:
             (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
             (tmp_path / name).chmod(0o755)
-    command = [REPO / "tests/tools/preflight", "rust", "c++", "go", "python-tests"]
+    command = [REPO / "tests/tools/preflight", "rust", "c++", "go", "python", "java", "node"]
     done = subprocess.run(command, env={"PATH": str(tmp_path)}, capture_output=True, text=True)
     assert done.returncode == bool(errors), done.stderr
     for line, error in zip(done.stderr.splitlines(), errors, strict=True):

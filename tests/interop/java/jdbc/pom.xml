@@ -2,9 +2,13 @@
 <!-- PostgreSQL's JDBC driver and a JSON library, for JdbcClient.java. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>wellhead</groupId>
+  <parent>
+    <groupId>wellhead</groupId>
+    <artifactId>parent</artifactId>
+    <version>0</version>
+    <relativePath>../../../tools/pom.xml</relativePath>
+  </parent>
   <artifactId>jdbc</artifactId>
-  <version>0</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
@@ -15,16 +19,7 @@
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
-      <version>2.11.0</version>
+      <version>2.15.0</version>
     </dependency>
   </dependencies>
-  <build>
-    <plugins>
-      <plugin>
-        <groupId>org.apache.maven.plugins</groupId>
-        <artifactId>maven-dependency-plugin</artifactId>
-        <version>2.8</version>
-      </plugin>
-    </plugins>
-  </build>
 </project>
