@@ -64,7 +64,7 @@ def run_go_test(folder: Path, test: str, cwd: Path, **env: object) -> None:
 
 
 def franz_go(folder: Path) -> None:
-    copy_go_module("github.com/twmb/franz-go@v1.22.3", folder)
+    copy_go_module("github.com/twmb/franz-go@v1.22.6", folder)
     helpers = folder / "pkg" / "kgo" / "helpers_test.go"
     patch(helpers, r'seeds = "127.0.0.1:9092"', 'panic("KGO_SEEDS is not set")')
     # Run alone, this test would skip KIP-848 before it has asked for the broker's versions.

@@ -186,3 +186,37 @@ func TestDecimals(t *testing.T) {
 		t.Fatal("it has a billion digits")
 	}
 }
+
+// A registry identifies a schema by its text, so an update of the printer must not change it.
+func TestSchemaTextIsStable(t *testing.T) {
+	client, s, _ := serdes(t, nil)
+	for _, text := range []string{`syntax = "proto3";
+
+import "google/protobuf/descriptor.proto";
+
+extend google.protobuf.MessageOptions {
+  optional string owner = 50000;
+}
+`, `syntax = "proto2";
+
+message Order {
+  optional State state = 1 [default = OPEN];
+}
+
+enum State {
+  option allow_alias = true;
+
+  OPEN = 0;
+
+  NEW = 0;
+}
+`} {
+		// The printer names a default by the first name of its number.
+		source := strings.Replace(text, "default = OPEN", "default = NEW", 1)
+		file, err := compileSchema(client, schemaregistry.SchemaInfo{Schema: source})
+		must(t, err)
+		info, err := s.schemaOf(file)
+		must(t, err)
+		equal(t, info.Schema, text)
+	}
+}
