@@ -112,9 +112,7 @@ func TestTryLock(t *testing.T) {
 	var inside, done atomic.Int32
 	var all sync.WaitGroup
 	for range 8 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			for range 2000 {
 				if !turn.try() {
 					turn.waiting.Add(1)
@@ -130,7 +128,7 @@ func TestTryLock(t *testing.T) {
 				inside.Add(-1)
 				turn.release()
 			}
-		}()
+		})
 	}
 	within(t, "turns", all.Wait)
 	if done.Load() != 16_000 {

@@ -110,8 +110,7 @@ func NewConsumer(conf *ConfigMap) (*Consumer, error) {
 	c.stats.start(s, c.handle)
 	c.events = make(chan Event, size)
 	if c.byChannel {
-		c.routines.Add(1)
-		go c.runEvents()
+		c.routines.Go(c.runEvents)
 	}
 	return c, nil
 }

@@ -407,7 +407,6 @@ func (c *Consumer) applyRebalance(ev Event) {
 
 // runEvents serves Events() with go.events.channel.enable.
 func (c *Consumer) runEvents() {
-	defer c.routines.Done()
 	defer close(c.events)
 	for {
 		ev, err := c.poll(context.Background(), &lazyDeadline{timeout: -1})

@@ -180,17 +180,14 @@ func (p *Producer) open(s *settings) error {
 		return err
 	}
 	p.waiter = w
-	p.routines.Add(2)
-	go p.runSender()
-	go p.runReports()
+	p.routines.Go(p.runSender)
+	p.routines.Go(p.runReports)
 	p.stats.start(s, p.handle)
 	if p.stats.interval > 0 {
-		p.routines.Add(1)
-		go p.runStats()
+		p.routines.Go(p.runStats)
 	}
 	if _, refreshDue := p.tokens.before(time.Now()); refreshDue {
-		p.routines.Add(1)
-		go p.runTokens()
+		p.routines.Go(p.runTokens)
 	}
 	return nil
 }
@@ -385,15 +382,14 @@ func (p *Producer) ProduceChannel() chan *Message {
 		p.produceChannel = make(chan *Message, p.produceMax)
 		if !p.closed.Load() {
 			p.held = make(chan int)
-			p.routines.Add(1)
-			go p.runProduceChannel(p.produceChannel, p.held)
+			messages, held := p.produceChannel, p.held
+			p.routines.Go(func() { p.runProduceChannel(messages, held) })
 		}
 	}
 	return p.produceChannel
 }
 
 func (p *Producer) runProduceChannel(messages chan *Message, held chan<- int) {
-	defer p.routines.Done()
 	defer close(held)
 	for {
 		select {

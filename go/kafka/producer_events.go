@@ -124,8 +124,8 @@ func (p *Producer) Events() chan Event {
 		if p.closed.Load() {
 			close(p.events)
 		} else {
-			p.routines.Add(1)
-			go p.runEvents(p.events)
+			events := p.events
+			p.routines.Go(func() { p.runEvents(events) })
 		}
 	}
 	return p.events
@@ -133,7 +133,6 @@ func (p *Producer) Events() chan Event {
 
 // runEvents moves events from the queue to the channel.
 func (p *Producer) runEvents(events chan Event) {
-	defer p.routines.Done()
 	chunk := make([]Event, 0, reportSlabSize)
 	for {
 		p.mu.Lock()

@@ -15,7 +15,6 @@ const queueFullBackoff = 5 * time.Millisecond
 
 // runSender passes messages to the library. Those produced during one cgo call form the next batch.
 func (p *Producer) runSender() {
-	defer p.routines.Done()
 	for {
 		select {
 		case <-p.wake:
@@ -133,7 +132,6 @@ func (p *Producer) reportRejected(sends []cabi.Send, results []int16, err Error)
 
 // runReports dispatches delivery reports as they arrive.
 func (p *Producer) runReports() {
-	defer p.routines.Done()
 	for {
 		var b *cabi.Batch
 		var e *cabi.Error
@@ -265,8 +263,7 @@ func (p *Producer) sendOrBacklog(to chan Event, size int, m *Message) bool {
 			p.backlog = map[chan Event][]backloggedReport{}
 		}
 		p.backlogChannels.Add(1)
-		p.routines.Add(1)
-		go p.drainBacklog(to)
+		p.routines.Go(func() { p.drainBacklog(to) })
 	}
 	p.backlog[to] = append(before, backloggedReport{m, size})
 	p.backlogged++
@@ -286,7 +283,6 @@ func (p *Producer) hasBacklog(to chan Event) bool {
 
 // drainBacklog delivers a channel's backlog and exits when it is empty.
 func (p *Producer) drainBacklog(to chan Event) {
-	defer p.routines.Done()
 	for {
 		p.mu.Lock()
 		waiting := p.backlog[to]

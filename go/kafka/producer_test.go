@@ -273,9 +273,7 @@ func TestConcurrentProduce(t *testing.T) {
 	p := testProducer(t, b, nil)
 	var all sync.WaitGroup
 	for g := range 8 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			topic := fmt.Sprintf("many-%d", g%3)
 			delivery := make(chan Event, 100)
 			for round := range 10 {
@@ -294,7 +292,7 @@ func TestConcurrentProduce(t *testing.T) {
 					}
 				}
 			}
-		}()
+		})
 	}
 	all.Wait()
 	if n := p.Flush(int(testTimeout.Milliseconds())); n != 0 {
@@ -348,12 +346,10 @@ func TestProducerMetadataAndOffsets(t *testing.T) {
 func TestFirstEventsCallDuringClose(t *testing.T) {
 	p, err := NewProducer(&ConfigMap{"bootstrap.servers": testBroker(t).BootstrapServers()})
 	must(t, err)
-	p.routines.Add(1) // Holds Close between its two critical sections.
-	go func() {
-		defer p.routines.Done()
+	p.routines.Go(func() { // Holds Close between its two critical sections.
 		<-p.done
 		p.Events()
-	}()
+	})
 	p.Close()
 	if ev, open := <-p.Events(); open {
 		t.Error(ev)

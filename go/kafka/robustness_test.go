@@ -417,9 +417,7 @@ func TestCloseUnderLoad(t *testing.T) {
 		var done atomic.Bool
 		for k := range 2 * len(calls) {
 			ready.Add(1)
-			all.Add(1)
-			go func() {
-				defer all.Done()
+			all.Go(func() {
 				for n := 0; !done.Load(); n++ {
 					calls[k%len(calls)]()
 					if n == 3 {
@@ -429,7 +427,7 @@ func TestCloseUnderLoad(t *testing.T) {
 				for range 3 {
 					calls[k%len(calls)]() // and closed
 				}
-			}()
+			})
 		}
 		within(t, what+": some calls", ready.Wait)
 		within(t, what+": Close", stop)

@@ -54,7 +54,6 @@ func nameOf(handle uint64) string {
 
 // runStats emits a producer's statistics on Events(), and skips them while the queue is full.
 func (p *Producer) runStats() {
-	defer p.routines.Done()
 	ticker := time.NewTicker(p.stats.interval)
 	defer ticker.Stop()
 	for {

@@ -59,7 +59,6 @@ func (t *tokenRefresher) scheduleRetry() { t.next.Store(time.Now().Add(tokenRetr
 
 // runTokens emits a producer's refresh events, once the application has called Events().
 func (p *Producer) runTokens() {
-	defer p.routines.Done()
 	ticker := time.NewTicker(tokenCheckInterval)
 	defer ticker.Stop()
 	for {

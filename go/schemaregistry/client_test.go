@@ -195,13 +195,11 @@ func TestImmutableResponsesAreCached(t *testing.T) {
 	schema := SchemaInfo{Schema: `"int"`}
 	var all sync.WaitGroup
 	for range 50 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			if id, err := c.Register("s", schema, false); id != 3 || err != nil {
 				t.Errorf("%d, %v", id, err)
 			}
-		}()
+		})
 	}
 	all.Wait()
 	equal(t, len(requests()), 1)

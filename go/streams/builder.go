@@ -351,8 +351,7 @@ func (b *Builder) plan() ([]byte, error) {
 		nodes = []node{}
 	}
 	out, err := json.Marshal(object{"nodes": nodes})
-	var odd fractionalMillisError
-	if errors.As(err, &odd) {
+	if odd, ok := errors.AsType[fractionalMillisError](err); ok {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, odd.Error(), false)
 	}
 	if err != nil {

@@ -212,9 +212,7 @@ func TestCloseOfADriverUnderLoad(t *testing.T) {
 			func() error { return d.Restart() },
 			func() error { _, err := d.Metrics(); return err },
 		} {
-			all.Add(1)
-			go func() {
-				defer all.Done()
+			all.Go(func() {
 				for {
 					if err := call(); err != nil {
 						if !errors.Is(err, kafka.ErrState) {
@@ -224,7 +222,7 @@ func TestCloseOfADriverUnderLoad(t *testing.T) {
 					}
 					calls.Add(1)
 				}
-			}()
+			})
 		}
 		for calls.Load() < 50 {
 			runtime.Gosched()

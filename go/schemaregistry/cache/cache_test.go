@@ -34,16 +34,14 @@ func TestManyGoroutines(t *testing.T) {
 	for _, c := range []Cache{recent, NewMapCache()} {
 		var all sync.WaitGroup
 		for of := range 8 {
-			all.Add(1)
-			go func() {
-				defer all.Done()
+			all.Go(func() {
 				for i := range 1000 {
 					c.Put(i%20, of)
 					c.Get(i % 7)
 					c.Delete(i % 5)
 				}
 				c.ToMap()
-			}()
+			})
 		}
 		all.Wait()
 	}

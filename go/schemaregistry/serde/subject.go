@@ -177,8 +177,8 @@ func associatedSubject(client schemaregistry.Client, topic, cluster string, kind
 	}
 	types := []string{of}
 	found, err := client.GetAssociationsByResourceName(topic, cluster, "topic", types, "", 0, -1)
-	var restErr *rest.Error
-	if errors.As(err, &restErr) && (restErr.HasStatus(404) || restErr.HasStatus(405)) {
+	restErr, ok := errors.AsType[*rest.Error](err)
+	if ok && (restErr.HasStatus(404) || restErr.HasStatus(405)) {
 		return "", nil // Most registries do not support associations.
 	}
 	if err != nil {

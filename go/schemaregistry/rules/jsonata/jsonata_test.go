@@ -43,9 +43,7 @@ func TestExpressions(t *testing.T) {
 func TestGoroutinesKeepTheirMessages(t *testing.T) {
 	var all sync.WaitGroup
 	for size := range 4 {
-		all.Add(1)
-		go func() {
-			defer all.Done()
+		all.Go(func() {
 			msg := map[string]any{"name": strings.Repeat("x", size+1)}
 			for range 5000 {
 				if got, err := run("name.$length()", msg); err != nil || got != size+1 {
@@ -53,7 +51,7 @@ func TestGoroutinesKeepTheirMessages(t *testing.T) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	all.Wait()
 }
