@@ -25,6 +25,8 @@ LOGGING = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 BASELINE, NEWEST = "4.3.1", "4.4.0"
 # Short runs: the second compiler would take more time than it saves.
 FAST = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
+# Kafka's codecs and RocksDB load native libraries, about which Java otherwise warns.
+FAST += ["--enable-native-access=ALL-UNNAMED"]
 
 
 def _made(name: str, sources, make) -> Path:
