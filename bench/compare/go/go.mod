@@ -12,12 +12,14 @@ require (
 )
 
 require (
-	github.com/antithesishq/antithesis-sdk-go v0.9.0 // indirect
+	// nats-server selects the variant without instrumentation, which a benchmark needs.
+	github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op // indirect
 	github.com/google/go-tpm v0.9.8 // indirect
 	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/minio/highwayhash v1.0.4 // indirect
-	github.com/nats-io/jwt/v2 v2.10.0 // indirect
-	github.com/nats-io/nkeys v1.0.0 // indirect
+	// Later versions need nkeys v1, with which nats-server does not compile.
+	github.com/nats-io/jwt/v2 v2.9.1 // indirect
+	github.com/nats-io/nkeys v0.5.1 // indirect
 	github.com/nats-io/nuid v1.0.1 // indirect
 	github.com/pierrec/lz4/v4 v4.2.1 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
