@@ -173,7 +173,7 @@ def throughput(f):
 
 def show_throughput(f):
     lines = [
-        "librdkafka's own performance tool (`rdkafka_performance`, 2.11.1) against each broker in turn: acks=all, 4 partitions, 100 B and no codec unless the case says otherwise; linger 5 ms.",
+        "librdkafka's own performance tool (`rdkafka_performance`, 2.16) against each broker in turn: acks=all, 4 partitions, 100 B and no codec unless the case says otherwise; linger 5 ms.",
         "",
     ]
     rows = []

@@ -100,7 +100,8 @@ def test_franz_go(cluster: Cluster, tmp_path: Path) -> None:
 
 
 def confluent_kafka_go(folder: Path) -> None:
-    copy_go_module("github.com/confluentinc/confluent-kafka-go/v2@v2.16.1", folder)
+    # The latest release no longer has these tests in its module.
+    copy_go_module("github.com/confluentinc/confluent-kafka-go/v2@v2.14.1", folder)
     for file in (folder / "kafka").glob("*_test.go"):
         if file.name not in ("txn_integration_test.go", "testhelpers_test.go"):
             file.unlink()  # They import Docker's libraries.
