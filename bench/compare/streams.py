@@ -5,8 +5,9 @@ turn, A B A B, and each figure is a median with its least and greatest. The brok
 durability (fsync)."""
 
 import json
+import shutil
 import statistics
-import sys
+import subprocess
 
 from common import BUILD, HERE, Figures, Wellhead, jars, run, section, warn
 from settings import OPTIONS, scaled
@@ -23,7 +24,12 @@ WORKLOADS = {
 }
 # What the Python engines are asked for: what has one way to be said in them.
 IN_PYTHON = ("stateless", "count", "tumbling", "hop", "session")
-PACKAGES = {"quix": "quixstreams==3.28.0", "bytewax": "bytewax[kafka]==0.21.1"}
+# Each one's package, and the newest Python on which it installs. Quix Streams requires a
+# confluent-kafka that has no wheel for 3.15, and the wheels of Bytewax end at 3.12.
+PACKAGES = {
+    "quix": ("quixstreams==3.28.2", "python3.14"),
+    "bytewax": ("bytewax[kafka]==0.21.1", "python3.12"),
+}
 
 
 def java_side():
@@ -37,12 +43,18 @@ def java_side():
 
 
 def python_side(name):
-    """A virtual environment with the rival's package, and its program."""
-    venv = BUILD / f"venv-{name}"
+    """The rival's program in a virtual environment with its package. None without its Python."""
+    package, interpreter = PACKAGES[name]
+    venv = BUILD / f"venv-{name}-{package.partition('==')[2]}-{interpreter}"
     python = venv / "bin" / "python"
-    if not python.exists():
-        run([sys.executable, "-m", "venv", venv])
-        run([python, "-m", "pip", "install", "-q", PACKAGES[name]])
+    if not (venv / "complete").exists():
+        # A version manager has commands even for the versions that it does not select.
+        if not shutil.which(interpreter) or subprocess.run([interpreter, "-c", ""]).returncode:
+            warn(f"{name} is skipped: {interpreter} is needed")
+            return None
+        run([interpreter, "-m", "venv", "--clear", venv])
+        run([python, "-m", "pip", "install", "-q", package])
+        (venv / "complete").touch()
     return [python, HERE / f"measure_{name}.py"]
 
 
@@ -52,8 +64,7 @@ def sides(packages=PACKAGES):
     out = {"wellhead": [measure_program()], "kafka-streams": java_side(), **{name: python_side(name) for name in packages}}
     if out["kafka-streams"] is None:
         warn("kafka-streams is skipped: java and mvn are needed")
-        del out["kafka-streams"]
-    return out
+    return {name: command for name, command in out.items() if command}
 
 
 def measure_program():
