@@ -75,7 +75,7 @@ def test_a_poll_may_be_cancelled(broker, fill, topic, group):
     async def main():
         async with AsyncConsumer(consumer_conf(broker, group)) as c, AsyncProducer(conf(broker)) as p:
             await c.subscribe([topic])
-            with pytest.raises(asyncio.TimeoutError):
+            with pytest.raises(TimeoutError):
                 await asyncio.wait_for(c.poll(), 0.2)
             await p.send(topic, b"x")
             assert (await c.poll(20)).value() == b"x"

@@ -58,7 +58,7 @@ def test_a_cancelled_call_loses_nothing(broker, fill, topic, group, how):
             task = asyncio.create_task(read(c, got, -1))
             if how == "messages":
                 await reading(task, lambda: len(got) == 6)
-            with pytest.raises(asyncio.TimeoutError):
+            with pytest.raises(TimeoutError):
                 await asyncio.wait_for(task, 1.5)
             await p.send(topic, b"v6")
             if how == "messages":

@@ -101,7 +101,7 @@ def time(v):
     import datetime
 
     if isinstance(v, str) and v.startswith("2026-01-31"):
-        return int(datetime.datetime.fromisoformat(v.replace("Z", "+00:00")).timestamp() * 1000)
+        return int(datetime.datetime.fromisoformat(v).timestamp() * 1000)
     return v
 
 

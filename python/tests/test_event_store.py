@@ -211,7 +211,7 @@ def test_asyncio_pages_and_following(broker, topic):
             assert [len(page.events) async for page in store.pages("k", limit=1)] == [1, 1]
             async with store.follow("k", after=version) as follower:
                 assert await follower.poll(0.01) is None
-                with pytest.raises(asyncio.TimeoutError):
+                with pytest.raises(TimeoutError):
                     await asyncio.wait_for(anext(follower), 0.01)
                 appending = store.append("k", [{"n": 3}], expected=version)
                 change, _ = await asyncio.gather(anext(follower), appending)
@@ -267,7 +267,7 @@ def test_asyncio_tasks_share_a_store_and_can_be_cancelled(tmp_path):
             kinds = list(map(type, await asyncio.gather(*appends, return_exceptions=True)))
             assert (kinds.count(Version), kinds.count(wellhead.VersionConflict)) == (5, 45)
             broker.close()
-            with pytest.raises(asyncio.TimeoutError):
+            with pytest.raises(TimeoutError):
                 await asyncio.wait_for(store.append(9, [{}], expected=NEW), 0.01)
             with wellhead.Broker(tmp_path):
                 await store.append(9, [{"n": 9}], expected=NEW)

@@ -11,13 +11,12 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from ipaddress import IPv4Network
 from pathlib import PurePosixPath
-from typing import Annotated, Any, Literal, NamedTuple, NewType
+from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired, TypedDict
 from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
 from pydantic import BaseModel, Field, SecretStr
-from typing_extensions import NotRequired, TypedDict
 
 import wellhead
 from wellhead import ANY, NEW, EventStore, KafkaError, KafkaException, NewEvent, Version

@@ -297,17 +297,18 @@ def test_columns_outlive_everything_they_came_from(tmp_path):
 
 def test_a_sub_interpreter_is_told_that_it_cannot(python):
     script = """
-import _xxsubinterpreters as sub, sys
+import sys
+from concurrent import interpreters
 import wellhead
-i = sub.create()
+i = interpreters.create()
 try:
-    sub.run_string(i, "import sys; sys.path = %r; import wellhead" % sys.path)
+    i.exec("import sys; sys.path = %r; import wellhead" % sys.path)
     print("imported")
-except Exception as e:
-    print(e)
+except interpreters.ExecutionFailed as e:
+    print(e.excinfo.msg)
+i.close()
 print("and the main one goes on:", wellhead.version()[0] != "")
 """
-    pytest.importorskip("_xxsubinterpreters")
     out = python(script)
     lines = out.stdout.splitlines()
     assert out.returncode == 0 and "subinterpreter" in lines[0].lower().replace("-", "") and lines[-1].endswith("True"), (out.returncode, out.stdout, out.stderr)

@@ -128,7 +128,7 @@ def test_asyncio_puts_time_out_or_are_cancelled_while_the_loop_runs(server):
             patient = asyncio.create_task(queue.put("patient"))
             with pytest.raises(KafkaException, match="no job was added"):
                 await queue.put("expired", timeout=0.1)
-            with pytest.raises(asyncio.TimeoutError):
+            with pytest.raises(TimeoutError):
                 await asyncio.wait_for(queue.put("cancelled"), 0.1)
             await asyncio.to_thread(server.start)
             assert (await patient).offset == 0

@@ -6,13 +6,22 @@ from datetime import date, datetime, timezone
 from decimal import Decimal
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Literal, NamedTuple, NewType, Optional
+from typing import (
+    Annotated,
+    Any,
+    ClassVar,
+    Literal,
+    NamedTuple,
+    NewType,
+    NotRequired,
+    Optional,
+    TypedDict,
+)
 from uuid import UUID
 
 import pyarrow
 import pydantic
 import pytest
-from typing_extensions import NotRequired, TypedDict
 
 import wellhead
 from wellhead.streams import App, Frame, TestDriver, Type, col

@@ -1,7 +1,5 @@
 """Applications resume from their commit record, repair their sinks, and outlast their broker."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

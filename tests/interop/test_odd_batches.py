@@ -9,8 +9,7 @@ import socket
 import struct
 import sys
 import time
-
-import zstandard
+from compression import zstd
 
 from conftest import Server, until
 
@@ -74,7 +73,7 @@ class Raw(bytes):
 def batch(*records, codec=PLAIN, body=None, bits=0, base=NOW, top=None, count=None, last=None, offset=0, producer=(-1, -1, -1), magic=2, crc=0, length=0):
     """A batch whose header says what it should where nothing else is asked for."""
     plain = b"".join(records)
-    body = body if body is not None else {PLAIN: bytes, GZIP: gzip.compress, ZSTD: zstandard.compress}[codec](plain)
+    body = body if body is not None else {PLAIN: bytes, GZIP: gzip.compress, ZSTD: zstd.compress}[codec](plain)
     count = len(records) if count is None else count
     head = p(">hiqqqhii", codec | bits, count - 1 if last is None else last, base, base if top is None else top, *producer, count)
     tail = p(">ibI", -1, magic, crc32c(head + body) ^ crc) + head + body
@@ -320,7 +319,7 @@ def unpack(data):
     bits, last, base, top, _, _, _, count = r.take("hiqqqhii")
     body = data[61 : length + 12]
     codec = bits & 7
-    plain = {PLAIN: bytes, GZIP: gzip.decompress, ZSTD: lambda b: zstandard.ZstdDecompressor().decompressobj().decompress(b)}[codec](body)
+    plain = {PLAIN: bytes, GZIP: gzip.decompress, ZSTD: zstd.decompress}[codec](body)
     records = Reader(plain)
     out = []
     for _ in range(count):

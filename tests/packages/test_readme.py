@@ -19,7 +19,7 @@ def blocks(page: Path, language: str) -> list[str]:
 def command(tmp_path_factory: pytest.TempPathFactory) -> Path:
     into = tmp_path_factory.mktemp("readme")
     with tarfile.open(one("*.tar.gz")) as tar:
-        tar.extractall(into, filter="data")
+        tar.extractall(into)
     (folder,) = into.iterdir()
     return folder / "bin" / "wellhead"
 

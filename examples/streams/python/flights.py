@@ -91,7 +91,7 @@ def expected_planes(departures):
 
 
 def hour(text):
-    return dt.datetime.fromisoformat(text.replace("Z", "+00:00"))
+    return dt.datetime.fromisoformat(text)
 
 
 def main():

@@ -1,8 +1,4 @@
-"""`KafkaError`. Owns the class alone; its table of codes, and the type that others see, are the border's (`_wellhead`).
-
-It is written in Python because only a class of Python can be an exception there: a stable-ABI class of Rust may extend one from
-Python 3.12 on.
-"""
+"""The class `KafkaError`. The extension (`_wellhead`) fills its table of codes and exports it."""
 
 import operator
 from typing import Any, ClassVar, Dict, Optional, Tuple, Type

@@ -11,7 +11,6 @@ import decimal
 import enum
 import functools
 import json
-import types
 import typing
 from collections import abc
 from typing import Any
@@ -21,7 +20,7 @@ from ._wellhead import Version
 
 _TIMES = (datetime.date, datetime.time)
 _TEXTS = (*TEXT_CLASSES, decimal.Decimal, Version)
-_WRAPPERS = ("Annotated", "Final", "Required", "NotRequired", "ReadOnly")
+_WRAPPERS = (typing.Annotated, typing.Final, typing.Required, typing.NotRequired, typing.ReadOnly)
 
 _annotations_of = functools.lru_cache(maxsize=1024)(annotations_of)
 
@@ -85,17 +84,17 @@ def from_data(annotation: Any, data: Any, path: str) -> Any:
     cls = origin or annotation
     if annotation in (Any, object) or isinstance(annotation, typing.TypeVar):
         return data
-    if origin is typing.Annotated or getattr(origin, "_name", None) in _WRAPPERS:
+    if origin in _WRAPPERS:
         return from_data(args[0], data, path)
     if hasattr(annotation, "__supertype__"):  # NewType
         return from_data(annotation.__supertype__, data, path)
-    if type(annotation).__name__ == "TypeAliasType":
+    if isinstance(annotation, typing.TypeAliasType):
         return from_data(annotation.__value__, data, path)
     if origin is typing.Literal:
         for choice in args:
             if to_data(choice) == data:
                 return choice
-    elif origin in (typing.Union, types.UnionType):
+    elif origin is typing.Union:
         return _from_union(args, data, path)
     elif is_record_class(cls):
         return _from_record(cls, data, path)
@@ -119,7 +118,7 @@ def _from_scalar(cls: Any, data: Any) -> Any:
     if isinstance(data, cls) or cls is float and isinstance(data, int):
         return data
     if issubclass(cls, _TIMES):
-        return cls.fromisoformat(data.replace("Z", "+00:00") if isinstance(data, str) else data)
+        return cls.fromisoformat(data)
     if cls is datetime.timedelta:
         return cls(seconds=data)
     if cls is bytes:

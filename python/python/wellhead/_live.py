@@ -37,7 +37,7 @@ _watched: Optional[int] = None
 
 
 def _watch_the_end() -> None:
-    """A worker of `multiprocessing` ends without `atexit` (before Python 3.14); what it calls instead is known only once it runs."""
+    """Has a worker of `multiprocessing` call `end`: a forked one drops its `atexit` handlers."""
     global _watched
     if _watched == os.getpid():
         return
@@ -69,7 +69,7 @@ def _children_first() -> None:
 
 def _failed() -> bool:
     """An exception that nobody caught ends the program. A session goes on after one."""
-    return isinstance(getattr(sys, "last_value", None), Exception) and not hasattr(sys, "ps1")
+    return isinstance(getattr(sys, "last_exc", None), Exception) and not hasattr(sys, "ps1")
 
 
 def end() -> None:

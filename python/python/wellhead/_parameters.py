@@ -26,7 +26,7 @@ def as_of_ms(as_of: AsOf) -> int | None:
     _warn_if_ambiguous(as_of)
     time: Any = as_of
     if isinstance(time, str):
-        time = datetime.datetime.fromisoformat(time.replace("Z", "+00:00"))
+        time = datetime.datetime.fromisoformat(time)
     if is_moment(time):
         time = moment_ms(time)
     if isinstance(time, bool) or not isinstance(time, numbers.Integral):

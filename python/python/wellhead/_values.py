@@ -46,10 +46,6 @@ def _date(ms: int) -> datetime.date | int:
     return time.date() if isinstance(time, datetime.datetime) else time
 
 
-def _timestamp(text: str) -> datetime.datetime:
-    return datetime.datetime.fromisoformat(text.replace("Z", "+00:00"))
-
-
 def _interval(text: str) -> datetime.timedelta:
     """As in psycopg, a month counts as 30 days and a year as 365."""
     days = sum(int(count) * _DAYS[unit] for count, unit in _DATE_FIELD.findall(text))
@@ -64,8 +60,8 @@ def _interval(text: str) -> datetime.timedelta:
 
 
 _SCALARS: dict[str, Convert] = {
-    "timestamp[us]": _timestamp,
-    "timestamptz[us]": _timestamp,
+    "timestamp[us]": datetime.datetime.fromisoformat,
+    "timestamptz[us]": datetime.datetime.fromisoformat,
     "interval[us]": _interval,
     "timestamp": datetime_of_ms,
     "date": _date,

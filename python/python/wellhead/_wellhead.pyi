@@ -15,11 +15,10 @@ from typing import (
     Tuple,
     TypeVar,
     Union,
+    disjoint_base,
     final,
     overload,
 )
-
-from typing_extensions import disjoint_base
 
 # What a caller hands over is taken as it has it: Dict and List would refuse a dict[str, bytes] where a str may be, too.
 _Data = Union[str, bytes, bytearray, memoryview]

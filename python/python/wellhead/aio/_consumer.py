@@ -126,7 +126,7 @@ class AsyncConsumer:
 
     async def _until(self, look: Callable[[bool], Optional[T]], timeout: float) -> Optional[T]:
         """What `look` finds. It is told when the time is over, and takes what is there then. None: nothing, or the consumer was closed meanwhile."""
-        loop = self._arrived.loop()
+        loop = asyncio.get_running_loop()
         end = loop.time() + timeout if timeout > 0 else None
         over, asked = timeout == 0, False
         while True:

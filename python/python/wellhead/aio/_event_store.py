@@ -149,7 +149,7 @@ class AsyncFollower:
             await asyncio.sleep(0)
         if not native.wait(0):
             clients = cast(_WatchedClients, self._store._clients.get())
-            with suppress(asyncio.TimeoutError):
+            with suppress(TimeoutError):
                 await asyncio.wait_for(clients.wait(native), timeout)
 
     async def close(self) -> None:

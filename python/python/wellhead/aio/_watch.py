@@ -9,7 +9,7 @@ import inspect
 import logging
 import threading
 from threading import get_ident
-from typing import Any, Callable, Dict, Optional, Set, Tuple
+from typing import Any, Callable, Dict, Optional, Set
 
 from .._callbacks import complete, is_pending
 
@@ -78,19 +78,10 @@ class Watch:
     def __init__(self, fd: int, serve: Optional[Callable[[], Any]] = None) -> None:
         self._fd, self._serve = fd, serve
         self._here: Dict[Loop, Here] = {}
-        self._last: Tuple[int, Optional[Loop]] = (0, None)
-
-    def loop(self) -> Loop:
-        """The running loop. asyncio itself asks for the process id each time (before Python 3.12), which takes longer than sending a record."""
-        thread, loop = self._last
-        if loop is None or thread != get_ident() or not loop.is_running():
-            loop = asyncio.get_running_loop()
-            self._last = get_ident(), loop
-        return loop
 
     def here(self) -> Here:
         """The running loop's place. It lasts as long as somebody is in it, so it is not kept across an `await`."""
-        loop = self.loop()
+        loop = asyncio.get_running_loop()
         return self._here.get(loop) or Here(loop, self)
 
     def begin(self, here: Here) -> None:

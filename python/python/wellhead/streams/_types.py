@@ -3,7 +3,6 @@
 import datetime as _dt
 import decimal
 import enum
-import types
 import typing
 from collections import abc
 from typing import Any, Dict, List, Mapping, Tuple, Union
@@ -108,7 +107,7 @@ def _generic_type_name(origin: Any, args: tuple[Any, ...], enclosing: tuple[type
         declared = [str(extra) for extra in args[1:] if isinstance(extra, Type)]
         name = declared[-1] if declared else type_name(args[0], enclosing)
         return _decimal_type(args[1:]) if name == "decimal" else name
-    if origin in (Union, types.UnionType):
+    if origin is Union:
         return _common_type(args, enclosing)
     if origin is typing.Literal:
         return _common_type([type(value) for value in args], enclosing)
@@ -116,7 +115,7 @@ def _generic_type_name(origin: Any, args: tuple[Any, ...], enclosing: tuple[type
         return f"list<{_common_type([a for a in args if a is not ...], enclosing)}>"
     if origin in (abc.Mapping, abc.MutableMapping):
         return str(Type.JSON)
-    if getattr(origin, "_name", None) in ("Required", "NotRequired", "ReadOnly", "Final"):
+    if origin in (typing.Required, typing.NotRequired, typing.ReadOnly, typing.Final):
         return type_name(args[0], enclosing)
     return type_name(origin, enclosing)
 
