@@ -2,7 +2,7 @@
 
 import os
 import sys
-from typing import TYPE_CHECKING, Any, Dict, Iterable, List, Optional, Tuple, Type, TypeVar, Union
+from typing import TYPE_CHECKING, Any, Dict, Iterable, List, Optional, Self, Tuple, Type, Union
 from weakref import WeakValueDictionary
 
 from . import _live
@@ -12,9 +12,6 @@ from ._wellhead import KafkaError, KafkaException, _Broker, _resolve_path
 if TYPE_CHECKING:
     from ._connection import Connection
     from ._console import Console
-
-B = TypeVar("B", bound="Broker")
-
 
 #: What development servers set in the second run of a program, which they begin anew at each change of its files.
 RELOADERS = {"WERKZEUG_RUN_MAIN": "Flask's debug mode", "RUN_MAIN": "Django's runserver"}
@@ -181,7 +178,7 @@ class Broker:
             console.close()
         self._broker.close()
 
-    def __enter__(self: B) -> B:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:

@@ -4,7 +4,7 @@ engine's border."""
 import select
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Any, Iterator, NamedTuple, Optional, Sequence, Type, TypeVar
+from typing import Any, Iterator, NamedTuple, Optional, Self, Sequence, Type
 
 from . import _live, _oauth
 from ._callbacks import require_sync, synchronous
@@ -13,9 +13,6 @@ from ._sigterm import IteratorSigterm
 from ._transaction import STEP_MAX_S, Deadline, Step, rewinding, timed_out
 from ._wellhead import Batch, KafkaException, Message, TopicPartition, _Consumer, _Producer
 from .admin._metadata import ClusterMetadata, cluster
-
-P = TypeVar("P", bound="Producer")
-C = TypeVar("C", bound="Consumer")
 
 _SIGTERM_CHECK_INTERVAL_S = 1.0
 
@@ -71,8 +68,8 @@ class Producer(_Producer):
 
     @contextmanager
     def transaction(
-        self: P, timeout: float = -1, *, rewind: "Consumer | None" = None
-    ) -> Iterator[P]:
+        self, timeout: float = -1, *, rewind: "Consumer | None" = None
+    ) -> Iterator[Self]:
         """Runs a `with` block in a transaction: commits at its end, or aborts if it raises.
 
         It initializes the producer if needed, and also aborts if the commit fails with an abortable
@@ -145,7 +142,7 @@ class Producer(_Producer):
         while not deadline.attempt(step, STEP_MAX_S):
             self.poll(0)
 
-    def __enter__(self: P) -> P:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(
@@ -269,7 +266,7 @@ class Consumer(_Consumer):
         check_credentials(username, password)
         self._set_credentials(username, password)
 
-    def __enter__(self: C) -> C:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(

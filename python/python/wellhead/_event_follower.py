@@ -4,13 +4,11 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from ._event_codec import EventCodec, RecordedEvent
 from ._serdes import at_once
 from ._wellhead import _Follower
-
-F = TypeVar("F", bound="Follower")
 
 
 @dataclass(frozen=True)
@@ -93,7 +91,7 @@ class Follower:
             raise StopIteration
         return change
 
-    def __enter__(self: F) -> F:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:

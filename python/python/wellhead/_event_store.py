@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, Self
 
 from ._broker import Bootstrap, nearest_cluster
 from ._conf import _text, resolve_paths
@@ -18,8 +18,6 @@ from ._reopen import Reopening
 from ._serdes import at_once
 from ._wellhead import KafkaError, KafkaException, Version, _EventStore, _Follower, _Operation
 from .admin import AdminClient
-
-S = TypeVar("S", bound="EventStore")
 
 _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 
@@ -325,7 +323,7 @@ class EventStore(BaseEventStore):
         """Fails the calls in progress, and closes the embedded broker if the store opened it."""
         self._clients.close()
 
-    def __enter__(self: S) -> S:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *exception: object) -> None:

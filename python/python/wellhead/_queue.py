@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from ._broker import EMBEDDED, Bootstrap
 from ._clients import Producer
@@ -33,7 +33,6 @@ _UNAVAILABLE = (
     KafkaError._ALL_BROKERS_DOWN,
     KafkaError.GROUP_ID_NOT_FOUND,
 )
-Q = TypeVar("Q", bound="JobQueue")
 T = TypeVar("T")
 
 _DELAY_HEADER = "wellhead.share.delay.header"
@@ -331,7 +330,7 @@ class JobQueue(_BaseJobQueue):
         """Closes the queue's clients, and the embedded broker if the queue opened it."""
         self._clients.close()
 
-    def __enter__(self: Q) -> Q:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exc_type: Any, exc_value: Any, exc_traceback: Any) -> None:

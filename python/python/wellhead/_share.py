@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from . import _live, _oauth, _workers
 from ._callbacks import require_sync, synchronous
@@ -15,8 +15,6 @@ from ._conf import Conf, check_credentials
 from ._errors import IllegalStateException
 from ._model import AcknowledgeType, Messages
 from ._wellhead import KafkaError, KafkaException, Message, TopicPartition, _ShareConsumer
-
-S = TypeVar("S", bound="ShareConsumer")
 
 #: Receives the acknowledged offsets of a partition, and the exception if they failed.
 AcknowledgementCommitCallback = Callable[
@@ -243,7 +241,7 @@ class ShareConsumer(ShareConsumerBase):
             finally:
                 self._serve_final_events()
 
-    def __enter__(self: S) -> S:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, exc_type: Any, exc_value: Any, exc_traceback: Any) -> None:

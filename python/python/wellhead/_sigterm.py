@@ -9,9 +9,7 @@ import os
 import signal
 import sys
 import threading
-from typing import TypeVar
-
-S = TypeVar("S", bound="Sigterm")
+from typing import Self
 
 #: How long the body of a `for` loop may run after SIGTERM. Without a limit, an iterator that is
 #: kept but never advanced would make the process ignore the signal.
@@ -31,7 +29,7 @@ class Sigterm:
         self._on_main_thread = _on_main_thread()
         self._drained = False
 
-    def __enter__(self: S) -> S:
+    def __enter__(self) -> Self:
         _active.append(self)
         if any(loop.received for loop in _active):
             self._notify()

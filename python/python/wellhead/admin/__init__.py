@@ -7,7 +7,7 @@ topic, resource, group or partition.
 import time
 import warnings
 from concurrent.futures import Future
-from typing import Any, Dict, List, Optional, Set, Tuple, Type, TypeVar
+from typing import Any, Dict, List, Optional, Self, Set, Tuple, Type
 
 from .. import _live, _oauth
 from .._callbacks import USE_DEF, synchronous
@@ -143,8 +143,6 @@ __all__ = [
 #: confluent-kafka's own name for it, which programs import.
 _ElectionType = ElectionType
 
-A = TypeVar("A", bound="AdminClient")
-
 #: Kafka numbers the group resource differently than librdkafka does.
 _CONFIG_RESOURCES = {ResourceType.TOPIC: 2, ResourceType.BROKER: 4, ResourceType.GROUP: 32}
 
@@ -182,7 +180,7 @@ class AdminClient(_Security, _Queues):
     def __bool__(self) -> bool:
         return True
 
-    def __enter__(self: A) -> A:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(

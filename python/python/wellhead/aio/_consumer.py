@@ -13,6 +13,7 @@ from typing import (
     Literal,
     Mapping,
     Optional,
+    Self,
     Sequence,
     Tuple,
     Type,
@@ -28,7 +29,6 @@ from .._wellhead import Batch, Message, TopicPartition
 from ..admin._metadata import ClusterMetadata
 from ._watch import LOOK_S, CallbackTasks, Turns, Watch, in_thread
 
-C = TypeVar("C", bound="AsyncConsumer")
 T = TypeVar("T")
 
 #: Seconds that close() gives the last commit and the goodbye to the group.
@@ -317,7 +317,7 @@ class AsyncConsumer:
             await in_thread(self._consumer._end, _CLOSE_S)
             self._consumer._last()
 
-    async def __aenter__(self: C) -> C:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:

@@ -6,7 +6,7 @@ import threading
 from collections.abc import AsyncIterator, Generator, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, Self, cast
 
 from .._event_codec import Headers
 from .._event_follower import Appended, Erased, sole_caller, take_change
@@ -20,9 +20,6 @@ from .._event_store import (
 )
 from .._wellhead import Version, _Follower, _Operation, _WakeQueue
 from ._watch import Turns, Watch, _settle, in_loop, in_thread
-
-S = TypeVar("S", bound="AsyncEventStore")
-F = TypeVar("F", bound="AsyncFollower")
 
 
 class _WatchedClients(StoreClients):
@@ -102,10 +99,10 @@ class AsyncEventStore(BaseEventStore):
         """See `EventStore.close()`."""
         await in_thread(self._clients.close)
 
-    def __await__(self: S) -> Generator[Any, None, S]:
+    def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
 
-    async def __aenter__(self: S) -> S:
+    async def __aenter__(self) -> Self:
         try:
             await self._clients.get().store()
         except BaseException:
@@ -166,7 +163,7 @@ class AsyncFollower:
             raise StopAsyncIteration
         return change
 
-    async def __aenter__(self: F) -> F:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *exception: object) -> None:

@@ -6,7 +6,7 @@ import logging
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from threading import get_ident
-from typing import Any, AsyncIterator, Callable, Iterator, Mapping, Optional, Type, TypeVar
+from typing import Any, AsyncIterator, Callable, Iterator, Mapping, Optional, Self, Type, TypeVar
 
 from .._callbacks import refuse_generator
 from .._clients import Producer
@@ -18,7 +18,6 @@ from ..admin._metadata import ClusterMetadata
 from ._consumer import AsyncConsumer
 from ._watch import CallbackTasks, Here, Turns, Watch, complain, in_loop, in_thread
 
-P = TypeVar("P", bound="AsyncProducer")
 T = TypeVar("T")
 
 
@@ -194,8 +193,8 @@ class AsyncProducer:
 
     @asynccontextmanager
     async def transaction(
-        self: P, timeout: float = -1, *, rewind: AsyncConsumer | None = None
-    ) -> AsyncIterator[P]:
+        self, timeout: float = -1, *, rewind: AsyncConsumer | None = None
+    ) -> AsyncIterator[Self]:
         """`Producer.transaction()` for `async with`. Cancelling the block aborts it.
 
         A producer has one transaction at a time, so tasks that share it need an `asyncio.Lock`.
@@ -276,7 +275,7 @@ class AsyncProducer:
     def __bool__(self) -> bool:
         return True
 
-    async def __aenter__(self: P) -> P:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, exc_type: Optional[Type[BaseException]], exc_value: Any, exc_traceback: Any) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Generator, Iterable, Mapping
 from contextlib import AsyncExitStack, ExitStack
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from .._clients import Producer
 from .._put import JobId, JobValue, Put
@@ -16,7 +16,6 @@ from ..admin import RedriveReport, SharePartitionOffset
 from ._share import AsyncShareConsumer, Handler, _TaskExecutor
 from ._watch import Watch, in_thread
 
-Q = TypeVar("Q", bound="AsyncJobQueue")
 T = TypeVar("T")
 
 
@@ -140,10 +139,10 @@ class AsyncJobQueue(_BaseJobQueue):
         """See `JobQueue.close()`."""
         await in_thread(self._clients.close)
 
-    def __await__(self: Q) -> Generator[Any, None, Q]:
+    def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
 
-    async def __aenter__(self: Q) -> Q:
+    async def __aenter__(self) -> Self:
         try:
             await self._open()
         except BaseException:

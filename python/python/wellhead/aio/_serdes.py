@@ -2,7 +2,7 @@
 function. Builders are awaited with the client: `producer = await AsyncSerializingProducer(conf)`, or `async with`."""
 
 import asyncio
-from typing import Any, AsyncIterator, Dict, Generator, List, Optional, TypeVar
+from typing import Any, AsyncIterator, Dict, Generator, List, Optional, Self
 
 from .._conf import resolve_paths
 from .._serdes import Serdes, awaited
@@ -11,8 +11,6 @@ from ..error import ConsumeError, KeyDeserializationError, KeySerializationError
 from ..serialization import MessageField, SerializationContext
 from ._consumer import AIOConsumer
 from ._producer import AIOProducer
-
-C = TypeVar("C", bound="_Awaited")
 
 #: What a serializer that can await gets to ask for the cluster's id; one that cannot would hold the event loop.
 _SETTER = "set_async_cluster_id_resolver"
@@ -28,16 +26,16 @@ class _Awaited:
         self._kwargs = kwargs
         self._opened = False
 
-    def __await__(self: C) -> Generator[Any, None, C]:
+    def __await__(self) -> Generator[Any, None, Self]:
         return self._begin().__await__()
 
-    async def _begin(self: C) -> C:
+    async def _begin(self) -> Self:
         if not self._opened:
             await self._serdes.open(self, super().__init__, _SETTER, **self._kwargs)
             self._opened = True
         return self
 
-    async def __aenter__(self: C) -> C:
+    async def __aenter__(self) -> Self:
         return await self
 
 

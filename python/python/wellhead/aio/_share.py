@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any, Self
 
 from .._callbacks import complete, refuse_generator
 from .._model import Messages
@@ -13,7 +13,6 @@ from .._wellhead import Message
 from .._workers import JOB_TIMEOUT_S, TICK_S, Executor, seconds
 from ._watch import Watch, awaited, in_thread
 
-S = TypeVar("S", bound="AsyncShareConsumer")
 Handler = Callable[[Message], Awaitable[object]]
 
 
@@ -70,7 +69,7 @@ class AsyncShareConsumer(ShareConsumerBase):
                 self._readable.wake_all()
                 self._serve_final_events()
 
-    async def __aenter__(self: S) -> S:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, exc_type: Any, exc_value: Any, exc_traceback: Any) -> None:

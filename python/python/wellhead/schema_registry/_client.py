@@ -3,7 +3,7 @@
 Owns the paths, what is asked once only, and nothing of how a request travels (`_rest`). Each
 method is written once; `_drive` makes the blocking one of it."""
 
-from typing import Any, Dict, List, Literal, Optional, Type, TypeVar, Union
+from typing import Any, Dict, List, Literal, Optional, Self, Type, Union
 from urllib.parse import quote
 
 from ._cache import Recent, SchemaCache
@@ -22,8 +22,6 @@ from ._rest import _AsyncRestClient, _RestClient
 from .error import SchemaRegistryError
 
 Version = Union[int, Literal["latest"]]
-A = TypeVar("A", bound="AsyncSchemaRegistryClient")
-C = TypeVar("C", bound="SchemaRegistryClient")
 
 
 def _of(name: Any) -> str:
@@ -77,7 +75,7 @@ class AsyncSchemaRegistryClient(_Client):
 
     _rest = _AsyncRestClient
 
-    async def __aenter__(self: A) -> A:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *args: Any) -> None:
@@ -481,7 +479,7 @@ class SchemaRegistryClient(_Client):
 
     _rest = _RestClient
 
-    def __enter__(self: C) -> C:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *args: Any) -> None:

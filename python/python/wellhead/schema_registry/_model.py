@@ -5,9 +5,8 @@ Owns the classes and how they become JSON and back. Members that are None stay o
 import dataclasses
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, Callable, Dict, List, Optional, Type, TypeVar
+from typing import Any, Callable, Dict, List, Optional, Self, Type
 
-W = TypeVar("W", bound="_Wire")
 _Read = Callable[[Any], Any]
 
 
@@ -59,7 +58,7 @@ class _Wire:
         return out
 
     @classmethod
-    def from_dict(cls: Type[W], src_dict: Dict[str, Any]) -> W:
+    def from_dict(cls, src_dict: Dict[str, Any]) -> Self:
         """Creates the object from the registry's JSON."""
         given = {}
         for f in dataclasses.fields(cls):  # type: ignore[arg-type]
@@ -265,7 +264,7 @@ class RegisteredSchema(_Wire):
         return {**self.schema.to_dict(), **{k: v for k, v in place.items() if v is not None}}
 
     @classmethod
-    def from_dict(cls: Type[W], src_dict: Dict[str, Any]) -> W:
+    def from_dict(cls, src_dict: Dict[str, Any]) -> Self:
         place = [src_dict.get(name) for name in ("subject", "version", "id", "guid")]
         return cls(*place, Schema.from_dict(src_dict))  # type: ignore[call-arg]
 

@@ -14,9 +14,9 @@ from typing import (
     List,
     NamedTuple,
     Optional,
+    Self,
     Set,
     Tuple,
-    TypeVar,
     Union,
 )
 
@@ -33,7 +33,6 @@ from ._validation import ValidationRulesExecution
 from .error import SchemaRegistryError
 from .rule_registry import RuleRegistry
 
-A = TypeVar("A", bound="Awaited")
 Ctx = Optional[SerializationContext]
 Conf = Optional[Dict[str, Any]]
 Client = Union[SchemaRegistryClient, AsyncSchemaRegistryClient, None]
@@ -427,6 +426,6 @@ class Awaited:
 
     _open: Callable[[], Any]
 
-    def __await__(self: A) -> Generator[Any, None, A]:
+    def __await__(self) -> Generator[Any, None, Self]:
         yield from self._open().__await__()
         return self

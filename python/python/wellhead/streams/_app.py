@@ -6,7 +6,7 @@ import os
 import sys
 import time as _time
 from collections.abc import Callable, Sequence
-from typing import Any, Dict, List, Mapping, NamedTuple, Optional, Tuple, Type, TypeVar, Union
+from typing import Any, Dict, List, Mapping, NamedTuple, Optional, Self, Tuple, Type, TypeVar, Union
 
 from .. import _live
 from .._broker import Broker, borrow, give_back, registry_of, resolve_bootstrap, same_cluster
@@ -33,7 +33,6 @@ from ._stream import GlobalTable, Stream, Table, _Rows
 from ._times import Duration, bound_ms
 from ._types import SchemaLike
 
-A = TypeVar("A", bound="App")
 F = TypeVar("F", bound=Callable[..., Any])
 R = TypeVar("R", bound=_Rows)
 
@@ -345,7 +344,7 @@ class App:
 
     # Its life.
 
-    def start(self: A) -> A:
+    def start(self) -> Self:
         """Starts the application in the background and freezes its topology. See `wait_running`.
 
         A stopped application can be started again. Raises KafkaException if the embedded broker
@@ -406,7 +405,7 @@ class App:
             raise KafkaException(KafkaError(KafkaError._STATE, "the application has not been started: call start()"))
         return self._run
 
-    def wait_running(self: A, timeout: Optional[float] = 30.0) -> A:
+    def wait_running(self, timeout: Optional[float] = 30.0) -> Self:
         """Waits until state is restored and processing has begun.
 
         Raises KafkaException if the application fails, or after `timeout` seconds (None: no limit).
@@ -482,7 +481,7 @@ class App:
             finally:
                 self.stop(None)
 
-    def __enter__(self: A) -> A:
+    def __enter__(self) -> Self:
         if self._ended:
             self.start()
         return self

@@ -1,6 +1,19 @@
 """Streams and tables: what a program says about its rows. Every call adds to the plan of the app; nothing runs before `App.start`."""
 
-from typing import TYPE_CHECKING, Any, Callable, Dict, Iterator, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Callable,
+    Dict,
+    Iterator,
+    List,
+    Mapping,
+    Optional,
+    Self,
+    Sequence,
+    Tuple,
+    Union,
+)
 
 from .._wellhead import _Frame
 from . import _find, _ordered, _process
@@ -16,8 +29,6 @@ from .functions import Aggregation
 if TYPE_CHECKING:
     from ._app import App
     from ._live_view import LiveView
-
-R = TypeVar("R", bound="_Rows")
 
 #: A column or what is computed of columns: an expression, a column's name, or SQL.
 ColumnLike = Union[Expr, str]
@@ -70,10 +81,10 @@ class _Rows:
     def _named(self, given: Sequence[Any], more: Dict[str, Any]) -> List[Tuple[str, Any]]:
         return named(given, more, self._shape.names)
 
-    def _same(self: R, op: Any) -> R:
+    def _same(self, op: Any) -> Self:
         return type(self)(self._app, self._push(op))
 
-    def filter(self: R, *conditions: Any) -> R:
+    def filter(self, *conditions: Any) -> Self:
         """Keeps the rows that meet all conditions: `filter(col("price") > 100, "side = 'buy'")`.
 
         A string is parsed as SQL. A null condition counts as false.
@@ -86,7 +97,7 @@ class _Rows:
             out = {"call": {"name": "and", "args": [out, condition_json(c, have)]}}
         return self._same({"filter": {"when": out}})
 
-    def select(self: R, *columns: ColumnLike, **more: Any) -> R:
+    def select(self, *columns: ColumnLike, **more: Any) -> Self:
         """Keeps the key and these columns: `select("price", total=col("price") * col("qty"))`.
 
         A string is a column name or a SQL expression. Use `lit("...")` for a string literal.
@@ -95,11 +106,11 @@ class _Rows:
         out = [(n, e) for n, e in self._named(columns, more) if not (n in key and e == {"col": n})]
         return self._same({"select": {"columns": out, "keep": False}})
 
-    def with_columns(self: R, *columns: ColumnLike, **more: Any) -> R:
+    def with_columns(self, *columns: ColumnLike, **more: Any) -> Self:
         """Adds columns, replacing any that have the same name."""
         return self._same({"select": {"columns": self._named(columns, more), "keep": True}})
 
-    def drop(self: R, *columns: str) -> R:
+    def drop(self, *columns: str) -> Self:
         """Removes these columns."""
         have = self._shape.names[self._shape.key_len :]
         for c in columns:
@@ -107,7 +118,7 @@ class _Rows:
                 raise ValueError(f"there is no column {c!r} among {', '.join(have)} (columns of the key cannot be dropped)")
         return self._same({"select": {"columns": [(n, {"col": n}) for n in have if n not in columns], "keep": False}})
 
-    def foreach(self: R, fn: Callable[[Frame], Any], name: Optional[str] = None) -> R:
+    def foreach(self, fn: Callable[[Frame], Any], name: Optional[str] = None) -> Self:
         """Calls `fn(frame)` for each batch, and passes the rows on unchanged.
 
         `fn` may be async. The application waits for each call, and commits only the batches whose
@@ -189,7 +200,7 @@ class _Rows:
         return self._app._rows(self._push({"unbounded_join": join}, other, name=name))
 
     def to(
-        self: R,
+        self,
         topic: str,
         *,
         key: Union[None, str, Sequence[str]] = None,
@@ -198,7 +209,7 @@ class _Rows:
         key_format: Optional[FormatLike] = None,
         partitions: Optional[int] = None,
         emit: Optional[str] = None,
-    ) -> R:
+    ) -> Self:
         """Writes the rows to a topic, creating it if necessary, and returns this object.
 
         `key`: the columns of the record key. Defaults to the current key. One column is written as
