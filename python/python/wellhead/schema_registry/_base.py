@@ -3,7 +3,7 @@
 Owns how a subject and a schema are found, how rules are run, and what is closed with a serializer.
 It has no constructor: a subclass sets `_registry` and what else differs from the defaults here."""
 
-from typing import Any, Callable, Dict, Optional, Set, TypeVar, Union
+from typing import Any, Callable, Dict, Optional, Set, TypeVar, Union, cast
 
 from ..serialization import Deserializer, SerializationContext, SerializationError, Serializer
 from ._cache import SchemaCache
@@ -113,7 +113,7 @@ class _Base:
                 found = await settle(
                     strategy(ctx, record_name, self._registry, self._subject_name_conf)
                 )
-            return found
+            return cast(Optional[str], found)
         found = strategy(ctx, record_name)
         return found if isinstance(found, str) else await settle(found)
 
@@ -130,7 +130,6 @@ class _Base:
             cache = getattr(client, "_cache", None)
             known = cache.by_id(subject, id, fmt) if isinstance(cache, SchemaCache) else None
             return RegisteredSchema(subject, None, id, known[0] if known else None, schema)
-        found: RegisteredSchema
         if self._use_latest_with_metadata is not None:
             wanted = self._use_latest_with_metadata
             found = await settle(client.get_latest_with_metadata(subject, wanted, True, fmt))
@@ -138,7 +137,7 @@ class _Base:
             found = await settle(client.get_latest_version(subject, fmt))
         else:
             return None
-        return found
+        return cast(RegisteredSchema, found)
 
     async def _asked(
         self, schema_id: SchemaId, subject: Optional[str] = None, fmt: Optional[str] = None
@@ -146,7 +145,6 @@ class _Base:
         """The schema that a message names."""
         client, id = self._registry, schema_id
         try:
-            schema: Schema
             if id.id is not None:
                 schema = await settle(client.get_schema(id.id, subject, fmt))
             else:
@@ -158,7 +156,7 @@ class _Base:
                     f"the message names the schema {which}: was it written with another registry?"
                 )
             raise
-        return schema
+        return cast(Schema, schema)
 
     def _execute_rules(
         self,

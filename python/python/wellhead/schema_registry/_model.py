@@ -265,8 +265,9 @@ class RegisteredSchema(_Wire):
 
     @classmethod
     def from_dict(cls, src_dict: Dict[str, Any]) -> Self:
-        place = [src_dict.get(name) for name in ("subject", "version", "id", "guid")]
-        return cls(*place, Schema.from_dict(src_dict))  # type: ignore[call-arg]
+        get = src_dict.get
+        schema = Schema.from_dict(src_dict)
+        return cls(get("subject"), get("version"), get("id"), get("guid"), schema)
 
 
 @dataclass(frozen=True)

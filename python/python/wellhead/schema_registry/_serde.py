@@ -18,6 +18,7 @@ from typing import (
     Set,
     Tuple,
     Union,
+    cast,
 )
 
 from .._callbacks import USE_DEF, refuse_coroutine
@@ -233,7 +234,7 @@ class Writer(Serde):
             if e.http_status_code == 404 and e.hint is None:
                 e.hint = f"{subject} has no such schema, and auto.register.schemas is False"
             raise
-        return registered
+        return cast(RegisteredSchema, registered)
 
     async def _plan(self, subject: Optional[str], ctx: Ctx) -> Plan:
         if subject is None:
@@ -278,9 +279,9 @@ class Writer(Serde):
         self._validate_rules(ValidationRulesExecution.BEFORE_DOMAIN_RULES, fields, value)
         value = runner.run(RulePhase.DOMAIN, RuleMode.WRITE, None, plan.schema, value, fields)
         self._validate_rules(ValidationRulesExecution.AFTER_DOMAIN_RULES, fields, value)
-        payload: bytes = self._encode(plan, value)
+        payload = self._encode(plan, value)
         payload = runner.run(RulePhase.ENCODING, RuleMode.WRITE, None, plan.schema, payload)
-        return payload
+        return cast(bytes, payload)
 
     def _framed(self, payload: bytes, ctx: Ctx, plan: Plan) -> bytes:
         message: bytes = self._schema_id_serializer(payload, ctx, plan.id)
