@@ -1,6 +1,7 @@
 """Freezers such as PyInstaller pack what import statements name, as `modulefinder` finds it.
 A frozen program once died at `import wellhead`, for a module that only Rust imports."""
 
+import ast
 import modulefinder
 import re
 import sys
@@ -38,7 +39,10 @@ def test_what_rust_imports_and_what_comes_later_is_found(tmp_path):
     rust = "".join(p.read_text() for p in (Path(__file__).parents[1] / "src").rglob("*.rs"))
     wanted = set(re.findall(r'\bimport(?:\("|_exception!\()([\w.]+)', rust))
     assert {"wellhead._errors", "wellhead._executor", "decimal"} <= wanted
-    wanted |= {f"wellhead{module}" for module in wellhead._LATER.values()}
+    statements = ast.parse((PACKAGE / "__init__.py").read_text()).body
+    lazy = [s for s in statements if isinstance(s, ast.ImportFrom) and s.is_lazy]
+    wanted |= {f"wellhead.{s.module or s.names[0].name}" for s in lazy}
+    assert {"wellhead.aio", "wellhead.dbapi"} <= wanted
     assert wanted - named(tmp_path, "import wellhead") == set()
 
 

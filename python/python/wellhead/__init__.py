@@ -51,67 +51,40 @@ from .deserializing_consumer import DeserializingConsumer
 from .deserializing_share_consumer import DeserializingShareConsumer
 from .serializing_producer import SerializingProducer
 
-if _TYPE_CHECKING:  # freezers such as PyInstaller follow these statements, too
-    from . import _frozen as _frozen
-    from . import dbapi as dbapi
-    from ._connection import Connection, connect
-    from ._console import Console
-    from ._event_codec import NewEvent
-    from ._event_follower import Appended, Erased, Follower
-    from ._event_store import (
-        ANY,
-        NEW,
-        Erasure,
-        EventStore,
-        ForeignVersion,
-        History,
-        OutcomeUnknown,
-        RecordedEvent,
-        StaleVersion,
-        VersionConflict,
-    )
-    from ._load import Loaded, load
-    from ._table import table
-    from ._queries import QueryClient
-    from ._queue import JobId, JobQueue
-    from ._sql import sql
-    from ._topic_table import TopicTable
-    from .aio import AsyncConsumer, AsyncEventStore, AsyncProducer, AsyncShareConsumer
-    from .aio import AsyncJobQueue
+# These load on their first use, so that a producer's start does not wait for them.
+lazy from . import dbapi as dbapi
+lazy from ._connection import Connection, connect
+lazy from ._console import Console
+lazy from ._event_codec import NewEvent
+lazy from ._event_follower import Appended, Erased, Follower
+lazy from ._event_store import (
+    ANY,
+    NEW,
+    Erasure,
+    EventStore,
+    ForeignVersion,
+    History,
+    OutcomeUnknown,
+    RecordedEvent,
+    StaleVersion,
+    VersionConflict,
+)
+lazy from ._load import Loaded, load
+lazy from ._queries import QueryClient
+lazy from ._queue import JobId, JobQueue
+lazy from ._sql import sql
+lazy from ._table import table
+lazy from ._topic_table import TopicTable
+lazy from .aio import (
+    AsyncConsumer,
+    AsyncEventStore,
+    AsyncJobQueue,
+    AsyncProducer,
+    AsyncShareConsumer,
+)
 
-#: Names whose modules are loaded by who first uses them: a producer's start does not wait for them.
-_LATER = {
-    "AsyncConsumer": ".aio",
-    "AsyncJobQueue": ".aio",
-    "AsyncProducer": ".aio",
-    "AsyncShareConsumer": ".aio",
-    "AsyncEventStore": ".aio",
-    "NewEvent": "._event_codec",
-    "Appended": "._event_follower",
-    "Erased": "._event_follower",
-    "Erasure": "._event_store",
-    "Follower": "._event_follower",
-    "ANY": "._event_store",
-    "NEW": "._event_store",
-    "EventStore": "._event_store",
-    "ForeignVersion": "._event_store",
-    "History": "._event_store",
-    "OutcomeUnknown": "._event_store",
-    "RecordedEvent": "._event_store",
-    "StaleVersion": "._event_store",
-    "VersionConflict": "._event_store",
-    "JobId": "._queue",
-    "JobQueue": "._queue",
-    "Connection": "._connection",
-    "connect": "._connection",
-    "Console": "._console",
-    "Loaded": "._load",
-    "load": "._load",
-    "QueryClient": "._queries",
-    "sql": "._sql",
-    "TopicTable": "._topic_table",
-    "table": "._table",
-}
+if _TYPE_CHECKING:  # freezers such as PyInstaller follow this statement, too
+    from . import _frozen as _frozen
 
 __version__: str = _wellhead.__version__
 #: The git commit that this build was made from, or "unknown".
@@ -205,19 +178,6 @@ if hasattr(_os, "register_at_fork"):
 # Ends what still lives: producers send what is queued (for a few seconds at most), consumers leave
 # their groups, brokers close.
 _atexit.register(_live.end)
-
-
-def __getattr__(name: str) -> _Any:
-    if name == "dbapi":
-        return _importlib.import_module(".dbapi", __name__)
-    if name not in _LATER:
-        raise AttributeError(f"module 'wellhead' has no attribute {name!r}")
-    found = globals()[name] = getattr(_importlib.import_module(_LATER[name], __name__), name)
-    return found
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *_LATER})
 
 
 def load_ipython_extension(shell: _Any) -> None:
