@@ -169,6 +169,24 @@ def test_round_trip(event: Any, broker: Any, topic: str) -> None:
         assert store.read("k").events == [event]
 
 
+def test_annotations_may_name_what_is_defined_later(broker: Any, topic: str) -> None:
+    class Reply(NamedTuple):
+        author: Author
+        to: Reply | None
+
+    with EventStore(topic, broker, types=[Reply]) as store:
+        with pytest.raises(ValueSerializationError, match="annotations of Reply: .*'Author'"):
+            store.append("k", [Reply("ann", None)], expected=NEW)
+
+        @dataclass
+        class Author:
+            name: str
+
+        event = Reply(Author("bob"), Reply(Author("ann"), None))
+        store.append("k", [event], expected=NEW)
+        assert store.read("k").events == [event]
+
+
 def test_a_time_zone_comes_back_as_its_offset(broker: Any, topic: str) -> None:
     repeated_hour = datetime(2026, 10, 25, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))
     event = holding(datetime, repeated_hour)

@@ -183,6 +183,32 @@ def test_nested_defaults_and_factories_are_named(topic: str, caplog: Any) -> Non
     assert "the defaults of Tree.tags, Node.nodes do not apply" in warning
 
 
+@pytest.mark.parametrize("kind", ["dataclass", "NamedTuple", "TypedDict"])
+def test_annotations_may_name_what_is_defined_later(kind: str) -> None:
+    @dataclasses.dataclass
+    class AsDataclass:
+        item: Item
+        parent: AsDataclass | None
+
+    class AsTuple(NamedTuple):
+        item: Item
+        parent: AsTuple | None
+
+    class AsDict(TypedDict):
+        item: Item
+        parent: NotRequired[AsDict]
+
+    cls = {"dataclass": AsDataclass, "NamedTuple": AsTuple, "TypedDict": AsDict}[kind]
+    with pytest.raises(TypeError, match=f"annotations of {cls.__name__}: .*'Item'"):
+        schema_of(cls)
+
+    @dataclasses.dataclass
+    class Item:
+        name: str
+
+    assert schema_of(cls) == schema_of({"item": {"name": str}, "parent": dict})
+
+
 def test_errors_name_the_field() -> None:
     for schema, error in [
         (TypedDict("T", {"c": complex}), "T.c: .* is not a column type"),

@@ -12,6 +12,7 @@ import enum
 import functools
 import json
 import typing
+from annotationlib import Format, get_annotations
 from collections import abc
 from typing import Any
 
@@ -180,7 +181,8 @@ def _from_record(cls: Any, data: Any, path: str) -> Any:
         # A store without types writes an array, and `collections.namedtuple` has no annotations.
         if isinstance(data, list) and len(data) <= len(cls._fields):
             data = dict(zip(cls._fields, data))
-        is_annotated = any(getattr(base, "__annotations__", None) for base in cls.__mro__)
+        # FORWARDREF leaves an undefined name for `annotations_of` to report.
+        is_annotated = any(get_annotations(base, format=Format.FORWARDREF) for base in cls.__mro__)
         annotations = _annotations_of(cls) if is_annotated else dict.fromkeys(cls._fields, Any)
     else:
         annotations = _annotations_of(cls)
