@@ -146,8 +146,8 @@ class Reference:
         lines += [line for base in reversed(bases) for line in attributes(base)]
         if lines:
             yield code("\n".join(lines))
-        # Python invents docstrings for dataclasses, named tuples and enums.
-        invented = (cls.__doc__ or "").startswith((f"{cls.__name__}(", "An enumeration"))
+        # Python invents docstrings for dataclasses and named tuples.
+        invented = (cls.__doc__ or "").startswith(f"{cls.__name__}(")
         yield from self._docstring(name, None if invented else cls.__doc__)
         exported = {*wellhead.__all__, *wellhead.aio.__all__, *wellhead.streams.__all__}
         parent = next((base for base in bases[1:] if base.__name__ in exported), None)

@@ -270,7 +270,7 @@ class KafkaPythonMember:
         self.client, self.consumer = client, consumer
 
     def poll(self, seconds):
-        # kafka-python 3.0.12 drops the assignment of a rejoin that a poll's timeout interrupts. It
+        # kafka-python 3.0 drops the assignment of a rejoin that a poll's timeout interrupts. It
         # then neither reads nor sends heartbeats, so it has to join again.
         coordinator = self.consumer._coordinator
         if coordinator.rejoining and not coordinator.need_rejoin():

@@ -82,8 +82,8 @@ def in_test_driver(case: Case) -> list[Row]:
         runs = itertools.groupby(phase, lambda r: (r.source, partition_of(r, "crc32", partitions)))
         for (source, partition), run in runs:
             encoded = ((encode(r, case.query.formats), r.key, r.time_ms) for r in run)
-            while batch := list(itertools.islice(encoded, batch_size)):
-                driver.pipe_all(source, batch, partition=partition)
+            for batch in itertools.batched(encoded, batch_size, strict=False):
+                driver.pipe_all(source, list(batch), partition=partition)
     driver.advance_time(END_MS)
     return final_rows(case.query, [(r.key, r.value) for r in output + driver.read_all("out")])
 
