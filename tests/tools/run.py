@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 REPO = Path(__file__).resolve().parents[2]
 TIMES = REPO / "build" / "test-times"
@@ -80,16 +81,19 @@ def cargo(command: str, *options: str) -> list[str]:
     return ["cargo", command, *os.environ["WELLHEAD_TEST_CARGO"].split(), *options]
 
 
-def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
-    """Each test binary of the test build or of its first tier, with the name of its target."""
+def executables(first_tier: bool = False) -> list[Any]:
+    """Cargo's messages about the executables of the test build or of its first tier."""
     first = os.environ["WELLHEAD_FIRST_PACKAGES"] + " --lib --tests"
     targets = first if first_tier else os.environ["WELLHEAD_TEST_TARGETS"]
     build = cargo("build", *targets.split(), "--message-format=json")
-    messages = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
-    for message in map(json.loads, messages.splitlines()):
-        if not message.get("executable") or message["target"]["kind"] == ["bench"]:
-            continue
-        if message["profile"]["test"]:
+    output = subprocess.run(build, cwd=REPO, check=True, stdout=subprocess.PIPE).stdout
+    return [m for m in map(json.loads, output.splitlines()) if m.get("executable")]
+
+
+def rust_binaries(first_tier: bool = False) -> Iterator[tuple[str, Job]]:
+    """Each test binary of the test build or of its first tier, with the name of its target."""
+    for message in executables(first_tier):
+        if message["profile"]["test"] and message["target"]["kind"] != ["bench"]:
             folder, target = Path(message["manifest_path"]).parent, message["target"]["name"]
             # libtest prints times only behind its unstable flag.
             command = [message["executable"], "-Zunstable-options", "--report-time"]
@@ -158,10 +162,11 @@ def go_vet_and_examples() -> Job:
 
 def simulations() -> list[Job]:
     """Ten seeds on the test build, and one with tiered topics."""
-    folder = Path(os.environ["WELLHEAD_BIN"]).parent
-    tiered = [f"{folder}/wellhead-cluster-sim", "--seeds", "1", "--from", "2000000004"]
+    programs = (m for m in executables() if not m["profile"]["test"])
+    paths = {m["target"]["name"]: m["executable"] for m in programs}
+    tiered = [paths["wellhead-cluster-sim"], "--seeds", "1", "--from", "2000000004"]
     return [Job("cluster-sim, a tiered seed", [*NICE, *tiered])] + [
-        Job(f"{name}, {n} seeds", [*NICE, f"{folder}/wellhead-{name}", "--seeds", str(n)])
+        Job(f"{name}, {n} seeds", [*NICE, paths[f"wellhead-{name}"], "--seeds", str(n)])
         for name, n in {"cluster-sim": 10, "sim": 10, "quorum-sim": 1}.items()
     ]
 
