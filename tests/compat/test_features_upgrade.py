@@ -4,12 +4,14 @@ import json
 import struct
 import subprocess
 from collections.abc import Iterator
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
+import wellhead
 
 from cluster import Cluster, Node, until
-from kit import WELLHEAD, run
+from kit import PROGRAMS, WELLHEAD, run
 from make_features import PROPERTIES, Deployment
 from make_topics import create
 from test_features import assert_eventually
@@ -56,6 +58,25 @@ def test_a_stored_query_sums_the_committed_records_at_each_step(
         c.settle()
         write_and_expect(5)
         assert_eventually(lambda: [json.loads(v)["n"] for v in d.values("counts")[-1:]], [5])
+
+
+@pytest.mark.parametrize("version", RELEASES[: RELEASES.index("0.4.0")])
+def test_tables_and_pipelines_work_at_each_step_and_back(version: str, tmp_path: Path) -> None:
+    with Cluster(released(version), tmp_path, *PROPERTIES) as c:
+        c.found()
+        with wellhead.connect(c.address) as db:
+            db.execute((PROGRAMS / "connections.sql").read_text())
+            db.execute("INSERT INTO prices VALUES ('tea', 1)")
+
+        steps = [(node, binary) for binary in (WELLHEAD, released(version)) for node in c.nodes]
+        for step, (node, binary) in enumerate(steps, 1):
+            restart(node, binary)
+            c.settle()
+            with wellhead.connect(node.address) as db:
+                db.execute("UPDATE prices SET price = price + 1 WHERE item = 'tea'")
+                db.execute("INSERT INTO orders VALUES ('tea', 1, '9000-01-01')")
+                revenue = db.execute("SELECT total FROM revenue").fetchall()
+            assert revenue == [(Decimal(step * (step + 1)),)]
 
 
 SCRIPT = """CREATE OR REPLACE STREAM ledger (item string, n int, day date);
