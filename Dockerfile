@@ -10,7 +10,7 @@ ARG WELLHEAD_COMMIT=unknown
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
     # Cargo compares file times, so it could take another checkout's artifacts for current.
-    rm -rf target/release/.fingerprint/wellhead-* && \
+    cargo clean --locked --release --workspace && \
     cargo build --locked --release -p wellhead-cli && \
     packaging/image.sh /image target/release
 
