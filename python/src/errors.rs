@@ -1,5 +1,5 @@
 //! Defines `KafkaException`, and converts core errors to the `KafkaError` that it carries.
-//! `KafkaError` itself is a Python class; `wellhead/_errors.py` explains why.
+//! `KafkaError` itself is a Python class, in `wellhead/_errors.py`.
 
 use crate::exit;
 use pyo3::exceptions::{PyBufferError, PyException, PyRuntimeError};

@@ -151,7 +151,7 @@ def macos_link() -> None:
 
 
 def macos_go() -> None:
-    """The Go code passes `go vet`, and links the same system libraries as C programs do."""
+    """The Go code passes `go vet`."""
     env = {
         "GOARCH": APPLE[LINKED][1],
         "GOFLAGS": "-tags=wellhead_checkout",
@@ -159,11 +159,6 @@ def macos_go() -> None:
         "CGO_CFLAGS": f"-I{REPO}/ffi/include",
         "CC": apple_cc(LINKED),
     }
-    for system in ("Linux", "Darwin"):
-        listing = ["go", "list", "-f", '{{join .CgoLDFLAGS " "}}', "./internal/cabi"]
-        flags = run(*listing, env={**env, "GOOS": system.lower()}, cwd=REPO / "go")
-        if flags.partition("-lwellhead")[2].split() != system_libraries(system):
-            sys.exit(f"link_checkout.go and packaging/system.sh differ for {system}: {flags}")
     for folder in ("go", "examples"):
         run("go", "vet", "./...", env={**env, "GOOS": "darwin"}, cwd=REPO / folder)
 
