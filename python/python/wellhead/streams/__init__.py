@@ -76,7 +76,7 @@ __all__ = [
     "Frame",
     "GlobalTable",
     "Grouped",
-    "LeftOut",  # deprecated; tests/compat identifies a class by its first name in this list
+    "LeftOut",  # deprecated
     "DroppedRecords",
     "LiveView",
     "Record",
