@@ -4,13 +4,10 @@
 use super::lag::Lag;
 use super::snapshot::{GroupMetrics, MetricsSnapshot, PartitionMetrics, TopicMetrics};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeLabelValue, EncodeMetric, LabelValueEncoder, MetricEncoder,
-    text::encode,
-};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, text::encode};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use std::fmt::{self, Write};
+use std::fmt;
 use wellhead_base::meter::{BUCKETS_US, HistogramSnapshot};
 
 pub fn write(page: MetricsSnapshot) -> Result<String, fmt::Error> {
@@ -22,22 +19,6 @@ pub fn write(page: MetricsSnapshot) -> Result<String, fmt::Error> {
 }
 
 type Labels<'a> = Vec<(&'static str, &'a str)>;
-
-/// An untrusted label value, such as a group id. The encoder does not escape values, and one quote,
-/// backslash or newline would make the whole response unparsable.
-struct EscapedLabel<'a>(&'a str);
-impl EncodeLabelValue for EscapedLabel<'_> {
-    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
-        for part in self.0.split_inclusive(['\\', '"', '\n']) {
-            match part.char_indices().next_back() {
-                Some((at, c @ ('\\' | '"'))) => write!(encoder, "{}\\{c}", &part[..at])?,
-                Some((at, '\n')) => write!(encoder, "{}\\n", &part[..at])?,
-                _ => encoder.write_str(part)?,
-            }
-        }
-        Ok(())
-    }
-}
 
 /// One metric with all its label sets.
 struct MetricFamily<'a> {
@@ -70,7 +51,7 @@ impl EncodeMetric for Value {
                 let mut buckets: Vec<(f64, u64)> =
                     BUCKETS_US.iter().zip(d.buckets).map(|(us, n)| (*us as f64 / 1e6, n)).collect();
                 let beyond = d.count.saturating_sub(d.buckets.iter().sum());
-                buckets.push((f64::MAX, beyond));
+                buckets.push((f64::INFINITY, beyond));
                 encoder.encode_histogram::<prometheus_client::encoding::NoLabelSet>(
                     d.sum_us as f64 / 1e6,
                     d.count,
@@ -102,9 +83,7 @@ impl MetricFamily<'_> {
             if labels.is_empty() {
                 return value.encode(metric);
             }
-            let quoted: Vec<_> =
-                labels.iter().map(|(name, value)| (*name, EscapedLabel(value))).collect();
-            value.encode(metric.encode_family(&quoted)?)?;
+            value.encode(metric.encode_family(labels)?)?;
         }
         Ok(())
     }
