@@ -96,9 +96,6 @@ pub mod array {
     pub use arrow_array::{Array, ArrayRef, RecordBatch};
 }
 
-// Only the name is released. The surface lists do not follow a path that begins with `::`.
-#[doc(hidden)]
-pub use ::wellhead_streams_engine::engine::Engine;
 pub use chunk::{Chunk, Op};
 pub use driver::TestDriver;
 pub use expr::{Expr, Scalar};
@@ -117,6 +114,8 @@ pub use wellhead_expr::{limits::LimitScope, logical};
 pub use wellhead_formats::topic_schema;
 #[doc(inline)]
 pub use wellhead_formats::{format, registry};
+#[doc(hidden)]
+pub use wellhead_streams_engine::engine::Engine;
 #[doc(hidden)]
 pub use wellhead_streams_engine::evolve::table_columns::{
     TableColumns, choose as choose_table_columns,
