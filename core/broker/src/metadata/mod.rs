@@ -636,7 +636,8 @@ mod tests {
         let held = node.metadata.image();
         let (next, changing) = (held.clone(), node.clone());
         let change = std::thread::spawn(move || changing.metadata.install(next, 0));
-        while node.metadata.image.try_read().is_some() {
+        // A waiting writer excludes upgradable readers.
+        while node.metadata.image.try_upgradable_read().is_some() {
             std::thread::yield_now();
         }
         let (again, (response, looked)) = (node.clone(), sync_channel(1));
