@@ -10,7 +10,6 @@ use super::runtime::{
 use crate::cluster::Membership;
 use crate::cluster::join::block_on;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,7 +117,7 @@ impl StateMachine for Entries {
     const TOPIC: &'static str = CATALOG_TOPIC;
     const LOG_DRIVEN: bool = true;
     type Context = ();
-    type Continuation = Infallible;
+    type Continuation = !;
 
     fn new((): &(), _partition: i32, _seed: u64) -> Self {
         Self(BTreeMap::new())

@@ -12,7 +12,6 @@ use http_body_util::{BodyExt, Full};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use hyper::{Request, StatusCode, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::pin::Pin;
@@ -133,7 +132,7 @@ impl HttpService {
                     let _ = &busy;
                     e
                 };
-                Ok::<_, Infallible>(response.map(|body| body.map_err(keep_busy)))
+                Ok::<_, !>(response.map(|body| body.map_err(keep_busy)))
             }
         });
         http1::Builder::new()

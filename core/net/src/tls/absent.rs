@@ -2,19 +2,20 @@
 
 use super::{ClientSettings, Fingerprint, ServerSettings};
 use crate::stream::Stream;
-use std::convert::Infallible;
 
 const WHY: &str =
     "this program was compiled without TLS: enable the feature `tls` of the crate wellhead";
 
-pub type Certificate = Infallible;
-pub type Revocations = Infallible;
-pub type Identity = Infallible;
+pub type Certificate = !;
+pub type Revocations = !;
+/// A private field keeps the compiler from calling the code of its users unreachable.
+#[derive(Debug, Clone)]
+pub struct Identity(!);
 
 #[derive(Debug, Clone)]
-pub struct Server(pub(crate) Infallible);
+pub struct Server(pub(crate) !);
 #[derive(Debug, Clone)]
-pub struct Client(pub(crate) Infallible);
+pub struct Client(pub(crate) !);
 #[derive(Debug, Clone)]
 pub struct InterNodeTls {
     pub server: Server,
@@ -51,16 +52,16 @@ impl InterNodeTls {
 }
 #[allow(clippy::unused_async)]
 pub async fn accept(server: &Server, _: Stream) -> Result<(Stream, Option<String>), String> {
-    match server.0 {}
+    server.0
 }
 pub fn identity(_: &[u8], _: Option<&[u8]>, _: Option<&str>) -> Result<Identity, String> {
     Err(WHY.into())
 }
 pub fn leaf_certificate(identity: &Identity) -> Vec<u8> {
-    match *identity {}
+    identity.0
 }
 pub fn validity_problem(identity: &Identity) -> Option<String> {
-    match *identity {}
+    identity.0
 }
 pub fn read_ca_certificates(_: &[u8], _: Option<&str>) -> Result<Vec<Certificate>, String> {
     Err(WHY.into())

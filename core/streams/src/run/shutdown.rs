@@ -5,7 +5,6 @@
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
@@ -15,11 +14,11 @@ pub const REQUEST_GRACE: Duration = Duration::from_secs(1);
 pub const COMMIT_GRACE: Duration = Duration::from_secs(5);
 
 /// Requests shutdown, at the latest when it is dropped.
-pub struct ShutdownTrigger(Mutex<Option<Sender<Infallible>>>);
+pub struct ShutdownTrigger(Mutex<Option<Sender<!>>>);
 
 /// Observes a [`ShutdownTrigger`]. No message is sent: closing the channel is the signal.
 #[derive(Clone)]
-pub struct ShutdownSignal(Receiver<Infallible>);
+pub struct ShutdownSignal(Receiver<!>);
 
 pub fn shutdown_channel() -> (ShutdownTrigger, ShutdownSignal) {
     let (sender, receiver) = bounded(0);

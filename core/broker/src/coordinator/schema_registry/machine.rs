@@ -1,7 +1,6 @@
 //! Adapts `wellhead_registry::State` to the coordinator runtime.
 
 use crate::coordinator::runtime::{LogEntry, StateMachine};
-use std::convert::Infallible;
 use std::sync::Arc;
 use wellhead_registry::{State, TOPIC};
 use wellhead_state::group::Now;
@@ -20,7 +19,7 @@ impl StateMachine for SchemaMachine {
     const TOPIC: &'static str = TOPIC;
     const LOG_DRIVEN: bool = true;
     type Context = ();
-    type Continuation = Infallible;
+    type Continuation = !;
 
     fn new((): &(), _partition: i32, _seed: u64) -> Self {
         Self(Arc::default())
