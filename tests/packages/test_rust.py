@@ -10,12 +10,12 @@ from stranger import REPO, at_home, commit, one, run, serving
 #: The most crates that a program compiles with these features of the facade; the README has the
 #: same numbers. Who adds a crate to the clients has a reason.
 CRATES = {
-    "": 75,
-    "broker": 119,
-    "streams": 154,  # with ring, which encrypts the lookups between processes
-    "broker,streams": 174,
-    "broker,streams,tls": 247,
-    "broker,sql": 311,
+    "": 79,  # with two versions of digest, since crc-fast has the earlier one
+    "broker": 125,  # with two versions of parking_lot, since prometheus-client has the earlier one
+    "streams": 158,  # with ring, which encrypts the lookups between processes
+    "broker,streams": 181,
+    "broker,streams,tls": 244,
+    "broker,sql": 310,
 }
 
 
