@@ -14,8 +14,11 @@ from testkit import PATIENCE_S, Server, until
 import wellhead
 
 OPEN = """
-import asyncio, gc, multiprocessing, os, sys, threading, wellhead
+import asyncio, gc, multiprocessing, os, sys, threading, warnings, wellhead
 from concurrent.futures import ThreadPoolExecutor
+
+# Python warns of every fork in a process with threads.
+warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning)
 
 def in_child(work):
     sys.stdout.flush()
@@ -141,8 +144,6 @@ in_child(query)
 
 def test_a_pool_forks_while_the_parents_threads_use_the_objects(python, tmp_path):
     script = """
-import warnings
-warnings.simplefilter("ignore", DeprecationWarning)  # about forking with threads
 stop = threading.Event()
 
 def request(n):
