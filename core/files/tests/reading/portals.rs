@@ -288,6 +288,14 @@ fn the_unit_of_a_numeric_timestamp_is_shown_and_can_be_set() {
     assert!(strict_error("t.csv", text, "time_unit=s").is_some_and(|e| e.contains("needs")));
 }
 
+/// XlsxWriter wrote 1234.5 with the formats `G/標準`, `Geral`, `#,##0.00 EUR`, `#,##0.00 GBP`,
+/// `0 kg` and `yyyy-mm-dd`.
+#[test]
+fn letters_in_a_number_format_make_no_date() {
+    let got = of("t.xlsx", include_bytes!("../../vectors/number-formats.xlsx"), "");
+    assert_eq!(got.1, ["1234.5|1234.5|1234.5|1234.5|1234.5|1903-05-18T12:00:00"]);
+}
+
 /// Written by openpyxl in the 1904 date system: an empty sheet, "Sales" from B2 on, and "Notes".
 const WORKBOOK: &[u8] = include_bytes!("../../vectors/openpyxl.xlsx");
 
