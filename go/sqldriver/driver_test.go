@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
@@ -114,6 +115,19 @@ func TestValuesComeBackAsTheyWereGiven(t *testing.T) {
 	must(t, db.QueryRow(query).Scan(&nan, &infinity, &day))
 	if !math.IsNaN(nan) || !math.IsInf(infinity, -1) || day.Format(time.DateOnly) != "1969-12-31" {
 		t.Errorf("got %v, %v and %v", nan, infinity, day)
+	}
+}
+
+func TestAStandardUUIDIsAParameter(t *testing.T) {
+	db := open(t, t.TempDir(), "CREATE TABLE things (id uuid PRIMARY KEY)")
+	want := uuid.MustParse("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")
+	_, err := db.Exec("INSERT INTO things VALUES (?)", want)
+	must(t, err)
+
+	var got uuid.UUID
+	must(t, db.QueryRow("SELECT id FROM things WHERE id = ?", &want).Scan(&got))
+	if got != want {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -20,6 +20,7 @@ def test_dicts_and_keywords():
     for p in (
         Producer({"bootstrap.servers": NOWHERE}),
         Producer(**{"bootstrap.servers": NOWHERE}),
+        Producer(frozendict({"bootstrap.servers": NOWHERE, "default.topic.config": frozendict()})),
         Producer(bootstrap_servers=NOWHERE, linger_ms=5, log_level=3),
         Producer({"bootstrap.servers": NOWHERE}, logger=logging.getLogger("x")),
         Producer({"bootstrap.servers": NOWHERE, "linger.ms": 5, "enable.idempotence": True, "acks": "all", "default.topic.config": {"acks": -1}}),

@@ -34,6 +34,12 @@ def db(tmp_path):
         yield connection
 
 
+def test_a_frozendict_is_a_json_parameter(db):
+    db.execute("CREATE TABLE t (j jsonb)")
+    db.execute("INSERT INTO t VALUES (?)", [frozendict(a=frozendict(b=1))])
+    assert db.execute("SELECT j FROM t").fetchall() == [({"a": {"b": 1}},)]
+
+
 def test_a_view_of_a_loaded_file_has_the_inserted_row(db, engine, tmp_path):
     (tmp_path / "sales-1.csv").write_text("city,amount\nOslo,1\nRome,2\n")
     (tmp_path / "sales-2.csv").write_text("city,amount\nOslo,3\n")

@@ -15,6 +15,7 @@ from typing import (
     NewType,
     NotRequired,
     Optional,
+    TypeAliasType,
     TypedDict,
 )
 from uuid import UUID
@@ -215,6 +216,8 @@ def test_errors_name_the_field() -> None:
         (dataclasses.make_dataclass("T", [("c", "Missing")]), "annotations of T: name 'Missing'"),
         (Line(ID, AT), "is not a schema"),
         (int, "is not a schema"),
+        (TypeAliasType("Row", Line), "is not a schema"),
+        (list[int], "is not a schema"),
         (pydantic.RootModel[dict[str, int]], "its root has no named fields"),
     ]:
         with pytest.raises(TypeError, match=error):

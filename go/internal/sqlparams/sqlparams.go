@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+	"uuid"
 )
 
 type typed = map[string]any
@@ -54,6 +55,8 @@ func (e encoder) encode(value any) (_ any, err error) {
 			return typed{"interval": fmt.Sprintf("%d microseconds", v.Microseconds())}, nil
 		}
 		return typed{"interval": fmt.Sprintf("%d ms", v.Milliseconds())}, nil
+	case uuid.UUID:
+		return v.String(), nil
 	case json.Number:
 		return typed{"decimal": string(v)}, nil
 	case json.RawMessage:

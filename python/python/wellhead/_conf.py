@@ -31,7 +31,8 @@ class Conf:
     """A configuration taken apart: `pairs` for the engine, callbacks and the logger for us."""
 
     def __init__(self, args: Tuple[Any, ...], kwargs: Dict[str, Any]) -> None:
-        if len(args) > 1 or (args and not isinstance(args[0], dict)) or (not args and not kwargs):
+        is_given = isinstance(args[0], (dict, frozendict)) if args else bool(kwargs)
+        if len(args) > 1 or not is_given:
             raise TypeError("expected configuration dict")
         given: Dict[str, Any] = dict(args[0]) if args else {}
         for key, value in kwargs.items():
@@ -48,7 +49,7 @@ class Conf:
             self.callbacks[name] = callback
         topic = given.pop("default.topic.config", None)
         if topic is not None:
-            if not isinstance(topic, dict):
+            if not isinstance(topic, (dict, frozendict)):
                 kind = type(topic).__name__
                 raise TypeError(f"default.topic.config must be a dict of properties, not '{kind}'")
             given.update(topic)  # what is said about topics in particular goes first

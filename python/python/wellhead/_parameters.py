@@ -106,7 +106,7 @@ def _value(value: Any) -> Any:
         return {"bytes": base64.b64encode(value).decode()}
     if isinstance(value, uuid.UUID):
         return str(value)
-    if isinstance(value, dict):
+    if isinstance(value, (dict, frozendict)):
         return {"json": json.dumps(value)}
     if isinstance(value, (list, tuple, set, frozenset, range)):
         return [_value(element) for element in value]
