@@ -129,13 +129,13 @@ fn main() -> ExitCode {
                 Plan { months: true, .. } => quietly(seed),
                 _ => Run { result: Ok(()), digest: 0, marks: seeds::Marks::new() },
             };
-            let found = seeds::find_bugs(&quietly, &all, a.bug.as_deref(), a.threads);
+            let found = seeds::find_bugs(&quietly, &all, &a);
             let event_store = |seed| quietly(plan::EVENT_STORE_FIRST + seed);
             let tier = |seed| quietly(plan::TIER_FIRST + seed);
             found
-                & seeds::find_bugs(&tier, bugs::TIER, a.bug.as_deref(), a.threads)
-                & seeds::find_bugs(&months, bugs::MONTHS, a.bug.as_deref(), a.threads)
-                & seeds::find_bugs(&event_store, bugs::EVENT_STORE, a.bug.as_deref(), a.threads)
+                & seeds::find_bugs(&tier, bugs::TIER, &a)
+                & seeds::find_bugs(&months, bugs::MONTHS, &a)
+                & seeds::find_bugs(&event_store, bugs::EVENT_STORE, &a)
         }
         _ => {
             seeds::note_panics();

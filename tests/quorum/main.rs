@@ -75,7 +75,7 @@ fn main() -> ExitCode {
         }
         "bugs" => {
             seeds::note_panics();
-            seeds::find_bugs(&quietly, bugs::QUORUM, a.bug.as_deref(), a.threads)
+            seeds::find_bugs(&quietly, bugs::QUORUM, &a)
         }
         "fail-over" => failover::measure(a.from, a.seeds),
         _ => {

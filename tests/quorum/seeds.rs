@@ -110,17 +110,12 @@ pub fn sweep(
     (failed, met)
 }
 
-/// Looks for each deliberate bug, or for the one of this name. True: all were found.
-pub fn find_bugs(
-    one: &(dyn Fn(u64) -> Run + Sync),
-    all: &[(&str, Bug)],
-    only: Option<&str>,
-    threads: usize,
-) -> bool {
+/// Looks for each deliberate bug, or for the one that `args` names. True: all were found.
+pub fn find_bugs(one: &(dyn Fn(u64) -> Run + Sync), all: &[(&str, Bug)], args: &Args) -> bool {
     let mut missed = 0;
-    for (name, bug) in all.iter().filter(|b| only.is_none_or(|o| o == b.0)) {
+    for (name, bug) in all.iter().filter(|b| args.bug.as_ref().is_none_or(|only| only == b.0)) {
         bugs::switch_on(Some(*bug));
-        let (failed, _) = sweep(one, 0, BUG_SEEDS, 1, threads, true);
+        let (failed, _) = sweep(one, args.from, BUG_SEEDS, 1, args.threads, true);
         bugs::switch_on(None);
         match failed.first() {
             Some((seed, why)) => println!("{name}: found at seed {seed}: {why}"),
