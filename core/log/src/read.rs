@@ -401,18 +401,16 @@ impl LogReader {
                     continue;
                 }
 
-                match find_record(segment, &*file, pos, h.len, |offset, ts| {
-                    offset >= view.log_start && ts >= timestamp_ms
-                }) {
-                    Ok(Some((offset, timestamp))) => {
-                        return Ok(Some((offset, timestamp, h.leader_epoch)));
-                    }
-                    Ok(None) => {}
-                    // Skip the unreadable batch.
-                    Err(e @ LogError::Corrupt { .. }) => {
-                        drop(self.folder.damaged_at(h.base_offset, e));
-                    }
-                    Err(e) => return Err(e),
+                // A damaged batch fails the lookup, as it does a fetch. A later offset would make
+                // the reader miss records that another replica has.
+                let fits = |offset, ts| offset >= view.log_start && ts >= timestamp_ms;
+                let found =
+                    find_record(segment, &*file, pos, h.len, fits).map_err(|e| match e {
+                        LogError::Corrupt { .. } => self.folder.damaged_at(h.base_offset, e),
+                        e => e,
+                    })?;
+                if let Some((offset, timestamp)) = found {
+                    return Ok(Some((offset, timestamp, h.leader_epoch)));
                 }
             }
         }

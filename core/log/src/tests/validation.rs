@@ -203,8 +203,10 @@ fn a_bit_that_flipped_on_the_disk_is_not_served() {
         );
         assert_eq!(scan_from(&p, 3, 1 << 20).len(), 4);
     }
-    // By time the first record that can be read is found.
-    assert_eq!(p.offset_for_timestamp(NOW + 2).unwrap().unwrap().offset, 3);
+    // A lookup by time does not skip the damaged batch, but finds the records around it.
+    let e = p.offset_for_timestamp(NOW + 2).unwrap_err().to_string();
+    assert!(e.contains("offset 2 cannot be read"), "{e}");
+    assert_eq!(p.offset_for_timestamp(NOW + 3).unwrap().unwrap().offset, 3);
     assert_eq!(p.offset_for_timestamp(NOW + 1).unwrap().unwrap().offset, 1);
 }
 
