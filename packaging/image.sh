@@ -7,9 +7,12 @@ cd "$(dirname "$0")/.."
 
 root=$out/rootfs
 install -D -m 755 "$built/wellhead" "$root/usr/bin/wellhead"
-ldd "$built/wellhead" | grep -o '/[^ ]*' | while read -r lib; do
-    install -D -m 755 "$lib" "$root$lib"
-done
+# The image has no ld.so.cache, so a compiler's own libgcc_s must lie beside libc to be found.
+libraries=$(ldd "$built/wellhead")
+libc=$(awk '$1 ~ /^libc[.]/ { print $3 }' <<<"$libraries")
+awk '$2 == "=>" { print $3 }' <<<"$libraries" | xargs install -D -m 755 -t "$root${libc%/*}"
+loader=$(awk '$1 ~ /^\// { print $1 }' <<<"$libraries")
+install -D -m 755 "$loader" "$root$loader"
 install -d -m 1777 "$root/tmp"
 # COPY gives files to root, so the data directory has its own COPY, with --chown.
 install -d -m 755 "$out/volume/data"
