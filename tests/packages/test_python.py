@@ -60,10 +60,9 @@ def test_the_source_distribution_is_whole(source: Path) -> None:
     """Its workspace is a part of ours, with the versions of our lock file."""
     for name in ("LICENSE", "README.md", "PKG-INFO", "Cargo.lock"):
         assert (source / name).stat().st_size > 1000, name
-    before = packages(source / "Cargo.lock")
-    run(["cargo", "metadata", "--offline", "--format-version=1"], cwd=source)
-    after = packages(source / "Cargo.lock")
-    assert after < before and len(after) > 100
+    run(["cargo", "metadata", "--locked", "--offline", "--format-version=1"], cwd=source)
+    locked = packages(source / "Cargo.lock")
+    assert locked < packages(REPO / "Cargo.lock") and len(locked) > 100
     for file in (source / "core").rglob("*.rs"):
         assert (REPO / file.relative_to(source)).exists()
     for crate in (source / "core").iterdir():
