@@ -154,8 +154,8 @@ def columns_of(schema: SchemaLike) -> Dict[str, Any]:
         return columns_of(root)
     if is_record_class(schema):
         return _record_columns(schema, ())
-    is_annotation = isinstance(schema, (type, typing.TypeAliasType)) or typing.get_origin(schema)
-    if is_annotation or is_record_class(type(schema)):
+    is_alias = isinstance(schema, typing.TypeAliasType) or typing.get_origin(schema) is not None
+    if isinstance(schema, type) or is_alias or is_record_class(type(schema)):
         raise TypeError(
             f"{schema!r} is not a schema: expected a dict of column types, or the class of a "
             "dataclass, pydantic 2 model, TypedDict or NamedTuple"
