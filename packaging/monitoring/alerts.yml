@@ -173,3 +173,54 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the bucket of tiered storage."
           description: "Its log names the cause. Uploads or reads of older records wait."
+      - alert: WellheadBackupStopped
+        expr: max by (job) (wellhead_tier_read_only) > 0
+        for: 30m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster uploads nothing, because its bucket is read-only."
+          description: "Unless this is a copy, run `wellhead cluster claim`."
+      - alert: WellheadQueryFailed
+        # A failed query is started again and again, so one sample may miss the failure.
+        expr: max by (job, query) (max_over_time(wellhead_query_failed[3m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The view or sink {{ $labels.query }} has failed."
+          description: "Its results are out of date. `wellhead doctor` shows the error."
+      - alert: WellheadQueryStalled
+        expr: max by (job, query) (wellhead_query_stalled) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The view or sink {{ $labels.query }} waits, or is behind its input."
+          description: "Its results are out of date. `wellhead doctor` shows the cause."
+      - alert: WellheadQueryDropsRecords
+        expr: sum by (job, query) (increase(wellhead_query_dropped_records_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The view or sink {{ $labels.query }} has left out records."
+          description: "`SHOW QUERIES` shows the cause."
+      - alert: WellheadQueueStalled
+        expr: >-
+          sum by (job, group) (wellhead_share_lag_records - wellhead_share_waiting_records) > 0
+          and sum by (job, group) (wellhead_share_in_flight_records) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue {{ $labels.group }} has jobs that are due, and none is running."
+          description: "Start its workers. `wellhead group describe` shows its state."
+      - alert: WellheadJobsFail
+        expr: sum by (job, group) (increase(wellhead_share_dead_letters_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of the queue {{ $labels.group }} have become dead letters."
+          description: "Remove the cause, and then run `wellhead group redrive`."
+      - alert: WellheadJobsLost
+        expr: >-
+          sum by (job, group) (increase(wellhead_share_lost_records_total[1h])
+          + increase(wellhead_share_discarded_records_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The queue {{ $labels.group }} has lost jobs."
+          description: "Check its topic's retention, and that it has a dead-letter topic."

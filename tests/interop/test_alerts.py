@@ -56,6 +56,16 @@ CASES: list[tuple[dict[str, str], list[str]]] = [
     ({"tier_restore_point_age_seconds": "3601+0"}, ["RestorePointOld"]),
     ({"tier_partitions_failing": "1+0"}, ["TierFailing"]),
     ({"tier_setup_failing": "1+0"}, ["TierFailing"]),
+    ({"tier_read_only": "1+0"}, ["BackupStopped"]),
+    ({"query_failed": "1+0"}, ["QueryFailed"]),
+    ({"query_stalled": "1+0"}, ["QueryStalled"]),
+    ({"query_dropped_records_total": "0+1"}, ["QueryDropsRecords"]),
+    ({"share_lag_records": "5+0"}, ["QueueStalled"]),
+    ({"share_lag_records": "5+0", "share_in_flight_records": "1+0"}, []),
+    ({"share_lag_records": "5+0", "share_waiting_records": "5+0"}, []),
+    ({"share_dead_letters_total": "0+1"}, ["JobsFail"]),
+    ({"share_lost_records_total": "0+1"}, ["JobsLost"]),
+    ({"share_discarded_records_total": "0+1"}, ["JobsLost"]),
 ]
 
 

@@ -11,6 +11,7 @@ use {arrow_ipc as _, crossbeam_utils as _, parquet as _, tokio_util as _, uuid a
 
 mod access;
 mod address;
+mod application_health;
 mod args;
 mod bench;
 mod cluster;

@@ -76,6 +76,10 @@ impl Tier {
         }
     }
 
+    pub fn is_read_only(&self) -> bool {
+        is_read_only(&self.local, &self.local.metadata.image())
+    }
+
     /// Whether this node is the controller, and cannot give a topic its archive.
     pub fn is_setup_failing(&self) -> bool {
         self.controller.error.lock().is_some()

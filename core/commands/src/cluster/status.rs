@@ -1,7 +1,9 @@
-//! `wellhead cluster status`: the nodes, the metadata quorum, replication and tiered storage.
+//! `wellhead cluster status`: the nodes, the metadata quorum, replication, tiered storage and
+//! applications.
 
 use super::finalize;
 use super::plan::Layout;
+use crate::application_health::ApplicationHealth;
 use crate::connect::Cluster;
 use crate::fail::{CommandResult, Failure};
 use crate::output::{Out, some_of};
@@ -31,7 +33,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         Err(_) => None,
     };
     let mut layout = Layout { metadata, ..Layout::default() };
-    let (mut levels, mut tier) = (None, None);
+    let (mut levels, mut tier, mut applications) = (None, None, None);
     if !lacks_quorum(&layout.metadata, quorum.as_ref().map(|(voters, _)| voters.as_slice())) {
         // The rest of the report holds without these, which need further ACLs.
         let timeout = cluster.timeout.min(CONTROLLER_TIMEOUT);
@@ -40,6 +42,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         let moves = admin.list_reassignments(timeout).unwrap_or_default();
         layout.moving = moves.into_iter().map(|m| (m.partition.clone(), m)).collect();
         tier = TierHealth::fetch(admin, &layout.metadata, timeout);
+        applications = Some(ApplicationHealth::fetch(admin, timeout));
     }
 
     let status = Status {
@@ -48,6 +51,7 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         counts: replica_counts(&layout, quorum.as_ref()),
         levels,
         tier: tier.as_ref(),
+        applications: applications.as_ref(),
     };
     if out.json { status.print_json(out) } else { status.print_text(out) }
 }
@@ -61,6 +65,7 @@ struct Status<'a> {
     /// The finalized and the newest supported level of `wellhead.version`.
     levels: Option<(i16, i16)>,
     tier: Option<&'a TierHealth>,
+    applications: Option<&'a ApplicationHealth>,
 }
 
 impl Status<'_> {
@@ -71,7 +76,7 @@ impl Status<'_> {
     }
 
     fn print_json(&self, out: &mut Out) -> CommandResult {
-        let &Self { layout, voters, ref counts, levels, tier } = self;
+        let &Self { layout, voters, ref counts, levels, tier, applications } = self;
         let (metadata, leaving) = (&layout.metadata, layout.decommissioning());
         let (safety, pending) = (ReplicationHealth::of(metadata), Pending::of(layout));
         let racks = layout.nodes();
@@ -103,6 +108,7 @@ impl Status<'_> {
             "wellhead_version": levels.map(|(level, _)| level),
             "wellhead_version_supported": levels.map(|(_, newest)| newest),
             "tiered_storage": tier.map(TierHealth::to_json),
+            "applications": applications.map(ApplicationHealth::to_json),
         }))?;
         out.flush()?;
 
@@ -112,7 +118,7 @@ impl Status<'_> {
     }
 
     fn print_text(&self, out: &mut Out) -> CommandResult {
-        let &Self { layout, voters, ref counts, levels, tier } = self;
+        let &Self { layout, voters, ref counts, levels, tier, applications } = self;
         let metadata = &layout.metadata;
         let nodes = metadata.brokers.len();
         let id = metadata.cluster_id.as_deref().unwrap_or("?");
@@ -156,6 +162,7 @@ impl Status<'_> {
             .chain(quorum_warning(metadata, voters))
             .chain(levels.map(|levels| finalize::describe(levels, counts.len())))
             .chain(tier.into_iter().flat_map(tier_lines))
+            .chain(applications.into_iter().flat_map(application_lines))
         {
             out.line(&line)?;
         }
@@ -211,6 +218,13 @@ fn tier_lines(health: &TierHealth) -> Vec<String> {
         health.point_age_ms().map(|ms| format!("The newest restore point is {} s old.", ms / 1000)),
     );
     lines
+}
+
+fn application_lines(health: &ApplicationHealth) -> Vec<String> {
+    if health.checked > 0 && health.findings.is_empty() {
+        return vec![format!("All {} queries, sinks and queues work.", health.checked)];
+    }
+    health.findings.iter().map(|f| format!("The {} {}. {}", f.subject, f.what, f.advice)).collect()
 }
 
 /// Counts of partitions whose replicas are not where they should be.

@@ -2,10 +2,10 @@
 
 use super::report::Findings;
 use crate::address::{host, is_loopback, is_wildcard, try_connect};
+use crate::application_health::{ApplicationHealth, Finding};
 use crate::connect::Cluster;
 use crate::fail::Failure;
 use crate::global::Global;
-use crate::topic::purposes;
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 use std::panic::resume_unwind;
@@ -13,7 +13,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 use wellhead::admin::{ConfigResource, ResourceType};
 use wellhead::{Admin, Code, Error, Metadata};
-use wellhead_base::props::purpose;
 
 /// The longest wait for one of several nodes.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -103,7 +102,8 @@ pub fn cluster(found: &mut Findings, global: &Global) {
     advertised(found, &cluster, &admin, &metadata);
     controller(found, &metadata);
     partitions(found, &metadata);
-    single_replicas(found, &cluster, &admin, &metadata);
+    single_replicas(found, &metadata);
+    applications(found, &cluster, &admin);
     super::tier::check(found, &admin, &metadata, cluster.timeout);
     durability(found, &cluster, &admin, responsive_broker(&metadata));
 }
@@ -248,29 +248,32 @@ fn partitions(found: &mut Findings, metadata: &Metadata) {
     }
 }
 
-/// Reports the tables, stores, queues and results of which a cluster has only one copy.
-fn single_replicas(found: &mut Findings, cluster: &Cluster, admin: &Admin, metadata: &Metadata) {
-    let single: Vec<_> = (metadata.topics.iter())
-        .filter(|topic| topic.partitions.iter().any(|p| p.replicas.len() == 1))
-        .map(|topic| ConfigResource { kind: ResourceType::Topic, name: topic.name.to_string() })
-        .collect();
-    if metadata.brokers.len() < 2 || single.is_empty() {
-        return;
-    }
-
-    // The check of durability reports a broker that does not describe configs.
-    let described = admin.describe_config(&single, purpose::PROPERTY, cluster.timeout);
-    let mut exposed = described.unwrap_or_default();
-    exposed.retain(|(_, entries)| entries.as_ref().is_ok_and(|e| !purposes(e).is_empty()));
-    if let Some((ConfigResource { name, .. }, _)) = exposed.first() {
-        let replicas = metadata.brokers.len().min(3);
+/// Reports the topics of which a cluster has only one copy.
+fn single_replicas(found: &mut Findings, metadata: &Metadata) {
+    let topics = metadata.topics.iter();
+    let single: Vec<_> =
+        topics.filter(|topic| topic.partitions.iter().any(|p| p.replicas.len() == 1)).collect();
+    if let Some(first) = single.first().filter(|_| metadata.brokers.len() > 1) {
+        let (name, replicas) = (&first.name, metadata.brokers.len().min(3));
         found.warning(
             "replication factor",
-            format!("{} topic(s) with a purpose have one replica, {name} first", exposed.len()),
+            format!("{} topic(s) have one replica, {name} first", single.len()),
             format!(
                 "One failed disk loses them: `wellhead topic alter {name} --replicas {replicas}`."
             ),
         );
+    }
+}
+
+fn applications(found: &mut Findings, cluster: &Cluster, admin: &Admin) {
+    const ABOUT: &str = "applications";
+    let ApplicationHealth { checked, findings } = ApplicationHealth::fetch(admin, cluster.timeout);
+    if checked > 0 && findings.is_empty() {
+        found.ok(ABOUT, format!("all {checked} queries, sinks and queues work"));
+    }
+    for Finding { is_failure, subject, what, advice } in findings {
+        let report = if is_failure { Findings::problem } else { Findings::warning };
+        report(found, ABOUT, format!("the {subject} {what}"), advice);
     }
 }
 

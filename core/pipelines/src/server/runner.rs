@@ -17,7 +17,7 @@ use super::job::JobThread;
 use super::node::{Node, spawn};
 use super::purposes::PurposeReconciler;
 use super::view::Views;
-use crate::catalog::{Catalog, ObjectId};
+use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
 use crate::protocol::{QueryState, Report, Status, Version, try_again};
 use crate::supervisor::Assignment;
 use std::collections::BTreeMap;
@@ -136,7 +136,26 @@ impl Runner {
         let metric = |name, help, counter, value: fn(&Status) -> f64| {
             optional(name, help, counter, &|status| Some(value(status)))
         };
+
+        // The catalog's leader reports for the queries that have no node.
+        let is_leader = self.node.leader() == Ok(self.node.host.node_id());
+        let unplaced = Status::default();
+        let alarm = |name, help, is_raised: fn(&Object, &Status) -> bool| {
+            let samples = catalog.jobs().filter_map(|(query, _)| {
+                let is_unplaced = is_leader && catalog.node_of(query.id).is_none();
+                let status = statuses.get(&query.id).or(is_unplaced.then_some(&unplaced))?;
+                Some((vec![("query", query.name.clone())], f64::from(is_raised(query, status))))
+            });
+            Metric { name, help, counter: false, samples: samples.collect() }
+        };
+
         vec![
+            alarm("query_failed", "1 while a stored query or sink has failed", has_failed),
+            alarm(
+                "query_stalled",
+                "1 while a stored query or sink starts, waits or is behind its input",
+                is_stalled,
+            ),
             optional("sink_written_records", "Records that a sink has committed", true, &|s| {
                 s.written.map(|records| records as f64)
             }),
@@ -230,4 +249,14 @@ impl Runner {
             }
         }
     }
+}
+
+fn has_failed(query: &Object, status: &Status) -> bool {
+    query.desired == DesiredState::Parked || status.state == QueryState::Failed
+}
+
+fn is_stalled(query: &Object, status: &Status) -> bool {
+    query.desired == DesiredState::Running
+        && !has_failed(query, status)
+        && (status.state != QueryState::Running || status.is_behind)
 }

@@ -113,6 +113,7 @@ pub fn query_details(session: &Session<'_>) -> Vec<Value> {
         }
         row["reads"] = json!(job.reads);
         row["writes"] = json!(job.writes);
+        row["is_behind"] = json!(session.status(object).is_behind);
         row["instances"] = json!(job.instances.wanted);
         match &job.work {
             Work::Query { .. } => row["group"] = json!(id.application()),

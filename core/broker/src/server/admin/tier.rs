@@ -50,6 +50,11 @@ pub(super) fn metrics(node: &Node) -> Vec<Metric> {
             tier.is_setup_failing().into(),
         ),
         gauge(
+            "tier_read_only",
+            "1 while this node uploads nothing, because its bucket is read-only",
+            tier.is_read_only().into(),
+        ),
+        gauge(
             "tier_cache_bytes",
             "Memory of downloaded records and indexes",
             tier.store.cached_bytes(),
