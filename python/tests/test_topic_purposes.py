@@ -105,9 +105,14 @@ def test_an_inherited_retention_no_longer_applies(tmp_path, caplog, use):
     purpose, declare = USES[use]
     with start(tmp_path) as node:
         create_topic(node.admin, "t")
+        if use == "store":
+            # An empty topic would get a store's own settings.
+            with wellhead.Producer({"bootstrap.servers": node.address}) as producer:
+                producer.produce("t", '{"n": 0}', "k")
         assert "retention" not in str(declare(node)) + caplog.text
         node.write_old("t")
         node.assert_keeps("t")
+        assert node.setting("t", "retention.ms") == "-1"
         described = node.describe("t")
         assert (described["purposes"], described["config"]) == ([purpose], {})
 
@@ -126,10 +131,77 @@ def test_an_explicit_retention_is_obeyed_and_reported(node, caplog, use):
     heard(lambda: log_start(node.admin, "t"), bool)
 
 
-def test_reads_streams_and_dry_runs_give_no_purpose(node):
+def test_reads_and_dry_runs_give_no_purpose(node):
     create_topic(node.admin, "t")
-    node.run("sql", "--server", "-e", f"EXPLAIN {TABLE}; CREATE STREAM t (n int); SELECT * FROM t")
+    node.write_old("t")
+    node.run("sql", "--server", "-e", f"EXPLAIN {TABLE}; SELECT _offset FROM t")
     assert node.describe("t")["purposes"] == []
+
+
+@pytest.mark.parametrize(
+    ("statement", "purpose"),
+    [
+        ("CREATE TABLE t (n integer)", "history"),
+        ("CREATE STREAM t (n integer)", "input"),
+        ("CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM t", "input"),
+    ],
+)
+def test_a_statement_lifts_the_seven_days_of_an_existing_topic(tmp_path, statement, purpose):
+    with start(tmp_path) as node, wellhead.connect(node.address) as db:
+        with wellhead.Producer({"bootstrap.servers": node.address}) as producer:
+            producer.produce("t", '{"n": 1}')
+        db.execute(statement)
+        assert node.describe("t")["purposes"] == [purpose]
+        assert node.setting("t", "retention.ms") == "-1"
+
+    with start(tmp_path, {"log.retention.hours": 168}) as node:
+        assert node.setting("t", "retention.ms") == ("604800000" if purpose == "input" else "-1")
+
+
+@pytest.mark.parametrize("limit", ["broker", "topic"])
+@pytest.mark.parametrize(
+    "reader",
+    [
+        "CREATE MATERIALIZED VIEW reader AS SELECT sum(n) FROM t",
+        "CREATE SINK reader FROM t WITH (connection = 'lake', commit_interval = '1 second')",
+    ],
+)
+def test_a_limit_of_time_waits_for_unread_input(tmp_path, limit, reader):
+    (tmp_path / "lake").mkdir()
+    config = {"wellhead.connection.lake.url": (tmp_path / "lake").as_uri()}
+    config |= {"log.retention.hours": 1} if limit == "broker" else {}
+    with start(tmp_path / "data", config) as node, wellhead.connect(node.address) as db:
+        create_topic(node.admin, "t", {"retention.ms": "3600000"} if limit == "topic" else {})
+        db.execute(f"CREATE STREAM t (n integer); {reader}; PAUSE reader")
+        node.write_old("t")
+        node.assert_keeps("t")
+
+    with start(tmp_path / "data", config) as node, wellhead.connect(node.address) as db:
+        node.assert_keeps("t")
+        db.execute("RESUME reader")
+        heard(lambda: log_start(node.admin, "t"), bool)
+        if "VIEW" in reader:
+            assert db.execute("SELECT * FROM reader").fetchall() == [(1,)]
+        else:
+            assert len(list((tmp_path / "lake").rglob("*.parquet"))) == 1
+
+
+def test_a_limit_of_size_waits_for_no_reader(node):
+    create_topic(node.admin, "t", {"retention.bytes": "0"})
+    with wellhead.connect(node.address) as db:
+        db.execute("""CREATE STREAM t (n integer);
+            CREATE MATERIALIZED VIEW reader AS SELECT sum(n) FROM t; PAUSE reader""")
+    node.write_old("t")
+    heard(lambda: log_start(node.admin, "t"), bool)
+
+
+def test_dead_letters_stay_unless_their_topic_has_a_retention(tmp_path):
+    with start(tmp_path, {"log.retention.hours": 1}) as node:
+        JobQueue("jobs", node.address).close()
+        node.write_old("dlq.jobs")
+        node.assert_keeps("dlq.jobs")
+        configure(node.admin, "topic", "dlq.jobs", {"retention.ms": "60000"})
+        heard(lambda: log_start(node.admin, "dlq.jobs"), bool)
 
 
 def test_a_stored_table_protects_its_recreated_topic(node):
@@ -201,6 +273,7 @@ def test_only_a_checkpoint_from_before_the_upgrade_shows_a_load(tmp_path):
 
 def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
     node.run("sql", "-e", "CREATE STREAM t (k string KEY, n int) WITH (partitions = 1)")
+    node.write_old("t")
     with EventStore("t", node.address, topic_config=STORE) as store:
         store.append("ann", [{"n": 1}], expected=ANY)
     heard(lambda: caplog.text, lambda text: "t keeps wellhead.key.index=false" in text)
@@ -212,18 +285,44 @@ def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
             store.append("ann", [{"n": 2}], expected=NEW)
 
 
+@pytest.mark.parametrize(("created", "wanted"), [(3, 3), (1, 3), (3, -1)])
+def test_a_migration_may_run_before_the_stores_first_start(node, created, wanted):
+    with wellhead.connect(node.address) as db:
+        db.execute(f"""CREATE STREAM t (k text KEY, n bigint) WITH (partitions = {created});
+            CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n FROM t GROUP BY 1""")
+        with EventStore("t", node.address, partitions=wanted) as store:
+            for key in "abcdef":
+                db.wait_for("totals", store.append(key, [{"n": 5}], expected=NEW))
+            with pytest.raises(wellhead.VersionConflict):
+                store.append("a", [{"n": 5}], expected=NEW)
+        assert db.execute("SELECT count(*), sum(n) FROM totals").fetchall() == [(6, 30)]
+    assert len(node.describe("t")["partitions"]) == 3
+
+
+def test_a_topic_with_records_in_several_partitions_stays_as_it_is(node):
+    node.run("topic", "create", "t", "-p", 3, "-c", "retention.ms=-1")
+    node.write_old("t")
+    with EventStore("t", node.address) as store:
+        with pytest.raises(KafkaException, match="KEY_INDEX_DISABLED"):
+            store.append("ann", [{"n": 1}], expected=NEW)
+    with pytest.raises(KafkaException, match="INVALID_CONFIG.*cannot change"):
+        configure(node.admin, "topic", "t", STORE)
+
+
 @pytest.mark.parametrize("script", [[COPY], [VALUES], [VALUES, "--server"]])
 def test_the_retention_of_output_counts_from_its_arrival(tmp_path, script):
-    with start(tmp_path) as node:
+    # A stored stream lifts the built-in seven days.
+    week = {"log.retention.hours": 168} if "--server" in script else {}
+    with start(tmp_path, week) as node:
         create_topic(node.admin, "t")
         node.run("sql", "-e", *script)
         node.assert_keeps("t")
-    with start(tmp_path) as node:
+    with start(tmp_path, week) as node:
         node.assert_keeps("t")
 
     [segment] = tmp_path.glob("t-0/*.log")
     os.utime(segment, (time.time() - 8 * 86400,) * 2)
-    with start(tmp_path) as node:
+    with start(tmp_path, week) as node:
         heard(lambda: log_start(node.admin, "t"), bool)
 
 
@@ -273,21 +372,24 @@ def test_a_load_names_the_limit_that_rejects_a_future_time(node):
         wellhead.load([{"at": int(time.time() + 7200) * 1000}], "t", node.address, time="at")
 
 
-def test_stores_and_queues_gain_replicas_and_doctor_names_the_rest(tmp_path):
+def test_topics_gain_replicas_and_doctor_names_the_rest(tmp_path):
     with start(tmp_path / "1") as node, ExitStack() as others:
         EventStore("store", node.address).close()
         JobQueue("jobs", node.address).close()
-        create_topic(node.admin, "t")
+        node.run("topic", "create", "plain")
+        node.run("topic", "create", "t", "--replication-factor", 1)
         token = node.run("cluster", "token", "--data", tmp_path / "1").split()[0]
         for name in "23":
             joined = wellhead.Broker(tmp_path / name, "127.0.0.1:0", join=node.address, token=token)
             others.enter_context(joined)
+        heard(lambda: len(node.admin.list_topics(timeout=30).brokers), (3).__eq__)
+        node.run("topic", "create", "later")
 
-        def copies():
-            topics = node.admin.list_topics(timeout=30).topics
-            return [len(topics[t].partitions[0].isrs) for t in ("store", "jobs", "dlq.jobs", "t")]
+        def durability(topic):
+            [partition] = node.admin.list_topics(topic, 30).topics[topic].partitions.values()
+            return len(partition.isrs), node.setting(topic, "min.insync.replicas")
 
-        heard(copies, [3, 3, 3, 1].__eq__)
-        heard(lambda: node.setting("store", "min.insync.replicas"), "2".__eq__)
-        node.run("sql", "-e", TABLE)
-        heard(lambda: node.run("doctor"), lambda text: "have one replica, t first" in text)
+        safe = ["store", "jobs", "dlq.jobs", "plain", "later"]
+        heard(lambda: set(map(durability, safe)), {(3, "2")}.__eq__)
+        assert durability("t") == (1, "1")
+        heard(lambda: node.run("doctor"), lambda text: "1 topic(s) have one replica, t" in text)

@@ -79,7 +79,8 @@ impl Cluster {
             cluster_id: "large".into(),
             node_id: 1,
             default_partitions: PARTITIONS_PER_TOPIC,
-            default_replication_factor: 3,
+            default_replication_factor: Some(3),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         });
         Self {

@@ -85,6 +85,9 @@ pub const UNAUTHENTICATED_REQUEST_BYTES_MAX: usize = 524_288;
 /// Records of the metadata log that one CreateTopics or CreatePartitions may make: a topic, each of
 /// its settings, each partition (Kafka: `QuorumController.MAX_RECORDS_PER_USER_OP`).
 pub const METADATA_RECORDS_PER_REQUEST_MAX: usize = 10_000;
+/// Replicas that automatic placement gives one broker, which protects its file descriptors and
+/// memory.
+pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 /// Length of an offset commit's metadata (`offset.metadata.max.bytes`), as Java counts it: in units
 /// of UTF-16.
 pub const OFFSET_METADATA_BYTES_MAX: usize = 4_096;

@@ -11,6 +11,7 @@ pub(crate) mod call;
 mod compat;
 mod configs;
 mod describe_groups;
+pub(crate) mod empty_topic;
 pub(crate) mod extension;
 mod features;
 mod group_configs;

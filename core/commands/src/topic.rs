@@ -104,7 +104,7 @@ fn create(
     Failure::each(failures)
 }
 
-/// Kafka's default of one replica is rarely what the user of a cluster wants.
+/// Apache Kafka's default of one replica is rarely what the user of a cluster wants.
 fn note_single_replica(cluster: &Cluster, admin: &Admin, name: &str) {
     let nodes = admin.describe_cluster(cluster.timeout).map_or(0, |c| c.brokers.len());
     let single = |topic: TopicMetadata| topic.partitions.iter().any(|p| p.replicas.len() == 1);

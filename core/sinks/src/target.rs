@@ -241,7 +241,6 @@ pub struct Environment {
     pub client: Vec<(String, String)>,
     /// The prefix of the sink's own topics and transactional ids.
     pub prefix: String,
-    pub replication_factor: i32,
     pub memory_bytes: usize,
     /// Whether a node of release 0.3 may take over the sink.
     pub has_older_nodes: bool,

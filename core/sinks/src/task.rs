@@ -63,6 +63,8 @@ pub struct Status {
     pub dead_letters: u64,
     /// The offsets and deferred rows that remain to be written. None until the target was read.
     pub lag: Option<u64>,
+    /// The next offset to write, by partition.
+    pub offsets: BTreeMap<i32, i64>,
     /// Signs that the declaration does not fit the records, and transactions that were awaited or
     /// split.
     pub input_warnings: Vec<String>,
@@ -149,6 +151,7 @@ impl Task {
             warning: committed.and_then(|c| c.deferral_cause.clone().or(c.warning.clone())),
             dead_letters: committed.map_or(0, |c| c.dead_letters.count() + c.rejected),
             lag: committed.map(|c| self.unwritten_offsets(c) + c.deferred),
+            offsets: committed.map_or_default(|c| c.offsets.clone()),
             input_warnings: (self.alignment.warnings(&self.policy.topic))
                 .chain(self.source.warnings())
                 .collect(),

@@ -68,7 +68,7 @@ fn a_dead_node_shows_in_metrics_and_blocks_restarts_until_it_is_back() {
     let mut cluster = Cluster::start(3, "");
     cluster.run("topic create three -p 3 --replication-factor 3 -c min.insync.replicas=2");
     cluster.run("topic create two -p 3 --replication-factor 2");
-    cluster.run("topic create one -p 3");
+    cluster.run("topic create one -p 3 --replication-factor 1");
     wait_until_all_can_restart(&cluster);
 
     cluster.node(3).kill();
@@ -110,7 +110,7 @@ fn a_dead_node_shows_in_metrics_and_blocks_restarts_until_it_is_back() {
 #[test]
 fn lag_is_complete_and_every_documented_series_exists() {
     let mut cluster = Cluster::start(3, "-c offsets.topic.num.partitions=1");
-    cluster.run("topic create t -p 3 -c wellhead.key.index=true");
+    cluster.run("topic create t -p 3 --replication-factor 1 -c wellhead.key.index=true");
     for partition in 0..3 {
         let line = format!("produce t -p {partition}");
         assert!(command(&cluster.servers(), &line, &"x\n".repeat(30)).ok);

@@ -33,7 +33,7 @@ fn a_replacement_node_restores_the_replication_factor() {
 
 #[test]
 fn drained_nodes_receive_nothing_and_can_stop_together() {
-    let mut cluster = Cluster::start(5, "");
+    let mut cluster = Cluster::start(5, "-c default.replication.factor=1");
     cluster.run("topic create t -p 5 --replication-factor 3");
     assert!(cluster.try_run("topic create single -p 5").stderr.contains("has one replica"));
     cluster.write("single", 0..50);
@@ -93,7 +93,7 @@ fn leave_explains_and_recovers_partitions_whose_last_leader_is_lost() {
     // Node 1 alone votes, so that the two replicas can stop in any order.
     let mut cluster = Cluster::empty();
     (0..3).for_each(|_| cluster.join("-c wellhead.voters=1"));
-    cluster.run("topic create single -p 3");
+    cluster.run("topic create single -p 3 --replication-factor 1");
     let admin = Admin::new([("bootstrap.servers", cluster.servers())]).unwrap();
     let topic = NewTopic {
         name: "t".into(),

@@ -18,7 +18,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         cluster_id: "c".into(),
         node_id: 1,
         default_partitions: 1,
-        default_replication_factor: 1,
+        default_replication_factor: Some(1),
+        is_min_isr_configured: true,
         groups: GroupDefaults::default(),
     });
     let mut good = true;
@@ -33,7 +34,8 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
-            default_replication_factor: 1,
+            default_replication_factor: Some(1),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         });
         for r in i.snapshot() {

@@ -17,7 +17,7 @@ pub enum Purpose {
     Table,
     /// An event store, which needs every record.
     Events,
-    /// Rows that were loaded from files or frames.
+    /// Rows that were loaded from files or frames, or those of a table without a key.
     History,
     /// Jobs or their dead letters. Retention stops at the first unfinished job.
     Queue,
@@ -25,11 +25,20 @@ pub enum Purpose {
     Output,
     /// A stored statement created the topic, so the cluster chooses its replication factor.
     Managed,
+    /// A declared stream, or the input of a stored query or sink. Only an operator limits its age.
+    Input,
 }
 
 impl Purpose {
-    pub const ALL: [Self; 6] =
-        [Self::Table, Self::Events, Self::History, Self::Queue, Self::Output, Self::Managed];
+    pub const ALL: [Self; 7] = [
+        Self::Table,
+        Self::Events,
+        Self::History,
+        Self::Queue,
+        Self::Output,
+        Self::Managed,
+        Self::Input,
+    ];
 
     /// The name in the metadata and on the wire.
     pub fn name(self) -> &'static str {
@@ -40,6 +49,7 @@ impl Purpose {
             Self::Queue => "queue",
             Self::Output => "output",
             Self::Managed => "managed",
+            Self::Input => "input",
         }
     }
 

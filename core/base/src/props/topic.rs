@@ -264,7 +264,9 @@ pub const TABLE: &[Property] = &[
     ),
     row(
         "wellhead.purpose",
-        Kind::ListOf(&["none", "table", "events", "history", "queue", "output", "managed"]),
+        Kind::ListOf(&[
+            "none", "table", "events", "history", "queue", "output", "managed", "input",
+        ]),
         "none",
         "What the topic is for, which decides its default retention and whether it gains \
          replicas. The broker learns it from the topic's use, unless it is set here.",

@@ -1,10 +1,6 @@
 //! The replication of internal topics, which grow as nodes join: a cluster that began as one node
 //! must not lose its groups or its schemas with that node.
-//!
-//! Once three replicas are in sync, the transaction and share state topics get
-//! `min.insync.replicas=2`, unless they have their own value or a higher default. That stays if the
-//! cluster shrinks. The internal topics of streams applications gain a replica when the second and
-//! the third node join.
+//! `controller::growth` raises their `min.insync.replicas`.
 
 use crate::config::Config;
 use wellhead_state::controller::reconcile::ReconcilePolicy;

@@ -492,7 +492,8 @@ mod tests {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
-            default_replication_factor: 1,
+            default_replication_factor: Some(1),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         })
     }

@@ -72,6 +72,12 @@ pub fn topic_synonyms(
     if out.last().is_none_or(|s| s.source != Source::Default) {
         out.push(Synonym::new(p.name, p.default, Source::Default));
     }
+
+    // Unlike the other purposes, this one yields to the operator's default.
+    if p.name == "retention.ms" && topic.is_some_and(|t| image.has_purpose(t, Purpose::Input)) {
+        out.retain(|s| s.source != Source::Default);
+        out.push(Synonym::new(p.name, "-1", Source::Default));
+    }
     out
 }
 
@@ -297,7 +303,8 @@ mod tests {
             cluster_id: "c".into(),
             node_id: config.node_id,
             default_partitions: 1,
-            default_replication_factor: 1,
+            default_replication_factor: Some(1),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         };
         let mut image =

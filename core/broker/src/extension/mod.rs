@@ -6,7 +6,7 @@ pub(crate) mod impersonation;
 pub mod postgres;
 
 pub use crate::authentication::gate::{Denial, Gate, ScramExchange};
-pub use crate::node::extension::{Caller, Identity, Metric};
+pub use crate::node::extension::{Caller, FirstUnread, Identity, Metric};
 pub use host::Host;
 pub use impersonation::ClientAccess;
 pub use wellhead_auth::acl::{CLUSTER, Kind, Operation};
@@ -37,6 +37,10 @@ pub trait Extension: Sized + Send + Sync + 'static {
     fn metrics(&self) -> Vec<Metric> {
         Vec::new()
     }
+    /// Lowers the offsets from which `retention.ms` deletes nothing. Called on the blocking pool.
+    fn unread(&self, _offsets: &mut FirstUnread) -> Result<()> {
+        Ok(())
+    }
 }
 
 impl Extension for () {
@@ -60,6 +64,9 @@ impl<E: Extension> Hooks for E {
     }
     fn metrics(&self) -> Vec<Metric> {
         Extension::metrics(self)
+    }
+    fn unread(&self, offsets: &mut FirstUnread) -> Result<()> {
+        Extension::unread(self, offsets)
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::security::authorizer::operator;
 use crate::security::sasl_state::address;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -23,7 +24,11 @@ pub(crate) trait Hooks: Send + Sync {
     fn metadata_changed(&self);
     fn stop(&self);
     fn metrics(&self) -> Vec<Metric>;
+    fn unread(&self, offsets: &mut FirstUnread) -> Result<()>;
 }
+
+/// The first offset that a stored query or sink has yet to read, by topic and partition.
+pub type FirstUnread = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// The sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]

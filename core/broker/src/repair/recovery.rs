@@ -230,7 +230,8 @@ impl StoppedMember {
             cluster_id: self.cluster_id.clone(),
             node_id: self.me.node_id,
             default_partitions: 1,
-            default_replication_factor: 1,
+            default_replication_factor: Some(1),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         };
         let read = |name: &str, tail: &[u8]| {

@@ -3,6 +3,7 @@
 
 pub(super) mod eraser;
 
+use super::unread_input::UnreadInput;
 use super::{earlier_loads, guessed_retention};
 use crate::authentication::owner;
 use crate::config::{dynamic_int, dynamic_millis, dynamic_text, log_config};
@@ -201,6 +202,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
     all.extend(node.partitions.all().into_iter().map(|(.., p)| p).filter(has_only_archive));
 
     let unfinished = queues.unfinished(&node.metadata.image());
+    let unread = UnreadInput::of(node, &all);
     let is_suspended = guessed_retention::is_suspended(node, &all, &unfinished);
     for partition in all {
         if node.stopping() {
@@ -212,6 +214,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
             needs_space: partition.full_replicas(node.clock.mono_ms()) > 0,
             bounds: unfinished.retention_bounds(node, &partition.log),
         };
+        scope.bounds.by_time = unread.first_offset(node, &partition.log).min(scope.bounds.by_time);
         if is_suspended && guessed_retention::governs(node, &partition.log) {
             scope.bounds.by_time = 0;
         }

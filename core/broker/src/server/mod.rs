@@ -16,3 +16,4 @@ mod maintenance;
 mod registry;
 mod replica_mover;
 pub mod shared;
+mod unread_input;

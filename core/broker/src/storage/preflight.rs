@@ -136,11 +136,13 @@ pub fn quorum_error(e: &std::io::Error) -> Error {
 }
 
 pub fn settings(config: &Config, dirs: &LogDirs) -> ImageSettings {
+    const FACTOR: &str = "default.replication.factor";
     ImageSettings {
         cluster_id: dirs.cluster_id().to_owned(),
         node_id: config.node_id,
         default_partitions: config.int("num.partitions") as i32,
-        default_replication_factor: config.int("default.replication.factor") as i16,
+        default_replication_factor: config.given(FACTOR).map(|_| config.int(FACTOR) as i16),
+        is_min_isr_configured: config.given("min.insync.replicas").is_some(),
         groups: config.group_defaults(),
     }
 }

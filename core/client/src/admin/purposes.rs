@@ -116,7 +116,7 @@ pub(crate) async fn differing_configs(
     Ok(differing.map(|(name, _)| format!("{name}={}", configs.value(name))).collect())
 }
 
-async fn describe(
+pub(super) async fn describe(
     call: &mut AdminCall,
     topic: &str,
     only: Option<Vec<&'static str>>,
@@ -217,7 +217,7 @@ fn retention_warning(
     let (loss, limits) = match purpose {
         Purpose::Table => ("the table's rows that have not changed recently", BOTH),
         Purpose::Events => ("the store's older events", BOTH),
-        Purpose::History => ("loaded rows, at once if they are already past that limit", BOTH),
+        Purpose::History => ("its rows, at once if they are already past that limit", BOTH),
         Purpose::Queue => ("unfinished jobs too", BOTH),
         Purpose::Output if failure.is_some() => ("results with older event times", &BOTH[..1]),
         _ => return None,

@@ -1,11 +1,10 @@
 //! Creates and adjusts the topics of a job queue.
 
 use super::group_configs::{Configs, is_denial, with_acl};
-use super::{Admin, AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType};
+use super::{Admin, AlterOp, ConfigChange, ConfigResource, NewTopic, ResourceType, topics};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 
-const REPLICAS_MAX: usize = 3;
 const OPT_IN: &str = "errors.deadletterqueue.group.enable";
 const MESSAGE_BYTES: &str = "max.message.bytes";
 /// Kafka's default, for a client that may not read the topic's value.
@@ -25,16 +24,15 @@ impl Admin {
         if self.partition_count(name, timeout)?.is_ok() {
             return Ok(false);
         }
-        // The default replication factor is 1, with which one failed node would stop the queue.
-        let brokers = self.describe_cluster(timeout)?.brokers.len();
         let topic = NewTopic {
             name: name.to_owned(),
             partitions,
-            replication: if brokers > 1 { brokers.min(REPLICAS_MAX) as i32 } else { -1 },
             configs: configs.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
             ..Default::default()
         };
-        match self.create_topics(&[topic], timeout, false)?.remove(0).1 {
+        let with_replicas = move |replication| NewTopic { replication, ..topic.clone() };
+        let create = |call| async move { topics::create_replicated(&call, &with_replicas).await };
+        match self.run("creating a topic", timeout, create) {
             Err(e) if e.code != Code::TOPIC_ALREADY_EXISTS => {
                 let reason = format!("cannot create topic {name}: {}", e.message());
                 Err(with_acl(Error::new(e.code, reason), "Create", name))

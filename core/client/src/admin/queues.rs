@@ -64,7 +64,7 @@ pub struct QueueDescription {
 
 impl Admin {
     /// Creates a job queue's missing topics and configures its share group. It is idempotent.
-    /// In a cluster, new topics get a replica on each of up to three live brokers.
+    /// In a cluster, new topics get a replica on each of up to three brokers.
     ///
     /// Unless the group has other values, it starts at the earliest record, reads only committed
     /// records, retries after a backoff of one second, honours [`DELIVER_AT_HEADER`], and copies

@@ -9,7 +9,9 @@ use crate::types::{
 };
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use wellhead_base::limits::{CLIENT_REQUEST_ELEMENTS_MAX, METADATA_RECORDS_PER_REQUEST_MAX};
+use wellhead_base::limits::{
+    CLIENT_REQUEST_ELEMENTS_MAX, METADATA_RECORDS_PER_REQUEST_MAX, REPLICAS_PER_BROKER_MAX,
+};
 use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
@@ -28,6 +30,9 @@ use wellhead_wire::messages::{
 
 /// DeleteTopics identifies topics by name or id from this version on.
 const DELETE_BY_STATE: i16 = 6;
+
+/// With these, a topic survives the loss of a broker, and stays writable.
+pub(crate) const SAFE_REPLICAS: i32 = 3;
 
 /// The assumed partition count, for sizing requests, of a topic that uses the broker's default.
 const PARTITIONS_GUESSED: usize = 100;
@@ -74,6 +79,10 @@ pub(crate) async fn create(
     topics: Arc<[NewTopic]>,
     validate_only: bool,
 ) -> Result<Outcomes<()>> {
+    for t in topics.iter().filter(|t| t.assignment.is_empty()) {
+        check_capacity(&mut call, &t.name, total(t).unwrap_or(0)).await?;
+    }
+
     let records =
         |i: usize| 1 + topics[i].configs.len() + total(&topics[i]).unwrap_or(PARTITIONS_GUESSED);
     let mut created = call
@@ -133,6 +142,38 @@ pub(crate) async fn create(
         .map(|t| t.name.clone())
         .zip(created.into_iter().map(|m| m.map(|_| ())))
         .collect())
+}
+
+/// Creates a topic with as many replicas as fit, up to three, whatever the cluster's default is.
+/// Metadata omits the brokers that are down, so the controller decides how many that is.
+pub(crate) async fn create_replicated(
+    call: &AdminCall,
+    with_replicas: &(dyn Fn(i32) -> NewTopic + Sync),
+) -> Result<()> {
+    let mut replicas = SAFE_REPLICAS;
+    loop {
+        match create(call.clone(), [with_replicas(replicas)].into(), false).await?.remove(0).1 {
+            Err(e) if e.code == Code::INVALID_REPLICATION_FACTOR && replicas > 1 => replicas -= 1,
+            result => return result,
+        }
+    }
+}
+
+/// Refuses a partition count that would fail only after several steps have filled the brokers.
+async fn check_capacity(call: &mut AdminCall, name: &str, partitions: usize) -> Result<()> {
+    if partitions <= REPLICAS_PER_BROKER_MAX {
+        return Ok(());
+    }
+    let metadata = call.retry(|call| async move { call.refresh_metadata(&[]).await }).await?;
+    let brokers = metadata.brokers.len();
+    if partitions <= brokers * REPLICAS_PER_BROKER_MAX {
+        return Ok(());
+    }
+    let reason = format!(
+        "the topic {name} cannot have {partitions} partitions, because each of the {brokers} \
+         broker(s) holds at most {REPLICAS_PER_BROKER_MAX}: ask for fewer, or add brokers"
+    );
+    Err(Error::new(Code::POLICY_VIOLATION, reason))
 }
 
 /// Adds partitions from `have` to `total` in steps that fit a request. `replicas` is empty or
@@ -325,6 +366,10 @@ async fn add_many(call: &mut AdminCall, (name, total, replicas): &MorePartitions
         // Let the broker report the error.
         return grow(call, name, total.saturating_sub(1), total, &[]).await.map_err(|(_, e)| e);
     }
+    if replicas.is_empty() {
+        check_capacity(call, name, total).await?;
+    }
+
     // `replicas` covers only the new partitions.
     let all: Vec<Vec<i32>> = if replicas.is_empty() {
         Vec::new()

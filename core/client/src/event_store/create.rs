@@ -1,16 +1,15 @@
 //! Creates a missing topic with the settings of a system of record, and checks an existing one.
 
-use super::routing::Call;
-use crate::admin::{NewTopic, purposes, topics};
+use super::routing::{Call, KeyIndex};
+use crate::admin::{NewTopic, empty_topic, purposes, topics};
 use crate::cluster::{RequestClass, Target};
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::event_store::APPEND_IF_API_KEY;
 
-const REPLICAS: i32 = 3;
-
-/// How to open an event store. The topic's settings apply only if it is created.
+/// How to open an event store. The topic's settings apply only if it is missing or has never had a
+/// record.
 #[derive(Clone, Debug)]
 pub struct StoreOptions {
     create: bool,
@@ -71,7 +70,7 @@ impl StoreOptions {
             ("retention.bytes", "-1"),
             ("unclean.leader.election.enable", "false"),
         ];
-        if replication >= REPLICAS {
+        if replication >= topics::SAFE_REPLICAS {
             defaults.push(("min.insync.replicas", "2"));
         }
         if indexed {
@@ -99,6 +98,10 @@ pub(super) async fn ensure_topic(mut call: Call, mut options: StoreOptions) -> R
         call.retry_after(error).await?;
     }
 
+    if options.create {
+        adopt_if_empty(&mut call, &options).await?;
+    }
+
     let topic = &call.router.topic;
     if !options.is_table
         && let Some(warning) =
@@ -112,13 +115,48 @@ pub(super) async fn ensure_topic(mut call: Call, mut options: StoreOptions) -> R
     Ok(())
 }
 
+/// A migration, a consumer or another tool may have created the topic before the store's first use.
+async fn adopt_if_empty(call: &mut Call, options: &StoreOptions) -> Result<()> {
+    let layout = call.layout().await?;
+    let wanted = options.new_topic(&call.router.topic, -1, true);
+    let is_wanted = |(name, value): &(String, String)| match name.as_str() {
+        "wellhead.key.index" => value.eq_ignore_ascii_case("true"),
+        "wellhead.key.partitioner" => value != "none",
+        _ => true,
+    };
+    if layout.index != KeyIndex::Disabled || !wanted.configs.iter().all(is_wanted) {
+        return Ok(());
+    }
+
+    let partitions = layout.topic.partitions.len() as i32;
+    match empty_topic::complete(call.deadline.clone(), wanted, partitions).await {
+        Ok(false) => {}
+        Ok(true) => {
+            while call.current_layout().await?.index == KeyIndex::Disabled {
+                call.retry_after(Error::code(Code::KEY_INDEX_DISABLED)).await?;
+            }
+        }
+        Err(error) => {
+            // Another instance of the service may have been first.
+            if call.current_layout().await?.index == KeyIndex::Disabled {
+                let topic = &call.router.topic;
+                tracing::warn!(
+                    "the topic {topic} will refuse conditional appends, because it cannot get the \
+                     settings of an event store: {error}"
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
 async fn warn_of_unapplied_configs(call: &Call, wanted: &[(String, String)]) {
     let topic = &call.router.topic;
     match purposes::differing_configs(call.deadline.clone(), topic, wanted).await {
         Ok(actual) if actual.is_empty() => {}
         Ok(actual) => tracing::warn!(
             "the topic {topic} keeps {}, because a store's topic settings apply only to a new \
-             topic. `wellhead topic alter` changes them",
+             or empty topic. `wellhead topic alter` changes them",
             actual.join(", ")
         ),
         Err(e) => tracing::debug!("cannot compare the settings of topic {topic}: {e}"),
@@ -128,25 +166,24 @@ async fn warn_of_unapplied_configs(call: &Call, wanted: &[(String, String)]) {
 async fn create(call: &Call, options: &StoreOptions) -> Result<()> {
     let connecting = call.router.cluster.connection(Target::Controller, RequestClass::Control);
     let indexed = call.deadline.bounded(connecting).await?.versions.supports(APPEND_IF_API_KEY);
-    // Metadata omits the brokers that are down, so the controller decides how many replicas fit.
-    let is_default = options.replication_factor == -1;
-    let mut replicas = if is_default { REPLICAS } else { options.replication_factor };
-    loop {
-        let topic = options.new_topic(&call.router.topic, replicas, indexed);
-        match topics::create(call.deadline.clone(), [topic].into(), false).await?.remove(0).1 {
-            Err(e) if e.code == Code::INVALID_REPLICATION_FACTOR && is_default && replicas > 1 => {
-                replicas -= 1;
-            }
-            Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => return Ok(()),
-            Ok(()) if !indexed => {
-                let topic = &call.router.topic;
-                tracing::warn!(
-                    "the broker has no key index, so the new topic {topic} will refuse conditional \
-                     appends, also after an upgrade"
-                );
-                return Ok(());
-            }
-            result => return result,
+    let new_topic = |replicas| options.new_topic(&call.router.topic, replicas, indexed);
+    let created = if options.replication_factor == -1 {
+        topics::create_replicated(&call.deadline, &new_topic).await
+    } else {
+        let topic = [new_topic(options.replication_factor)];
+        topics::create(call.deadline.clone(), topic.into(), false).await?.remove(0).1
+    };
+
+    match created {
+        Err(e) if e.code == Code::TOPIC_ALREADY_EXISTS => Ok(()),
+        Ok(()) if !indexed => {
+            let topic = &call.router.topic;
+            tracing::warn!(
+                "the broker has no key index, so the new topic {topic} will refuse conditional \
+                 appends, also after an upgrade"
+            );
+            Ok(())
         }
+        result => result,
     }
 }

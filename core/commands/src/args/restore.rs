@@ -56,7 +56,8 @@ pub struct Restore {
     /// Restore what had arrived by this time, such as 2026-01-31T12:00Z
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
-    /// Replicas of each partition [default: as before, but at most one on each node]
+    /// Replicas of each partition [default: as before, or this cluster's default if that is more,
+    /// but at most one on each node]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     pub replication_factor: Option<i16>,
     /// Set a topic property; may be repeated

@@ -42,7 +42,7 @@ pub fn missing_topic(
     Ok(Some(NewTopic {
         name: topic.to_owned(),
         partitions: partitions.ok_or_else(|| Error::new(Code::UNKNOWN_TOPIC_OR_PART, why))?,
-        replication: session.node.replication_factor(),
+        replication: -1,
         configs: default_topic_config(object.kind() == "table"),
         ..NewTopic::default()
     }))

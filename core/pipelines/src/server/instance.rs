@@ -295,7 +295,6 @@ fn config(
         ("transaction.timeout.ms", timeout_ms.to_string()),
         ("max.poll.interval.ms", POLL_INTERVAL_MAX_MS.to_string()),
         ("state.disk.max.bytes", disk_bytes.to_string()),
-        ("replication.factor", node.replication_factor().to_string()),
         ("heartbeat.interval.ms", heartbeat_ms.to_owned()),
         // A failover moves coordinators and leaders too, and each step of a start may meet one.
         ("retry.backoff.ms", "20".to_owned()),

@@ -13,7 +13,7 @@
 //! | `scale_out` | queries with several instances |
 //! | `sink` | compiling and starting sinks |
 //! | `resources`, `memory`, `overcommit`, `disk_account`, `volume` | the queries' memory and disks |
-//! | `purposes` | the purposes of the queries' topics |
+//! | `purposes`, `unread` | what retention spares of the queries' topics |
 //! | `pull`, `view`, `row_store` | pull queries |
 //! | `freshness` | warnings for the readers of stopped or lagging queries |
 //! | `projection` | waiting for a version of an event store |
@@ -53,6 +53,7 @@ mod shadowing;
 mod show;
 mod sink;
 mod statements;
+mod unread;
 mod view;
 pub mod volume;
 
@@ -75,7 +76,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use view::Views;
 use wellhead_base::{Code, Error, Result};
-use wellhead_broker::extension::{Caller, Extension, Host, Identity, Kind, Metric, Operation};
+use wellhead_broker::extension::{
+    Caller, Extension, FirstUnread, Host, Identity, Kind, Metric, Operation,
+};
 use wellhead_client::event_store::Derived;
 use wellhead_client::{Producer, ProducerRecord};
 use wellhead_session::stored::response;
@@ -122,6 +125,10 @@ impl Extension for QueryServer {
 
     fn metrics(&self) -> Vec<Metric> {
         self.runner.metrics()
+    }
+
+    fn unread(&self, offsets: &mut FirstUnread) -> Result<()> {
+        unread::lower(&self.node, offsets)
     }
 }
 

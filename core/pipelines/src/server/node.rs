@@ -100,12 +100,6 @@ impl Node {
         self.clock.mono_ms()
     }
 
-    /// Kafka's default of one replica would stop a query whenever any node is down.
-    pub fn replication_factor(&self) -> i32 {
-        let configured = self.host.property("default.replication.factor").parse().unwrap_or(1);
-        (self.host.live_nodes().len().min(3) as i32).max(configured)
-    }
-
     pub fn is_alone(&self) -> bool {
         !self.host.is_member()
     }

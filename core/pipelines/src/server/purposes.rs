@@ -4,6 +4,8 @@
 use super::node::{Node, REQUEST_TIMEOUT, spawn};
 use super::session::Session;
 use crate::catalog::{Catalog, Object};
+use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use wellhead_base::Result;
@@ -12,12 +14,41 @@ use wellhead_broker::extension::Identity;
 
 const CHECK_INTERVAL_MS: i64 = 1_000;
 
-/// Protects the existing topic of a table. Returns a line of warning if retention still applies,
-/// and one for each table that a new query or sink reads, whose topic has lost records.
-pub fn declare_table(session: &Session<'_>, object: &Object) -> Result<String> {
-    let warning = table_topic(object).map(|topic| protect(session, topic)).transpose()?.flatten();
-    let warnings = warning.into_iter().chain(expired_inputs(session, object)?);
-    Ok(warnings.fold(String::new(), |lines, warning| lines + "\nWarning: " + &warning))
+/// Protects the existing topics that an object declares or reads. Returns a line of warning if
+/// retention still applies to a table, and one for each table that a new query or sink reads, whose
+/// topic has lost records.
+pub fn protect_topics(session: &Session<'_>, object: &Object) -> Result<String> {
+    let mut warnings = Vec::new();
+    for (topic, purpose) in uses(object) {
+        let host = &session.node.host;
+        if purpose != Purpose::Input || host.can_add_purpose(session.caller, topic, purpose) {
+            warnings.extend(protect(session, topic, purpose)?);
+        }
+    }
+    warnings.extend(expired_inputs(session, object)?);
+    Ok(warnings.iter().fold(String::new(), |lines, warning| lines + "\nWarning: " + warning))
+}
+
+/// What the object uses each of its topics for.
+fn uses(object: &Object) -> impl Iterator<Item = (&str, Purpose)> {
+    let declared = object.topic().and_then(|topic| match object.kind() {
+        "table" => Some((topic, Purpose::Table)),
+        _ if object.is_computed() => None,
+        _ if is_keyless_table(object) => Some((topic, Purpose::History)),
+        _ => Some((topic, Purpose::Input)),
+    });
+    let read = object.job.iter().flat_map(|job| &job.reads);
+    declared.into_iter().chain(read.map(|topic| (topic.as_str(), Purpose::Input)))
+}
+
+/// The catalog stores a table without a key as a stream that is materialized.
+fn is_keyless_table(declaration: &Object) -> bool {
+    #[derive(Deserialize)]
+    struct Definition {
+        materialized: bool,
+    }
+    let definition = declaration.relation.as_ref().map_or("", |relation| &relation.definition);
+    serde_json::from_slice::<Definition>(definition.as_bytes()).is_ok_and(|d| d.materialized)
 }
 
 fn expired_inputs(session: &Session<'_>, object: &Object) -> Result<Vec<String>> {
@@ -32,15 +63,15 @@ fn expired_inputs(session: &Session<'_>, object: &Object) -> Result<Vec<String>>
 
 /// Whether retention applies to the existing topic of a table, even with its purpose.
 pub fn may_lose_rows(session: &Session<'_>, topic: &str) -> Result<bool> {
-    Ok(protect(session, topic)?.is_some())
+    Ok(protect(session, topic, Purpose::Table)?.is_some())
 }
 
-fn protect(session: &Session<'_>, topic: &str) -> Result<Option<String>> {
+fn protect(session: &Session<'_>, topic: &str, purpose: Purpose) -> Result<Option<String>> {
     if session.is_dry_run || !session.node.host.has_topic(topic) {
         return Ok(None);
     }
     let client = session.node.admin(session.caller)?;
-    Ok(client.admin.declare_purpose(topic, Purpose::Table, REQUEST_TIMEOUT))
+    Ok(client.admin.declare_purpose(topic, purpose, REQUEST_TIMEOUT))
 }
 
 /// Covers the topics that are created after their statement, and the catalogs of earlier releases.
@@ -72,21 +103,21 @@ impl PurposeReconciler {
     }
 }
 
-fn missing_purposes(node: &Node, catalog: &Catalog) -> Vec<(String, Purpose)> {
-    let (mut missing, cluster) = (Vec::new(), Identity::node());
+fn missing_purposes(node: &Node, catalog: &Catalog) -> BTreeSet<(String, Purpose)> {
+    let (mut missing, cluster) = (BTreeSet::new(), Identity::node());
     for object in catalog.live() {
         let created = object.created_topics.iter().map(|t| (&**t, Purpose::Managed, &cluster));
-        let table = table_topic(object).map(|topic| (topic, Purpose::Table, &object.owner));
-        for (topic, purpose, declarer) in created.chain(table) {
+        let used = uses(object).map(|(topic, purpose)| (topic, purpose, &object.owner));
+        for (topic, purpose, declarer) in created.chain(used) {
             if node.host.can_add_purpose(declarer, topic, purpose) {
-                missing.push((topic.to_owned(), purpose));
+                missing.insert((topic.to_owned(), purpose));
             }
         }
     }
     missing
 }
 
-fn declare(node: &Node, purposes: Vec<(String, Purpose)>) -> Result<()> {
+fn declare(node: &Node, purposes: BTreeSet<(String, Purpose)>) -> Result<()> {
     let client = node.admin(&Identity::node())?;
     for (topic, purpose) in purposes {
         // The statement has reported the retention, and the next check repeats what has failed.

@@ -86,7 +86,6 @@ pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Res
         source_version: writers.filter_map(|writer| writer.edit.refill).max(),
         client,
         prefix: object.id.application(),
-        replication_factor: node.replication_factor(),
         memory_bytes: usize::try_from(job.memory_bytes).unwrap_or(usize::MAX),
         has_older_nodes: !node.host.standard_sql_enabled()?,
     };
@@ -146,6 +145,7 @@ pub fn stores_rows(node: &Node, object: &Object) -> bool {
 /// A sink's counts are those of its checkpoint, and are known once it has read that.
 pub fn report(sink: &wellhead_sinks::Status, status: &mut Status) {
     status.warnings = super::dead_letters::summary(&sink.input_warnings);
+    status.offsets = sink.offsets.iter().map(|(partition, offset)| (*partition, *offset)).collect();
     if sink.lag.is_some() {
         status.dead_letters = Some(sink.dead_letters);
         (status.dropped, status.written, status.lag) = (sink.dropped, Some(sink.written), sink.lag);

@@ -4,7 +4,7 @@ use super::checks::{await_drops, check_job, diamond_warning, missing_topic, part
 use super::compile::{self, Compiled};
 use super::drops::{self, removal};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
-use super::purposes::declare_table;
+use super::purposes::protect_topics;
 use super::session::Session;
 use super::{dead_letters, renames, replace, show};
 use crate::catalog::{DesiredState, Object};
@@ -202,7 +202,7 @@ impl<'a> Execution<'a> {
             } else {
                 ("is unchanged", Effect::Unchanged)
             };
-            let warning = warning + &declare_table(session, &object)?;
+            let warning = warning + &protect_topics(session, &object)?;
             return Ok(Executed::message(format!("{name} {state}{warning}")).with_effect(effect));
         }
 
@@ -242,7 +242,7 @@ impl<'a> Execution<'a> {
             None if replaces_inferred_schema => self.plan_edit(None, &object)?,
             None => (vec![object], format!("Created {} {name}", noun(self.parsed).unwrap_or(kind))),
         };
-        let warning = warning + &declare_table(session, &objects[0])?;
+        let warning = warning + &protect_topics(session, &objects[0])?;
 
         let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {

@@ -301,6 +301,9 @@ pub struct Status {
     /// The records that a sink has committed, and the offsets that remain.
     pub written: Option<u64>,
     pub lag: Option<u64>,
+    /// The partitions of a sink's topic, each with the next offset to write.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub offsets: Vec<(i32, i64)>,
 }
 
 impl Status {

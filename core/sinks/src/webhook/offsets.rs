@@ -45,7 +45,7 @@ impl OffsetsTopic {
         let topic = NewTopic {
             name: self.topic.clone(),
             partitions: 1,
-            replication: self.environment.replication_factor,
+            replication: -1,
             configs: with_properties(&[], &configs),
             ..NewTopic::default()
         };

@@ -91,10 +91,15 @@ impl Controller {
             let sets_factor = !same_factor && moves[i].replicas.is_some();
             let outdated = image.remembered_factor(topic.id, at).filter(|_| sets_factor);
             let forget = outdated.map(|_| Record::replication_factor(topic.id, at, None));
+            // A node that joins later must not undo the choice.
+            let chosen = moves[i].replicas.as_ref().map(Vec::len);
+            let chosen = chosen.filter(|factor| outdated.is_some() || *factor != p.target().len());
+            let mark = chosen.and_then(|factor| image.new_mark(factor, true));
             Ok(image
                 .partition_change(topic.id, at, p, &image.rules(topic), next)
                 .into_iter()
-                .chain(forget))
+                .chain(forget)
+                .chain(mark.map(|mark| Record::factor_mark(topic.id, Some(mark)))))
         })
     }
 }

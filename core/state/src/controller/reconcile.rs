@@ -73,7 +73,8 @@ impl Controller {
             find(image, *topic, *index).is_ok_and(|(_, p)| p.replicas.first() != Some(&p.leader))
         });
         if self.reconciler.converged_at != Some(at.offset) {
-            let mut records = growth::raise_min_isr(image);
+            let settled = growth::settle(image, policy.is_internal);
+            let mut records: Vec<_> = settled.take(RECORDS_PER_STEP_MAX).flatten().collect();
             if records.is_empty() {
                 records = reassignments(image, policy, &leaving);
             }
@@ -160,7 +161,7 @@ fn reassignments(image: &MetadataImage, policy: &ReconcilePolicy, leaving: &[i32
         let minimum = if internal {
             own_factor.unwrap_or(policy.internal_factor)
         } else {
-            growth::managed_factor(image, topic)
+            growth::minimum_factor(image, topic)
         };
 
         let factors = image.remembered_factors(topic);

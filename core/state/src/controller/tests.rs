@@ -26,11 +26,15 @@ struct Cluster {
 
 impl Cluster {
     fn empty() -> Self {
+        Self::with_defaults(Some(1), true)
+    }
+    fn with_defaults(default_replication_factor: Option<i16>, is_min_isr_configured: bool) -> Self {
         let settings = ImageSettings {
             cluster_id: "c".into(),
             node_id: 1,
             default_partitions: 1,
-            default_replication_factor: 1,
+            default_replication_factor,
+            is_min_isr_configured,
             groups: GroupDefaults::default(),
         };
         let image = MetadataImage::new(settings);

@@ -23,7 +23,8 @@ impl Default for ImageSnapshot {
                 cluster_id: String::new(),
                 node_id: 1,
                 default_partitions: 1,
-                default_replication_factor: 1,
+                default_replication_factor: Some(1),
+                is_min_isr_configured: true,
                 groups: GroupDefaults::default(),
             }))
         });

@@ -1,15 +1,13 @@
 //! Replica assignment for new partitions, and validation of manual assignments. `crate::placement`
 //! chooses among the candidate brokers.
 
-use super::{Broker, MetadataImage, Partition, api_error};
+use super::{Broker, MetadataImage, Partition, api_error, is_internal};
 use crate::placement::Placer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
+use wellhead_base::limits::REPLICAS_PER_BROKER_MAX;
 use wellhead_base::{Code, Error};
-
-/// The per-broker limit for automatic placement, which protects file descriptors and memory.
-pub const REPLICAS_PER_BROKER_MAX: usize = 20_000;
 
 /// The number of replicas on each broker, so that creating a topic does not scan all partitions.
 #[derive(Debug, Clone, Default)]
@@ -29,9 +27,14 @@ impl MetadataImage {
         self.replica_counts.0.get(&broker).copied().unwrap_or(0)
     }
 
+    /// The nodes that may get new replicas. Unlike in Kafka, that includes cleanly stopped ones, so
+    /// topics can be created during a rolling restart.
+    pub(super) fn placeable_nodes(&self) -> Vec<&Broker> {
+        self.nodes().filter(|b| (!b.stopping || b.fenced) && !self.decommissioning(b.id)).collect()
+    }
+
     /// Assigns `count` new partitions of a topic that has `existing` ones. Fenced brokers are used
-    /// only if necessary. Unlike in Kafka, that includes cleanly stopped ones, so topics can be
-    /// created during a rolling restart.
+    /// only if necessary.
     pub(super) fn assign_replicas(
         &self,
         factor: i16,
@@ -39,9 +42,7 @@ impl MetadataImage {
         existing: &[Partition],
         rng: &mut Rng,
     ) -> Result<Vec<Arc<[i32]>>, Error> {
-        let leaving = self.decommissioning_nodes();
-        let stays = |b: &&Broker| (!b.stopping || b.fenced) && !leaving.contains(&b.id);
-        let staying: Vec<&Broker> = self.nodes().filter(stays).collect();
+        let (staying, leaving) = (self.placeable_nodes(), self.decommissioning_nodes());
         let active = staying.iter().filter(|b| !b.fenced).count();
         let factor = usize::try_from(factor).unwrap_or(0).max(1);
 
@@ -75,14 +76,16 @@ impl MetadataImage {
             all.add_partition(&replicas);
             all.resize(&replicas, factor, &[])
         };
-        let assigned: Vec<Vec<i32>> = (0..count).map(place).collect();
-        self.check_bound(&assigned)?;
-        Ok(assigned.into_iter().map(Arc::from).collect())
+        Ok((0..count).map(place).map(Arc::from).collect())
     }
 
-    fn check_bound(&self, assigned: &[Vec<i32>]) -> Result<(), Error> {
+    /// Bounds automatic placement. Groups and transactions must work on a full broker too.
+    pub(super) fn check_bound(&self, topic: &str, assigned: &[Arc<[i32]>]) -> Result<(), Error> {
+        if is_internal(topic) {
+            return Ok(());
+        }
         let mut held: BTreeMap<i32, usize> = BTreeMap::new();
-        for b in assigned.iter().flatten() {
+        for b in assigned.iter().flat_map(|replicas| replicas.iter()) {
             *held.entry(*b).or_insert_with(|| self.replica_count(*b)) += 1;
         }
         match held.into_iter().find(|(_, n)| *n > REPLICAS_PER_BROKER_MAX) {

@@ -2,6 +2,7 @@
 //! IncrementalAlterConfigs changes some.
 
 use super::catalog::check_config_change;
+use super::key_index::{PARTITION_COUNT, PARTITIONER};
 use super::names::name_error;
 use super::{DataLoss, Decision, MetadataImage, Record, api_error};
 use std::collections::{BTreeMap, BTreeSet};
@@ -271,6 +272,15 @@ impl MetadataImage {
                         // Deleting an unknown config succeeds.
                         AlterOp::Delete => {
                             next.remove(&change.name);
+                            continue;
+                        }
+                        // `alter_key_configs` checks it.
+                        AlterOp::Set
+                            if change.name == PARTITION_COUNT
+                                && matches!(resource, Resource::Topic(_))
+                                && configs.iter().any(|other| other.name == PARTITIONER) =>
+                        {
+                            next.insert(change.name.clone(), given.to_owned());
                             continue;
                         }
                         AlterOp::Set => given.to_owned(),

@@ -3,10 +3,9 @@
 //!
 //! Each node declares the values of its properties when it registers. The controller records the
 //! safest of them, so that editing the nodes' files one at a time never gives two answers.
-use super::{Broker, FeatureRange, MetadataImage, Record, ReplicationRules};
+use super::{Broker, FeatureRange, MIN_ISR, MetadataImage, Record, ReplicationRules};
 use crate::bugs::{self, Bug};
 
-const MIN_ISR: &str = "min.insync.replicas";
 const DURABILITY: &str = "wellhead.durability";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 /// The settings behind [`ReplicationRules`]. Topics and brokers use the same names.

@@ -7,7 +7,8 @@ fn broker_with(properties: &[(&'static str, &str)]) -> MetadataImage {
         cluster_id: "c".into(),
         node_id: 1,
         default_partitions: 1,
-        default_replication_factor: 1,
+        default_replication_factor: Some(1),
+        is_min_isr_configured: true,
         groups: GroupDefaults::new(properties.iter().copied()),
     })
 }

@@ -6,16 +6,19 @@
 //! hidden config `wellhead.key.partitions`. If the count has changed, the topic loses its
 //! partitioner: reads ask all partitions, and conditions are refused. Keys that a producer
 //! misplaced meanwhile are not detected.
+//!
+//! An empty topic may still get a partitioner. Only its leaders know that it is empty, so a client
+//! asks them, and vouches for that by setting the hidden config to the count that it has checked.
 
 use super::{MetadataImage, Topic, api_error};
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error};
 
 const INDEX: &str = "wellhead.key.index";
-const PARTITIONER: &str = "wellhead.key.partitioner";
-/// The partition count at creation, which clients can neither see nor set. Apache Kafka and release
-/// 0.3 ignore the partitioner, and may add partitions.
-const PARTITION_COUNT: &str = "wellhead.key.partitions";
+pub(super) const PARTITIONER: &str = "wellhead.key.partitioner";
+/// The partition count when the topic got its partitioner, which DescribeConfigs omits. Apache
+/// Kafka and release 0.3 ignore the partitioner, and may add partitions.
+pub(super) const PARTITION_COUNT: &str = "wellhead.key.partitions";
 
 type Configs = BTreeMap<String, String>;
 
@@ -49,16 +52,18 @@ impl MetadataImage {
 
     /// Validates and completes the configs that are to replace those of `topic`.
     pub(super) fn alter_key_configs(&self, topic: &Topic, next: &mut Configs) -> Result<(), Error> {
-        let current = partitioner(&topic.configs);
+        let (current, partitions) = (partitioner(&topic.configs), topic.partitions.len());
+        let is_empty = next.remove(PARTITION_COUNT) == Some(partitions.to_string())
+            && !topic.configs.contains_key(PARTITION_COUNT);
         if partitioner(next) != current {
             // Every hash puts every key into a sole partition.
-            if current.is_none() && topic.partitions.len() == 1 {
-                return self.create_key_configs(next, 1);
+            if current.is_none() && (partitions == 1 || is_empty) {
+                return self.create_key_configs(next, partitions);
             }
             return Err(invalid_config(&format!(
                 "{PARTITIONER} of the topic {} is {} and cannot change, because it would not match \
                  the partitions of existing records: create a topic with that setting, and copy \
-                 any records to it",
+                 any records to it. An empty topic gets it when an event store opens it",
                 topic.name,
                 current.unwrap_or("none")
             )));

@@ -20,6 +20,7 @@ mod controller_state;
 mod defaults;
 mod desired;
 mod election;
+mod factors;
 mod features;
 mod group_configs;
 mod group_protocols;
@@ -60,6 +61,7 @@ pub use compat::WELLHEAD_VERSION;
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
 pub use election::{DataLoss, Election, PartitionRole, PartitionTarget, ReplicationRules};
+pub use factors::{FactorMark, MIN_ISR, SAFE_MIN_ISR, SAFE_REPLICAS};
 pub use features::{Feature, FeatureUpdate, UpgradeType, levels, levels_under_kafka};
 pub use group_configs::{DEAD_LETTER_OPT_IN, GroupDefaults};
 pub use group_protocols::GroupProtocol;
@@ -344,8 +346,10 @@ pub struct ImageSettings {
     pub node_id: i32,
     /// `num.partitions`: for a topic created with -1 partitions.
     pub default_partitions: i32,
-    /// `default.replication.factor`: for a topic created with replication factor -1.
-    pub default_replication_factor: i16,
+    /// `default.replication.factor`, if it is set: for a topic created with replication factor -1.
+    pub default_replication_factor: Option<i16>,
+    /// Whether the node's properties have `min.insync.replicas`.
+    pub is_min_isr_configured: bool,
     pub groups: GroupDefaults,
 }
 

@@ -46,6 +46,14 @@ impl MetadataImage {
             return (!names.is_empty()).then(|| names.join(","));
         }
 
+        // Nothing finishes a dead letter, so the retention of queues would not wait for it.
+        if property.starts_with("retention.")
+            && takes_dead_letters(&topic.configs)
+            && self.has_purpose(topic, Purpose::Queue)
+        {
+            return Some("-1".to_owned());
+        }
+
         let mut defaults = all.filter_map(|purpose| Some((purpose, purpose.default_of(property)?)));
         let (_, value) = defaults.find(|(purpose, _)| self.has_purpose(topic, *purpose))?;
         Some(value.to_owned())
@@ -103,7 +111,7 @@ impl MetadataImage {
         let is_implied = match purpose {
             Purpose::Events => partitioner(configs).is_some(),
             Purpose::Queue => {
-                configs.get(DEAD_LETTER_OPT_IN).is_some_and(|value| value == "true")
+                takes_dead_letters(configs)
                     || self.queues().any(|group| self.is_queue_topic(group, topic.id))
             }
             Purpose::Managed => topic.name.starts_with(STORED_QUERY_PREFIX),
@@ -111,6 +119,10 @@ impl MetadataImage {
         };
         is_implied || self.declared_purposes(topic.id).is_some_and(|list| purpose.is_in(list))
     }
+}
+
+fn takes_dead_letters(configs: &Configs) -> bool {
+    configs.get(DEAD_LETTER_OPT_IN).is_some_and(|value| value == "true")
 }
 
 fn key(topic: TopicId) -> String {

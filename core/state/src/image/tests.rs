@@ -9,7 +9,8 @@ pub(super) fn settings() -> ImageSettings {
         cluster_id: "c".into(),
         node_id: 1,
         default_partitions: 3,
-        default_replication_factor: 1,
+        default_replication_factor: Some(1),
+        is_min_isr_configured: true,
         groups: GroupDefaults::default(),
     }
 }

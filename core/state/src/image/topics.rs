@@ -4,7 +4,10 @@ use super::catalog::{CATALOG_TOPIC, CATALOG_TOPIC_ID, check_not_catalog};
 use super::configs::check_topic_configs;
 use super::key_index::check_can_add_partitions;
 use super::names::{FoldedNames, JOURNAL, has_collision_chars, name_error, unify};
-use super::{Decision, METADATA_TOPIC, MetadataImage, Partition, Record, Resource, api_error};
+use super::{
+    Decision, METADATA_TOPIC, MIN_ISR, MetadataImage, Partition, Record, Resource, SAFE_MIN_ISR,
+    SAFE_REPLICAS, api_error, is_internal,
+};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -215,11 +218,17 @@ impl MetadataImage {
             taken.insert(unify(name), name.to_owned());
         }
 
+        let factor = placement[0].len();
+        let is_explicit = new.replication_factor != -1 || !new.assignments.is_empty();
+        if !is_explicit && factor >= SAFE_REPLICAS && self.lacks_min_isr(&configs) {
+            configs.insert(MIN_ISR.to_owned(), SAFE_MIN_ISR.to_owned());
+        }
+
         let id = if name == CATALOG_TOPIC { CATALOG_TOPIC_ID } else { self.new_topic_id(rng) };
         let created = TopicCreated {
             id,
             num_partitions: placement.len() as i32,
-            replication_factor: placement[0].len() as i16,
+            replication_factor: factor as i16,
             configs: configs.clone(),
         };
         let mut records = Vec::with_capacity(1 + configs.len() + placement.len());
@@ -234,6 +243,8 @@ impl MetadataImage {
             partition: i as i32,
             state: self.new_partition(replicas),
         }));
+        let mark = self.new_mark(factor, is_explicit).filter(|_| !is_internal(name));
+        records.extend(mark.map(|mark| Record::factor_mark(id, Some(mark))));
         Ok((created, records))
     }
 
@@ -319,7 +330,7 @@ impl MetadataImage {
         }
 
         let factor = if new.replication_factor == -1 {
-            self.settings.default_replication_factor
+            self.default_factor()
         } else {
             new.replication_factor
         };
@@ -328,21 +339,23 @@ impl MetadataImage {
         } else {
             new.num_partitions
         };
-        self.place(factor, count.max(1) as usize, &[], rng)
+        self.place(&new.name, factor, count.max(1) as usize, &[], rng)
     }
 
     /// Where `count` more partitions go: on one node, there.
     fn place(
         &self,
+        topic: &str,
         factor: i16,
         count: usize,
         existing: &[Partition],
         rng: &mut Rng,
     ) -> Result<Vec<Arc<[i32]>>, Error> {
-        if !self.is_standalone() {
-            return self.assign_replicas(factor, count, existing, rng);
-        }
-        if factor != 1 {
+        let placement = if !self.is_standalone() {
+            self.assign_replicas(factor, count, existing, rng)?
+        } else if factor == 1 {
+            vec![[self.settings.node_id].into(); count]
+        } else {
             return Err(api_error(
                 Code::INVALID_REPLICATION_FACTOR,
                 format!(
@@ -350,8 +363,9 @@ impl MetadataImage {
                      factor of {factor} cannot be reached because only 1 broker(s) are registered."
                 ),
             ));
-        }
-        Ok(vec![[self.settings.node_id].into(); count])
+        };
+        self.check_bound(topic, &placement)?;
+        Ok(placement)
     }
 
     pub(super) fn check_assignment(
@@ -521,7 +535,7 @@ impl MetadataImage {
                 let mut rng = Rng::seeded(
                     topic.id.0.iter().fold(have as u64, |n, b| n.rotate_left(8) ^ u64::from(*b)),
                 );
-                self.place(factor as i16, more as usize, &topic.partitions, &mut rng)?
+                self.place(&grow.name, factor as i16, more as usize, &topic.partitions, &mut rng)?
             }
             Some(assignments) => {
                 if assignments.len() != more as usize {

@@ -109,7 +109,8 @@ impl Node {
             cluster_id: "c".into(),
             node_id: id,
             default_partitions: 1,
-            default_replication_factor: 3,
+            default_replication_factor: Some(3),
+            is_min_isr_configured: true,
             groups: GroupDefaults::default(),
         };
         Self {

@@ -14,7 +14,8 @@ pub const ROWS: &[Property] = &[
         "default.replication.factor",
         Kind::Int(1, 32_767),
         "1",
-        "The default replication factor of new topics.",
+        "The replication factor of new topics. Unless it is set, they have a replica on each of up \
+         to three nodes, and gain those of nodes that join later.",
     ),
     row("delete.topic.enable", Kind::Bool, "true", "Whether topics may be deleted."),
     row("num.partitions", Kind::Int(1, INT_MAX), "1", "The default partition count of new topics."),
@@ -279,7 +280,8 @@ pub const ROWS: &[Property] = &[
         "min.insync.replicas",
         Kind::Int(1, INT_MAX),
         "1",
-        "The default for the topic property min.insync.replicas.",
+        "The default for the topic property min.insync.replicas. Unless it is set, a topic with \
+         the default replication factor gets 2 once it has three replicas.",
     )
     .dynamic(),
     row(

@@ -18,7 +18,6 @@ use wellhead_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
 
-const REPLICAS: usize = 3;
 /// Well below the 10 seconds after which OTLP exporters give up.
 const SCHEMA_TIMEOUT: Duration = Duration::from_secs(5);
 const ALTER_CONFIGS_VERSION: i16 = 1;
@@ -55,7 +54,7 @@ pub(super) async fn create(node: &Node, name: &str) -> IngestResult<Arc<Topic>> 
     let topic = NewTopic {
         name: name.to_owned(),
         num_partitions: -1,
-        replication_factor: replication_factor(node),
+        replication_factor: -1,
         assignments: Vec::new(),
         configs: Vec::new(),
     };
@@ -64,18 +63,6 @@ pub(super) async fn create(node: &Node, name: &str) -> IngestResult<Arc<Topic>> 
         Some(error) => error.into(),
         None => IngestError::unavailable("the topic was deleted just now; retry"),
     })
-}
-
-/// Kafka's default of one replica would stop ingest whenever that node is down.
-fn replication_factor(node: &Node) -> i16 {
-    let image = node.metadata.image();
-    if image.is_standalone() || node.config.given("default.replication.factor").is_some() {
-        return -1;
-    }
-    // A node that is down gets a replica too.
-    let eligible =
-        image.nodes().filter(|n| (!n.stopping || n.fenced) && !image.decommissioning(n.id));
-    eligible.count().clamp(1, REPLICAS) as i16
 }
 
 /// Stores the signal's schema, unless its topic has one. A failure does not stop ingest, because a

@@ -147,7 +147,7 @@ fn restorable(image: &MetadataImage) -> Vec<Record> {
             MetadataImage::CONTROLLER_STATE => {
                 name.starts_with("tier/topic/")
                     || name == RESTORED_FROM
-                    || matches!(name.split('/').nth(2), Some("schema" | "purpose"))
+                    || matches!(name.split('/').nth(2), Some("schema" | "purpose" | "factor"))
             }
             _ => false,
         },
@@ -226,7 +226,8 @@ mod tests {
                 cluster_id: "c".to_owned(),
                 node_id: 4,
                 default_partitions: 1,
-                default_replication_factor: 1,
+                default_replication_factor: Some(1),
+                is_min_isr_configured: true,
                 groups: GroupDefaults::default(),
             };
             MetadataImage::restore(settings, &records).unwrap()

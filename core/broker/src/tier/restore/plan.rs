@@ -18,7 +18,8 @@ use wellhead_base::env::Rng;
 use wellhead_base::limits::QUORUM_BATCH_BYTES_MAX;
 use wellhead_base::{Code, Error, Result, TopicId, fnv};
 use wellhead_state::image::{
-    CreateTopics, MetadataImage, NewTopic, Record, Resource, RestoredLog, Topic, TopicArchive,
+    CreateTopics, FactorMark, MetadataImage, NewTopic, Record, Resource, RestoredLog, Topic,
+    TopicArchive, is_internal,
 };
 use wellhead_tier::restore::Extent;
 
@@ -28,8 +29,6 @@ const EPOCH_SKIP: i32 = 10_000;
 /// The skip grows with the archive's age in seconds up to this, so that a sink can tell two
 /// restores of one backup apart.
 const EPOCH_AGE_MAX: i64 = 1_000_000;
-/// For a topic whose replication factor the bucket does not have.
-const DEFAULT_FACTOR: i16 = 3;
 const LOCAL_RETENTION: [&str; 2] = ["local.retention.ms", "local.retention.bytes"];
 const ENABLE: &str = "remote.storage.enable";
 
@@ -50,6 +49,8 @@ pub(super) struct RestoredTopic {
     pub topic: Topic,
     pub source_factor: Option<i16>,
     pub factor: i16,
+    /// Otherwise the topic gets at least the default factor of its new cluster.
+    pub is_factor_explicit: bool,
     /// None for a topic that is created empty.
     pub source_archive: Option<TopicId>,
     pub archive: Option<TopicArchive>,
@@ -137,8 +138,8 @@ impl Tier {
         target: &mut MetadataImage,
         rng: &mut Rng,
     ) -> Result<()> {
-        let nodes = target.nodes().filter(|b| !b.stopping && !target.decommissioning(b.id));
-        restored.configure(options, i16::try_from(nodes.count()).unwrap_or(i16::MAX).max(1))?;
+        restored.choose_factor(options, target);
+        restored.configure(options)?;
         if let Some(purposes) = restored.purpose_record() {
             target.replay(&purposes).map_err(invalid_metadata)?;
         }
@@ -176,9 +177,24 @@ impl RestoredTopic {
         format!("{:016x}", fnv::hash(&[parts.join("\n").as_bytes()]))
     }
 
-    fn configure(&mut self, options: &Options, nodes: i16) -> Result<()> {
-        let factor = self.source_factor.unwrap_or(DEFAULT_FACTOR).clamp(1, nodes);
-        self.factor = options.replication_factor.unwrap_or(factor);
+    fn choose_factor(&mut self, options: &Options, target: &MetadataImage) {
+        let nodes = target.nodes().filter(|b| !b.stopping && !target.decommissioning(b.id));
+        let minimum = if self.is_factor_explicit { 1 } else { target.wanted_factor() };
+        let factor =
+            minimum.max(self.source_factor.unwrap_or(0) as usize).min(nodes.count().max(1));
+        self.factor = options.replication_factor.unwrap_or(factor as i16);
+        self.is_factor_explicit |= options.replication_factor.is_some();
+    }
+
+    fn mark_record(&self, image: &MetadataImage) -> Option<Record> {
+        // The controller gives a topic that has grown its `min.insync.replicas`.
+        let has_grown = !self.is_factor_explicit && self.source_factor < Some(self.factor);
+        let mark = image.new_mark(self.factor as usize, self.is_factor_explicit);
+        let mark = mark.or((has_grown && self.factor > 1).then_some(FactorMark::Growing));
+        mark.map(|mark| Record::factor_mark(self.topic.id, Some(mark)))
+    }
+
+    fn configure(&mut self, options: &Options) -> Result<()> {
         if options.topic.is_none() && is_system(&self.topic) {
             return Ok(());
         }
@@ -238,18 +254,25 @@ impl RestoredTopic {
             return Err(Error::new(Code::TOPIC_ALREADY_EXISTS, reason));
         }
 
-        let new = NewTopic {
+        let mut new = NewTopic {
             name: name.to_string(),
             num_partitions: self.extents.len() as i32,
             replication_factor: self.factor,
             assignments: Vec::new(),
             configs: configs.iter().map(|(k, v)| (k.clone(), Some(v.clone()))).collect(),
         };
+        if image.is_standalone() && self.factor == 1 {
+            // The backup may have more partitions than automatic placement gives a node.
+            let here = |partition| (partition, vec![image.settings().node_id]);
+            new.assignments = (0..new.num_partitions).map(here).collect();
+            (new.num_partitions, new.replication_factor) = (-1, -1);
+        }
         let command = CreateTopics { topics: vec![new], validate_only: false };
         let mut created = image.create_topics_on(ignores_case, &command, rng);
         created.response.remove(0).result.map_err(|error| of_topic(name, &error))?;
 
         let mut records = created.records;
+        records.retain(|record| !record.is_bookkeeping());
         for record in &mut records {
             match record {
                 Record::Topic { id: random, .. } => *random = *id,
@@ -261,6 +284,7 @@ impl RestoredTopic {
         }
 
         records.extend(self.purpose_record());
+        records.extend(self.mark_record(image).filter(|_| !is_internal(name)));
         if let Some(archive) = self.archive {
             records.extend([archive.record(*id), Record::unfinished_archive(archive.id, None)]);
             for (partition, Extent { offsets, .. }) in (0..).zip(&self.extents) {

@@ -16,7 +16,8 @@ use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result, TopicId};
 use wellhead_state::image::{
-    CATALOG_TOPIC, MetadataImage, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
+    CATALOG_TOPIC, FactorMark, MetadataImage, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic,
+    is_internal,
 };
 use wellhead_tier::restore::{Extent, Goal, Points, RestorePoint};
 use wellhead_tier::{Archive, TopicDescription};
@@ -279,6 +280,7 @@ impl RestoredTopic {
             topic,
             source_factor: None,
             factor: 1,
+            is_factor_explicit: false,
             source_archive: None,
             archive: None,
             extents: Vec::new(),
@@ -315,6 +317,7 @@ impl RestoredTopic {
     fn describe_as(&mut self, image: &MetadataImage, known: &Topic) {
         let factor = known.partitions.iter().map(|state| state.replicas.len()).max();
         self.source_factor = factor.and_then(|factor| i16::try_from(factor).ok());
+        self.is_factor_explicit = image.factor_mark(known.id) == Some(FactorMark::Explicit);
         // A DROP stores the declared schema just before it deletes the topic.
         let schema = Some(stored_schema(image, known)).filter(|schema| !schema.is_empty());
         self.schema = schema.unwrap_or(std::mem::take(&mut self.schema));

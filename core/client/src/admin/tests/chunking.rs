@@ -85,7 +85,7 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
     const MAX: usize = METADATA_RECORDS_PER_REQUEST_MAX;
     let made: Arc<Mutex<Vec<i32>>> = Arc::default();
     let seen = made.clone();
-    let fleet = fleet(1, move |map, _, h, body| {
+    let fleet = fleet(2, move |map, _, h, body| {
         let mut r = Reader::new(body);
         match h.api_key {
             CreateTopicsRequest::API_KEY => {
@@ -133,8 +133,15 @@ fn a_topic_of_many_partitions_is_made_in_steps() {
     );
     assert_eq!(made.lock()[3..], [25_000 + MAX as i32, 36_000]);
 
-    // Small ones share requests.
+    // What two brokers cannot hold is refused before the first step.
     made.lock().clear();
+    let huge = NewTopic { name: "huge".into(), partitions: 40_001, ..large };
+    assert_eq!(admin.create_topics(&[huge], LONG, false).unwrap_err().code, Code::POLICY_VIOLATION);
+    let grown = admin.create_partitions(&[("large", 40_001, vec![])], LONG, false).unwrap();
+    assert_eq!(grown[0].1.as_ref().unwrap_err().code, Code::POLICY_VIOLATION);
+    assert!(made.lock().is_empty());
+
+    // Small ones share requests.
     let small: Vec<_> = (0..MAX)
         .map(|i| NewTopic {
             name: format!("t{i}"),

@@ -256,3 +256,63 @@ fn three_replicas_of_the_transaction_topic_need_two_in_sync_unless_configured() 
         assert_eq!(c.image.rules(c.image.topic(topic).unwrap()).min_isr, expected);
     }
 }
+
+impl Cluster {
+    fn create(&mut self, name: &str, replication_factor: i16) {
+        let new = NewTopic {
+            name: name.into(),
+            num_partitions: 1,
+            replication_factor,
+            ..NewTopic::default()
+        };
+        let command = CreateTopics { topics: vec![new], validate_only: false };
+        let mut rng = Rng::seeded(self.offset as u64);
+        self.run(|_, _, image| image.create_topics(&command, &mut rng)).remove(0).result.unwrap();
+    }
+
+    /// The replicas and `min.insync.replicas` at which a topic comes to rest.
+    fn durability(&mut self, topic: &str) -> (usize, usize) {
+        self.converge(topic);
+        (self.converge(topic).len(), self.image.rules(self.image.topic(topic).unwrap()).min_isr)
+    }
+}
+
+#[test]
+fn a_topic_without_a_factor_ends_with_the_default_whenever_it_was_created() {
+    for (factor, is_min_isr_configured, expected) in
+        [(None, false, (3, 2)), (None, true, (3, 1)), (Some(1), false, (1, 1))]
+    {
+        let mut c = Cluster::with_defaults(factor, is_min_isr_configured);
+        for id in 1..=4 {
+            recovery::start(&mut c, id);
+            c.create(&format!("on{id}"), -1);
+            c.create(&format!("single{id}"), 1);
+        }
+        for id in 1..=4 {
+            assert_eq!(c.durability(&format!("on{id}")), expected, "{factor:?} on {id} nodes");
+            assert_eq!(c.durability(&format!("single{id}")), (1, 1));
+            assert_eq!(c.image.factor_mark(c.image.topic(&format!("on{id}")).unwrap().id), None);
+        }
+    }
+}
+
+#[test]
+fn a_topic_of_an_earlier_release_grows_to_a_configured_factor() {
+    let mut c = Cluster::with_defaults(Some(4), false);
+    recovery::start(&mut c, 1);
+    c.create("t", 1);
+    c.image.replay(&Record::factor_mark(c.image.topic("t").unwrap().id, None)).unwrap();
+    (2..=5).for_each(|id| recovery::start(&mut c, id));
+    assert_eq!(c.durability("t"), (4, 2));
+}
+
+#[test]
+fn an_explicit_factor_keeps_kafkas_min_isr_and_a_reassignment_ends_growth() {
+    let mut c = Cluster::with_defaults(None, false);
+    (1..=2).for_each(|id| recovery::start(&mut c, id));
+    c.create("lowered", -1);
+    c.reassign("lowered", Some(&[c.p("lowered").leader])).unwrap();
+    recovery::start(&mut c, 3);
+    c.create("explicit", 3);
+    assert_eq!(["lowered", "explicit"].map(|topic| c.durability(topic)), [(1, 1), (3, 1)]);
+}
