@@ -79,6 +79,7 @@ class Node:
     def _start(self) -> None:
         properties = [f"wellhead.connection.b.{key}={value}" for key, value in self.keys.items()]
         properties += ["wellhead.tier.connection=b", "log.retention.check.interval.ms=1000"]
+        properties += ["log.remote.storage.enable=false"]
         properties += ["listeners=PLAINTEXT://127.0.0.1:0", "offsets.topic.num.partitions=1"]
         properties += [f"wellhead.admin.listener=127.0.0.1:{self.admin_port}"]
         command = [self.program, str(self.data), *properties]

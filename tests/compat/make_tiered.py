@@ -24,6 +24,7 @@ from wire import PATIENCE_S
 #: Each batch becomes a chunk at once, and nothing expires.
 TIER_PROPERTIES = [
     "wellhead.tier.connection=bucket",
+    "log.remote.storage.enable=false",
     "wellhead.tier.interval.ms=1",
     "wellhead.tier.chunk.bytes=1",
     "wellhead.tier.local.min.ms=0",

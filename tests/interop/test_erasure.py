@@ -1,5 +1,6 @@
 """An erased key, as other clients and restores see it."""
 
+import re
 import subprocess
 from datetime import datetime, timezone
 
@@ -8,6 +9,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from conftest import until
 from kafka import KafkaConsumer
 from kafka import TopicPartition as KafkaPartition
+from sink_targets import Minio
 from test_tiered_copies import WAIT_S
 from test_tiered_copies import site as site
 
@@ -104,3 +106,48 @@ def test_a_restore_to_an_earlier_time_does_not_bring_back_a_projections_row(site
     with connect(restored.address) as db:
         assert db.execute("SELECT * FROM totals").fetchall() == [("bob", 1)]
         assert db.execute("SELECT * FROM names").fetchall() == [("bob",)]
+
+
+def test_an_erasure_removes_what_an_interrupted_upload_has_left(site):
+    node = site.start()
+    with fill(node) as store:
+        node.wait_for_upload("t")
+        [folder] = {path.parent for path, content in site.objects().items() if b"secret" in content}
+        (folder / "chunk#1").write_text("secret")
+        store.erase("ann")
+    until(lambda: not has_secret(site.bucket), WAIT_S)
+
+
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_an_erasure_removes_old_versions_or_reports_that_it_cannot(site, is_locked):
+    minio = Minio(site.home / "minio")
+    site.callback(minio.close)
+    minio.request("PUT", "/backup", more={"x-amz-bucket-object-lock-enabled": "true"})
+    if is_locked:
+        rule = "<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention>"
+        lock = f"<ObjectLockEnabled>Enabled</ObjectLockEnabled>{rule}</Rule>"
+        body = f"<ObjectLockConfiguration>{lock}</ObjectLockConfiguration>".encode()
+        minio.request("PUT", "/backup", "object-lock=", body)
+
+    def versions():
+        listing = minio.request("GET", "/backup", "versions=").decode()
+        found = re.findall(r"<Version>.*?</Version>", listing)
+        return [v for v in found if "/data/" in v and "<IsLatest>false" in v]
+
+    def has_current_secret():
+        keys = re.findall(r"<Key>([^<]*/data/[^<]*)", minio.request("GET", "/backup").decode())
+        try:
+            return any(b"secret" in minio.request("GET", f"/backup/{key}") for key in keys)
+        except OSError:  # The node has deleted it meanwhile.
+            return True
+
+    keys = minio.keys() | {"url": "s3://backup/node"}
+    node = site.start(*(f"wellhead.connection.b.{key}={value}" for key, value in keys.items()))
+    with fill(node) as store:
+        node.wait_for_upload("t")
+        assert has_current_secret()
+        store.erase("ann")
+    until(lambda: not has_current_secret(), WAIT_S)
+
+    node.wait_for_status("cannot remove erased events" if is_locked else "works")
+    assert bool(versions()) == is_locked

@@ -220,6 +220,8 @@ def test_a_node_works_without_the_connection_once_no_topic_is_tiered(site):
     node.run("topic alter orders -c remote.storage.enable=true")
     needs = "needed by totals: totals, its state"
     until(lambda: needs in node.attempt(f"doctor --data {site.data}").stdout, WAIT_S)
+    verified = node.attempt("cluster verify")
+    assert verified.returncode == 1 and "lacks topics" in verified.stderr, verified
     node.run(f"topic alter orders {UNTIERED}")
     node.stop()
 
@@ -344,3 +346,37 @@ def test_a_restored_cluster_tiers_its_new_topics_and_names_its_source(site):
     (copy,) = [cluster["cluster"] for cluster in listed if cluster["restored_from"] == source]
     node.run(f"cluster restore --cluster {copy} --execute")
     assert node.read("later") == [1]
+
+
+def test_a_cluster_with_the_usual_token_is_restored_twice_and_a_drill_changes_nothing(site):
+    def found(name):
+        """The first node of a cluster takes its id from the token."""
+        (site.home / name).mkdir()
+        identity = "version=1\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\nnode.id=1\n"
+        (site.home / name / "meta.properties").write_text(identity)
+        return site.start(name=name)
+
+    first = found("first")
+    first.write("t", range(3))
+    first.stop()
+    [original] = site.bucket.iterdir()
+    before = site.objects()
+
+    second = found("second")
+    second.run("cluster restore --execute")
+    second.write("t", range(3, 6))
+    second.wait_for_upload("t")
+    second.wait_for_status("works")
+
+    drill = found("drill")
+    drill.run("cluster restore --execute")
+    drill.write("t", [99])
+    drill.stop()
+    second.write("t", [6])
+    second.stop()
+    assert {p: c for p, c in site.objects().items() if original in p.parents} == before
+
+    third = found("third")
+    assert "2 clusters that match" in third.attempt("cluster restore").stderr
+    third.run(f"cluster restore --execute --cluster {original.name}")
+    assert third.read("t") == list(range(7))

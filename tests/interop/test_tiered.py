@@ -56,6 +56,7 @@ class TieredCluster(Cluster):
             size,
             *connection_properties(keys),
             "wellhead.tier.connection=backup",
+            "log.remote.storage.enable=false",
             "wellhead.tier.interval.ms=1",
             "wellhead.tier.chunk.bytes=2000",
             "wellhead.tier.local.min.ms=0",

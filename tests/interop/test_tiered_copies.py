@@ -16,7 +16,6 @@ from conftest import WELLHEAD, Server, skip, until
 WAIT_S = 120
 SETTINGS = [
     "wellhead.tier.connection=b",
-    "log.remote.storage.enable=true",
     "wellhead.tier.interval.ms=1",
     "log.retention.check.interval.ms=50",
     "log.cleaner.backoff.ms=50",

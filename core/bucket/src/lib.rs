@@ -56,6 +56,11 @@ pub trait Bucket: Send + Sync {
     fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>>;
     /// Succeeds if the object does not exist.
     fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>>;
+    /// Like `delete`, but leaves no version in a versioned bucket. Returns false if the store has
+    /// refused that, and keeps the object as a version.
+    fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.delete(name).await.map(|()| true) })
+    }
     /// Removes what unfinished writes have left directly within `folder`, which no listing shows.
     /// A write that still runs may fail. A store whose writes leave nothing has nothing to do.
     fn abort_writes<'a>(&'a self, _folder: &'a str) -> BoxFuture<'a, Result<()>> {

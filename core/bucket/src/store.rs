@@ -5,6 +5,8 @@ use crate::drain::while_draining;
 use crate::folder::{Folder, Purpose};
 use crate::options::Options;
 use crate::progress::{Progress, idle_timeout};
+#[cfg(feature = "s3")]
+use crate::s3::Version;
 use crate::{BoxFuture, Bucket};
 use bytes::Bytes;
 use std::ops::Range;
@@ -71,19 +73,6 @@ impl Store {
             }
         })
         .await
-    }
-
-    /// Like `delete`, but leaves no version in a versioned bucket if that is permitted.
-    pub async fn purge(&self, name: &str) -> Result<()> {
-        #[cfg(feature = "s3")]
-        if let Backend::S3(s3) = &self.backend
-            && self
-                .run("delete", name, |name| async move { s3.delete_version(&name).await })
-                .await?
-        {
-            return Ok(());
-        }
-        self.delete(name).await
     }
 
     /// The error of a caller that requires an object.
@@ -192,6 +181,21 @@ impl Bucket for Store {
                 Backend::S3(s3) => s3.delete(&name).await,
             }
         }))
+    }
+
+    #[cfg(feature = "s3")]
+    fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move {
+            let mut version = Version::None;
+            if let Backend::S3(s3) = &self.backend {
+                let delete = |name: String| async move { s3.delete_version(&name).await };
+                version = self.run("delete", name, delete).await?;
+            }
+            if version != Version::Deleted {
+                self.delete(name).await?;
+            }
+            Ok(version != Version::Kept)
+        })
     }
 
     fn abort_writes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>> {

@@ -23,6 +23,7 @@ impl World {
         fs::create_dir(world.path("bucket")).unwrap();
         let properties = format!(
             "wellhead.connection.b.url=file://{}\nwellhead.tier.connection=b\n\
+             log.remote.storage.enable=false\n\
              wellhead.tier.chunk.bytes=200\noffsets.topic.num.partitions=2\n\
              share.coordinator.state.topic.num.partitions=2\n\
              transaction.state.log.num.partitions=2\ngroup.initial.rebalance.delay.ms=0\n",

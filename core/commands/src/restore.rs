@@ -65,11 +65,18 @@ pub fn verify(global: &Global, Verify { source, target }: Verify) -> CommandResu
     }
     out.flush()?;
 
-    if plan.damage.is_empty() {
-        return Ok(());
+    if !plan.damage.is_empty() {
+        return Err(Failure::new(format!(
+            "{} object(s) are missing or damaged",
+            plan.damage.len()
+        ))
+        .hint("A restore with --salvage brings back the other records."));
     }
-    Err(Failure::new(format!("{} object(s) are missing or damaged", plan.damage.len()))
-        .hint("A restore with --salvage brings back the other records."))
+    if plan.lacks_topics {
+        return Err(Failure::new("The backup lacks topics that applications need")
+            .hint("Set remote.storage.enable=true on them."));
+    }
+    Ok(())
 }
 
 pub fn claim(global: &Global, Claim { execute, target }: Claim) -> CommandResult {
@@ -147,7 +154,7 @@ fn run(global: &Global, args: Restore, options: Options) -> CommandResult {
     }
 
     if out.json {
-        let Plan { cluster, topics, notes, point_ms, damage } = plan;
+        let Plan { cluster, topics, notes, point_ms, damage, .. } = plan;
         out.value(&json!({
             "executed": execute, "cluster": cluster, "topics": topics,
             "restore_point_ms": point_ms, "damage": damage, "notes": notes,

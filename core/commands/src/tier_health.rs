@@ -60,6 +60,12 @@ impl TierHealth {
             self.nodes(|health| health.cannot_delete),
             "The bucket keeps growing. Give the connection the permission to delete.",
         );
+        add(
+            false,
+            "cannot remove erased events from old versions of objects",
+            self.nodes(|health| health.keeps_versions),
+            "Check for Object Lock, and for the permission s3:DeleteObjectVersion.",
+        );
         add(false, "has not reported its state", self.silent(), "The node may be overloaded.");
 
         if let Some(point) = self.point().filter(|point| point.delay_ms > DELAY_MAX_MS) {

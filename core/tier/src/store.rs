@@ -100,6 +100,7 @@ pub struct Store {
     blocking_calls: Semaphore,
     has_conditional_writes: OnceCell<()>,
     deletion_error: Mutex<Option<Error>>,
+    keeps_versions: AtomicBool,
 }
 
 impl Store {
@@ -129,6 +130,7 @@ impl Store {
             blocking_calls: Semaphore::new(BLOCKING_MAX),
             has_conditional_writes: OnceCell::new(),
             deletion_error: Mutex::new(None),
+            keeps_versions: AtomicBool::new(false),
         }
     }
 
@@ -157,6 +159,11 @@ impl Store {
     /// Why the last deletion failed, unless one has succeeded since.
     pub fn deletion_error(&self) -> Option<Error> {
         self.deletion_error.lock().clone()
+    }
+
+    /// Whether the bucket has refused to delete a version since the node's start.
+    pub fn keeps_versions(&self) -> bool {
+        self.keeps_versions.load(Relaxed)
     }
 
     /// The name within the connection, as messages show it.
@@ -253,6 +260,26 @@ impl Store {
         stream::iter(names).map(delete).buffered(WRITES_MAX / 2).try_collect().await
     }
 
+    /// Like [`Self::delete`], for objects that may have erased records, now or later.
+    pub(crate) async fn purge(&self, folder: &str, names: Vec<String>) -> Result<()> {
+        let purge = |name: String| async move {
+            let path = self.path(&format!("{folder}/{name}"));
+            let call = || self.bucket.purge(&path);
+            let result = self.call(&self.writes, ("delete", &path), self.timeout(), call).await;
+            if result == Ok(false) && !self.keeps_versions.swap(true, Relaxed) {
+                tracing::error!(
+                    "the bucket keeps {path} as an old version, so erasures cannot remove its \
+                     events. Check for Object Lock, and for the permission s3:DeleteObjectVersion"
+                );
+            }
+
+            let result = result.map(drop);
+            self.record_deletion(&result);
+            result
+        };
+        stream::iter(names).map(purge).buffered(WRITES_MAX / 2).try_collect().await
+    }
+
     /// Most callers ignore a failed deletion, since a later one removes the object.
     fn record_deletion(&self, result: &Result<()>) {
         let previous = std::mem::replace(&mut *self.deletion_error.lock(), result.clone().err());
@@ -268,6 +295,11 @@ impl Store {
     /// Deletes all objects of a folder, and what interrupted writes have left in it.
     pub(crate) async fn delete_folder(&self, folder: &str) -> Result<()> {
         self.delete(folder, self.list_large(folder).await?).await?;
+        self.abort_writes(folder).await
+    }
+
+    /// Deletes what interrupted writes have left in a folder.
+    pub(crate) async fn abort_writes(&self, folder: &str) -> Result<()> {
         let path = self.path(folder);
         let call = || self.bucket.abort_writes(&path);
         self.call(&self.writes, ("clean", &path), self.timeout(), call).await

@@ -63,6 +63,7 @@ impl Node {
         let mut properties = vec![
             ("wellhead.connection.bucket.url", &*url),
             ("wellhead.tier.connection", "bucket"),
+            ("log.remote.storage.enable", "false"),
             ("wellhead.tier.interval.ms", "1"),
             ("wellhead.admin.listener", "127.0.0.1:0"),
             ("log.retention.check.interval.ms", "20"),

@@ -24,7 +24,7 @@ pub(crate) const FILE: &str = "settings.json";
 pub(crate) const FILE_MODE: u32 = 0o660;
 pub(crate) const TIER_CONNECTION: &str = "wellhead.tier.connection";
 const TIER_READ_ONLY: &str = "wellhead.tier.read.only";
-const TIER_ALL_TOPICS: &str = "log.remote.storage.enable";
+pub(crate) const TIER_ALL_TOPICS: &str = "log.remote.storage.enable";
 
 /// Which values of a property are remembered.
 #[derive(Clone, Copy)]
@@ -58,7 +58,7 @@ const RULES: &[(&str, Rule)] = &[
     ("errors.deadletterqueue.topic.name.prefix", Rule::Any),
     (TIER_CONNECTION, Rule::Any),
     (TIER_READ_ONLY, Rule::Only("true")),
-    (TIER_ALL_TOPICS, Rule::Only("true")),
+    (TIER_ALL_TOPICS, Rule::Any),
     ("wellhead.tier.interval.ms", Rule::Any),
     ("wellhead.tier.deleted.retention.ms", Rule::AboveDefault),
 ];

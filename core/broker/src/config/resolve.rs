@@ -2,6 +2,7 @@
 //! gives a property its value. The log, the replicas and DescribeConfigs all read through it.
 use super::Config;
 use super::remembered::limits::restored_value;
+use super::remembered::{TIER_ALL_TOPICS, TIER_CONNECTION};
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::props::{self, Property, broker, group, topic};
 use wellhead_log::{CleanupPolicy, Compression, Durability, KeyPlacement, LogConfig};
@@ -128,8 +129,10 @@ pub fn broker_synonyms(
     } else if let Some(value) = config.given(p.name).or_else(|| restored_value(config, image, p)) {
         out.push(Synonym::new(p.name, value, Source::StaticBroker));
     }
-    if !p.default.is_empty() {
-        out.push(Synonym::new(p.name, p.default, Source::Default));
+    let has_bucket = || config.given(TIER_CONNECTION).is_some();
+    let default = if p.name == TIER_ALL_TOPICS && has_bucket() { "true" } else { p.default };
+    if !default.is_empty() {
+        out.push(Synonym::new(p.name, default, Source::Default));
     }
     out
 }

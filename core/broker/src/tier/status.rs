@@ -68,6 +68,7 @@ impl Tier {
         NodeHealth {
             is_used: self.has_connection || is_setup_failing || image.archives().next().is_some(),
             cannot_delete: self.store.deletion_error().is_some(),
+            keeps_versions: self.store.keeps_versions(),
             point,
             is_read_only: is_read_only(&self.local, &image),
             is_setup_failing,

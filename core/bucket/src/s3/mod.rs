@@ -12,7 +12,7 @@
 //! | A listing comes in pages, which may be short. | It follows the tokens. Each commit keeps the previous manifest. |
 //! | A missing object gives 404, but 403 without `s3:ListBucket`. | Only `NoSuchKey` means that it is missing. |
 //! | A range is cut at the object's end, and gives 416 if it starts there or later. | A short result means a damaged object. |
-//! | With versioning, a DELETE adds a marker. The name is free again, and markers slow down listings. | The listing after each commit detects a reused name. A lifecycle rule must remove the markers. |
+//! | With versioning, a DELETE adds a marker. The name is free again, and markers slow down listings. | The listing after each commit detects a reused name. A lifecycle rule must remove the markers. An event store's objects are deleted by version. |
 //! | Object Lock needs a checksum with each PUT. It protects versions, and permits markers. | Each PUT has `Content-MD5`. Deleted records remain as versions until their lock ends. |
 //! | 503 `SlowDown`, 500 and 400 `RequestTimeout` are transient. | A request is retried twice. Then the partition backs off for up to 15 seconds. |
 //! | R2 gives 429 for two writes of a name within a second. | A 429 is retried after a second. |
@@ -54,6 +54,16 @@ pub struct S3 {
     threads: Threads,
     /// Made by the first request, and again after a TLS error, which rereads the CA certificates.
     client: Mutex<Arc<OnceCell<Arc<Client>>>>,
+}
+
+/// What has become of an object's version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Version {
+    /// The object is missing, or the bucket has no versions.
+    None,
+    Deleted,
+    /// The store has refused, as under Object Lock.
+    Kept,
 }
 
 struct Config {
@@ -148,13 +158,15 @@ impl S3 {
         .await
     }
 
-    /// Deletes an object's current version. False if the bucket has no versions or refuses, as
-    /// under Object Lock.
-    pub async fn delete_version(&self, name: &str) -> Result<bool> {
-        self.run(
-            name,
-            |client, path| async move { Ok(client.delete_version(&path).await.is_some()) },
-        )
+    /// Deletes an object's current version.
+    pub async fn delete_version(&self, name: &str) -> Result<Version> {
+        self.run(name, |client, path| async move {
+            let found = unless(client.store.head(&path).await, Rejection::is_missing)?;
+            match found.and_then(|object| object.version) {
+                Some(version) => client.delete_version(&path, &version).await,
+                None => Ok(Version::None),
+            }
+        })
         .await
     }
 
@@ -234,16 +246,25 @@ impl Client {
     }
 
     /// `object_store` cannot delete a version.
-    async fn delete_version(&self, path: &Path) -> Option<()> {
-        let version = self.store.head(path).await.ok()?.version?;
+    async fn delete_version(&self, path: &Path, version: &str) -> object_store::Result<Version> {
+        fn failure(
+            source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+        ) -> object_store::Error {
+            object_store::Error::Generic { store: "S3", source: source.into() }
+        }
+
         let key: Vec<String> = path.parts().map(|part| encoded(part.as_ref())).collect();
-        let url = format!("{}/{}?versionId={}", self.config.url, key.join("/"), encoded(&version));
-        let mut request = Request::delete(url).body(HttpRequestBody::empty()).ok()?;
-        let credential = self.store.credentials().get_credential().await.ok()?;
+        let url = format!("{}/{}?versionId={}", self.config.url, key.join("/"), encoded(version));
+        let mut request = Request::delete(url).body(HttpRequestBody::empty()).map_err(failure)?;
+        let credential = self.store.credentials().get_credential().await?;
         AwsAuthorizer::new(&credential, "s3", &self.config.region)
-            .try_authorize(&mut request, None)
-            .ok()?;
-        self.transport.call(request).await.ok()?.status().is_success().then_some(())
+            .try_authorize(&mut request, None)?;
+
+        match self.transport.call(request).await.map_err(failure)?.status().as_u16() {
+            200..300 | 404 => Ok(Version::Deleted),
+            status @ (408 | 429 | 500 | 502..) => Err(failure(format!("the status is {status}"))),
+            _ => Ok(Version::Kept),
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub fn check(found: &mut Findings, admin: &Admin, metadata: &Metadata, timeout: 
     // A failing bucket is reported above, and an earlier release does not know the request.
     for sentence in untiered_needs(admin, timeout).unwrap_or_default() {
         let advice = "A restore would create them empty. Set remote.storage.enable=true on them, \
-                      or log.remote.storage.enable=true on the cluster.";
+                      or remove log.remote.storage.enable=false from the cluster.";
         found.warning(ABOUT, sentence.trim_end_matches('.').replacen("Not", "not", 1), advice);
     }
 }

@@ -13,6 +13,7 @@ fn a_query_reads_a_topic_from_the_bucket() {
     let properties = [
         ("wellhead.connection.bucket.url", &*url),
         ("wellhead.tier.connection", "bucket"),
+        ("log.remote.storage.enable", "false"),
         ("wellhead.tier.interval.ms", "1"),
         ("log.retention.check.interval.ms", "20"),
     ];

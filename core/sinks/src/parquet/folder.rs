@@ -68,6 +68,6 @@ impl Folder for StoreFolder {
     }
 
     fn purge(&mut self, name: &str) -> Result<()> {
-        self.run(async |store| store.purge(name).await)
+        self.run(async |store| store.purge(name).await.map(drop))
     }
 }

@@ -199,7 +199,7 @@ async fn copy_chunk(
     object: ObjectId,
 ) -> Result<NewChunk> {
     let store = &source.unwrap_or(&target.archive).store;
-    let _memory = store.reserve_upload(chunk.index.end).await;
+    let memory = store.reserve_upload(chunk.index.end).await;
     let ((batches, footer), path) = match source {
         Some(source) => {
             (patiently(|| source.try_read_chunk(&chunk)).await??, source.chunk_path(&chunk))
@@ -236,14 +236,20 @@ async fn copy_chunk(
     // The retention of a query's output counts from its upload, not from its timestamps.
     new.entry.newest_ms = new.entry.newest_ms.max(newest_ms);
     patiently(|| target.archive.create_object(object, new.content.clone())).await?;
+    new.content = Bytes::new();
+    drop(memory);
+
+    // The source may be deleted once the restore has succeeded.
+    patiently(|| target.archive.check_upload(&new.entry)).await?;
     target.copied_bytes.fetch_add(bytes, Ordering::Relaxed);
-    Ok(NewChunk { content: Bytes::new(), ..new })
+    Ok(new)
 }
 
 async fn fold_pages(archive: &Archive, copy: &mut Manifest, rng: &mut Rng) -> Result<()> {
     while let Some(range) = copy.full_page(archive.store.limits.page_chunks) {
         let (object, chunks) = (new_object(rng), &copy.entries[range.clone()]);
         let page = patiently(|| archive.create_page(object, chunks)).await?;
+        patiently(|| archive.check_page(&page)).await?;
         copy.entries.splice(range, [page]);
     }
     Ok(())

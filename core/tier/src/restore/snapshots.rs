@@ -21,6 +21,10 @@ impl<'a> Snapshots<'a> {
         Ok(Snapshots { store, numbers: names.iter().filter_map(|n| n.parse().ok()).collect() })
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.numbers.is_empty()
+    }
+
     /// Reads the current one. `decode` returns the reason for which its content is invalid.
     pub async fn read<T>(&self, decode: fn(&[u8]) -> Result<T, String>) -> Result<Option<T>> {
         let Some(name) = self.numbers.last().map(|number| name(*number)) else { return Ok(None) };

@@ -38,6 +38,9 @@ impl Writer {
             return Ok(None);
         }
 
+        // A node that was killed during an upload has left a part of its chunk.
+        self.archive.store.abort_writes(&self.archive.data_folder()).await?;
+
         next.last_erasure = erasures.iter().map(|(_, offset)| offset).max();
         let (mut unlisted, manifest) = (Vec::new(), next.number + 1);
         for index in self.find_erased(&next.entries, &erasures).await?.into_iter().rev() {
@@ -145,7 +148,7 @@ impl Writer {
         drop(memory);
 
         // The log may no longer have the other records.
-        self.check_upload(&entry).await?;
+        self.archive.check_upload(&entry).await?;
         Ok(Some(entry))
     }
 

@@ -63,7 +63,13 @@ impl Writer {
         let oldest = self.pins.lock().oldest();
         let due = self.garbage.objects.iter().filter(|(_, unlisted_by)| **unlisted_by <= oldest);
         let names = due.map(|(object, _)| object.to_string()).collect();
-        self.archive.store.delete(&self.archive.data_folder(), names).await?;
+        let (store, folder) = (&self.archive.store, self.archive.data_folder());
+        // An erasure cannot find the objects that merges have replaced, so they leave no version.
+        if self.log.config().key_placement.is_some() {
+            store.purge(&folder, names).await?;
+        } else {
+            store.delete(&folder, names).await?;
+        }
         self.garbage.objects.retain(|_, unlisted_by| *unlisted_by > oldest);
         Ok(())
     }

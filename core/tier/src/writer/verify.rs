@@ -1,6 +1,7 @@
 //! Reads chunks back before the log deletes their records, and uploads lost ones again.
 
 use super::{Writer, WriterSettings, log_error};
+use crate::archive::Archive;
 use crate::chunk::{Footer, open_at};
 use crate::codec::unavailable;
 use crate::key_table;
@@ -27,7 +28,7 @@ impl Writer {
             let entry = position(&listed);
             self.unfold(&mut listed, entry).await?;
             let chunk = listed.entries[position(&listed)].clone();
-            if let Some(defect) = self.defect_of(&chunk).await? {
+            if let Some(defect) = self.archive.defect_of(&chunk).await? {
                 let index = position(&listed);
                 self.upload_again(listed, index, verified, defect, settings).await?;
                 break;
@@ -91,7 +92,7 @@ impl Writer {
         let defect = if entry.is_page {
             Some("is missing or damaged")
         } else {
-            self.defect_of(&entry).await?
+            self.archive.defect_of(&entry).await?
         };
         let Some(defect) = defect else {
             self.losses.retain(|end, _| !entry.offsets.contains(&(end - 1)));
@@ -168,7 +169,7 @@ impl Writer {
             if !self.add_chunk(&mut head, from..limit, &[], settings).await? {
                 return Ok(());
             }
-            self.check_upload(&head.entries[head.entries.len() - 1]).await?;
+            self.archive.check_upload(&head.entries[head.entries.len() - 1]).await?;
         }
         head.trim_end(end);
         next.entries.splice(index..=index, head.entries);
@@ -189,16 +190,18 @@ impl Writer {
         let read = self.archive.try_read_chunk(&last).await?.ok();
         Ok(read.map(|(batches, footer)| open_at(&batches, footer.open, last.offsets.end)))
     }
+}
 
-    /// Reads a chunk back that is to replace another, including its key table.
-    pub(super) async fn check_upload(&self, chunk: &Entry) -> Result<()> {
+impl Archive {
+    /// Reads a chunk back whose records may have no other copy, including its key table.
+    pub(crate) async fn check_upload(&self, chunk: &Entry) -> Result<()> {
         let Some(defect) = self.defect_of(chunk).await? else { return Ok(()) };
-        let path = self.archive.chunk_path(chunk);
+        let path = self.chunk_path(chunk);
         Err(unavailable(format!("the object {path} {defect} after its upload")))
     }
 
     async fn defect_of(&self, chunk: &Entry) -> Result<Option<&'static str>> {
-        let (store, name) = (&self.archive.store, self.archive.object_name(chunk.object));
+        let (store, name) = (&self.store, self.object_name(chunk.object));
         let _memory = store.reserve_upload(chunk.index.end).await;
         let Some(content) = store.get(&name, Some(0..chunk.index.end)).await? else {
             return Ok(Some("is missing"));

@@ -13,8 +13,9 @@ pub(super) const ROWS: &[Property] = &[
         "log.remote.storage.enable",
         Kind::Bool,
         "false",
-        "The default for the topic property remote.storage.enable. A topic that has become \
-         tiered stays so when this changes.",
+        "The default for the topic property remote.storage.enable. It is true if \
+         wellhead.tier.connection is set. A topic that has become tiered stays so when this \
+         changes.",
     )
     .dynamic(),
     row(

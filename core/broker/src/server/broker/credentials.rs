@@ -83,6 +83,9 @@ impl Bucket for PendingBucket {
     fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.current()?.delete(name).await })
     }
+    fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.current()?.purge(name).await })
+    }
     fn abort_writes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move { self.current()?.abort_writes(folder).await })
     }

@@ -15,6 +15,7 @@ use super::super::Tier;
 use super::super::controller::is_system;
 use super::super::settings::{DELETED_RETENTION, describe};
 use super::plan::{Restore, RestoredTopic, of_topic};
+use super::source::successor_folder;
 use super::state::editors;
 use super::{Job, interrupted};
 use crate::cluster::commands;
@@ -27,8 +28,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wellhead_base::env::Rng;
 use wellhead_base::{Code, Error, Result, TopicId};
-use wellhead_state::image::{Decision, DeletedArchive, Record};
-use wellhead_tier::restore::CopyTarget;
+use wellhead_state::image::{Decision, DeletedArchive, MetadataImage, Record};
+use wellhead_tier::restore::{CopyTarget, Snapshots};
 use wellhead_tier::{Archive, Manifest};
 
 const CONCURRENT_PARTITIONS: usize = 16;
@@ -37,6 +38,8 @@ const ORPHAN_DELAY_MAX: Duration = Duration::from_hours(24);
 
 impl Tier {
     pub(super) async fn execute_restore(&self, restore: Restore, job: &Job) -> Result<()> {
+        self.leave_used_folder().await?;
+
         let ids: Vec<TopicId> = restore.topics.iter().filter_map(|t| Some(t.archive?.id)).collect();
         job.archives.lock().clone_from(&ids);
         let mark = |t: &RestoredTopic| {
@@ -92,6 +95,28 @@ impl Tier {
         tracing::info!("{} has restored {count} topic(s) from a bucket", job.principal);
         self.has_work.notify_one();
         Ok(())
+    }
+
+    /// A new cluster with a lost one's token has its id too, and would be fenced off its folder.
+    async fn leave_used_folder(&self) -> Result<()> {
+        let is_unused = |image: &MetadataImage| {
+            !image.has_archives()
+                && image.unfinished_archives().next().is_none()
+                && image.archive_folder() == image.cluster_id()
+        };
+        if !is_unused(&self.local.metadata.image())
+            || self.fence.is_confirmed()
+            || Snapshots::list(&self.store).await?.is_empty()
+        {
+            return Ok(());
+        }
+
+        let now_ms = self.local.clock.wall_ms();
+        self.decide(move |image, _| {
+            let folder = successor_folder(image.cluster_id(), now_ms);
+            Vec::from_iter(is_unused(image).then(|| Record::archive_folder(&folder)))
+        })
+        .await
     }
 
     /// Leaves restored limits to the directory's next broker. Blocks on the disk.

@@ -114,7 +114,8 @@ impl Tier {
         notes.extend(self.compare_registries(&source).await?);
         notes.extend(source.problems.iter().map(|problem| format!("Not searched: {problem}.")));
         let topics = restore.topics.iter().map(RestoredTopic::describe).collect();
-        Ok((restore, Plan { cluster: source.cluster, topics, notes, point_ms, damage }))
+        let (cluster, lacks_topics) = (source.cluster, false);
+        Ok((restore, Plan { cluster, topics, notes, point_ms, damage, lacks_topics }))
     }
 
     /// A cluster that tiered all topics goes on doing so, unless this node's properties decide.

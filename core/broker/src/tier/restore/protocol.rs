@@ -75,6 +75,8 @@ pub struct NodeHealth {
     pub upload_delay_ms: i64,
     /// Its last deletion of an object has failed.
     pub cannot_delete: bool,
+    /// The bucket has refused to delete a version of an event store's object.
+    pub keeps_versions: bool,
     /// Only from the controller.
     pub point: Option<PointStatus>,
 }
@@ -115,6 +117,9 @@ pub struct Plan {
     /// The objects that are missing or damaged, each with its partition.
     #[serde(default)]
     pub damage: Vec<String>,
+    /// Only from a verification: a restore would create topics empty that applications need.
+    #[serde(default)]
+    pub lacks_topics: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

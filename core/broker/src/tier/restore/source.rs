@@ -1,4 +1,7 @@
 //! Finds the cluster or the archive that a restore's options mean.
+//!
+//! A cluster that is restored under its own id gets the folder `ID.TIME`. It succeeds its source if
+//! that has uploaded nothing since. A drill's source goes on uploading, so both remain candidates.
 
 use super::super::Tier;
 use super::backup;
@@ -32,7 +35,14 @@ impl Tier {
         let open = |name| wellhead_bucket::open(&self.local.config.connections, name);
         let bucket = options.connection.as_deref().map(open).transpose()?;
         let mut clusters = self.store.sibling(bucket.clone(), "").names().await?;
-        clusters.retain(|name| options.cluster.as_ref().is_none_or(|wanted| name == wanted));
+        if let Some(wanted) = &options.cluster {
+            let is_related = |name: &String| match options.topic {
+                _ if options.verify => false,
+                Some(_) => cluster_of(name) == wanted,
+                None => cluster_of(name) == cluster_of(wanted),
+            };
+            clusters.retain(|name| name == wanted || is_related(name));
+        }
 
         let (mut found, mut problems) = (Vec::new(), Vec::new());
         for cluster in clusters {
@@ -69,6 +79,13 @@ impl Tier {
                 candidate.uploaded_ms =
                     candidate.uploaded_ms.max(points.and_then(|p| p.newest_ms()).unwrap_or(0));
             }
+        }
+        if options.topic.is_none() {
+            let candidates: Vec<_> = found.iter().map(|(candidate, _)| candidate.clone()).collect();
+            let chosen = current_folders(&candidates, options);
+            found.retain(|(candidate, _)| chosen.contains(&candidate.cluster.as_str()));
+        }
+        if found.len() > 1 {
             found.sort_by_key(|(candidate, _)| candidate.uploaded_ms);
             return Ok(Err(found.into_iter().map(|(candidate, _)| candidate).collect()));
         }
@@ -176,6 +193,46 @@ impl Tier {
     }
 }
 
+pub(super) fn successor_folder(cluster: &str, created_ms: i64) -> String {
+    format!("{cluster}.{created_ms}")
+}
+
+fn cluster_of(folder: &str) -> &str {
+    folder.split_once('.').map_or(folder, |(cluster, _)| cluster)
+}
+
+/// The folders that have the newest state of the wanted clusters, as of the wanted time.
+fn current_folders<'a>(all: &'a [Candidate], options: &Options) -> Vec<&'a str> {
+    // A successor, and the time at which it has replaced that folder.
+    let replaced_ms = |next: &Candidate, folder: &Candidate| {
+        let (cluster, created_ms) = next.cluster.split_once('.')?;
+        let follows = cluster == cluster_of(&folder.cluster)
+            && next.restored_from.as_ref() == Some(&folder.cluster);
+        created_ms.parse::<i64>().ok().filter(|ms| follows && *ms >= folder.uploaded_ms)
+    };
+    let is_successor = |next| all.iter().any(|folder| replaced_ms(next, folder).is_some());
+    let mut pending: Vec<&Candidate> = match &options.cluster {
+        Some(wanted) if all.iter().any(|folder| folder.cluster == *wanted) => {
+            all.iter().filter(|folder| folder.cluster == *wanted).collect()
+        }
+        // The first folder of a cluster may have been deleted.
+        Some(wanted) if wanted != cluster_of(wanted) => Vec::new(),
+        _ => all.iter().filter(|folder| !is_successor(folder)).collect(),
+    };
+
+    let (until_ms, mut current) = (options.until_ms.unwrap_or(i64::MAX), Vec::new());
+    // Each folder has one source, so only a bucket that was tampered with exceeds this bound.
+    for _ in all {
+        let Some(folder) = pending.pop() else { break };
+        let is_next =
+            |next: &&Candidate| replaced_ms(next, folder).is_some_and(|ms| ms <= until_ms);
+        let before = pending.len();
+        pending.extend(all.iter().filter(is_next));
+        current.extend((pending.len() == before).then_some(folder.cluster.as_str()));
+    }
+    current
+}
+
 fn not_found(options: &Options, problems: &[String]) -> Error {
     let mut message = match &options.topic {
         Some(name) => format!("the bucket has no archive of a topic {name}"),
@@ -189,4 +246,44 @@ fn not_found(options: &Options, problems: &[String]) -> Error {
         None => message.push_str(". Check the url of the connection, or name another with --from"),
     }
     Error::invalid_arg(message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn folder(name: &str, uploaded_ms: i64, restored_from: Option<&str>) -> Candidate {
+        Candidate {
+            cluster: name.to_owned(),
+            archive: None,
+            is_deleted: false,
+            partitions: 1,
+            uploaded_ms,
+            restored_from: restored_from.map(str::to_owned),
+        }
+    }
+
+    #[test]
+    fn a_restore_succeeds_its_source_and_a_drill_does_not() {
+        let all = [
+            folder("a", 20, None),
+            folder("a.10", 15, Some("a")),
+            folder("a.30", 40, Some("a")),
+            folder("a.50", 60, Some("a.30")),
+        ];
+        let chosen = |all, cluster: Option<&str>, until_ms| {
+            let cluster = cluster.map(str::to_owned);
+            let mut names =
+                current_folders(all, &Options { cluster, until_ms, ..Options::default() });
+            names.sort_unstable();
+            names
+        };
+        assert_eq!(chosen(&all, None, None), ["a.10", "a.50"]);
+        assert_eq!(chosen(&all, Some("a"), None), ["a.50"]);
+        assert_eq!(chosen(&all, Some("a.10"), None), ["a.10"]);
+        assert_eq!(chosen(&all, Some("a"), Some(45)), ["a.30"]);
+        assert_eq!(chosen(&all, Some("a"), Some(25)), ["a"]);
+        assert_eq!(chosen(&all[2..], Some("a"), None), ["a.50"]);
+        assert!(chosen(&all, Some("a.99"), None).is_empty());
+    }
 }

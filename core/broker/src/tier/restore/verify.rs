@@ -46,7 +46,9 @@ impl Tier {
         let mut rng = Rng::seeded(self.local.rng.lock().next_u64());
         let selection = Selection::of(&source, &options, Some(&job.copied_bytes), &mut rng).await?;
         let Selection { topics, queries, point_ms, mut notes, damage } = selection;
-        notes.extend(untiered_needs(&source.image, &queries));
+        let needs = untiered_needs(&source.image, &queries);
+        let lacks_topics = !needs.is_empty();
+        notes.extend(needs);
         if is_own {
             // The next point replaces one that is missing or damaged.
             self.forget_points();
@@ -60,7 +62,7 @@ impl Tier {
         }
         let topics = topics.iter().map(RestoredTopic::describe).collect();
         job.status.lock().plan =
-            Some(Plan { cluster: source.cluster, topics, notes, point_ms, damage });
+            Some(Plan { cluster: source.cluster, topics, notes, point_ms, damage, lacks_topics });
         Ok(())
     }
 
@@ -144,7 +146,7 @@ fn untiered_needs(image: &MetadataImage, queries: &Queries) -> Vec<String> {
 
     let is_needed = |topic: &Topic| {
         let purposes = image.declared_purposes(topic.id).unwrap_or_default();
-        let kept = [Purpose::Events, Purpose::Queue, Purpose::Table];
+        let kept = [Purpose::Events, Purpose::Queue, Purpose::Table, Purpose::History];
         Role::of(&topic.name) != Role::Source
             || topic.key_partitioner().is_some()
             || kept.iter().any(|p| p.is_in(purposes))
