@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use wellhead::streams::Format;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error};
-use wellhead_commands::load::{FileDone, Input, Job, LoadObserver, Shape, run_job};
-use wellhead_files::{Finding, ReadOptions, Reader, SetInference, UnreadableRows};
+use wellhead_commands::load::{FileDone, Job, LoadObserver, Shape, run_job};
+use wellhead_files::{Finding, Input, ReadOptions, Reader, SetInference, UnreadableRows};
 
 /// How long one request to the cluster may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -96,24 +96,25 @@ fn raise(e: &Error) -> PyErr {
 fn inputs(
     name: &str,
     source: &Bound<'_, PyAny>,
+    dir: &WorkingDir,
     options: &ReadOptions,
     interruption: Arc<Interruption>,
 ) -> PyResult<Vec<Input>> {
     let py = source.py();
     if let Ok(path) = source.cast::<PyString>() {
         let files = wellhead_files::paths(path.to_str()?).map_err(|e| raise(&e))?;
-        return Ok(files.into_iter().map(Input::File).collect());
+        let inputs = py.detach(|| files.iter().map(|f| Input::path(dir, f, options)).collect());
+        return Result::map_err(inputs, |e| raise(&e));
     }
-    let reader = if source.hasattr("__arrow_c_stream__")? {
+    let input = if source.hasattr("__arrow_c_stream__")? {
         let batches = RecordBatchStreamReader::from_pyarrow_bound(source)?;
-        let schema = batches.schema();
-        Reader::from_table(name, &schema, Box::new(batches), options)
+        py.detach(|| Input::table(name, &batches.schema(), Box::new(batches), options))
     } else {
         let file = source.clone().unbind();
         let from = PyFileReader { file, buffer: Vec::new(), position: 0, interruption };
-        py.detach(|| Reader::from_reader(name, from, options))
+        py.detach(|| Input::pipe(name, from, options))
     };
-    Ok(vec![Input::Reader(Box::new(reader.map_err(|e| raise(&e))?))])
+    Ok(vec![input.map_err(|e| raise(&e))?])
 }
 
 fn inference_to_py(f: &Finding) -> (String, String, &'static str, bool) {
@@ -161,7 +162,6 @@ fn file<'py>(py: Python<'py>, f: &FileDone) -> PyResult<Bound<'py, PyDict>> {
     d.set_item("refused", rejected_rows(py, &f.refused)?)?;
     d.set_item("lost", f.lost)?;
     d.set_item("changed", f.changed)?;
-    d.set_item("infinite", f.infinite_numbers)?;
     d.set_item("warning", &f.warning)?;
     Ok(d)
 }
@@ -180,11 +180,8 @@ pub fn _load<'py>(
 ) -> PyResult<Bound<'py, PyDict>> {
     crate::log::install_subscriber();
     let mut settings = ReadOptions::default();
-    settings.sample_all_rows();
-    settings.time.clone_from(&shape.1);
     for (name, value) in options {
         match name.as_str() {
-            "microseconds" => settings.keep_microseconds(),
             "local_zone" => settings.refuse_local_times(),
             _ => settings.set(&name, &value).map_err(|e| raise(&e))?,
         }
@@ -211,18 +208,6 @@ fn load<'py>(
     settings: ReadOptions,
     mut listener: ProgressListener,
 ) -> PyResult<Bound<'py, PyDict>> {
-    let mut all = Vec::new();
-    for (name, source) in sources {
-        all.extend(inputs(name, source, &settings, listener.interruption.clone())?);
-    }
-
-    let out = PyDict::new(py);
-    let Some(topic) = topic else {
-        out.set_item("files", dry_run(py, all, &settings, &mut listener)?)?;
-        out.set_item("understood", listener.inferred)?;
-        return Ok(out);
-    };
-
     let (key, time, format, partitions, again, replace) = shape;
     let format = match format.as_deref() {
         None => None,
@@ -236,9 +221,24 @@ fn load<'py>(
         }
     };
 
+    let shape = Shape { key, time, format };
+    let settings = shape.read_options(settings);
+    // Reading a source runs the caller's code, which may change the directory.
+    let (dir, mut all) = (WorkingDir::current(), Vec::new());
+    for (name, source) in sources {
+        all.extend(inputs(name, source, &dir, &settings, listener.interruption.clone())?);
+    }
+
+    let out = PyDict::new(py);
+    let Some(topic) = topic else {
+        out.set_item("files", dry_run(py, all, settings, &mut listener)?)?;
+        out.set_item("understood", listener.inferred)?;
+        return Ok(out);
+    };
+
     let job = Job {
         topic,
-        shape: Shape { key, time, format },
+        shape,
         options: settings,
         partitions,
         replicas: None,
@@ -285,24 +285,19 @@ fn load<'py>(
     }
 }
 
-/// The name and the columns of each input; nothing is loaded.
+/// The name and the columns of each input. Nothing is loaded, and a guess is only reported.
 fn dry_run<'py>(
     py: Python<'py>,
     all: Vec<Input>,
-    settings: &ReadOptions,
+    mut settings: ReadOptions,
     listener: &mut ProgressListener,
 ) -> PyResult<Bound<'py, PyList>> {
-    let (files, paths) = (PyList::empty(py), Input::paths(&all));
-    let inference = py
-        .detach(|| SetInference::of(&WorkingDir::current(), &paths, settings))
-        .map_err(|e| raise(&e))?;
-    for input in all {
-        let reader = match input {
-            Input::File(path) => {
-                Box::new(py.detach(|| inference.open(&path)).map_err(|e| raise(&e))?)
-            }
-            Input::Reader(r) => r,
-        };
+    let (files, count) = (PyList::empty(py), all.len());
+    settings.base.strict = false;
+    let inference = py.detach(|| SetInference::of(all, &settings, &[])).map_err(|e| raise(&e))?;
+    for index in 0..count {
+        let reader = py.detach(|| inference.open(index, inference.overrides(index)));
+        let reader = reader.map_err(|e| raise(&e))?;
         let d = PyDict::new(py);
         let columns =
             reader.columns().iter().map(|c| (c.field.name.clone(), c.field.ty.to_string()));

@@ -200,8 +200,14 @@ fn execute(mut session: Session, script: &[Parsed], frames: Option<&[String]>) -
 
 fn describe(catalog: &Catalog, Relation { name, schema, .. }: &Relation) -> Result<Value> {
     let stored = schema.iter().flat_map(TopicSchema::columns);
+    let values = schema
+        .iter()
+        .filter(|s| s.format == wellhead::streams::Format::Json)
+        .flat_map(|schema| &schema.value);
+    let precise = values.filter(|column| column.has_microseconds).map(|column| &*column.name);
     Ok(json!({
         "name": name,
+        "microseconds": precise.collect::<Value>(),
         "source": catalog.find(name)?.0.source,
         "columns": catalog.columns(name)?,
         "zones": stored.filter_map(|column| Some((column.name, column.zone?))).collect::<Value>(),

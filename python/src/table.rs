@@ -117,12 +117,12 @@ impl Table {
             let at = rows.index_of(&name).map_err(|e| wrong(&e))?;
             let ty = SqlType::parse(&ty).map_err(|e| raise(&e))?;
             let field = rows.field(at).clone();
-            fields.push(match (field.data_type().clone(), zone) {
-                _ if !ty.is_physical() => field.with_data_type(ty.arrow()),
+            let exported = if ty.is_physical() { field.data_type().clone() } else { ty.arrow() };
+            fields.push(match (exported, zone) {
                 (DataType::Timestamp(unit, _), Some(zone)) => field.with_data_type(
                     DataType::Timestamp(unit, (!zone.is_empty()).then(|| zone.into())),
                 ),
-                _ => field,
+                (exported, _) => field.with_data_type(exported),
             });
             typed.push((at, ty));
         }

@@ -90,7 +90,8 @@ def test_questions_that_end(data, tmp_path):
         assert [{k: time(v) for k, v in r.items()} for r in rows] == want, question
         assert told == ""
     (tmp_path / "more.csv").write_text("who,debt\nann,3\nbob,x,y\n")
-    question = f"SELECT price, debt FROM orders JOIN '{tmp_path}/more.csv' m ON m.who = orders.who"
+    more = f"'{tmp_path}/more.csv' m WITH (strict = false)"
+    question = f"SELECT price, debt FROM orders JOIN {more} ON m.who = orders.who"
     rows, told = ask(data, CREATED + question + " ORDER BY price")
     assert rows == [{"price": 4, "debt": 3}, {"price": 10, "debt": 3}]
     assert "1 row" in told and "line 3" in told

@@ -77,8 +77,10 @@ def test_a_rejected_send_fails_its_transaction(address, topic, monkeypatch, rele
 
 def test_a_replacing_load_still_names_an_oversized_row(broker, topic):
     wellhead.load([{"text": "old"}], topic, broker)
-    with pytest.raises(ValueError, match="line 1: .*message.max.bytes"):
-        wellhead.load([{"text": "x" * 2_000_000}, {"text": "a"}], topic, broker, replace=True)
+    rows = [{"text": "x" * 2_000_000}, {"text": "a"}]
+    for strict, place in [(True, "row 1 "), (False, "line 1: ")]:
+        with pytest.raises(ValueError, match=f"{place}.*message.max.bytes"):
+            wellhead.load(rows, topic, broker, replace=True, strict=strict)
 
 
 def test_a_polled_job_returns_after_its_lock_timeout(broker, topic):

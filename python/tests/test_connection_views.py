@@ -132,7 +132,7 @@ def test_a_load_keeps_microseconds(db, tmp_path, kind):
         pq.write_table(table, path)
     source = {"table": table, "json": [{"n": n, "at": at or None} for n, at in texts]}
 
-    assert db.load(source.get(kind, path), "times", strict=True).dropped == 0
+    assert db.load(source.get(kind, path), "times").dropped == 0
     assert ("at", "timestamp with time zone") in rows(db, "DESCRIBE times")
     db.execute("INSERT INTO times VALUES (4, ?)", [MOMENT])
     assert rows(db, "SELECT n, at FROM times") == list(enumerate([*times, MOMENT]))

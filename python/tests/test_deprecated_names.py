@@ -50,7 +50,7 @@ def test_load_result_attributes(broker: wellhead.Broker, topic: str, tmp_path: P
     file = tmp_path / "rows.jsonl"
     file.write_text('{"n": 1}\n{"n": 2}\n{"n": }\n')
     with pytest.warns(UserWarning):
-        first, second = (wellhead.load(file, topic, broker.bootstrap_servers) for _ in range(2))
+        first, second = (wellhead.load(file, topic, broker, strict=False) for _ in range(2))
     with pytest.deprecated_call():
         assert first.left_out == first.dropped == 1
         assert second.already_there == second.already_loaded == 2

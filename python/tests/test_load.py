@@ -38,15 +38,16 @@ def values(broker, topic, n):
 def test_a_file_of_a_spreadsheet(broker, tmp_path):
     path = tmp_path / "sales.csv"
     path.write_bytes(TABLE.encode("cp1252"))
-    with pytest.warns(UserWarning, match="encoding: windows-1252, guessed"):
-        loaded = wellhead.load(path, bootstrap=broker, key="id", time="day")
+    with pytest.raises(ValueError, match="line 2: the byte 0xf8 .* option encoding"):
+        wellhead.load(path, bootstrap=broker, key="id", time="day")
+    loaded = wellhead.load(path, bootstrap=broker, key="id", time="day", encoding="cp1252")
     assert (loaded.topic, loaded.rows, loaded.dropped) == ("sales", 2, 0)
     assert loaded.sql == "CREATE STREAM sales (id int KEY, city string, amount float, day date) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
     day = int(datetime.datetime(2024, 12, 31, tzinfo=datetime.timezone.utc).timestamp() * 1000)
     assert values(broker, "sales", 2)[0] == (b"1", ROWS[0], day)
     # What is there is not doubled.
     with pytest.warns(UserWarning, match="again=True"):
-        again = wellhead.load(path, bootstrap=broker, key="id", time="day")
+        again = wellhead.load(path, bootstrap=broker, key="id", time="day", encoding="cp1252")
     assert (again.rows, again.already_loaded) == (0, 2)
 
 
@@ -77,11 +78,11 @@ def test_rows_that_cannot_be_read(broker, tmp_path):
     path = tmp_path / "broken.csv"
     path.write_text("a,b\n1,2\n3\n5,6\n")
     with pytest.warns(UserWarning, match="1 row was dropped: line 3"):
-        loaded = wellhead.load(path, bootstrap=broker)
+        loaded = wellhead.load(path, bootstrap=broker, strict=False)
     assert (loaded.rows, loaded.errors[0].line, loaded.errors[0].text) == (2, 3, "3")
     assert "line 3" in repr(loaded)
     with pytest.raises(ValueError, match="line 3"):
-        wellhead.load(path, "strict", broker, strict=True)
+        wellhead.load(path, "strict", broker)
 
 
 def test_a_dry_run_and_corrections(tmp_path):
@@ -147,21 +148,62 @@ def test_rows_and_values_as_programs_have_them(broker):
         wellhead.load([(1, 2)], "tuples", broker)
 
 
-def test_lossy_guesses_warn_and_strict_refuses_them(broker, tmp_path):
+def test_lossy_guesses_are_refused_or_else_warn(broker, tmp_path):
     path = tmp_path / "report.csv"
     path.write_text("# Report\nid,ts\n1,1700000000\n2,\n")
     with pytest.raises(ValueError, match="above the table"):
-        wellhead.load(path, "t", broker, strict=True)
-    with pytest.warns(UserWarning, match="above the table"):
         wellhead.load(path, "t", broker)
     with pytest.warns(UserWarning, match="above the table"):
+        wellhead.load(path, "t", broker, strict=False)
+    with pytest.raises(wellhead.KafkaException, match="above the table"):
         wellhead.sql(f"SELECT * FROM '{path}'", bootstrap=broker)
+    with pytest.warns(UserWarning, match="above the table"):
+        wellhead.sql(f"SELECT * FROM '{path}' WITH (strict = false)", bootstrap=broker)
     options = {"comment": "#", "time": "ts", "time_unit": "s"}
     with pytest.warns(UserWarning, match="time of loading"):
-        assert "timestamp_unit = 's'" in wellhead.load(path, "times", broker, **options).sql
+        loaded = wellhead.load(path, "times", broker, strict=False, **options)
+    assert "timestamp_unit = 's'" in loaded.sql
     path.write_text("id,ts\n1,1700000000\n2,1700000001\n")
-    with pytest.warns(UserWarning, match="has changed"):
-        assert wellhead.load(path, "times", broker, strict=True, **options).rows == 2
+    with pytest.raises(ValueError, match="has changed"):
+        wellhead.load(path, "times", broker, **options)
+    assert wellhead.load(path, "times", broker, replace=True, **options).rows == 2
+
+
+def test_a_table_is_checked_before_its_first_row_is_written(broker):
+    pyarrow = pytest.importorskip("pyarrow")
+    wellhead.load(pyarrow.table({"sku": ["A7"], "x": [1.0]}), "t", broker)
+    good = pyarrow.record_batch({"sku": [100] * 20_000, "x": [1.0] * 20_000})
+    bad = pyarrow.record_batch({"sku": [100], "x": [float("inf")]})
+    for source, message in [
+        (pyarrow.Table.from_batches([good, bad]), "x: an infinite number"),
+        (pyarrow.table({"deep": [{"x": float("-inf")}]}), "deep: an infinite number"),
+        (pyarrow.table({"x": ["one"]}), '"x" is string, but float'),
+        ([{"x": 1.0}, {"x": float("inf")}], "an infinite number"),
+        ([{"x": decimal.Decimal("Infinity")}], "an infinite number"),
+    ]:
+        with pytest.raises(ValueError, match=f"{message}.*Nothing was loaded"):
+            wellhead.load(source, "t", broker)
+    wellhead.load(pyarrow.table({"sku": [100], "x": [2.0]}), "t", broker, again=True)
+    rows = wellhead.table("t", bootstrap=broker).to_pylist()
+    assert rows == [{"sku": "A7", "x": 1.0}, {"sku": "100", "x": 2.0}]
+
+
+@pytest.mark.parametrize("time", [None, "at"])
+@pytest.mark.parametrize("zone", [None, "Europe/Oslo"])
+def test_a_frame_comes_back_with_its_microseconds(broker, time, zone):
+    pandas = pytest.importorskip("pandas")
+    at = pandas.to_datetime(["2024-01-01 10:00:00.000123", "2024-01-02 00:00:00.000000"])
+    frame = pandas.DataFrame({"at": at.tz_localize(zone).as_unit("us")})
+    wellhead.load(frame, "t", broker, time=time, partitions=1)
+    assert wellhead.table("t", bootstrap=broker).to_pandas().equals(frame)
+
+
+def test_a_text_files_dates_and_microseconds_reach_arrow(broker, tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("day,at\n2024-01-31,2024-01-31 10:00:00.000123\n")
+    at = datetime.datetime(2024, 1, 31, 10, 0, 0, 123, datetime.timezone.utc)
+    rows = wellhead.sql(f"SELECT * FROM '{path}'", bootstrap=broker).to_pylist()
+    assert rows == [{"day": datetime.date(2024, 1, 31), "at": at}]
 
 
 def test_replace_deletes_earlier_records_only_after_a_complete_load(broker, tmp_path):
@@ -214,8 +256,9 @@ def test_a_table_comes_back_with_its_types(broker, format):
     }
     rows = [row, dict.fromkeys(row)]
     table = pyarrow.Table.from_pylist(rows)
+    options = {"key": "id", "time": "day", "format": format, "partitions": 1}
     with pytest.warns(UserWarning, match="time of loading"):
-        wellhead.load(table, "t", broker, key="id", time="day", format=format, partitions=1)
+        wellhead.load(table, "t", broker, strict=False, **options)
     keyed = [{"key": str(row["id"]), **row}, {"key": None, **rows[1]}]
     assert pyarrow.table(wellhead.table("t", bootstrap=broker)).to_pylist() == keyed
 
@@ -230,7 +273,7 @@ def test_periods_are_loaded_as_text(broker):
         "category": frame.astype("category"),
         "arrow": pyarrow.table(frame),
     }.items():
-        wellhead.load(source, topic, broker, partitions=1, strict=True)
+        wellhead.load(source, topic, broker, partitions=1)
         table = wellhead.table(topic, bootstrap=broker).to_arrow()
         assert table["month"].to_pylist() == ["2024-01", None], topic
     assert wellhead.table("index", bootstrap=broker).to_pandas().index.name == "month"
@@ -246,7 +289,7 @@ def test_a_missing_value_of_pandas_is_null(broker):
 
 
 @pytest.mark.filterwarnings("ignore:.*json, since line")
-def test_a_frame_with_a_mixed_column_keeps_its_index(broker, caplog):
+def test_a_frame_with_a_mixed_column_keeps_its_index(broker):
     pandas = pytest.importorskip("pandas")
     levels = pandas.MultiIndex.from_arrays([["a", "b"], [7, 8]], names=["k", None])
     for topic, (index, added) in {
@@ -258,13 +301,12 @@ def test_a_frame_with_a_mixed_column_keeps_its_index(broker, caplog):
         "same-name": (pandas.Index([7, 8], name="id"), {"__index_level_0__": 7}),
         "same-values": (pandas.Index([1, 2], name="id"), {}),
         "positions": (pandas.RangeIndex(2), {}),
-        "filtered": (pandas.Index([3, 9]), {}),
+        "filtered": (pandas.Index([3, 9]), {"__index_level_0__": 3}),
     }.items():
         frame = pandas.DataFrame({"id": [1, 2], "v": [1, "x"]}, index=index)
         wellhead.load(frame, topic, broker)
         assert {"id": 1, "v": 1, **added} in [row for _, row, _ in values(broker, topic, 2)], topic
         assert list(frame.columns) == ["id", "v"]
-        assert ("unnamed integer index is not loaded" in caplog.text) == (topic == "filtered")
 
 
 def test_a_report_names_the_argument_types():
@@ -282,17 +324,13 @@ def test_arguments_of_other_readers_name_ours(broker, name, ours):
         wellhead.load(io.StringIO(TABLE), dry_run=True, **{name: ";"})
 
 
-@pytest.mark.parametrize("number, flag", [(0, False), (1, True)])
-def test_a_header_is_no_line_number(number, flag):
-    def columns(header):
-        file, types = io.StringIO("a,b\nx,y\n"), dict.fromkeys(names, "string")
-        loaded = wellhead.load(file, dry_run=True, file_format="csv", types=types, header=header)
-        return list(loaded.columns)
-
-    names = ["a", "b"] if flag else ["column1", "column2"]
-
+@pytest.mark.parametrize(
+    "header, names",
+    [(0, ["a", "b"]), (1, ["x", "y"]), (True, ["a", "b"]), (False, ["column1", "column2"])],
+)
+def test_a_numeric_header_is_a_line_as_in_pandas(header, names):
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        assert columns(flag) == names
-    with pytest.warns(UserWarning, match=f"header={number} means header={flag}, not a line"):
-        assert columns(number) == names
+        file = io.StringIO("a,b\nx,y\nv,w\n")
+        loaded = wellhead.load(file, dry_run=True, file_format="csv", header=header)
+    assert list(loaded.columns) == names

@@ -23,7 +23,7 @@ def failing_rows(error):
 
 
 def failing_table():
-    """Fails after many of its rows were sent."""
+    """Fails after many rows."""
     batch = pa.record_batch({"s": ["x"] * 20_000})
 
     def batches():
@@ -33,34 +33,42 @@ def failing_table():
     return pa.RecordBatchReader.from_batches(batch.schema, batches())
 
 
+def rejected_rows():
+    """Without `strict`, the producer rejects the last one after the others were sent."""
+    return [{"s": "x"}] * 20_000 + [{"s": "x" * 2_000_000}]
+
+
 def test_a_failed_replacement_changes_nothing(broker, topic, tmp_path):
     path = tmp_path / "old.csv"
     path.write_text("n\n1\n2\n")
     wellhead.load(path, topic, broker, partitions=2)
-    for source, types, error, text in [
-        (failing_table(), None, ValueError, f"(?s)the disk is gone.*{topic} is unchanged"),
-        (failing_rows(OSError("gone")), None, ValueError, "gone"),
-        (failing_rows(KeyboardInterrupt()), None, KeyboardInterrupt, None),
-        (io.StringIO("s,t\nx,1\ny,2\n"), {"s": int}, ValueError, "line 2.*is unchanged"),
-        ([{"s": "x"}, {"s": "x" * 2_000_000}], None, ValueError, "line 2.*is unchanged"),
+    wrong_type = {"types": {"s": int}}
+    for source, options, error, text in [
+        (failing_table(), {}, ValueError, "the disk is gone"),
+        (failing_rows(OSError("gone")), {}, ValueError, "gone"),
+        (failing_rows(KeyboardInterrupt()), {}, KeyboardInterrupt, None),
+        (io.StringIO("s,t\nx,1\ny,2\n"), wrong_type, ValueError, "line 2.*Nothing was loaded"),
+        (io.StringIO("s,t\nx,1\n"), wrong_type | {"strict": False}, ValueError, "is unchanged"),
+        (rejected_rows(), {}, ValueError, "row 20001.*Nothing was loaded"),
+        (rejected_rows(), {"strict": False}, ValueError, "line 20001.*is unchanged"),
     ]:
         with pytest.raises(error, match=text):
-            wellhead.load(source, topic, broker, replace=True, types=types)
+            wellhead.load(source, topic, broker, replace=True, **options)
         assert rows(broker, topic) == [(1,), (2,)]
     with pytest.warns(UserWarning, match="already loaded"):
         wellhead.load(path, topic, broker)
 
 
 def test_checkpoints_count_only_committed_rows(broker, topic, tmp_path):
-    path, broken = tmp_path / "new.csv", tmp_path / "cut.parquet"
+    path, broken = tmp_path / "new.csv", tmp_path / "long.csv"
     path.write_text("n\n1\n2\n")
-    broken.write_bytes(b"PAR1")
+    broken.write_text(f"s,n\n{'x' * 2_000_000},1\n")
     wellhead.load([{"n": 0}], topic, broker)
     # This load stores an incomplete checkpoint, and then cannot send.
     with pytest.raises(wellhead.KafkaException, match="0 rows were loaded"):
         wellhead.load(path, topic, broker, transactional_id="never-initialized")
-    with pytest.raises(ValueError, match="cut.parquet"):
-        wellhead.load([path, broken], topic, broker, replace=True)
+    with pytest.raises(ValueError, match="long.csv.*is unchanged"):
+        wellhead.load([path, broken], topic, broker, replace=True, strict=False)
     assert wellhead.load(path, topic, broker).rows == 2
     wellhead.load(path, topic, broker, replace=True)
     path.write_text("n\n1\n2\n3\n")
@@ -84,7 +92,7 @@ def test_a_replacement_without_a_transaction(broker, topic):
     too_long = {"transaction.timeout.ms": 1_000_000}
     wellhead.load([{"s": "old"}], topic, broker)
     with pytest.raises(ValueError, match="may have both earlier and new records"):
-        wellhead.load(failing_table(), topic, broker, too_long, replace=True)
+        wellhead.load(rejected_rows(), topic, broker, too_long, replace=True, strict=False)
     assert ("old",) in rows(broker, topic)
     wellhead.load([{"s": "new"}], topic, broker, too_long, replace=True)
     assert rows(broker, topic) == [("new",)]

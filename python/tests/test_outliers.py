@@ -89,10 +89,14 @@ def test_a_file_and_its_topic(broker, topic, tmp_path, suffix, padding):
     file.write_text(
         frame.to_csv(index=False) if suffix == "csv" else frame.to_json(orient="records")
     )
-    with pytest.warns(UserWarning, match='"tbd", and such values are read as null'):
-        assert rows(broker, TOTALS.format(f"'{file}'")) == EXPECTED
-    with pytest.warns(UserWarning, match="amount"):
+    with pytest.raises(Exception, match='"amount": .*strict=false'):
+        rows(broker, TOTALS.format(f"'{file}'"))
+    with pytest.raises(ValueError, match='"amount": .*Nothing was loaded'):
         wellhead.load(file, topic, broker.bootstrap_servers)
+    with pytest.warns(UserWarning, match='"tbd", and such values are read as null'):
+        assert rows(broker, TOTALS.format(f"'{file}' WITH (strict = false)")) == EXPECTED
+    with pytest.warns(UserWarning, match="amount"):
+        wellhead.load(file, topic, broker.bootstrap_servers, strict=False)
     assert totals(broker, topic) == EXPECTED
     assert table(broker, topic, {"amount": "json"}).to_pylist()[1500] == {"amount": '"tbd"'}
 
@@ -101,7 +105,7 @@ def test_a_file_and_its_topic(broker, topic, tmp_path, suffix, padding):
 def test_an_outlier_between_two_loads(broker, topic, is_loaded, padding):
     def load(part):
         padded = [row | {"pad": "x" * padding} for row in part]
-        wellhead.load(padded, topic, broker.bootstrap_servers, again=True)
+        wellhead.load(padded, topic, broker.bootstrap_servers, again=True, strict=False)
 
     load(AMOUNTS[:1500])
     if is_loaded:

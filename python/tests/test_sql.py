@@ -161,7 +161,7 @@ def test_what_is_open_about_a_file_is_told_and_corrected(tmp_path):
     with pytest.warns(UserWarning, match=r"WITH \(dates = '...'\) after the file name"):
         assert wellhead.sql(f"SELECT day FROM '{path}'").to_pylist()[0]["day"] == "01/02/2024"
     (row, _) = wellhead.sql(f"SELECT day FROM '{path}' WITH (dates = 'dmy')").to_pylist()
-    assert row["day"].isoformat() == "2024-02-01T00:00:00+00:00"
+    assert row["day"].isoformat() == "2024-02-01"
     wellhead.sql(f"COPY (SELECT 1 AS a, 2 AS b) TO '{path}' (HEADER, DELIMITER ';')").to_pylist()
     assert path.read_text() == "a;b\n1;2\n"
     with pytest.raises(FileNotFoundError, match="no such file"):

@@ -156,13 +156,13 @@ def test_a_data_frame_has_the_released_types_of_parquet(server, tmp_path):
 def test_a_rare_word_drops_no_row_of_a_file(server, tmp_path):
     file = tmp_path / "rare.csv"
     file.write_text("at,n\n" + "2024-03-01,2\n" * 1200 + "2024-03-01,tbd\n")
-    totals = f"SELECT count(*), CAST(sum(n) AS int) FROM '{file}'"
+    totals = f"SELECT count(*), CAST(sum(n) AS int) FROM '{file}' WITH (strict = false)"
     assert binary(server, totals) == [[1201, 2400]]
     with pytest.warns(UserWarning, match="tbd"):
-        assert wellhead.load(file, "rare", server.address, time="at").rows == 1201
+        assert wellhead.load(file, "rare", server.address, time="at", strict=False).rows == 1201
     file.write_text(file.read_text() + "yesterday,1\n")
     with pytest.warns(UserWarning):
-        errors = wellhead.load(file, "untimely", server.address, time="at").errors
+        errors = wellhead.load(file, "untimely", server.address, time="at", strict=False).errors
     assert [error.line for error in errors] == [1202, 1203]
 
 

@@ -368,8 +368,10 @@ def test_a_mere_reader_is_warned_but_changes_nothing(secured, caplog):  # noqa: 
 
 
 def test_a_load_names_the_limit_that_rejects_a_future_time(node):
-    with pytest.raises(Exception, match="rows 1 to 1 .* message.timestamp.after.max.ms"):
-        wellhead.load([{"at": int(time.time() + 7200) * 1000}], "t", node.address, time="at")
+    rows = [{"at": int(time.time() + 7200) * 1000}]
+    for strict, place in [(True, "the time"), (False, "rows 1 to 1")]:
+        with pytest.raises(Exception, match=f"{place} .* message.timestamp.after.max.ms"):
+            wellhead.load(rows, "t", node.address, time="at", strict=strict)
 
 
 def test_topics_gain_replicas_and_doctor_names_the_rest(tmp_path):

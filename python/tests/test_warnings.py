@@ -16,6 +16,8 @@ import wellhead
 pyarrow = pytest.importorskip("pyarrow")
 pytest.importorskip("datafusion")
 
+#: Makes a query skip the invalid rows of the file before it.
+LENIENT = "WITH (strict = false)"
 Run = Callable[[str], str]
 
 
@@ -63,7 +65,7 @@ def test_a_table_logs_dropped_records(program: Run, orders: str) -> None:
 
 
 def test_a_query_logs_dropped_records_once(query: Run, orders: str, damaged_file: Path) -> None:
-    logged = query(f"SELECT price FROM t UNION ALL SELECT price FROM '{damaged_file}'")
+    logged = query(f"SELECT price FROM t UNION ALL SELECT price FROM '{damaged_file}' {LENIENT}")
     assert logged.count(f"2 rows of {orders}") == logged.count(str(damaged_file)) == 1
 
 
@@ -91,7 +93,8 @@ def test_records_behind_an_open_transaction(
 
 def test_a_result_reports_dropped_records(broker: Any, orders: str, damaged_file: Path) -> None:
     table = wellhead.table(orders, {"price": int}, bootstrap=broker)
-    sql = " UNION ALL ".join(f"SELECT price FROM {t}" for t in ("a", "b", f"'{damaged_file}'"))
+    sources = "a", "b", f"'{damaged_file}' {LENIENT}"
+    sql = " UNION ALL ".join(f"SELECT price FROM {source}" for source in sources)
     result = wellhead.sql(sql, bootstrap=broker, a=table, b=table.select("price"))
     assert result.dropped_records(strict=True) == []
     for _ in range(2):
@@ -112,18 +115,18 @@ from IPython.core.interactiveshell import InteractiveShell
 shell = InteractiveShell.instance()
 shell.run_line_magic("load_ext", "wellhead")
 shell.run_line_magic("wellhead", servers)
-result = shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}'")
+result = shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}' {LENIENT}")
 assert "{damaged_file.name}" in repr(result)
 """
     assert damaged_file.name not in program(code)
 
 
 @pytest.mark.usefixtures("orders")
-def test_an_encoding_that_is_guessed_during_the_scan(query: Run, tmp_path: Path) -> None:
+def test_an_invalid_byte_that_is_met_during_the_scan(query: Run, tmp_path: Path) -> None:
     path = tmp_path / "names.csv"
     # Detection reads the first 8 MiB.
     path.write_bytes(b"n,name\n" + (b"1," + b"a" * 1024 + b"\n") * 8300 + b"2,caf\xe9\n")
-    assert query(f"SELECT max(name) FROM '{path}'").count("encoding further on") == 1
+    assert query(f"SELECT max(name) FROM '{path}' {LENIENT}").count("option encoding") == 1
 
 
 @pytest.mark.parametrize("cache", ["off", "on"])
@@ -185,14 +188,14 @@ def test_a_column_that_only_later_records_have(query, fill, topic):
 def test_an_unfinished_scan_reports_dropped_records(broker, fill, topic, damaged_file):
     fill(topic, 2, value=["junk", '{"price": 3}'].__getitem__)
     table = wellhead.table(topic, {"price": int}, bootstrap=broker)
-    for source in (table, wellhead.sql(f"FROM '{damaged_file}'", bootstrap=broker)):
+    for source in (table, wellhead.sql(f"FROM '{damaged_file}' {LENIENT}", bootstrap=broker)):
         with pyarrow.RecordBatchReader.from_stream(source) as reader:
             reader.read_next_batch()
             assert [d.count for d in source.dropped_records()] == [1]
 
 
 def test_a_result_reports_the_dropped_records_of_another_that_it_reads(broker, damaged_file):
-    inner = wellhead.sql(f"SELECT * FROM '{damaged_file}'", bootstrap=broker)
+    inner = wellhead.sql(f"SELECT * FROM '{damaged_file}' {LENIENT}", bootstrap=broker)
     outer = wellhead.sql("SELECT * FROM r", bootstrap=broker, r=inner)
     assert len(outer.to_pylist()) == 3
     assert [d.count for d in outer.dropped_records()] == [1]

@@ -51,6 +51,16 @@ impl Desk {
         assert_eq!(o.status.code(), Some(0), "{args:?}\n{out}\n{output}");
         (out, output)
     }
+    /// Returns stderr.
+    fn refused(&self, args: &[&str]) -> String {
+        let o = self.run(args);
+        let output = String::from_utf8_lossy(&o.stderr).into_owned();
+        assert_eq!(o.status.code(), Some(1), "{args:?}\n{output}");
+        output
+    }
+    fn select(&self, query: &str) -> String {
+        self.ok(&["sql", "--json", "-e", query]).0.replace('\n', "")
+    }
     fn values(&self, topic: &str) -> Vec<String> {
         let mut all: Vec<String> =
             self.ok(&["consume", topic, "-e"]).0.lines().map(str::to_owned).collect();
@@ -110,20 +120,17 @@ fn rows_that_cannot_be_read_are_named() {
     let mut text = String::from("id,amount\n");
     (0..3_000).for_each(|i| writeln!(text, "{i},{}", i % 7).expect("a text takes it"));
     let file = desk.file("sales.csv", text.replace("\n1999,4\n", "\n1999,about 4\n").as_bytes());
-    let o = desk.run(&["load", &file, "--strict"]);
+    let o = desk.run(&["load", &file]);
     let output = String::from_utf8_lossy(&o.stderr).into_owned();
     assert!(
         o.status.code() == Some(1) && output.contains("line 2001") && output.contains("about 4"),
         "{output}"
     );
-    assert!(
-        !desk.ok(&["topic", "list"]).0.contains("sales"),
-        "a strict load that fails makes nothing"
-    );
-    let output = desk.ok(&["load", &file, "--type", "amount=int"]).1;
+    assert!(!desk.ok(&["topic", "list"]).0.contains("sales"), "a load that fails makes nothing");
+    let output = desk.ok(&["load", &file, "--type", "amount=int", "--strict=false"]).1;
     assert!(output.contains("Line 2,001") && output.contains("2,999 rows"), "{output}");
     assert_eq!(desk.values("sales").len(), 2_999);
-    let output = desk.ok(&["load", &file, "-t", "inferred"]).1;
+    let output = desk.ok(&["load", &file, "-t", "inferred", "--strict=false"]).1;
     assert!(output.contains("json, since line 2001") && output.contains("3,000 rows"), "{output}");
 }
 
@@ -187,45 +194,92 @@ fn produce_takes_lines_of_other_systems() {
 }
 
 #[test]
-fn a_grown_file_adds_its_new_rows_and_a_changed_file_loads_again() {
+fn a_grown_file_adds_its_new_rows_and_a_changed_file_is_refused() {
     let desk = Desk::new();
     let mut original = String::from("id,amount,padding\n");
     (0..1_000).for_each(|i| writeln!(original, "{i},10,{}", "x".repeat(200)).expect("memory"));
     let grown = format!("{original}1000,10,x\n");
     let corrected = grown.replace("\n500,10,", "\n500,99,");
-    for (name, text, message, records) in [
-        ("a.csv", &original, "1,000 rows", 1_000),
-        ("a.csv", &grown, "1,000 were there", 1_001),
-        ("copy.csv", &grown, "already", 1_001),
-        ("a.csv", &corrected, "has changed", 2_002),
-        ("a.csv", &corrected, "already", 2_002),
-        ("a.csv", &grown, "has changed", 3_003),
+    for (name, text, option, message, records) in [
+        ("a.csv", &original, "--strict", "1,000 rows", 1_000),
+        ("a.csv", &grown, "--strict", "1,000 were there", 1_001),
+        ("copy.csv", &grown, "--strict", "already", 1_001),
+        ("a.csv", &corrected, "--strict", "has changed", 1_001),
+        ("a.csv", &corrected, "--strict=false", "has changed", 1_001),
+        ("a.csv", &corrected, "--again", "1,001 rows", 2_002),
+        ("a.csv", &corrected, "--strict", "already", 2_002),
+        ("a.csv", &grown, "--strict", "has changed", 2_002),
+        ("a.csv", &grown, "--replace", "1,001 rows", 1_001),
+        ("a.csv", &grown, "--strict", "already", 1_001),
     ] {
         desk.file(name, text.as_bytes());
-        let output = desk.ok(&["load", name, "-t", "prices", "--key", "id"]).1;
+        let args = ["load", name, "-t", "prices", "--key", "id", option];
+        let output = if message == "has changed" { desk.refused(&args) } else { desk.ok(&args).1 };
         assert!(output.contains(message), "{message}: {output}");
         assert_eq!(desk.values("prices").len(), records, "{output}");
     }
 }
 
+/// The first load stores the checkpoint that release 0.5 stored for the same guess.
 #[test]
-fn a_lossy_guess_is_reported_by_every_command() {
+fn a_file_is_recognized_with_other_options_and_partitions() {
+    let desk = Desk::new();
+    desk.file("t.csv", b"Sales\na,b\n1,2\n");
+    desk.file("copy.csv", b"Sales\na,b\n1,2\n");
+    desk.ok(&["load", "t.csv", "copy.csv", "--strict=false"]);
+    desk.ok(&["topic", "alter", "t", "--partitions", "3"]);
+    desk.file("t.csv", b"Sales\na,b\n1,2\n3,4\n");
+    let confirmed = ["load", "t.csv", "--skip", "1", "--encoding", "latin1"];
+    assert!(desk.ok(&confirmed).1.contains("1 were there"));
+    let keyed = desk.refused(&["load", "t.csv", "--skip", "1", "--key", "a"]);
+    assert!(keyed.contains("was loaded with other options"), "{keyed}");
+    assert_eq!(desk.values("t"), [r#"{"a":1,"b":2}"#, r#"{"a":3,"b":4}"#]);
+}
+
+#[test]
+fn a_lossy_guess_is_refused_by_every_command() {
     let desk = Desk::new();
     desk.file("t.csv", b"Sales\na,b\n1,2\n3,4\n");
-    assert_eq!(desk.run(&["load", "t.csv", "--strict"]).status.code(), Some(1));
     for args in [
         &["load", "t.csv"][..],
-        &["load", "t.csv", "--json"],
+        &["load", "t.csv", "--dry-run"],
         &["sql", "-e", "SELECT * FROM 't.csv'"],
+    ] {
+        assert!(desk.refused(args).contains("with the option skip"), "{args:?}");
+    }
+    for args in [
+        &["load", "t.csv", "--strict=false"][..],
+        &["load", "t.csv", "--json", "--strict=false"],
+        &["sql", "-e", "SELECT * FROM 't.csv' WITH (strict = false)"],
     ] {
         assert!(desk.ok(args).1.contains("above the table"), "{args:?}");
     }
     assert_eq!(desk.ok(&["sql", "-e", "SELECT * FROM 't.csv' WITH (skip = 1)"]).1, "");
 
     desk.file("gaps.csv", b"id,ts\n1,1700000000\n2,\n");
-    assert_eq!(desk.run(&["load", "gaps.csv", "--time", "ts", "--strict"]).status.code(), Some(1));
-    let output = desk.ok(&["load", "gaps.csv", "--time", "ts"]).1;
+    let output = desk.ok(&["load", "gaps.csv", "--time", "ts", "--strict=false"]).1;
     assert!(output.contains("row 2; they get the time of loading"), "{output}");
+}
+
+#[test]
+fn a_fault_in_the_last_file_keeps_the_first_from_loading() {
+    let desk = Desk::new();
+    desk.ok(&["topic", "create", "t", "-c", "max.message.bytes=5000"]);
+    desk.file("good.csv", b"at,x,s\n2024-01-01,1.5,a\n");
+    let long = |bytes: usize| format!("2024-01-01,1,{}", "x".repeat(bytes));
+    for (row, message) in [
+        ("2024-01-01,1,a,b", "line 4: 4 fields"),
+        (",1,a", "empty or 0 in 1 of the rows"),
+        ("2024-01-01,inf,a", "an infinite number"),
+        ("2924-01-01,1,a", "message.timestamp.after.max.ms"),
+        (&long(6_000), "max.message.bytes is 5000"),
+        (&long(2_000_000), "row 3 needs"),
+    ] {
+        desk.file("bad.csv", format!("at,x,s\n{}{row}\n", "2024-01-01,2,b\n".repeat(2)).as_bytes());
+        let output = desk.refused(&["load", "good.csv", "bad.csv", "-t", "t", "--time", "at"]);
+        assert!(output.contains(message) && output.contains("Nothing was loaded"), "{output}");
+        assert_eq!(desk.values("t"), [""; 0], "{message}");
+    }
 }
 
 #[test]
@@ -264,7 +318,8 @@ fn the_printed_statement_gives_rows_the_times_of_the_load() {
         ("mixed", "", "000000", "read as seconds or microseconds"),
     ] {
         desk.file("t.csv", format!("ts\n1700000000{first}\n1700000001{second}\n").as_bytes());
-        let load = ["load", "t.csv", "-t", topic, "--time", "ts"];
+        let strict = if topic == "mixed" { "--strict=false" } else { "--strict" };
+        let load = ["load", "t.csv", "-t", topic, "--time", "ts", strict];
         let (create, output) = desk.ok(&load);
         assert!(output.contains(&format!("ts: {unit} since 1970")), "{output}");
         assert_eq!(desk.ok(&load).0, create, "also for a file that is loaded already");
@@ -300,9 +355,10 @@ fn an_append_is_reported_and_a_failed_replacement_changes_nothing() {
     desk.file("cut.parquet", b"PAR1");
     let count = || desk.ok(&["sql", "-e", "SELECT count(*) AS n FROM t"]).0;
     assert!(!desk.ok(&["load", "t.csv"]).1.contains("appended"));
-    assert!(desk.ok(&["load", "t.csv", "--key", "n"]).1.contains("appended"));
+    desk.file("more.csv", b"n\n2\n");
+    assert!(desk.ok(&["load", "more.csv", "-t", "t"]).1.contains("appended"));
     let failed = desk.run(&["load", "t.csv", "cut.parquet", "--replace"]);
-    assert!(String::from_utf8_lossy(&failed.stderr).contains("t is unchanged"));
+    assert!(String::from_utf8_lossy(&failed.stderr).contains("Nothing was loaded"));
     assert_eq!((failed.status.code(), count().trim()), (Some(1), r#"{"n":2}"#));
     desk.ok(&["load", "t.csv", "--replace"]);
     assert_eq!(count().trim(), r#"{"n":1}"#);
@@ -321,11 +377,59 @@ fn a_missing_file_fails_the_load_before_it_writes() {
 }
 
 #[test]
-fn a_strict_load_reports_the_times_that_it_changes() {
+fn times_keep_their_digits_or_are_refused() {
     let desk = Desk::new();
-    desk.file("t.csv", b"at,day,n\n2024-01-01 10:00:00.000123,17/06/09,1\n");
-    let output = desk.ok(&["load", "t.csv", "--strict", "--json"]).1;
-    assert!(output.contains("below a millisecond") && output.contains("--dates"), "{output}");
+    desk.file("t.csv", b"at,n\n2024-01-01 10:00:00.000123,1\n1969-12-31 23:59:59.999999999,2\n");
+    desk.ok(&["load", "t.csv"]);
+    assert_eq!(
+        desk.values("t"),
+        [
+            r#"{"at":"1969-12-31T23:59:59.999999999Z","n":2}"#,
+            r#"{"at":"2024-01-01T10:00:00.000123Z","n":1}"#
+        ]
+    );
+    // These are the records and the checkpoint of release 0.5, which cut the digits.
+    desk.file("log.csv", b"at,n\n2024-01-01 10:00:00.123,1\n");
+    desk.ok(&["load", "log.csv"]);
+    desk.file("log.csv", b"at,n\n2024-01-01 10:00:00.123456,1\n2024-01-01 10:00:01.000001,2\n");
+    assert!(desk.ok(&["load", "log.csv"]).1.contains("1 were there"));
+    let output = desk.refused(&["load", "t.csv", "-t", "c", "--format", "csv"]);
+    assert!(output.contains("below a millisecond"), "{output}");
+
+    desk.ok(&["sql", "-e", "COPY (SELECT * FROM 't.csv') TO 't.parquet'"]);
+    desk.file("t.json", b"{\"at\":\"2024-01-01T10:00:00.000123Z\",\"n\":1}");
+    let script =
+        "CREATE TABLE kept (at timestamptz, n int); INSERT INTO kept SELECT * FROM 't.csv';
+        SELECT at FROM kept WHERE n = 1; SELECT at FROM 't.json';
+        SELECT count(*) AS n FROM TUMBLE('t.json', at, INTERVAL '1 hour') GROUP BY window_start";
+    let at = r#"{"at":"2024-01-01T10:00:00.000123Z"}"#;
+    assert_eq!(desk.ok(&["shell", "--json", "-c", script]).0, format!("{at}\n{at}\n{{\"n\":1}}\n"));
+    for file in ["'t.csv'", "'t.json'", "'t.parquet'", "'t.parquet' WITH (type = 'n=int')"] {
+        let query = format!("SELECT n FROM {file} WHERE at > '2024-01-01 10:00:00.000122'");
+        assert_eq!(desk.select(&query), r#"{"n":1}"#, "{file}");
+    }
+}
+
+#[test]
+fn a_load_uses_the_types_of_its_topic() {
+    let desk = Desk::new();
+    desk.file("1.csv", b"sku,price\nA7,1.5\n100,2.5\n");
+    desk.ok(&["load", "1.csv", "-t", "stock", "--type", "price=decimal(6,2)"]);
+    desk.file("2.csv", b"sku,price\n100,0.1\n");
+    desk.ok(&["load", "2.csv", "-t", "stock"]);
+    for (name, text, message) in [
+        ("3.json", r#"{"sku":100}"#, r#""sku" is int, but string"#),
+        ("4.csv", "sku,price\n100,free\n", r#""price" is string, but decimal(6,2)"#),
+        ("5.csv", "sku,price\n100,0.125\n", "more than 2 decimal places"),
+    ] {
+        desk.file(name, text.as_bytes());
+        let output = desk.refused(&["load", name, "-t", "stock"]);
+        assert!(output.contains(message), "{output}");
+    }
+    assert_eq!(
+        desk.select("SELECT sku, sum(price) AS p FROM stock GROUP BY sku ORDER BY sku"),
+        r#"{"sku":"100","p":2.60}{"sku":"A7","p":1.50}"#
+    );
 }
 
 #[test]
@@ -333,7 +437,7 @@ fn the_files_of_a_load_share_their_types_and_keep_them() {
     let desk = Desk::new();
     desk.file("sales-1.csv", b"zip,amount\n01234,1\n12345,2\n");
     desk.file("sales-2.csv", b"zip,amount\n12345,4\n");
-    desk.ok(&["load", "sales-*.csv", "-t", "sales", "--strict"]);
+    desk.ok(&["load", "sales-*.csv", "-t", "sales"]);
 
     // Alone, this file's zip is an int.
     assert!(desk.ok(&["load", "sales-2.csv", "-t", "sales"]).1.contains("already"));
@@ -355,10 +459,14 @@ fn a_file_that_was_loaded_alone_is_not_loaded_again_with_others() {
     desk.file("sales-2.csv", b"zip,amount\n12345,4\n");
     desk.ok(&["load", "sales-*.csv", "-t", "sales"]);
     desk.file("sales-1.csv", b"zip,amount\n01234,1\n");
+    let output = desk.refused(&["load", "sales-*.csv", "-t", "sales"]);
+    assert!(
+        output.contains("\"zip\" is string, but int") && output.contains("replace"),
+        "{output}"
+    );
     for (rows, records) in [("12345,4\n", 2), ("12345,4\n12345,8\n", 3)] {
         desk.file("sales-2.csv", format!("zip,amount\n{rows}").as_bytes());
-        let output = desk.ok(&["load", "sales-*.csv", "-t", "sales"]).1;
-        assert!(output.contains("with the option replace"), "{output}");
+        let output = desk.ok(&["load", "sales-*.csv", "-t", "sales", "--strict=false"]).1;
         assert_eq!(desk.values("sales").len(), records, "{output}");
     }
 

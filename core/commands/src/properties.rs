@@ -1,9 +1,10 @@
-//! Parses Java .properties files in any common encoding, with line numbers in errors.
+//! Parses Java .properties files, with line numbers in errors.
 //! `wellhead_base::props` defines the properties.
 
 use crate::fail::{Failure, Result};
 use crate::providers::Providers;
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::path::Path;
 use wellhead_base::props::broker::{self, PropertyLookup};
 use wellhead_base::props::{Kind, Property, client, find};
@@ -161,20 +162,18 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     }
 }
 
-/// Java reads Latin-1, editors write UTF-8 and Windows UTF-16, so the detected encoding takes
-/// precedence.
-fn decode(bytes: &[u8]) -> std::result::Result<String, &'static str> {
-    let damaged = |_| "it is damaged UTF-16; save it as UTF-8";
-    let text = match bytes {
-        [0xFF, 0xFE, rest @ ..] => String::from_utf16le(rest).map_err(damaged)?,
-        [0xFE, 0xFF, rest @ ..] => String::from_utf16be(rest).map_err(damaged)?,
-        [0xEF, 0xBB, 0xBF, rest @ ..] => String::from_utf8_lossy(rest).into_owned(),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => text.to_owned(),
-            Err(_) => bytes.iter().map(|b| char::from(*b)).collect(),
-        },
-    };
-    if text.contains('\0') { Err("it is not a text file; save it as UTF-8") } else { Ok(text) }
+/// UTF-8, or UTF-16 with a byte-order mark.
+fn decode(bytes: &[u8]) -> std::result::Result<String, String> {
+    let mut decoded = Vec::new();
+    wellhead_files::decode(bytes, None).read_to_end(&mut decoded).map_err(|e| e.to_string())?;
+    let text = String::from_utf8_lossy_owned(decoded);
+    match text.find(['\0', char::REPLACEMENT_CHARACTER]) {
+        None => Ok(text),
+        Some(at) => Err(format!(
+            "line {} is not valid text; save the file as UTF-8",
+            text[..at].split('\n').count()
+        )),
+    }
 }
 
 /// The pairs of a text, or the number of a line that is none and why.
@@ -310,7 +309,6 @@ mod tests {
         for (form, bytes) in [
             ("UTF-8", plain.as_bytes().to_vec()),
             ("with a mark", format!("\u{feff}{plain}").into_bytes()),
-            ("Latin-1", latin),
             ("UTF-16", utf16(false)),
             ("UTF-16, big end first", utf16(true)),
             ("of Windows", plain.replace('\n', "\r\n").into_bytes()),
@@ -323,6 +321,9 @@ mod tests {
         ] {
             assert_eq!(diagnostics(&bytes), want, "{form}");
         }
+        let refusal = |line| format!("F: line {line} is not valid text; save the file as UTF-8.");
+        assert_eq!(diagnostics(&latin), refusal(1));
+        assert_eq!(diagnostics(&[utf16(false), vec![b'x']].concat()), refusal(4));
     }
 
     #[test]
@@ -403,7 +404,7 @@ mod tests {
                 "log.dirs=C:\\users",
                 "F, line 1: \\users is not a valid escape; write a backslash twice.",
             ),
-            ("log.dirs=/a\0", "F: it is not a text file; save it as UTF-8."),
+            ("log.dirs=/a\0", "F: line 1 is not valid text; save the file as UTF-8."),
         ] {
             assert_eq!(diagnostics(text.as_bytes()), expected_lines);
         }

@@ -2,16 +2,16 @@
 //! types become text.
 
 use crate::batch::{BATCH_BYTES, decoded_bytes};
-use crate::findings::{Finding, UnreadableRows, short};
+use crate::findings::{UnreadableRows, short};
+use crate::losses::{Losses, nanos_per_unit, split_time, write_time};
 use crate::options::{DeclaredType, Options};
-use crate::rows::{Column, Misfit, OpenedSource, RowSource, column};
-use crate::truncation::TruncatedColumns;
+use crate::rows::{Column, OpenedSource, RowSource, column};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
 use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
 use arrow_buffer::OffsetBuffer;
 use arrow_cast::{CastOptions, cast_with_options};
-use arrow_schema::{ArrowError, DataType, Field as ArrowField, Schema, TimeUnit};
+use arrow_schema::{ArrowError, DataType, Field as ArrowField, Schema};
 use base64::Engine;
 use serde::Serialize;
 use std::io::Write;
@@ -79,19 +79,6 @@ pub fn columns(schema: &Schema) -> Vec<Column> {
         .iter()
         .map(|f| Column { field: Field::new(f.name(), type_of(f)), date: date(f.data_type()) })
         .collect()
-}
-
-/// Reports the columns that lose precision.
-pub fn precision_warnings(schema: &Schema, columns: &[Column]) -> Vec<Finding> {
-    let fine = |t: &DataType| {
-        matches!(t, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
-    };
-    let lost = schema
-        .fields()
-        .iter()
-        .zip(columns)
-        .filter(|(f, c)| fine(f.data_type()) && c.field.ty == Type::Timestamp);
-    lost.map(|(f, _)| Finding::to_the_millisecond(f.name())).collect()
 }
 
 /// The columns of a schema, with the types that the options declare.
@@ -164,6 +151,8 @@ fn cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
 enum JsonColumnWriter {
     Null,
     Leaf(Type, ArrayRef),
+    /// Counts of a unit of so many nanoseconds.
+    PreciseTime(i64, ArrayRef),
     Struct(ArrayRef, Vec<(String, JsonColumnWriter)>),
     List(ArrayRef, OffsetBuffer<i32>, Box<JsonColumnWriter>),
     /// The keys are text.
@@ -212,6 +201,9 @@ impl JsonColumnWriter {
                 )
             }
             DataType::Dictionary(_, of) => same(array, (**of).clone())?,
+            t if let Some(scale) = nanos_per_unit(t) => {
+                JsonColumnWriter::PreciseTime(scale, cast(array, &DataType::Int64)?)
+            }
             t => {
                 let ty = match type_of_data(t) {
                     ty @ (Type::Bool | Type::Int | Type::Float | Type::Timestamp | Type::Bytes) => {
@@ -227,6 +219,7 @@ impl JsonColumnWriter {
         match self {
             JsonColumnWriter::Null => out.extend_from_slice(b"null"),
             JsonColumnWriter::Leaf(_, a)
+            | JsonColumnWriter::PreciseTime(_, a)
             | JsonColumnWriter::Struct(a, _)
             | JsonColumnWriter::List(a, ..)
             | JsonColumnWriter::Map(a, ..)
@@ -235,6 +228,13 @@ impl JsonColumnWriter {
                 out.extend_from_slice(b"null");
             }
             JsonColumnWriter::Leaf(ty, a) => leaf(ty, a, row, out),
+            JsonColumnWriter::PreciseTime(scale, a) => {
+                let (ms, nanoseconds) =
+                    split_time(a.as_primitive::<Int64Type>().value(row), *scale);
+                out.push(b'"');
+                write_time(ms, nanoseconds, out);
+                out.push(b'"');
+            }
             JsonColumnWriter::Struct(_, members) => {
                 out.push(b'{');
                 for (i, (name, member)) in members.iter().enumerate() {
@@ -307,8 +307,7 @@ struct BatchSource {
     wanted: Vec<usize>,
     /// The remainder of a batch that exceeded the requested size.
     rest: Option<RecordBatch>,
-    truncated: TruncatedColumns,
-    precise_values: Vec<Misfit>,
+    losses: Losses,
 }
 
 pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSource> {
@@ -319,10 +318,21 @@ pub fn open(schema: &Schema, from: Table, options: &Options) -> Result<OpenedSou
         wanted: (0..columns.len()).collect(),
         columns: columns.clone(),
         rest: None,
-        truncated: TruncatedColumns::default(),
-        precise_values: Vec::new(),
+        losses: Losses::default(),
     };
-    Ok(OpenedSource { found: precision_warnings(schema, &columns), columns, rows: Box::new(rows) })
+    Ok(OpenedSource { found: Vec::new(), columns, rows: Box::new(rows) })
+}
+
+impl BatchSource {
+    /// Checks either the timestamp columns or the others.
+    fn observe(&mut self, batch: &RecordBatch, are_timestamps: bool) {
+        for (at, i) in self.wanted.iter().enumerate() {
+            let field = &self.columns[*i].field;
+            if (field.ty == Type::Timestamp) == are_timestamps {
+                self.losses.observe(field, at, batch.column(*i));
+            }
+        }
+    }
 }
 
 impl RowSource for BatchSource {
@@ -332,14 +342,8 @@ impl RowSource for BatchSource {
     fn has_zone(&self, column: usize) -> bool {
         crate::logical::has_zone(&self.schema, column)
     }
-    fn findings(&self) -> Vec<Finding> {
-        self.truncated.findings()
-    }
-    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
-        Some(&mut self.truncated)
-    }
-    fn misfits(&self) -> &[Misfit] {
-        &self.precise_values
+    fn losses(&mut self) -> Option<&mut Losses> {
+        Some(&mut self.losses)
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -356,10 +360,7 @@ impl RowSource for BatchSource {
                 let Some(next) = self.from.next() else { return Ok(None) };
                 let batch = next.map_err(|e| Error::invalid_arg(e.to_string()))?;
                 // Before it is sliced, since each slice of a list has all of its elements.
-                for i in &self.wanted {
-                    let Field { name, ty } = &self.columns[*i].field;
-                    self.truncated.observe(name, ty, batch.column(*i));
-                }
+                self.observe(&batch, false);
                 batch
             }
         };
@@ -370,9 +371,7 @@ impl RowSource for BatchSource {
         if n < batch.num_rows() {
             self.rest = Some(batch.slice(n, batch.num_rows() - n));
         }
-        let part = |i: &usize| (&self.columns[*i].field, batch.column(*i).slice(0, n));
-        let parts: Vec<_> = self.wanted.iter().map(part).collect();
-        self.precise_values = self.truncated.precise_values(&parts);
+        self.observe(&batch.slice(0, n), true);
 
         let schema = batch.schema_ref();
         let converted = self.wanted.iter().map(|i| {

@@ -1,10 +1,10 @@
 //! Avro container files, decoded with the same decoder as topics.
 
 use crate::findings::{Finding, UnreadableRows};
+use crate::losses::Losses;
 use crate::options::{DeclaredType, Options};
 use crate::rows::{Column, OpenedSource, RowSource, column};
 use crate::source::{Source, describe_io_error};
-use crate::truncation::TruncatedColumns;
 use arrow_array::ArrayRef;
 use std::io::{self, BufRead, BufReader, Read};
 use wellhead_base::{Code, Error, Result};
@@ -27,8 +27,8 @@ struct AvroSource {
     decoder: AvroBlocks,
     /// Records of the blocks before.
     records: u64,
-    truncated: TruncatedColumns,
-    /// Decodes the columns that may yet lose digits as text, which has all of them.
+    losses: Losses,
+    /// Decodes the timestamps that are finer than a millisecond as text, which has all digits.
     exact_times: Option<(AvroBlocks, Vec<Field>)>,
 }
 
@@ -128,12 +128,11 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
 
     let columns = fields.iter().map(|f| Column { field: f.clone(), date: false }).collect();
     let decoder = AvroBlocks::new(&schema, &fields)?;
-    let mut found = if codec == "null" {
+    let found = if codec == "null" {
         Vec::new()
     } else {
         vec![Finding::sure("packed", codec.clone(), "file_format")]
     };
-    found.extend(decoder.truncated_timestamps().into_iter().map(Finding::to_the_millisecond));
     let rows = AvroSource {
         from,
         codec,
@@ -142,7 +141,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         fields,
         decoder,
         records: 0,
-        truncated: TruncatedColumns::default(),
+        losses: Losses::default(),
         exact_times: None,
     };
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
@@ -189,10 +188,9 @@ fn decompress(codec: &str, compressed: Vec<u8>) -> io::Result<Vec<u8>> {
 }
 
 impl AvroSource {
-    /// Records the columns in which the first `rows` records of a block lose digits.
+    /// Records the digits that the timestamps of the first `rows` records of a block lack.
     fn observe_truncation(&mut self, block: &[u8], rows: usize) -> Result<()> {
-        let mut names = self.decoder.truncated_timestamps();
-        names.retain(|name| !self.truncated.contains(name));
+        let names = self.decoder.truncated_timestamps();
         if names.is_empty() {
             return Ok(());
         }
@@ -203,7 +201,9 @@ impl AvroSource {
             _ => AvroBlocks::new(&self.schema, &fields)?,
         };
         for (field, texts) in fields.iter().zip(decoder.decode(block, rows).columns) {
-            self.truncated.observe(&field.name, &Type::Timestamp, &texts);
+            if let Some(at) = self.fields.iter().position(|f| f.name == field.name) {
+                self.losses.observe(&self.fields[at], at, &texts);
+            }
         }
         self.exact_times = Some((decoder, fields));
         Ok(())
@@ -211,8 +211,11 @@ impl AvroSource {
 }
 
 impl RowSource for AvroSource {
-    fn findings(&self) -> Vec<Finding> {
-        self.truncated.findings()
+    fn is_precise(&self, column: usize) -> bool {
+        self.decoder.truncated_timestamps().contains(&self.fields[column].name.as_str())
+    }
+    fn losses(&mut self) -> Option<&mut Losses> {
+        Some(&mut self.losses)
     }
     fn refine(&self, schema: &mut TopicSchema) {
         let format = Format::Avro { schema: self.schema.clone(), framed: false, schema_id: None };

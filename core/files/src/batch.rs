@@ -2,6 +2,7 @@
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, OffsetSizeTrait};
+use arrow_buffer::OffsetBuffer;
 use arrow_schema::DataType;
 
 /// The target size of a batch. A batch has at least one row, however large that is.
@@ -16,6 +17,23 @@ pub fn batch_rows(row_bytes: usize, rows_max: usize) -> usize {
 /// dictionaries and omits the parts of shared buffers that lie outside a slice.
 pub fn decoded_bytes(columns: &[ArrayRef]) -> usize {
     columns.iter().map(column_bytes).sum()
+}
+
+/// An upper bound of the size of any one value, as text without escapes.
+pub fn value_bytes_max(column: &ArrayRef) -> usize {
+    /// No number or time is longer.
+    const SCALAR_BYTES_MAX: usize = 48;
+    let longest = |offsets: &OffsetBuffer<i32>| offsets.lengths().max().unwrap_or(0);
+    match column.data_type() {
+        DataType::Utf8 => longest(column.as_string::<i32>().offsets()),
+        DataType::Binary => longest(column.as_binary::<i32>().offsets()),
+        DataType::List(_) => {
+            let list = column.as_list::<i32>();
+            longest(list.offsets()).saturating_mul(value_bytes_max(list.values()) + 1)
+        }
+        ty if ty.is_nested() => column.get_buffer_memory_size().saturating_mul(SCALAR_BYTES_MAX),
+        _ => SCALAR_BYTES_MAX,
+    }
 }
 
 fn column_bytes(column: &ArrayRef) -> usize {

@@ -1,6 +1,7 @@
 //! Numbers as Unix times: their unit, and the checks of a column that becomes the event time.
 
 use crate::findings::{Finding, short};
+use crate::losses::split_time;
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
@@ -46,12 +47,12 @@ impl TimeUnit {
         }
     }
 
-    /// Whether [`TimeUnit::millis`] drops digits of `n`.
-    pub(crate) fn truncates(self, n: i64) -> bool {
+    /// The nanoseconds of `n` that [`TimeUnit::millis`] drops.
+    pub(crate) fn nanoseconds(self, n: i64) -> u32 {
         match self {
-            Self::Seconds | Self::Milliseconds => false,
-            Self::Microseconds => n % 1000 != 0,
-            Self::Nanoseconds => n % 1_000_000 != 0,
+            Self::Seconds | Self::Milliseconds => 0,
+            Self::Microseconds => split_time(n, 1000).1,
+            Self::Nanoseconds => split_time(n, 1).1,
         }
     }
 
@@ -103,6 +104,8 @@ impl GuessedUnits {
 pub struct EventTime {
     pub column: String,
     pub guessed: GuessedUnits,
+    /// The earliest and the latest time.
+    pub range_ms: Option<(i64, i64)>,
     missing_rows: u64,
     first_missing_row: Option<u64>,
 }
@@ -112,6 +115,7 @@ impl EventTime {
         EventTime {
             column,
             guessed: GuessedUnits::default(),
+            range_ms: None,
             missing_rows: 0,
             first_missing_row: None,
         }
@@ -124,10 +128,14 @@ impl EventTime {
             numbers.into_iter().flatten().flatten().for_each(|n| self.guessed.observe(n));
         }
         let times = values.as_primitive_opt::<TimestampMillisecondType>();
-        let all = numbers.into_iter().flatten().chain(times.into_iter().flatten());
+        let millis = |n: Option<i64>| n.map(|n| unit.unwrap_or(TimeUnit::guess(n)).millis(n));
+        let all = numbers.into_iter().flatten().map(millis).chain(times.into_iter().flatten());
         for (row, time) in (rows_before + 1..).zip(all) {
             // A producer replaces the timestamp 0 with the current time.
-            if time.unwrap_or(0) == 0 {
+            if let Some(ms) = time.filter(|ms| *ms != 0) {
+                let (earliest, latest) = self.range_ms.unwrap_or((ms, ms));
+                self.range_ms = Some((earliest.min(ms), latest.max(ms)));
+            } else {
                 self.missing_rows += 1;
                 self.first_missing_row.get_or_insert(row);
             }

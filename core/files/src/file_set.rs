@@ -3,23 +3,29 @@
 //! at a time.
 
 use crate::findings::Finding;
+use crate::input::Input;
 use crate::options::{DeclaredType, Format, Options};
 use crate::partitioning::HivePartitioning;
-use crate::read_options::ReadOptions;
+use crate::read_options::{ReadOptions, Target};
 use crate::reader::Reader;
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
-use arrow_array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, new_null_array};
+use arrow_array::types::{Int64Type, TimestampMillisecondType};
+use arrow_array::{
+    Array, ArrayRef, RecordBatch, RecordBatchOptions, StringArray, TimestampMicrosecondArray,
+    new_null_array,
+};
 use arrow_cast::{CastOptions, cast_with_options};
-use arrow_schema::{Field as ArrowField, Schema, SchemaRef};
+use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef, TimeUnit};
 use std::collections::HashSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
 use wellhead_formats::topic_schema::{EXACT_INT_MAX, SqlType};
+
+const MICROSECONDS: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 
 /// Files and their combined schema. No file is held open.
 #[derive(Clone, Debug)]
@@ -29,6 +35,8 @@ pub struct FileSet {
     working_dir: WorkingDir,
     fields: Vec<Field>,
     logical_types: Vec<SqlType>,
+    /// The columns in which a file has times with digits below a millisecond.
+    precise: HashSet<String>,
     folders: HivePartitioning,
     found: Vec<(PathBuf, Finding)>,
     row_bytes: usize,
@@ -51,21 +59,42 @@ impl FileSet {
     /// Like [`FileSet::open`], with all options.
     pub fn open_with(paths: Vec<PathBuf>, given: &ReadOptions) -> Result<FileSet> {
         let (mut fields, mut files, mut found): (Vec<Field>, Vec<_>, Vec<_>) = Default::default();
-        let mut row_bytes = 0;
+        let (mut row_bytes, mut precise, mut has_values) = (0, HashSet::new(), HashSet::new());
         let mut not_dates: HashSet<_> =
             given.base.types.iter().map(|(name, _)| name.clone()).collect();
         let working_dir = WorkingDir::current();
 
-        for path in paths {
-            let mut options = given.clone();
-            options.sampling.memo = Some(Arc::default());
-            options.sampling.narrows = true;
-            let reader = Reader::open_in(&working_dir, &path, &options)?;
+        for (position, path) in paths.iter().cloned().enumerate() {
+            let open_with = |path: &Path, known_columns: Vec<String>| {
+                let mut options =
+                    ReadOptions { known_columns, target: Target::Query, ..given.clone() };
+                options.sampling.memo = Some(Arc::default());
+                open(&working_dir, path, &options).map(|reader| (reader, options))
+            };
+            // Another file may confirm the header of one that has no rows, or only text.
+            let (reader, options) = open_with(&path, Vec::new()).or_else(|refusal| {
+                let mut names: Vec<_> = fields.iter().map(|f| f.name.clone()).collect();
+                let mut later = paths[position + 1..].iter().take_while(|_| fields.is_empty());
+                if let Some((other, _)) = later.find_map(|path| open_with(path, Vec::new()).ok()) {
+                    names.extend(other.columns().iter().map(|c| c.field.name.clone()));
+                }
+                if names.is_empty() { Err(refusal) } else { open_with(&path, names) }
+            })?;
             found.extend(reader.findings().iter().map(|f| (path.clone(), f.clone())));
             let logical = reader.topic_schema(wellhead_formats::Format::Json).value.into_iter();
-            not_dates.extend(logical.filter(|c| c.ty != SqlType::Date).map(|c| c.name));
-            for c in reader.columns() {
+            let (empty, typed): (Vec<_>, Vec<_>) = logical.partition(|c| c.ty == SqlType::Null);
+            not_dates
+                .extend(typed.iter().filter(|c| c.ty != SqlType::Date).map(|c| c.name.clone()));
+            for (i, c) in reader.columns().iter().enumerate() {
+                if reader.is_precise(i) {
+                    precise.insert(c.field.name.clone());
+                }
+                // A column without values says nothing about the type.
+                let is_empty = empty.iter().any(|e| e.name == c.field.name);
+                let is_first = !is_empty && has_values.insert(c.field.name.clone());
                 match fields.iter_mut().find(|f| f.name == c.field.name) {
+                    Some(_) if is_empty => {}
+                    Some(f) if is_first => f.ty = c.field.ty.clone(),
                     Some(f) => f.ty = common(&f.ty, &c.field.ty),
                     None => fields.push(c.field.clone()),
                 }
@@ -102,7 +131,16 @@ impl FileSet {
             ty => ty.into(),
         };
         let logical_types = fields.iter().map(logical).collect();
-        Ok(FileSet { files, working_dir, fields, logical_types, folders, found, row_bytes })
+        Ok(FileSet {
+            files,
+            working_dir,
+            fields,
+            logical_types,
+            precise,
+            folders,
+            found,
+            row_bytes,
+        })
     }
     /// The estimated size of a decoded row, in the file with the widest rows.
     pub fn row_bytes(&self) -> usize {
@@ -132,24 +170,19 @@ impl FileSet {
             .map(|m| m.len())
             .sum()
     }
-    /// The schema of these columns' batches.
+    /// The schema of these columns' batches. A timestamp has microseconds if its values need them.
     pub fn schema(&self, columns: &[usize]) -> SchemaRef {
-        let field =
-            |i: &usize| ArrowField::new(&self.fields[*i].name, self.fields[*i].ty.arrow(), true);
+        let field = |i: &usize| {
+            let Field { name, ty } = &self.fields[*i];
+            let is_precise = *ty == Type::Timestamp && self.precise.contains(name);
+            ArrowField::new(name, if is_precise { MICROSECONDS } else { ty.arrow() }, true)
+        };
         Arc::new(Schema::new(columns.iter().map(field).collect::<Vec<_>>()))
     }
     /// The rows of one of the files, with these columns of the table.
     pub fn read(&self, file: usize, columns: &[usize]) -> Result<Part> {
         let (path, options) = &self.files[file];
-        if std::fs::metadata(self.working_dir.resolve(path)).is_ok_and(|about| !about.is_file()) {
-            return Err(Error::invalid_arg(format!(
-                "{} is not a regular file, but a query reads its input twice: save it to a file, \
-                 or load it into a topic",
-                path.display()
-            )));
-        }
-
-        let mut reader = Reader::open_in(&self.working_dir, path, options)?;
+        let mut reader = open(&self.working_dir, path, options)?;
         let mut wanted = Vec::new();
         let mut origin = |i: &usize| {
             let name = &self.fields[*i].name;
@@ -168,6 +201,17 @@ impl FileSet {
     }
 }
 
+fn open(dir: &WorkingDir, path: &Path, options: &ReadOptions) -> Result<Reader> {
+    if std::fs::metadata(dir.resolve(path)).is_ok_and(|about| !about.is_file() && !about.is_dir()) {
+        return Err(Error::invalid_arg(format!(
+            "{} is not a regular file, but a query reads its input twice: save it to a file, or \
+             load it into a topic",
+            path.display()
+        )));
+    }
+    Input::path(dir, path, options)?.open(options)
+}
+
 /// Where a column of a file's rows comes from.
 enum Origin {
     File,
@@ -184,8 +228,9 @@ pub struct Part {
 impl Part {
     pub fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
         let Some(batch) = self.reader.next_batch()? else { return Ok(None) };
-        let wrong = |e| Error::new(Code::FS, format!("{}: {e}", self.reader.name()));
-        let mut own = batch.columns().iter();
+        let file = self.reader.name().to_owned();
+        let wrong = |e| Error::new(Code::FS, format!("{file}: {e}"));
+        let mut own = batch.columns().iter().enumerate();
         let rows = batch.num_rows();
         let one = |(f, origin): (&Arc<ArrowField>, &Origin)| -> Result<ArrayRef> {
             let column = match origin {
@@ -193,13 +238,36 @@ impl Part {
                 Origin::Folder(Some(text)) => {
                     Arc::new(StringArray::from(vec![text.as_str(); rows])) as ArrayRef
                 }
-                Origin::File => own.next().expect("each wanted column is there").clone(),
+                Origin::File => {
+                    let (at, column) = own.next().expect("each wanted column is there");
+                    match self.reader.nanoseconds(at) {
+                        [] => column.clone(),
+                        _ if matches!(
+                            f.data_type(),
+                            DataType::Timestamp(TimeUnit::Millisecond, _)
+                        ) =>
+                        {
+                            return Err(Error::new(
+                                Code::FS,
+                                format!(
+                                    "{file}: column \"{}\" has digits below a millisecond only \
+                                     beyond the sample: give it the type string, and cast it",
+                                    f.name()
+                                ),
+                            ));
+                        }
+                        nanoseconds => with_microseconds(column, nanoseconds),
+                    }
+                }
             };
             if column.data_type() == f.data_type() {
                 return Ok(column);
             }
+            if column.null_count() == rows {
+                return Ok(new_null_array(f.data_type(), rows));
+            }
             if let Some(n) = first_wide_int(&column).filter(|_| f.data_type().is_floating()) {
-                let (file, name) = (self.reader.name(), f.name());
+                let name = f.name();
                 let text = format!(
                     "{file}: column \"{name}\" is a float in another file, which would round {n}: \
                      set its type with the option type"
@@ -220,6 +288,13 @@ impl Part {
             .map(Some)
             .map_err(wrong)
     }
+}
+
+fn with_microseconds(column: &ArrayRef, nanoseconds: &[u32]) -> ArrayRef {
+    let times = column.as_primitive::<TimestampMillisecondType>().iter();
+    let rests = nanoseconds.iter().copied().chain(std::iter::repeat(0));
+    let micros = times.zip(rests).map(|(ms, rest)| Some(ms? * 1000 + i64::from(rest / 1000)));
+    Arc::new(micros.collect::<TimestampMicrosecondArray>())
 }
 
 fn first_wide_int(column: &ArrayRef) -> Option<i64> {

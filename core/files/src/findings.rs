@@ -36,17 +36,33 @@ impl Finding {
     ) -> Finding {
         Finding { sure: false, ..Finding::sure(what, found, option) }
     }
-    /// Whether this is a guess that drops or moves values, which `strict` refuses. Other guesses
-    /// omit only metadata, or decide how a value is spelled or typed.
+    /// Whether this drops, moves or changes values, which `strict` refuses. Other guesses omit only
+    /// metadata, or decide how a value is spelled or typed.
     pub fn is_lossy(&self) -> bool {
-        const LOSSY: &[&str] = &["skip", "units", "names", "member", "sheet", "time", "time_unit"];
+        const LOSSY: &[&str] = &[
+            "header",
+            "skip",
+            "units",
+            "totals",
+            "names",
+            "member",
+            "sheet",
+            "time",
+            "time_unit",
+            "strict",
+        ];
         !self.sure
             && LOSSY.contains(&self.option)
             && (&*self.what, self.option) != (METADATA, "member")
     }
-    /// Reports a timestamp column that is truncated to milliseconds.
-    pub fn to_the_millisecond(column: &str) -> Finding {
-        Finding::sure(short(column), "to the millisecond; string has all digits", "type")
+    /// The error with which a strict reader refuses a lossy finding.
+    pub(crate) fn refusal(&self, file: &str) -> Error {
+        let advice = match self.option {
+            "strict" => "Correct that, or accept it with the option strict=false".to_owned(),
+            "time" => "Correct those rows, or choose another column".to_owned(),
+            option => format!("Confirm or correct this guess with the option {option}"),
+        };
+        Error::new(Code::FS, format!("{file}: {self}. {advice}"))
     }
 }
 impl std::fmt::Display for Finding {
@@ -78,8 +94,6 @@ impl std::fmt::Display for BadRow {
 pub struct UnreadableRows {
     pub count: u64,
     pub first: Vec<BadRow>,
-    /// The number of infinite JSON numbers that were read as null.
-    pub endless: u64,
     pub(crate) strict: bool,
 }
 impl UnreadableRows {
@@ -99,7 +113,8 @@ impl UnreadableRows {
             why,
         };
         if self.strict {
-            return Err(Error::new(Code::FS, row.to_string()));
+            let advice = "Correct the row, or skip such rows with the option strict=false";
+            return Err(Error::new(Code::FS, format!("{row}. {advice}")));
         }
         self.add(row);
         Ok(())

@@ -2,8 +2,9 @@
 //! columns.
 //!
 //! [`open`] detects a file's format. [`Reader::findings`] lists what was detected, each entry with
-//! the option that overrides it; ambiguities are always reported. [`FileSet`] reads several files
-//! as one table, and [`Writer`] writes a file atomically.
+//! the option that overrides it; ambiguities are always reported. An invalid row, or a guess that
+//! would drop or move values, is an error unless [`Options::strict`] is off. [`FileSet`] reads
+//! several files as one table, and [`Writer`] writes a file atomically.
 
 mod arrow;
 mod avro;
@@ -17,9 +18,11 @@ mod findings;
 #[cfg(feature = "follow")]
 #[doc(hidden)]
 pub mod follow;
+mod input;
 mod json;
 mod lines;
 mod logical;
+mod losses;
 mod number;
 mod options;
 #[doc(hidden)]
@@ -36,7 +39,6 @@ mod sample;
 mod set_inference;
 mod source;
 mod time;
-mod truncation;
 mod unsupported;
 #[cfg(feature = "xlsx")]
 mod workbook;
@@ -48,10 +50,16 @@ pub use arrow::type_of;
 pub use arrow::{Table, convert, uuids};
 #[expect(deprecated)]
 pub use deprecated::{About, As, Folders, Found, Packing, Together, Told, about, unmarked};
+#[doc(hidden)]
+pub use encoding::decode;
 pub use encoding::strip_bom;
 pub use event_time::TimeUnit;
 pub use file_set::{FileSet, Part};
 pub use findings::{BadRow, Finding, UnreadableRows};
+#[doc(hidden)]
+pub use input::Input;
+#[doc(hidden)]
+pub use losses::write_time;
 pub use number::Decimal;
 pub use options::{DeclaredType, Format, NAMES, Options};
 #[doc(hidden)]
@@ -61,9 +69,11 @@ pub use partitioning::HivePartitioning;
 pub use paths::paths;
 pub use progress::Progress;
 pub use read_options::ReadOptions;
-pub use reader::{Reader, open, read, table};
 #[doc(hidden)]
-pub use rows::Misfit;
+pub use read_options::Target;
+#[doc(hidden)]
+pub use reader::Extremes;
+pub use reader::{Reader, open, read, table};
 pub use rows::{Column, Texts, column};
 #[doc(hidden)]
 pub use set_inference::SetInference;

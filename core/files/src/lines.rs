@@ -1,6 +1,7 @@
 //! Reads a text or log file as one column of lines.
 
 use crate::batch::BATCH_BYTES;
+use crate::encoding::invalid_utf8;
 use crate::findings::UnreadableRows;
 use crate::options::Options;
 use crate::rows::{Column, OpenedSource, RowSource, Text};
@@ -82,13 +83,9 @@ impl RowSource for LineSource {
             bytes += end;
             match std::str::from_utf8(&line[..end]) {
                 Ok(text) => texts.push(text.to_owned()),
-                Err(_) => {
+                Err(e) => {
                     let text = String::from_utf8_lossy(&line[..end]);
-                    unreadable.record_bad_row(
-                        self.line,
-                        &text,
-                        "it is not UTF-8 (option encoding)".to_owned(),
-                    )?;
+                    unreadable.record_bad_row(self.line, &text, invalid_utf8(&line, &e))?;
                 }
             }
         }

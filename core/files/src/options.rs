@@ -54,7 +54,7 @@ pub enum DeclaredType {
     Serial,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Options {
     pub format: Option<Format>,
     pub encoding: Option<&'static Encoding>,
@@ -77,10 +77,33 @@ pub struct Options {
     pub nulls: Vec<String>,
     /// Whether spaces around a value belong to it.
     pub spaces: bool,
-    /// A row that cannot be read is an error.
+    /// An invalid row, or a guess that would drop or move values, is an error. That is the default.
+    /// Otherwise such rows are skipped, and both are reported.
     pub strict: bool,
     /// The maximum rows per batch; 0 means 8,192.
     pub rows: usize,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            format: None,
+            encoding: None,
+            separator: None,
+            quote: None,
+            decimal: None,
+            header: None,
+            skip: None,
+            names: Vec::new(),
+            types: Vec::new(),
+            dates: None,
+            member: None,
+            nulls: Vec::new(),
+            spaces: false,
+            strict: true,
+            rows: 0,
+        }
+    }
 }
 
 pub(crate) fn invalid_value(name: &str, value: &str) -> Error {
@@ -103,9 +126,10 @@ pub const NAMES: &[(&str, &str)] = &[
     ("member", "the path of the row array in a JSON object, such as result.records, or none"),
     ("null", "a string that is read as null"),
     ("spaces", "yes or no: whether spaces around a value belong to it"),
-    ("strict", "yes or no: whether an unreadable row or a lossy guess is an error"),
+    ("strict", "yes or no: whether an invalid row or a lossy guess is an error"),
     ("comment", "one ASCII character that begins a comment line"),
     ("units", "yes or no: whether the row below the header holds units"),
+    ("totals", "yes or no: whether the last row holds totals"),
     ("time_unit", "the unit of numbers that are times: s, ms, us or ns"),
     ("sheet", "the name of a workbook's sheet, or its position from 1"),
 ];

@@ -17,8 +17,36 @@ impl ReadOptions {
             self.units.map(|units| format!(" units={units}")),
             self.time_unit.map(|unit| format!(" time_unit={}", unit.symbol())),
             self.sheet.as_ref().map(|sheet| format!(" sheet={sheet}")),
+            self.totals.map(|totals| format!(" totals={totals}")),
         ];
         parts.into_iter().flatten().collect()
+    }
+
+    /// These options, and then the same without each combination of those that confirm a guess. An
+    /// earlier load may have made that guess itself.
+    #[doc(hidden)]
+    pub fn with_fewer_confirmations(&self) -> Vec<ReadOptions> {
+        let removals: [fn(&mut ReadOptions); 10] = [
+            |o| o.base.encoding = None,
+            |o| o.base.header = None,
+            |o| o.base.skip = None,
+            |o| o.base.names.clear(),
+            |o| o.base.dates = None,
+            |o| o.base.member = None,
+            |o| o.units = None,
+            |o| o.totals = None,
+            |o| o.time_unit = None,
+            |o| o.sheet = None,
+        ];
+        let mut all = vec![self.clone()];
+        for remove in removals {
+            let mut fewer = all.clone();
+            fewer.iter_mut().for_each(remove);
+            if fewer[0].fingerprint() != self.fingerprint() {
+                all.append(&mut fewer);
+            }
+        }
+        all
     }
 }
 

@@ -1,5 +1,5 @@
-//! What the other files of a load decide about one file. A load stores this in its checkpoints, so
-//! the names and the JSON must not change.
+//! What the topic and the other files of a load decide about one file. A load stores this in its
+//! checkpoints, so the names and the JSON must not change.
 
 use crate::number::Decimal;
 use crate::options::DeclaredType;
@@ -11,6 +11,7 @@ use wellhead_expr::Type;
 const DECIMAL: &str = "decimal";
 const DATES: &str = "dates";
 const TEXT_COLUMN: &str = "text";
+const TYPE: &str = "type";
 const NULL_COLUMN: &str = "nulls";
 
 /// The settings, by name and value, in which a file is read differently than it would be alone.
@@ -53,6 +54,10 @@ impl Overrides {
         self.push(TEXT_COLUMN, column);
     }
 
+    pub(crate) fn set_type(&mut self, column: &str, ty: &Type) {
+        self.push(TYPE, &format!("{column}={ty}"));
+    }
+
     /// Reads markers such as `NA` as null, also if the column has no other values.
     pub(crate) fn read_markers_as_null(&mut self, column: &str) {
         self.push(NULL_COLUMN, column);
@@ -68,6 +73,10 @@ impl Overrides {
                 DECIMAL | DATES => options.set(name, value)?,
                 TEXT_COLUMN => {
                     options.base.types.push((value.clone(), DeclaredType::Type(Type::String)));
+                }
+                TYPE if let Some((column, ty)) = value.rsplit_once('=') => {
+                    let ty = DeclaredType::Type(Type::parse(ty)?);
+                    options.base.types.push((column.to_owned(), ty));
                 }
                 NULL_COLUMN => options.sampling.null_columns.push(value.clone()),
                 // A later release stored it.

@@ -6,14 +6,14 @@ mod thrift;
 
 pub use footer::footer_needs_repair;
 
-use crate::arrow::{as_uuid, convert, declared_columns, precision_warnings};
+use crate::arrow::{as_uuid, convert, declared_columns};
 use crate::batch::{BATCH_BYTES, batch_rows};
 use crate::findings::{Finding, UnreadableRows};
+use crate::losses::{Losses, nanos_per_unit};
 use crate::options::Options;
 use crate::progress::Progress;
-use crate::rows::{Column, Misfit, OpenedSource, RowSource};
+use crate::rows::{Column, OpenedSource, RowSource};
 use crate::source::{Source, describe_io_error};
-use crate::truncation::TruncatedColumns;
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, Schema};
 use parquet::arrow::ProjectionMask;
@@ -40,8 +40,7 @@ struct ParquetSource {
     next_group: usize,
     progress: Progress,
     read: u64,
-    truncated: TruncatedColumns,
-    precise_values: Vec<Misfit>,
+    losses: Losses,
 }
 
 fn corrupt(e: impl std::fmt::Display) -> Error {
@@ -128,7 +127,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
     let metadata = footer::load(&file).map_err(corrupt)?;
     let schema = schema_with_uuids(&metadata);
     let columns = declared_columns(&schema, options)?;
-    let (mut found, wanted) = (precision_warnings(&schema, &columns), (0..columns.len()).collect());
+    let (mut found, wanted) = (Vec::new(), (0..columns.len()).collect());
     if footer::int96_leaves(&metadata).any(|int96| int96) {
         found.push(Finding::sure("INT96 timestamps", "read to the microsecond", "type"));
     }
@@ -143,8 +142,7 @@ pub fn open(source: Source, options: &Options) -> Result<OpenedSource> {
         next_group: 0,
         progress,
         read: 0,
-        truncated: TruncatedColumns::default(),
-        precise_values: Vec::new(),
+        losses: Losses::default(),
     };
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
@@ -197,14 +195,11 @@ impl RowSource for ParquetSource {
     fn has_zone(&self, column: usize) -> bool {
         crate::logical::has_zone(&self.schema, column)
     }
-    fn findings(&self) -> Vec<Finding> {
-        self.truncated.findings()
+    fn is_precise(&self, column: usize) -> bool {
+        nanos_per_unit(self.schema.field(column).data_type()).is_some()
     }
-    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
-        Some(&mut self.truncated)
-    }
-    fn misfits(&self) -> &[Misfit] {
-        &self.precise_values
+    fn losses(&mut self) -> Option<&mut Losses> {
+        Some(&mut self.losses)
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -226,16 +221,14 @@ impl RowSource for ParquetSource {
         let mut order = self.wanted.clone();
         order.sort_unstable();
         order.dedup();
-        for (i, values) in order.iter().zip(batch.columns()) {
-            let field = &self.columns[*i].field;
-            self.truncated.observe(&field.name, &field.ty, values);
-        }
         let part = |i: &usize| {
             let at = order.binary_search(i).expect("every wanted column was asked for");
             (&self.columns[*i].field, batch.column(at).clone())
         };
         let parts: Vec<_> = self.wanted.iter().map(part).collect();
-        self.precise_values = self.truncated.precise_values(&parts);
+        for (at, (field, values)) in parts.iter().enumerate() {
+            self.losses.observe(field, at, values);
+        }
         let made = self.wanted.iter().zip(&parts);
         let made = made.map(|(i, (to, values))| convert(values, self.schema.field(*i), &to.ty));
         let columns = made.collect::<Result<_>>()?;

@@ -17,7 +17,7 @@ impl Progress {
     pub fn read(&self) -> u64 {
         self.read.load(Ordering::Relaxed)
     }
-    /// `None` for a pipe.
+    /// `None` for Arrow batches.
     pub fn total(&self) -> Option<u64> {
         self.total
     }

@@ -14,6 +14,8 @@ pub struct ReadOptions {
     pub comment: Option<u8>,
     /// Whether the row below the header holds units instead of values.
     pub units: Option<bool>,
+    /// Whether the last row holds totals instead of values.
+    pub totals: Option<bool>,
     /// The column that is checked as the event time.
     pub time: Option<String>,
     /// The unit of numbers that are read as times.
@@ -21,10 +23,29 @@ pub struct ReadOptions {
     /// A workbook's sheet, by name or by position from 1.
     pub sheet: Option<String>,
     pub(crate) sampling: Sampling,
-    pub(crate) keeps_microseconds: bool,
+    #[doc(hidden)]
+    pub target: Target,
+    /// Names that the caller knows to be columns. A first row that has one is a header.
+    #[doc(hidden)]
+    pub known_columns: Vec<String>,
     pub(crate) has_local_zone: bool,
     /// The timestamp columns of `base.types` that were declared as dates.
     pub(crate) date_columns: Vec<String>,
+}
+
+/// What the rows become, which decides what they can hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Target {
+    /// The batches themselves, whose timestamps have milliseconds.
+    #[default]
+    Batches,
+    /// A table with microseconds. A column with outliers has its usual type, where a load widens
+    /// it.
+    Query,
+    /// They have all digits of a time, but no infinite number.
+    JsonRecords,
+    /// Their timestamps have milliseconds.
+    OtherRecords,
 }
 
 impl From<&Options> for ReadOptions {
@@ -42,6 +63,7 @@ impl ReadOptions {
             "sheet" => self.sheet = Some(value.to_owned()),
             "comment" => self.comment = Some(character(value).ok_or_else(invalid)?),
             "units" => self.units = Some(parse_bool(value.trim()).ok_or_else(invalid)?),
+            "totals" => self.totals = Some(parse_bool(value.trim()).ok_or_else(invalid)?),
             "time_unit" => self.time_unit = Some(TimeUnit::parse(value).ok_or_else(invalid)?),
             "type" | "types" | "columns" => {
                 self.base.set(&name, value)?;
@@ -57,16 +79,16 @@ impl ReadOptions {
         Ok(())
     }
 
+    /// Whether an option or the caller names this column.
+    pub(crate) fn is_known_column(&self, name: &str) -> bool {
+        let typed = self.base.types.iter().map(|(column, _)| column);
+        typed.chain(&self.time).chain(&self.known_columns).any(|column| column == name)
+    }
+
     /// Infers the types from all rows of a file, however long it is.
     #[doc(hidden)]
     pub fn sample_all_rows(&mut self) {
         self.sampling.is_unbounded = true;
-    }
-
-    /// The caller takes the times that have microseconds from the reader's texts or misfits.
-    #[doc(hidden)]
-    pub fn keep_microseconds(&mut self) {
-        self.keeps_microseconds = true;
     }
 
     /// The caller's time zone is not UTC, so a column that may have local times is refused.

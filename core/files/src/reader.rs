@@ -1,23 +1,23 @@
-//! Format detection and the batch reader. Detection uses a buffered prefix that is then read again
-//! as rows, so pipes work like files.
+//! Format detection and the batch reader.
 
-use crate::batch::{batch_rows, decoded_bytes};
-use crate::encoding::{self, Evidence, Utf8Reader};
+use crate::batch::{batch_rows, decoded_bytes, value_bytes_max};
+use crate::encoding::{decode, invalid_utf8};
 use crate::event_time::{EventTime, TimeUnit};
 use crate::findings::{Finding, UnreadableRows};
+use crate::input::Input;
+use crate::losses::has_infinity;
 use crate::options::{DeclaredType, Format, Options};
 use crate::progress::Progress;
-use crate::read_options::ReadOptions;
-use crate::rows::{Column, Misfit, MisfitPolicy, OpenedSource, RowSource, Text, Texts};
-use crate::sample::StoppableText;
-use crate::source::{Source, describe_io_error, spool};
+use crate::read_options::{ReadOptions, Target};
+use crate::rows::{Column, OpenedSource, RowSource, Text, Texts};
+use crate::sample::{StoppableText, cancelled};
+use crate::source::Source;
 use crate::{arrow, avro, csv, json, lines, parquet, unsupported};
 use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_schema::{Schema, SchemaRef};
-use encoding_rs::Encoding;
-use std::io::{self, BufReader, Read, Seek};
+use std::io::{self, BufReader, Read};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::SystemTime;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
@@ -46,11 +46,17 @@ pub struct Reader {
     progress: Progress,
     batch: usize,
     read: u64,
-    /// The types come from the head of a pipe.
-    is_partly_sampled: bool,
-    late_encoding: Arc<OnceLock<&'static Encoding>>,
-    /// The file as it was when it was opened.
-    stat_at_open: Option<(std::path::PathBuf, u64, SystemTime)>,
+    /// The file, and its size and modification time when it was opened.
+    watched: Option<(Input, (u64, SystemTime))>,
+}
+
+/// The values of an input that a topic may refuse.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Extremes {
+    /// No row has more bytes of values, as text without escapes.
+    pub row_bytes_max: usize,
+    /// The earliest and the latest event time.
+    pub time_range_ms: Option<(i64, i64)>,
 }
 
 /// Opens a file, decompressing it if needed.
@@ -59,7 +65,7 @@ pub fn open(path: impl AsRef<Path>, options: &Options) -> Result<Reader> {
 }
 
 /// Reads a stream such as standard input. `name` appears in messages, and its extension may select
-/// the format. In strict mode the input is first spooled to a temporary file and validated.
+/// the format. The stream is first read to its end, and in strict mode validated.
 pub fn read(name: &str, from: impl Read + Send + 'static, options: &Options) -> Result<Reader> {
     Reader::from_reader(name, from, &options.into())
 }
@@ -77,19 +83,7 @@ pub fn table(
 impl Reader {
     /// Like [`open`], with all options.
     pub fn open(path: impl AsRef<Path>, options: &ReadOptions) -> Result<Reader> {
-        Reader::open_in(&WorkingDir::current(), path.as_ref(), options)
-    }
-
-    /// Opens a path that was given earlier, in `dir`. Messages name the file as it was given.
-    #[doc(hidden)]
-    pub fn open_in(dir: &WorkingDir, path: &Path, options: &ReadOptions) -> Result<Reader> {
-        let (name, path) = (path.display().to_string(), &dir.resolve(path));
-        let stood = std::fs::metadata(path)
-            .ok()
-            .and_then(|m| Some((path.to_owned(), m.len(), m.modified().ok()?)));
-        let mut reader = Reader::of(Source::file(name, path)?, options)?;
-        reader.stat_at_open = stood;
-        Ok(reader)
+        Input::path(&WorkingDir::current(), path.as_ref(), options)?.open(options)
     }
 
     /// Like [`read`], with all options.
@@ -98,42 +92,29 @@ impl Reader {
         from: impl Read + Send + 'static,
         options: &ReadOptions,
     ) -> Result<Reader> {
+        let input = Input::pipe(name, from, options)?;
         if !options.base.strict {
-            return Reader::of(Source::reader(name, Box::new(from))?, options);
+            return input.open(options);
         }
-        let cannot = |e: io::Error| {
-            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
-        };
-        let mut file = spool(from).map_err(cannot)?;
-        let again = file.try_clone().map_err(cannot)?;
-        Reader::of(Source::reader(name, Box::new(file.try_clone().map_err(cannot)?))?, options)?
-            .check()?;
-        file.rewind().map_err(cannot)?;
-        Reader::of(Source::reader(name, Box::new(again))?, options)
+        let mut options = options.clone();
+        options.sampling.memo = Some(Arc::default());
+        input.open(&options)?.check()?;
+        input.open(&options)
     }
 
-    /// Like [`table`], with all options. With `strict` and `time`, all batches are checked first.
+    /// Like [`table`], with all options.
     pub fn from_table(
         name: &str,
         schema: &Schema,
         batches: arrow::Table,
         options: &ReadOptions,
     ) -> Result<Reader> {
-        let reader = |batches: arrow::Table| {
-            let opened = arrow::open(schema, batches, &options.base)?;
-            Reader::new(name.to_owned(), None, opened, Progress::default(), Arc::default(), options)
-        };
-        if !options.base.strict || options.time.is_none() {
-            return reader(batches);
-        }
-        let batches: Vec<RecordBatch> =
-            batches.collect::<Result<_, _>>().map_err(|e| Error::invalid_arg(e.to_string()))?;
-        reader(Box::new(batches.clone().into_iter().map(Ok)))?.check()?;
-        reader(Box::new(batches.into_iter().map(Ok)))
+        let opened = arrow::open(schema, batches, &options.base)?;
+        Reader::new(name.to_owned(), None, opened, Progress::default(), options)
     }
 
-    fn of(source: Source, options: &ReadOptions) -> Result<Reader> {
-        let (name, progress, late) = (source.name.clone(), source.progress.clone(), Arc::default());
+    pub(crate) fn of(source: Source, options: &ReadOptions) -> Result<Reader> {
+        let (name, progress) = (source.name.clone(), source.progress.clone());
         let about = |e: Error| Error::new(e.code, format!("{name}: {}", e.message()));
         let mut found = Vec::new();
         if let Some(packing) = source.compression {
@@ -143,30 +124,28 @@ impl Reader {
                 "file_format",
             ));
         }
-        let is_long_pipe = source.path.is_none() && !source.whole;
-        let (format, mut opened) =
-            open_format(source, options, &mut found, &late).map_err(about)?;
+        let (format, mut opened) = open_format(source, options, &mut found).map_err(about)?;
         if options.sampling.stop.is_requested() {
-            return Err(about(Error::new(Code::DESTROY, "reading was cancelled")));
+            return Err(cancelled(&name));
         }
         found.append(&mut opened.found);
         opened.found = found;
-
-        let is_partly_sampled = is_long_pipe && matches!(format, Format::Csv | Format::Json);
-        if is_partly_sampled {
-            opened.rows.set_misfit_policy(MisfitPolicy::Skip);
-        }
-        let reader = Reader::new(name, Some(format), opened, progress, late, options)?;
-        Ok(Reader { is_partly_sampled, ..reader })
+        Reader::new(name, Some(format), opened, progress, options)
     }
+
+    /// Lets [`Reader::changed`] compare a file with its earlier version.
+    pub(crate) fn watching(self, input: &Input, version: Option<(u64, SystemTime)>) -> Reader {
+        Reader { watched: version.map(|version| (input.clone(), version)), ..self }
+    }
+
     fn new(
         name: String,
         format: Option<Format>,
         mut opened: OpenedSource,
         progress: Progress,
-        late_encoding: Arc<OnceLock<&'static Encoding>>,
         options: &ReadOptions,
     ) -> Result<Reader> {
+        refuse_losses(&name, &opened.found, options.base.strict)?;
         check_applicable(options, format, &opened.columns)
             .map_err(|why| Error::invalid_arg(format!("{name}: {why}")))?;
         let is_local = |(at, column): &(usize, &Column)| {
@@ -182,18 +161,15 @@ impl Reader {
                 column.field.name
             )));
         }
-        if let Some(truncated) = opened.rows.truncated().filter(|_| options.keeps_microseconds) {
-            truncated.keeps_microseconds = true;
-            let cuts = opened.columns.iter().map(|c| Finding::to_the_millisecond(&c.field.name));
-            let cuts: Vec<_> = cuts.collect();
-            opened.found.retain(|finding| !cuts.contains(finding));
+        if let Some(losses) = opened.rows.losses() {
+            losses.target = options.target;
         }
         let fields: Vec<_> = opened
             .columns
             .iter()
             .map(|c| arrow_schema::Field::new(&c.field.name, c.field.ty.arrow(), true))
             .collect();
-        let reader = Reader {
+        Ok(Reader {
             name,
             format,
             found_at_open: opened.found.len(),
@@ -207,38 +183,26 @@ impl Reader {
             progress,
             batch: if options.base.rows == 0 { ROWS } else { options.base.rows },
             read: 0,
-            is_partly_sampled: false,
-            late_encoding,
-            stat_at_open: None,
-        };
-        reader.refuse_lossy_guess()?;
-        Ok(reader)
-    }
-
-    fn refuse_lossy_guess(&self) -> Result<()> {
-        match self.found.iter().find(|f| self.unreadable.strict && f.is_lossy()) {
-            None => Ok(()),
-            Some(f) => {
-                let advice = match f.option {
-                    "time" => "correct the rows or choose another column".to_owned(),
-                    option => format!("confirm or correct it with the option {option}"),
-                };
-                let text = format!("{}: {f}; strict refuses this: {advice}", self.name);
-                Err(Error::new(Code::FS, text))
-            }
-        }
+            watched: None,
+        })
     }
 
     /// Updates the findings that depend on the rows that were read so far.
     fn observe(&mut self, columns: &[ArrayRef]) -> Result<()> {
         self.found.truncate(self.found_at_open);
         let mut new = self.rows.findings();
+        if let Some(losses) = self.rows.losses() {
+            for (column, values) in self.columns.iter().zip(columns) {
+                if losses.target == Target::JsonRecords && has_infinity(values) {
+                    let remedy =
+                        "the record formats csv and avro keep it, and so does the type string";
+                    losses.infinite(&column.field.name, remedy);
+                }
+            }
+            new.extend(losses.findings());
+        }
         new.retain(|finding| !self.found.contains(finding));
         self.found.extend(new);
-        if let Some(encoding) = self.late_encoding.get() {
-            let text = format!("{}, guessed from its letters", encoding.name());
-            self.found.push(Finding::open("encoding further on", text, "encoding"));
-        }
         if let Some(time) = &mut self.event_time {
             let index = self.columns.iter().position(|c| c.field.name == time.column);
             if let Some(values) = index.and_then(|i| columns.get(i)) {
@@ -246,7 +210,7 @@ impl Reader {
             }
             self.found.extend(time.findings());
         }
-        self.refuse_lossy_guess()
+        refuse_losses(&self.name, &self.found, self.unreadable.strict)
     }
 
     pub fn name(&self) -> &str {
@@ -300,33 +264,47 @@ impl Reader {
             Arc::new(self.schema.project(columns).map_err(|e| Error::invalid_arg(e.to_string()))?);
         Ok(())
     }
-    /// Whether later rows may need wider types, because only the head of a pipe was sampled.
+    /// By row, the nanoseconds that a timestamp column of the last batch lacks, if the target can
+    /// hold them. Zeros at the end are omitted.
     #[doc(hidden)]
-    pub fn is_partly_sampled(&self) -> bool {
-        self.is_partly_sampled
+    pub fn nanoseconds(&mut self, column: usize) -> &[u32] {
+        self.rows.losses().map_or(&[], |losses| losses.nanoseconds(column))
     }
-    /// Keeps such rows, unless a column in `typed` does not fit. The caller must take their values
-    /// from [`Reader::texts`] or [`Reader::misfits`].
-    #[doc(hidden)]
-    pub fn keep_misfits(&mut self, typed: Vec<String>) {
-        if self.is_partly_sampled && !self.unreadable.strict {
-            self.rows.set_misfit_policy(MisfitPolicy::KeepExcept(typed));
-        }
-    }
-    /// Those of the last batch, ordered by row.
-    #[doc(hidden)]
-    pub fn misfits(&self) -> &[Misfit] {
-        self.rows.misfits()
-    }
-    /// Whether a column has had a time whose microseconds are in the texts or misfits.
+    /// Whether a column has had a time with such digits, which the target has too.
     #[doc(hidden)]
     pub fn has_microseconds(&mut self, column: &str) -> bool {
-        self.rows.truncated().is_some_and(|truncated| truncated.kept.contains(column))
+        self.rows.losses().is_some_and(|losses| losses.precise_columns.contains(column))
     }
-    /// Reads and discards all rows. In strict mode it fails at the first unreadable row.
-    pub fn check(mut self) -> Result<()> {
-        while self.next_batch()?.is_some() {}
-        Ok(())
+    /// Whether a query's column needs microseconds. Call it before `project`.
+    pub(crate) fn is_precise(&self, column: usize) -> bool {
+        self.columns[column].field.ty == Type::Timestamp && self.rows.is_precise(column)
+    }
+    /// Discards all rows. In strict mode it fails if one is invalid.
+    pub fn check(self) -> Result<()> {
+        self.check_while(&mut || true).map(drop)
+    }
+    /// Like [`Reader::check`]. It reads only what inference has not proved, which often is nothing.
+    #[doc(hidden)]
+    pub fn check_while(mut self, should_continue: &mut dyn FnMut() -> bool) -> Result<Extremes> {
+        let mut row_bytes_max = 0;
+        if let Some(survey) = self.rows.survey() {
+            let is_time = |c: &Column| self.event_time.iter().any(|t| t.column == c.field.name);
+            let mut columns = survey.doubtful_columns;
+            columns.extend(self.columns.iter().position(is_time).filter(|i| !columns.contains(i)));
+            row_bytes_max = survey.row_bytes_max;
+            if survey.is_well_formed && columns.is_empty() {
+                return Ok(Extremes { row_bytes_max, time_range_ms: None });
+            }
+            self.project(&columns)?;
+        }
+        while let Some(batch) = self.next_batch()? {
+            let widths = batch.columns().iter().map(value_bytes_max);
+            row_bytes_max = row_bytes_max.max(widths.fold(0, usize::saturating_add));
+            if !should_continue() {
+                return Err(cancelled(&self.name));
+            }
+        }
+        Ok(Extremes { row_bytes_max, time_range_ms: self.event_time.and_then(|t| t.range_ms) })
     }
     /// The mean size of the first rows. Errors are left to the scan, which reads them again.
     pub(crate) fn sample_row_bytes(mut self) -> usize {
@@ -353,6 +331,9 @@ impl Reader {
         loop {
             // A null takes a slot in its column, although it may take no byte of the file.
             let rows_max = batch_rows(self.columns.len() * size_of::<i64>(), self.batch);
+            if let Some(losses) = self.rows.losses() {
+                losses.begin_batch();
+            }
             let next = self.rows.next(rows_max, &mut self.unreadable);
             let next =
                 next.map_err(|e| Error::new(e.code, format!("{}: {}", self.name, e.message())))?;
@@ -374,10 +355,7 @@ impl Reader {
     }
     /// Whether the file was modified since it was opened.
     pub fn changed(&self) -> bool {
-        self.stat_at_open.as_ref().is_some_and(|(path, len, at)| {
-            std::fs::metadata(path)
-                .map_or(true, |m| m.len() != *len || m.modified().is_ok_and(|now| now != *at))
-        })
+        self.watched.as_ref().is_some_and(|(input, version)| input.version() != Some(*version))
     }
 }
 
@@ -388,6 +366,10 @@ impl Iterator for Reader {
     }
 }
 
+fn refuse_losses(file: &str, found: &[Finding], is_strict: bool) -> Result<()> {
+    found.iter().find(|f| is_strict && f.is_lossy()).map_or(Ok(()), |f| Err(f.refusal(file)))
+}
+
 /// Refuses options that would have no effect on this input.
 fn check_applicable(
     options: &ReadOptions,
@@ -395,8 +377,8 @@ fn check_applicable(
     columns: &[Column],
 ) -> Result<(), &'static str> {
     let csv = format == Some(Format::Csv);
-    if !csv && (options.comment.is_some() || options.units.is_some()) {
-        return Err("comment and units are options of CSV files (file_format)");
+    if !csv && (options.comment.is_some() || options.units.or(options.totals).is_some()) {
+        return Err("comment, units and totals are options of CSV files (file_format)");
     }
     let numeric_time =
         |c: &Column| c.field.ty == Type::Int && options.time.as_ref() == Some(&c.field.name);
@@ -416,7 +398,6 @@ fn open_format(
     source: Source,
     all: &ReadOptions,
     found: &mut Vec<Finding>,
-    late: &Arc<OnceLock<&'static Encoding>>,
 ) -> Result<(Format, OpenedSource)> {
     if source.is_workbook() {
         #[cfg(feature = "xlsx")]
@@ -445,29 +426,7 @@ fn open_format(
         _ => {}
     }
 
-    let marked = options.encoding.is_some() || encoding::is_wide(&source.head);
-    if let Some(what) = unsupported::binary(&source.head).filter(|_| !marked) {
-        return Err(Error::new(Code::FS, what));
-    }
-    let encoded =
-        encoding::find(&source.head, options.encoding).map_err(|e| Error::new(Code::FS, e))?;
-    let head = text(&source.head, encoded);
-    let whole = source.whole;
-    if encoded.evidence != Evidence::Ascii && encoded.evidence != Evidence::Valid {
-        let name = encoded.encoding.name();
-        found.push(match encoded.evidence {
-            Evidence::Guessed => {
-                Finding::open("encoding", format!("{name}, guessed from its letters"), "encoding")
-            }
-            Evidence::InvalidBytes(n) => Finding::open(
-                "encoding",
-                format!("{name}, with {n} invalid byte{}", if n == 1 { "" } else { "s" }),
-                "encoding",
-            ),
-            _ => Finding::sure("encoding", name, "encoding"),
-        });
-    }
-
+    let (head, whole) = (head_text(&source, options)?, source.whole);
     if let Some(what) = unsupported::text(&head).filter(|_| options.format.is_none()) {
         return Err(Error::new(Code::FS, what));
     }
@@ -495,19 +454,20 @@ fn open_format(
 
     let carriage_returns = head.contains('\r') && !head.contains('\n');
     let head = if carriage_returns { head.replace('\r', "\n") } else { head };
-    let decode = |source: Source, late| -> Text {
-        let mut decode = Utf8Reader::new(source.content(), encoded, late);
-        decode.carriage_returns = carriage_returns;
-        Box::new(BufReader::with_capacity(64 * 1024, decode))
+    let text_of = |source: Source| -> Text {
+        let text = decode(source.content(), options.encoding);
+        let text: Box<dyn Read + Send> =
+            if carriage_returns { Box::new(LineFeeds(text)) } else { Box::new(text) };
+        Box::new(BufReader::with_capacity(64 * 1024, text))
     };
-    let path = source.path.clone().filter(|_| !whole);
+    let storage = (!whole).then(|| source.storage.clone());
     let reopen = || -> Option<Text> {
-        let text = decode(Source::file(String::new(), path.as_ref()?).ok()?, Arc::default());
+        let text = text_of(Source::open("", storage.as_ref()?).ok()?);
         let text = StoppableText(text, all.sampling.stop.clone());
         Some(Box::new(BufReader::with_capacity(64 * 1024, text)))
     };
 
-    let from = decode(source, late.clone());
+    let from = text_of(source);
     let opened = match format {
         Format::Json => json::open(&head, whole, from, &reopen, all)?,
         Format::Text => lines::open(from, options),
@@ -516,14 +476,46 @@ fn open_format(
     Ok((format, opened))
 }
 
-/// The head as text. A letter that its end cuts off is left out.
-fn text(head: &[u8], encoded: encoding::DetectedEncoding) -> String {
-    let mut out = Vec::new();
-    let read = BufReader::new(Utf8Reader::new(head, encoded, Arc::default())).read_to_end(&mut out);
+/// The head as text. A wrong encoding is refused here, before it can mislead the detection.
+fn head_text(source: &Source, options: &Options) -> Result<String> {
+    let mut bytes = Vec::with_capacity(source.head.len());
+    let read = decode(&source.head[..], options.encoding).read_to_end(&mut bytes);
     debug_assert!(read.is_ok(), "memory can be read");
-    let cut = match std::str::from_utf8(&out) {
-        Err(e) if e.error_len().is_none() => e.valid_up_to(),
-        _ => out.len(),
+    if let Some(what) = unsupported::binary(&bytes) {
+        return Err(Error::new(Code::FS, what));
+    }
+    let refuse = |at: usize, why: &str| {
+        let line = bytes[..at].split(|b| *b == b'\n').count();
+        // A lenient reader skips a row, but cannot do without the header.
+        let is_fatal = options.strict || line == 1;
+        if is_fatal { Err(Error::new(Code::FS, format!("line {line}: {why}"))) } else { Ok(()) }
     };
-    String::from_utf8_lossy(&out[..cut]).into_owned()
+    match (str::from_utf8(&bytes), options.encoding) {
+        // The end of the head may have cut a character.
+        (Err(e), _) if e.error_len().is_some() || source.whole => {
+            refuse(e.valid_up_to(), &invalid_utf8(&bytes, &e))?;
+        }
+        (Ok(text), Some(declared))
+            if declared != encoding_rs::UTF_8
+                && let Some(at) = text.trim_end_matches('\u{fffd}').find('\u{fffd}') =>
+        {
+            refuse(
+                at,
+                &format!("it is not valid {}: correct the option encoding", declared.name()),
+            )?;
+        }
+        _ => {}
+    }
+    Ok(String::from_utf8_lossy_owned(bytes))
+}
+
+/// Converts the line endings of a text that has only carriage returns.
+struct LineFeeds<R>(R);
+
+impl<R: Read> Read for LineFeeds<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let n = self.0.read(out)?;
+        out[..n].iter_mut().filter(|b| **b == b'\r').for_each(|b| *b = b'\n');
+        Ok(n)
+    }
 }

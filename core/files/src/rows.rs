@@ -1,7 +1,7 @@
 //! The interface that every file format implements: columns, and rows in batches.
 
 use crate::findings::{Finding, UnreadableRows};
-use crate::truncation::TruncatedColumns;
+use crate::losses::Losses;
 use arrow_array::ArrayRef;
 use std::io::BufRead;
 use wellhead_base::{Error, Result};
@@ -65,20 +65,32 @@ pub trait RowSource: Send {
     fn has_zone(&self, _column: usize) -> bool {
         false
     }
-    /// Applies to the formats that infer their types from a sample.
-    fn set_misfit_policy(&mut self, _policy: MisfitPolicy) {}
-    /// The values that the policy has kept in the last batch, by row, unless `texts` has them.
-    fn misfits(&self) -> &[Misfit] {
-        &[]
+    /// Whether a timestamp column may have digits below a millisecond. It is asked by a query.
+    fn is_precise(&self, _column: usize) -> bool {
+        false
     }
-    /// None if it cannot keep microseconds.
-    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
+    /// None if it has neither times nor numbers.
+    fn losses(&mut self) -> Option<&mut Losses> {
+        None
+    }
+    /// None unless inference has read all rows.
+    fn survey(&self) -> Option<Survey> {
         None
     }
     /// The texts of the last batch's rows, where the file has them as JSON.
     fn texts(&self) -> Option<&Texts> {
         None
     }
+}
+
+/// What inference has proved of all rows, so that a check need not read them again.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// The text ends well, and each row has valid syntax and encoding.
+    pub is_well_formed: bool,
+    pub row_bytes_max: usize,
+    /// The columns with a value that may not fit its type or the target.
+    pub doubtful_columns: Vec<usize>,
 }
 
 /// The result of opening a source in some format.
@@ -127,6 +139,21 @@ impl Texts {
         self.bytes.clear();
         self.ends.clear();
     }
+    /// Replaces the rows for which `change` has another text. Returns whether there were any.
+    pub(crate) fn rewrite(
+        &mut self,
+        mut change: impl FnMut(usize, &[u8]) -> Option<Vec<u8>>,
+    ) -> bool {
+        let (mut new, mut is_changed) = (Texts::default(), false);
+        for row in 0..self.len() {
+            let changed = change(row, self.get(row));
+            is_changed |= changed.is_some();
+            new.bytes.extend_from_slice(changed.as_deref().unwrap_or(self.get(row)));
+            new.ends.push(new.bytes.len());
+        }
+        *self = new;
+        is_changed
+    }
     /// Removes the given rows, whose indexes must be ascending.
     pub(crate) fn without(&mut self, rows: &[usize]) {
         let (mut bytes, mut ends) =
@@ -137,31 +164,4 @@ impl Texts {
         }
         (self.bytes, self.ends) = (bytes, ends);
     }
-}
-
-/// What happens to a row with a value beyond the sample that does not fit its inferred type.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MisfitPolicy {
-    /// For a file, which can be read again with another type.
-    Fail,
-    /// The row is reported as unreadable. Failing would lose the rest of a pipe.
-    Skip,
-    /// The row is kept, unless the value is in one of these columns.
-    KeepExcept(Vec<String>),
-}
-
-impl MisfitPolicy {
-    pub fn keeps(&self, column: &str) -> bool {
-        matches!(self, MisfitPolicy::KeepExcept(typed) if typed.iter().all(|name| name != column))
-    }
-}
-
-/// A value that its batch lacks, because it does not fit the type of its column, or because that
-/// type would change its spelling or drop its microseconds.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Misfit {
-    pub row: usize,
-    pub column: usize,
-    pub json: String,
 }

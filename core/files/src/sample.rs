@@ -1,16 +1,16 @@
 //! The part of a text from which column types are inferred.
 //!
-//! A file that is longer than its buffered head is read twice. A pipe cannot be, so its head is the
-//! sample. `MisfitPolicy` handles a later value that does not fit an inferred type.
+//! A file that is longer than its buffered head is read twice. A load samples all of it. A query
+//! stops at a bound, and fails at a later value that does not fit an inferred type.
 
-use crate::csv::inference::ColumnStats;
+use crate::csv::CsvSample;
+use crate::json::JsonSample;
 use crate::rows::Text;
 use std::fmt;
 use std::io::{self, Read};
 use std::panic::RefUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use wellhead_base::{Code, Error};
-use wellhead_formats::topic_schema::JsonFields;
 
 /// Bounds the delay before a query's first row.
 const SAMPLE_BYTES_MAX: u64 = 256 << 20;
@@ -22,8 +22,6 @@ pub type Reopen<'a> = &'a dyn Fn() -> Option<Text>;
 #[derive(Clone, Debug, Default)]
 pub struct Sampling {
     pub is_unbounded: bool,
-    /// A column with outliers has its usual type, as a query needs. A load widens it to keep them.
-    pub narrows: bool,
     /// Set in options that belong to one file, so that opening it again gives the same columns.
     pub memo: Option<Arc<SampleMemo>>,
     /// The CSV columns that have a type in other files, and so are not text if they hold only
@@ -61,9 +59,9 @@ impl Read for StoppableText {
 
 #[derive(Debug, Default)]
 pub struct SampleMemo {
-    pub csv: OnceLock<Vec<ColumnStats>>,
+    pub csv: OnceLock<CsvSample>,
     pub separator: OnceLock<u8>,
-    pub json: OnceLock<JsonFields>,
+    pub json: OnceLock<JsonSample>,
 }
 
 impl Sampling {
@@ -72,19 +70,25 @@ impl Sampling {
     }
 }
 
-pub fn misfit_reason(why: &str) -> String {
-    let why = why.replace("was declared", "was expected");
-    format!("{why}. The type was inferred from earlier rows: set it with the option type")
+pub fn cancelled(name: &str) -> Error {
+    Error::new(Code::DESTROY, format!("{name}: reading was cancelled"))
 }
 
+/// A value beyond the sample does not fit its column.
 pub fn misfit(line: u64, why: &str) -> Error {
-    Error::new(Code::FS, format!("line {line}: {}", misfit_reason(why)))
+    let why = why.replace("was declared", "was expected");
+    let advice = "The type was inferred from earlier rows: set it with the option type";
+    Error::new(Code::FS, format!("line {line}: {why}. {advice}"))
 }
 
 #[cfg(test)]
 mod tests {
     use crate::source::HEAD_BYTES;
     use crate::{FileSet, Options, Reader};
+
+    fn lenient() -> Options {
+        Options { strict: false, ..Options::default() }
+    }
 
     fn types_and_rows(mut reader: Reader) -> wellhead_base::Result<(String, usize)> {
         let columns = reader.topic_schema(wellhead_formats::Format::Json).value;
@@ -94,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_value_widens_a_file_and_is_reported_in_a_pipe() {
+    fn a_late_value_widens_a_file_or_a_pipe() {
         let directory = tempfile::tempdir().unwrap();
         for (name, header, early, late, want) in [
             ("a.csv", "a,b\n", "10,2024-01-31\n", "9.5,2024-01-31T10:00:00Z\n", "float timestamp"),
@@ -112,16 +116,11 @@ mod tests {
             let (rows, path) = (HEAD_BYTES / early.len() + 10, directory.path().join(name));
             let text = format!("{header}{}{late}", early.repeat(rows));
             std::fs::write(&path, &text).unwrap();
-            let file = crate::open(&path, &Options::default()).unwrap();
-            assert_eq!(types_and_rows(file).unwrap(), (want.to_owned(), rows + 1), "{late}");
-
-            let line = format!("line {}: ", text.lines().count());
-            let mut pipe =
-                crate::read(name, std::io::Cursor::new(text), &Options::default()).unwrap();
-            while pipe.next_batch().unwrap().is_some() {}
-            assert_eq!((pipe.rows() as usize, pipe.unreadable().count), (rows, 1));
-            let error = pipe.unreadable().first[0].to_string();
-            assert!(error.contains(&line) && error.contains("option type"), "{error}");
+            let file = crate::open(&path, &lenient()).unwrap();
+            let pipe = crate::read(name, std::io::Cursor::new(text), &lenient()).unwrap();
+            for reader in [file, pipe] {
+                assert_eq!(types_and_rows(reader).unwrap(), (want.to_owned(), rows + 1), "{late}");
+            }
         }
     }
 
@@ -142,8 +141,7 @@ mod tests {
     fn a_rare_word_widens_its_column_and_keeps_the_other_values() {
         use arrow_array::cast::AsArray;
         let text = format!("a;b;c\n{}tbd;soon;maybe\n", "1.007,5;31.01.2024;TRUE\n".repeat(1200));
-        let mut reader =
-            crate::read("a.csv", std::io::Cursor::new(text), &Options::default()).unwrap();
+        let mut reader = crate::read("a.csv", std::io::Cursor::new(text), &lenient()).unwrap();
         let mut rows = Vec::new();
         while let Some(batch) = reader.next_batch().unwrap() {
             let row = |i| [0, 1, 2].map(|c| batch.column(c).as_string::<i32>().value(i)).join(" ");

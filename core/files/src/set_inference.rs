@@ -1,99 +1,117 @@
-//! Infers the files of one load together, so that a value has the same type and meaning in each.
+//! Infers the inputs of one load together with their topic, so that a value has the same type and
+//! meaning in each.
 //!
 //! A query casts each file's columns to their common type (`file_set`). A load cannot, since it
 //! stores text, so it reads each CSV file with [`Overrides`]. Files with the same separator resolve
-//! each other's decimal separator and date order. Then a column whose common type is text keeps its
-//! spelling in every file. A topic's schema widens all other differences, such as int to float.
+//! each other's decimal separator and date order. Then a column that is text in the topic or in any
+//! file keeps its spelling in every file. The topic's schema widens other differences, such as int
+//! to float.
 
 use crate::csv::inference::{ColumnStats, FileLocale, agreed_locale, missing_locale};
 use crate::file_set::common;
+use crate::input::Input;
 use crate::options::Format;
 use crate::overrides::Overrides;
 use crate::read_options::ReadOptions;
 use crate::reader::Reader;
 use crate::sample::SampleMemo;
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::SystemTime;
-use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Result};
 use wellhead_expr::Type;
 use wellhead_formats::topic_schema::{Column, SqlType};
 
-/// Opens the files of a load with the types that they share. No file is held open.
+/// Opens the inputs of a load, by their positions, with the types that they share. Each is sampled
+/// once, and no file is held open.
 pub struct SetInference {
-    working_dir: WorkingDir,
     given: ReadOptions,
-    /// The regular files, if there are several.
-    files: HashMap<PathBuf, SampledFile>,
+    files: Vec<SampledFile>,
 }
 
 struct SampledFile {
+    input: Input,
     /// The size and the modification time for which `memo` holds.
-    version: (u64, SystemTime),
+    version: Option<(u64, SystemTime)>,
     memo: Arc<SampleMemo>,
     overrides: Overrides,
+    known_columns: Vec<String>,
     /// Empty if the file cannot be read, which its load reports.
     columns: Vec<Column>,
 }
 
 impl SetInference {
-    /// Samples the files. It fails only if the sampling is stopped.
-    pub fn of(
-        working_dir: &WorkingDir,
-        paths: &[PathBuf],
-        given: &ReadOptions,
-    ) -> Result<SetInference> {
-        let regular_files = paths.iter().filter_map(|path| {
-            let version = file_version(&working_dir.resolve(path))?;
-            let (memo, overrides) = (Arc::default(), Overrides::default());
-            Some((path.clone(), SampledFile { version, memo, overrides, columns: Vec::new() }))
-        });
-        let mut files: HashMap<PathBuf, SampledFile> = regular_files.collect();
-        if files.len() == 1 {
-            files.clear();
+    /// Samples the inputs. `stored` are the topic's columns. It fails only if it is stopped.
+    pub fn of(inputs: Vec<Input>, given: &ReadOptions, stored: &[Column]) -> Result<SetInference> {
+        let mut given = given.clone();
+        given.known_columns.extend(stored.iter().map(|column| column.name.clone()));
+        let mut files: Vec<_> = inputs.into_iter().map(SampledFile::new).collect();
+        if files.len() == 1 && stored.is_empty() {
+            return Ok(SetInference { given, files });
         }
 
-        for (path, file) in &mut files {
-            file.infer(working_dir, path, given)?;
+        for file in &mut files {
+            file.infer(&given)?;
+        }
+        // Another file may confirm the header of one that has no rows, or only text.
+        let names = files.iter().flat_map(|file| &file.columns).map(|column| column.name.clone());
+        let names: Vec<_> = names.collect::<HashSet<_>>().into_iter().collect();
+        for file in files.iter_mut().filter(|file| file.columns.is_empty() && !names.is_empty()) {
+            (file.memo, file.known_columns) = (Arc::default(), names.clone());
+            file.infer(&given)?;
         }
         let locales = shared_locales(&files);
-        for (path, file) in &mut files {
-            file.adopt_locale(&locales, given);
+        for file in &mut files {
+            file.adopt_locale(&locales, &given);
             if !file.overrides.is_empty() {
-                file.infer(working_dir, path, given)?;
+                file.infer(&given)?;
             }
         }
-        let types = shared_types(&files);
-        for file in files.values_mut() {
-            file.adopt_types(&types, given);
+        let types = shared_types(&files, stored);
+        for file in &mut files {
+            file.adopt_types(&types, &given);
         }
-        Ok(SetInference { working_dir: working_dir.clone(), given: given.clone(), files })
+        Ok(SetInference { given, files })
     }
 
-    /// What the other files decide about this one.
-    pub fn overrides(&self, path: &Path) -> Overrides {
-        self.files.get(path).map_or_default(|file| file.overrides.clone())
+    pub fn inputs(&self) -> impl Iterator<Item = &Input> {
+        self.files.iter().map(|file| &file.input)
     }
 
-    pub fn open(&self, path: &Path) -> Result<Reader> {
-        self.open_with(path, &self.overrides(path))
+    /// What the topic and the other inputs decide about this one.
+    pub fn overrides(&self, index: usize) -> &Overrides {
+        &self.files[index].overrides
     }
 
-    /// Opens a file with the overrides of an earlier load.
-    pub fn open_with(&self, path: &Path, overrides: &Overrides) -> Result<Reader> {
-        let version = file_version(&self.working_dir.resolve(path));
-        let unchanged = self.files.get(path).filter(|file| Some(file.version) == version);
-        let options = file_options(&self.given, overrides, unchanged.map(|file| &file.memo))?;
-        Reader::open_in(&self.working_dir, path, &options)
+    /// Opens an input with its own overrides, or with those of an earlier load.
+    pub fn open(&self, index: usize, overrides: &Overrides) -> Result<Reader> {
+        self.files[index].open(&self.given, overrides)
     }
 }
 
 impl SampledFile {
-    fn infer(&mut self, working_dir: &WorkingDir, path: &Path, given: &ReadOptions) -> Result<()> {
-        let options = file_options(given, &self.overrides, Some(&self.memo))?;
-        self.columns = match Reader::open_in(working_dir, path, &options) {
+    fn new(input: Input) -> SampledFile {
+        let (version, memo, overrides) = (input.version(), Arc::default(), Overrides::default());
+        SampledFile {
+            input,
+            version,
+            memo,
+            overrides,
+            known_columns: Vec::new(),
+            columns: Vec::new(),
+        }
+    }
+
+    fn open(&self, given: &ReadOptions, overrides: &Overrides) -> Result<Reader> {
+        let mut options = given.clone();
+        options.sampling.memo = (self.input.version() == self.version).then(|| self.memo.clone());
+        options.known_columns.extend_from_slice(&self.known_columns);
+        overrides.apply(&mut options)?;
+        self.input.open(&options)
+    }
+
+    fn infer(&mut self, given: &ReadOptions) -> Result<()> {
+        self.columns = match self.open(given, &self.overrides) {
             // An empty file has only the columns of the option `names`.
             Ok(reader) if reader.format() == Some(Format::Csv) && self.memo.csv.get().is_none() => {
                 Vec::new()
@@ -107,13 +125,13 @@ impl SampledFile {
 
     /// The separator and the columns of a CSV file.
     fn csv_sample(&self) -> Option<(u8, &[ColumnStats])> {
-        Some((*self.memo.separator.get()?, self.memo.csv.get()?.as_slice()))
+        Some((*self.memo.separator.get()?, self.memo.csv.get()?.columns.as_slice()))
     }
 
     /// The type of a column's values apart from outliers, if it has values and CSV can infer it.
     fn value_type(&self, index: usize) -> Option<Type> {
         use SqlType::{Bool, Date, Float, Int, Timestamp};
-        let stats = self.memo.csv.get().and_then(|all| all.get(index));
+        let stats = self.memo.csv.get().and_then(|sample| sample.columns.get(index));
         let column = &self.columns[index];
         let ty = column.usual_type.as_ref().unwrap_or(&column.ty);
         let is_inferable = matches!(ty, Bool | Int | Float | Date | Timestamp | SqlType::String);
@@ -133,60 +151,63 @@ impl SampledFile {
     }
 
     fn adopt_types(&mut self, types: &HashMap<String, Type>, given: &ReadOptions) {
-        if self.csv_sample().is_none() {
+        // A JSON record keeps its text, so the load refuses a number in a column of strings.
+        if self.memo.json.get().is_some() {
             return;
         }
+        let is_csv = self.csv_sample().is_some();
         for (index, column) in self.columns.iter().enumerate() {
-            let Some(shared) = types.get(&column.name) else { continue };
+            let is_declared = given.base.types.iter().any(|(name, _)| *name == column.name);
+            let Some(shared) = types.get(&column.name).filter(|_| !is_declared) else { continue };
             let Some(own) = self.value_type(index) else {
                 // A column of markers is text, whereas an empty one has no type.
-                if column.ty == SqlType::String && *shared != Type::String {
+                if is_csv && column.ty == SqlType::String && *shared != Type::String {
                     self.overrides.read_markers_as_null(&column.name);
                 }
                 continue;
             };
             // An event time cannot be text. Only the file in which it is text fails.
             let is_time = given.time.as_ref() == Some(&column.name);
-            if *shared == Type::String && own != Type::String && !is_time {
-                self.overrides.read_as_text(&column.name);
+            // Of a typed file's values, only an integer has just one spelling.
+            match (shared, own) {
+                (_, Type::String) => {}
+                (Type::String, own) if !is_time && (is_csv || own == Type::Int) => {
+                    self.overrides.read_as_text(&column.name);
+                }
+                (Type::Decimal { .. }, Type::Int | Type::Float) if is_csv => {
+                    self.overrides.set_type(&column.name, shared);
+                }
+                _ => {}
             }
         }
     }
 }
 
-/// None for anything but a regular file. A pipe can be read only once.
-fn file_version(path: &Path) -> Option<(u64, SystemTime)> {
-    let about = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?;
-    Some((about.len(), about.modified().ok()?))
-}
-
-fn file_options(
-    given: &ReadOptions,
-    overrides: &Overrides,
-    memo: Option<&Arc<SampleMemo>>,
-) -> Result<ReadOptions> {
-    let mut options = given.clone();
-    options.sampling.memo = memo.cloned();
-    overrides.apply(&mut options)?;
-    Ok(options)
-}
-
 /// By separator, since files with different ones come from different programs or locales.
-fn shared_locales(files: &HashMap<PathBuf, SampledFile>) -> HashMap<u8, FileLocale> {
+fn shared_locales(files: &[SampledFile]) -> HashMap<u8, FileLocale> {
     let mut columns: HashMap<u8, Vec<&ColumnStats>> = HashMap::new();
-    for (separator, stats) in files.values().filter_map(SampledFile::csv_sample) {
+    for (separator, stats) in files.iter().filter_map(SampledFile::csv_sample) {
         columns.entry(separator).or_default().extend(stats);
     }
     columns.into_iter().map(|(separator, all)| (separator, agreed_locale(all))).collect()
 }
 
-fn shared_types(files: &HashMap<PathBuf, SampledFile>) -> HashMap<String, Type> {
+/// The types of the topic's columns, and the common types of the others.
+fn shared_types(files: &[SampledFile], stored: &[Column]) -> HashMap<String, Type> {
     let mut types: HashMap<String, Type> = HashMap::new();
-    for file in files.values() {
+    for file in files {
         for (index, column) in file.columns.iter().enumerate() {
             let Some(own) = file.value_type(index) else { continue };
             let shared = types.entry(column.name.clone()).or_insert_with(|| own.clone());
             *shared = common(shared, &own);
+        }
+    }
+    for column in stored {
+        match column.usual_type.as_ref().unwrap_or(&column.ty) {
+            SqlType::Null | SqlType::Json => {}
+            // Its strings are no mere text.
+            ty if *ty != SqlType::String && ty.physical() == Type::String => {}
+            ty => _ = types.insert(column.name.clone(), ty.physical()),
         }
     }
     types
@@ -206,9 +227,11 @@ mod tests {
         let mut given = ReadOptions::default();
         given.set("header", "yes").unwrap();
 
-        let files = SetInference::of(&WorkingDir::current(), &paths, &given).unwrap();
-        let stored = Overrides::from_json(&files.overrides(&paths[1]).to_json()).unwrap();
-        let mut reader = files.open_with(&paths[1], &stored).unwrap();
+        let dir = wellhead_base::paths::WorkingDir::current();
+        let inputs = paths.iter().map(|path| Input::path(&dir, path, &given).unwrap());
+        let files = SetInference::of(inputs.collect(), &given, &[]).unwrap();
+        let stored = Overrides::from_json(&files.overrides(1).to_json()).unwrap();
+        let mut reader = files.open(1, &stored).unwrap();
         let schema = reader.topic_schema(wellhead_formats::Format::Json);
         let batch = reader.next_batch().unwrap().unwrap();
         let value = array_value_to_string(batch.column(0), 0).unwrap();
@@ -234,6 +257,23 @@ mod tests {
         ] {
             assert_eq!(second_file(first, second), expected, "{first}");
         }
+    }
+
+    #[test]
+    fn another_file_confirms_a_header() {
+        let (dir, given) = (tempfile::tempdir().unwrap(), ReadOptions::default());
+        let paths = ["a.csv", "b.csv", "c.csv"].map(|name| dir.path().join(name));
+        for (path, rows) in paths.iter().zip(["", "a,1\n", ""]) {
+            std::fs::write(path, format!("x,n\n{rows}")).unwrap();
+        }
+        assert!(Reader::open(&paths[0], &given).is_err_and(|e| e.message().contains("header")));
+
+        let dir = wellhead_base::paths::WorkingDir::current();
+        let inputs = paths.iter().map(|path| Input::path(&dir, path, &given).unwrap());
+        let files = SetInference::of(inputs.collect(), &given, &[]).unwrap();
+        assert_eq!(files.open(0, files.overrides(0)).unwrap().columns().len(), 2);
+        let table = crate::FileSet::open_with(paths.to_vec(), &given).unwrap();
+        assert_eq!(table.logical_types(), [SqlType::String, SqlType::Int]);
     }
 
     #[test]

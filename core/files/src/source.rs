@@ -1,15 +1,16 @@
-//! Opens and decompresses a path or a reader. Compression is detected by magic number, never by
-//! name.
+//! Opens and decompresses a file. Compression is detected by magic number, never by name.
 //!
-//! A prefix is buffered for detection, and the rest is streamed. Parquet and zip need seeking, so a
-//! reader of those is spooled to a temporary file.
+//! A prefix is buffered for detection, and the rest is streamed. Parquet and workbooks need
+//! seeking, so a compressed one is unpacked to a temporary file.
 
 use crate::progress::{CountingReader, Progress};
 use flate2::bufread::GzDecoder;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_sys::ext::FileExt;
 
 /// Content that the guesses are made from. Unit tests reach beyond it with small files.
 pub const HEAD_BYTES: usize = if cfg!(test) { 64 << 10 } else { 8 << 20 };
@@ -60,11 +61,59 @@ impl Compression {
     }
 }
 
+/// Where the bytes of an input are.
+#[derive(Clone)]
+pub enum Storage {
+    File(PathBuf),
+    Memory(Arc<[u8]>),
+    Temporary(Arc<File>),
+}
+
+impl Storage {
+    /// Its bytes from the first on, and their number.
+    fn bytes(&self) -> io::Result<(Box<dyn Read + Send>, u64)> {
+        let file = match self {
+            Storage::Memory(bytes) => {
+                return Ok((Box::new(Cursor::new(bytes.clone())), bytes.len() as u64));
+            }
+            Storage::File(path) => Arc::new(File::open(path)?),
+            Storage::Temporary(file) => file.clone(),
+        };
+        let size = file.metadata()?.len();
+        Ok((Box::new(FileCursor::new(file)), size))
+    }
+
+    fn file(&self) -> io::Result<File> {
+        match self {
+            Storage::File(path) => File::open(path),
+            Storage::Memory(bytes) => spool(&bytes[..]),
+            Storage::Temporary(file) => {
+                let mut file = file.try_clone()?;
+                file.rewind().map(|()| file)
+            }
+        }
+    }
+}
+
+/// Reads a file from a position of its own.
+pub struct FileCursor(Arc<File>, u64);
+
+impl FileCursor {
+    pub fn new(file: Arc<File>) -> FileCursor {
+        FileCursor(file, 0)
+    }
+}
+
+impl Read for FileCursor {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read_at(buffer, self.1).inspect(|n| self.1 += *n as u64)
+    }
+}
+
 /// An opened file, decompressed.
 pub struct Source {
     pub name: String,
-    /// None for a reader or a pipe, which cannot be opened again.
-    pub path: Option<PathBuf>,
+    pub storage: Storage,
     /// The first bytes of its content, all of them if `whole`.
     pub head: Vec<u8>,
     pub whole: bool,
@@ -78,63 +127,31 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn file(name: String, path: &Path) -> Result<Source> {
-        let cannot = |e: io::Error| {
-            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
-        };
-        let file = File::open(path).map_err(cannot)?;
-        let about = file.metadata().map_err(cannot)?;
-        if about.is_dir() {
+    pub fn open(name: &str, storage: &Storage) -> Result<Source> {
+        let cannot = |e: io::Error| cannot_read(name, &e);
+        if matches!(storage, Storage::File(path) if path.is_dir()) {
             return Err(Error::new(
                 Code::FS,
                 format!("cannot read {name}: it is a folder; name its files, such as {name}/*.csv"),
             ));
         }
-        let progress = Progress::of(about.is_file().then_some(about.len()));
-        Source::new(
-            name,
-            about.is_file().then(|| path.to_owned()),
-            Box::new(CountingReader { from: file, progress: progress.clone() }),
-            progress,
-        )
-    }
-    pub fn reader(name: &str, from: Box<dyn Read + Send>) -> Result<Source> {
-        let progress = Progress::default();
-        Source::new(
-            name.to_owned(),
-            None,
-            Box::new(CountingReader { from, progress: progress.clone() }),
-            progress,
-        )
-    }
-
-    fn new(
-        name: String,
-        path: Option<PathBuf>,
-        mut from: Box<dyn Read + Send>,
-        progress: Progress,
-    ) -> Result<Source> {
-        let cannot = |e: io::Error| {
-            Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(&e)))
-        };
+        let (from, size) = storage.bytes().map_err(cannot)?;
+        let progress = Progress::of(Some(size));
+        let mut from = CountingReader { from, progress: progress.clone() };
 
         let mut magic = Vec::new();
         from.by_ref().take(8).read_to_end(&mut magic).map_err(cannot)?;
         let mut compression = Compression::of(&magic);
         let raw = Cursor::new(magic).chain(from);
 
-        let (mut inner, mut archive_details) = (name.clone(), String::new());
+        let (mut inner, mut archive_details) = (name.to_owned(), String::new());
         let from: Box<dyn Read + Send> = match compression {
             None => Box::new(raw),
             Some(Compression::Zip) => {
-                let mut file = match &path {
-                    Some(p) => File::open(p).map_err(cannot)?,
-                    None => spool(raw).map_err(cannot)?,
-                };
+                let file = storage.file().map_err(cannot)?;
                 if crate::zip::is_workbook(&file) {
                     compression = None;
-                    file.rewind().map_err(cannot)?;
-                    Box::new(file)
+                    Box::new(raw)
                 } else {
                     let (one, beside, from) = crate::zip::open_single_table(file, progress.clone())
                         .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
@@ -156,8 +173,8 @@ impl Source {
         }
         let whole = head.len() < HEAD_BYTES;
         Ok(Source {
-            name,
-            path,
+            name: name.to_owned(),
+            storage: storage.clone(),
             head,
             whole,
             compression,
@@ -180,10 +197,7 @@ impl Source {
 
     /// A file that can be read in any order: the file itself, or a temporary one with its content.
     pub fn seekable(self) -> io::Result<File> {
-        match &self.path {
-            Some(p) if self.compression.is_none() => File::open(p),
-            _ => spool(self.content()),
-        }
+        if self.compression.is_none() { self.storage.file() } else { spool(self.content()) }
     }
 }
 
@@ -251,7 +265,7 @@ impl Read for Rest {
     }
 }
 
-pub fn spool(mut from: impl Read) -> io::Result<File> {
+fn spool(mut from: impl Read) -> io::Result<File> {
     let mut file = tempfile::tempfile()?;
     io::copy(&mut from, &mut file)?;
     file.seek(SeekFrom::Start(0))?;
@@ -268,6 +282,10 @@ fn extension(name: &str, packing: Option<Compression>) -> String {
             .unwrap_or(stem);
     }
     stem.rsplit_once('.').map_or_default(|(_, e)| e.to_owned())
+}
+
+pub fn cannot_read(name: &str, cause: &io::Error) -> Error {
+    Error::new(Code::FS, format!("cannot read {name}: {}", describe_io_error(cause)))
 }
 
 pub fn describe_io_error(e: &io::Error) -> String {

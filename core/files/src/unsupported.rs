@@ -53,8 +53,9 @@ pub fn binary(head: &[u8]) -> Option<&'static str> {
     }
     let known = BINARY.iter().find(|(mark, _)| head.starts_with(mark)).map(|(_, what)| *what);
     known.or((control * CONTROL_OF > look.len()).then_some(
-        "it is a binary file of an unknown format; supported are csv, xlsx, json, \
-             parquet, avro and text",
+        "it is a binary file of an unknown format; supported are csv, xlsx, json, parquet, avro \
+         and text. If it is UTF-16 without a byte-order mark, name that with the option encoding; \
+         if it is UTF-32, save it as UTF-8",
     ))
 }
 

@@ -7,14 +7,13 @@
 use crate::findings::{Finding, short};
 use crate::read_options::ReadOptions;
 use crate::rows::{OpenedSource, Text};
-use crate::source::{HEAD_BYTES, Source};
+use crate::source::{FileCursor, HEAD_BYTES, Source};
 use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Xlsx};
 use std::fs::File;
 use std::io::{BufReader, Read, Seek};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
-use wellhead_sys::ext::FileExt;
 
 /// Excel's limits.
 const ROWS_MAX: u32 = 1 << 20;
@@ -30,6 +29,10 @@ pub fn open(source: Source, options: &ReadOptions) -> Result<OpenedSource> {
     let Some((name, choice)) = choose_sheet(&mut workbook, options.sheet.as_deref())? else {
         return Ok(OpenedSource::empty(Vec::new()));
     };
+    if options.base.strict && choice.is_lossy() {
+        // Any other complaint would be about a sheet that the user may not want.
+        return Ok(OpenedSource { found: vec![choice], ..OpenedSource::empty(Vec::new()) });
+    }
     let sheet = Sheet::read(&mut workbook, &name)?;
     let mut found = vec![choice];
     if let Some(row) = sheet.first_uncalculated_row {
@@ -37,7 +40,7 @@ pub fn open(source: Source, options: &ReadOptions) -> Result<OpenedSource> {
             "those without a stored result are null, first in row {row}; a spreadsheet program \
              stores results when it saves"
         );
-        found.push(Finding::open("formulas", text, "null"));
+        found.push(Finding::open("formulas", text, "strict"));
     }
     let (mut file, types) = sheet.into_csv().map_err(unreadable)?;
     let mut head = Vec::new();
@@ -47,21 +50,12 @@ pub fn open(source: Source, options: &ReadOptions) -> Result<OpenedSource> {
     options.base.separator = Some(b',');
     options.base.quote = Some(Some(b'"'));
     let file = Arc::new(file);
-    let text = || -> Text { Box::new(BufReader::new(FileCursor(file.clone(), 0))) };
+    let text = || -> Text { Box::new(BufReader::new(FileCursor::new(file.clone()))) };
     let (head, whole) = (String::from_utf8_lossy(&head), head.len() < HEAD_BYTES);
     let mut opened = crate::csv::open(&head, whole, text(), &|| Some(text()), &options, &types)?;
     found.extend(opened.found.into_iter().filter(|f| f.option != "separator"));
     opened.found = found;
     Ok(opened)
-}
-
-/// Reads a file from a position of its own.
-struct FileCursor(Arc<File>, u64);
-
-impl Read for FileCursor {
-    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        self.0.read_at(buffer, self.1).inspect(|n| self.1 += *n as u64)
-    }
 }
 
 fn unreadable(e: impl std::fmt::Display) -> Error {

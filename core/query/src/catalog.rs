@@ -10,18 +10,28 @@ use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Scalar;
 use wellhead_sql::plan::{Scan, TableOptions};
 use wellhead_sql::{Catalog, FunctionKind, Relation, RelationKind, SqlType};
+use wellhead_streams::sql::WINDOWS;
 
 type Tables = HashMap<(String, TableOptions), Table>;
 
 pub struct QueryCatalog<'a> {
     pub request: &'a Request<'a>,
     pub warnings: QueryWarnings,
+    /// The dialect `postgres` has a type for all digits of a time, but a window cannot use it.
+    uses_microseconds: bool,
     resolved: Mutex<Tables>,
 }
 
 impl<'a> QueryCatalog<'a> {
-    pub fn new(request: &'a Request<'a>) -> QueryCatalog<'a> {
-        QueryCatalog { request, warnings: QueryWarnings::default(), resolved: Mutex::default() }
+    pub fn new(request: &'a Request<'a>, is_postgres: bool) -> QueryCatalog<'a> {
+        let mut words = WINDOWS.into_iter().chain(["WITHIN", "ASOF"]);
+        let uses_microseconds = is_postgres && words.all(|word| request.query.mentions(word) == 0);
+        QueryCatalog {
+            request,
+            warnings: QueryWarnings::default(),
+            uses_microseconds,
+            resolved: Mutex::default(),
+        }
     }
 
     pub fn table(&self, scan: &Scan) -> Result<Table> {
@@ -61,7 +71,9 @@ impl Catalog for QueryCatalog<'_> {
             None if self.is_file(name) => {
                 let open = self.resolved().get(&key).cloned();
                 let is_in_utc = self.request.query.is_in_utc();
-                open.map_or_else(|| Table::open(name, options, is_in_utc, &self.warnings), Ok)?
+                let table =
+                    open.map_or_else(|| Table::open(name, options, is_in_utc, &self.warnings), Ok)?;
+                if self.uses_microseconds { table.with_microseconds() } else { table }
             }
             None => return self.declared(name, options),
         };

@@ -103,9 +103,12 @@ def main():
         app = program(a.bootstrap or f"embedded://{tmp}/data", out)
         with app:
             app.wait_running(PATIENCE_S)
-            # Every broken line is printed below; a warning says so, too.
+            # strict=False skips the broken lines. They are printed below; a warning says so, too.
             warnings.simplefilter("ignore")
-            loaded = wellhead.load(source, "weather", app.bootstrap_servers, key="origin", time="time_hour")
+            servers = app.bootstrap_servers
+            loaded = wellhead.load(
+                source, "weather", servers, key="origin", time="time_hour", strict=False
+            )
             app.catch_up(PATIENCE_S)
         parquet = pyarrow.parquet.read_table(out / "parquet").to_pylist()
         with sqlite3.connect(out / "weather.db") as db:

@@ -105,8 +105,7 @@ class Connection:
     def load(self, source: Any, topic: str | None = None, **options: Any) -> "Loaded":
         """Loads files or a table into a topic. It has the options and errors of `wellhead.load`.
 
-        Times keep their microseconds. A table with a key, a default or a constraint is refused,
-        because only INSERT applies those.
+        A table with a key, a default or a constraint is refused, because only INSERT applies those.
         """
         from ._load import load
 
@@ -116,7 +115,7 @@ class Connection:
             with translated():
                 native.check_load_target(target)
 
-        options |= {"_keeps_microseconds": True, "_check_topic": check}
+        options["_check_topic"] = check
         options["_has_local_zone"] = not native.is_in_utc()
         client = {k: v for k, v in self._config.items() if not k.startswith("schema.registry.")}
         return load(source, topic, self.bootstrap_servers, client, **options)

@@ -59,7 +59,7 @@ class Loaded:
 
     `rows`: the number of rows that this call wrote.
     `already_loaded`: the number of rows that an earlier call wrote.
-    `dropped`: the number of unreadable or rejected rows. `errors` lists the first few.
+    `dropped`: the number of rows that `strict=False` skipped. `errors` lists the first few.
     `inferred`: a (file, setting, value, overriding argument) tuple for each detected setting.
     `columns`: the column types, after a dry run.
     `notices`: how the topic's stored schema changed, and how a replacement affects its readers.
@@ -120,7 +120,7 @@ def load(
     partitions: Optional[int] = None,
     again: bool = False,
     replace: bool = False,
-    strict: bool = False,
+    strict: bool = True,
     dry_run: bool = False,
     progress: Optional[Callable[[str, int, int, Optional[int]], Any]] = None,
     types: Union[None, Mapping[str, Any], type] = None,
@@ -130,7 +130,7 @@ def load(
     separator: Optional[str] = None,
     quote: Optional[str] = None,
     decimal: Optional[str] = None,
-    header: Optional[bool] = None,
+    header: Union[None, bool, int] = None,
     skip: Optional[int] = None,
     dates: Optional[str] = None,
     member: Optional[str] = None,
@@ -138,6 +138,7 @@ def load(
     spaces: Optional[bool] = None,
     comment: Optional[str] = None,
     units: Optional[bool] = None,
+    totals: Optional[bool] = None,
     time_unit: Optional[str] = None,
     sheet: Union[None, str, int] = None,
     **properties: Any,
@@ -153,26 +154,27 @@ def load(
     `bootstrap`: as in `wellhead.table`.
     `key`, `time`: the columns to use as record key and timestamp.
     `format`: "json", "csv" or "text". By default rows become JSON objects.
-    `strict`: raise and load nothing if a row is unreadable, or if an inferred setting would drop or
-        move values. By default these are counted and cause a warning.
-    `again`: reload a file that is already loaded. By default it is skipped, and an interrupted load
-        resumes. Other sources are always appended, and `again` only turns off the warning.
+    `strict`: raise ValueError and load nothing if a row is invalid, or if an inferred setting would
+        drop or move values. With False, such rows are skipped, and both cause a warning.
+    `again`: append a file that was loaded before. By default it is skipped, an interrupted load
+        resumes, and a file with a changed row is refused. Other sources are always appended, and
+        `again` only turns off the warning.
     `replace`: replace the topic's records and schema, and rebuild the stored queries that read it.
         A load that fails or is interrupted keeps the earlier records.
     `dry_run`: only report the inferred settings and columns.
     `progress`: called during the load with (name, rows, bytes, total).
 
     `types` and the arguments after it override inference, as in `types={"zip": str}`, `dates="dmy"`
-    or `decimal=","`. `config` and any other keywords are client properties.
+    or `decimal=","`. `header` is True, False, or as in pandas the header's line, counted from 0.
+    Text is UTF-8, unless it has a byte-order mark or `encoding` names another encoding. `config`
+    and any other keywords are client properties.
     """
     progress = synchronous(progress, "progress", "use a plain function")
     _check_foreign_arguments(properties, dry_run)
-    if type(header) is not bool and header in (0, 1):
-        warnings.warn(
-            f"header={header} means header={bool(header)}, not a line number as in pandas. Pass "
-            "header=True if a line names the columns, and skip= for the lines above it",
-            stacklevel=2,
-        )
+    if isinstance(header, int) and not isinstance(header, bool):
+        if header < 0:
+            raise ValueError(f"header must be True, False or a line from 0, not {header}")
+        header, skip = True, (skip or 0) + header
     if isinstance(types, type):
         from .streams._types import columns_of
 
@@ -181,13 +183,11 @@ def load(
         (name, _text(value))
         for name, value in {
             "file_format": file_format, "encoding": encoding, "separator": separator, "quote": quote, "decimal": decimal, "header": header,
-            "skip": skip, "dates": dates, "member": member, "spaces": spaces, "strict": strict or None, "names": names,
-            "comment": comment, "units": units, "time_unit": time_unit, "sheet": sheet,
+            "skip": skip, "dates": dates, "member": member, "spaces": spaces, "strict": strict, "names": names,
+            "comment": comment, "units": units, "totals": totals, "time_unit": time_unit, "sheet": sheet,
         }.items()
         if value is not None
     ]  # fmt: skip
-    if properties.pop("_keeps_microseconds", False) and format in (None, "json"):
-        options.append(("microseconds", ""))
     if properties.pop("_has_local_zone", False):
         options.append(("local_zone", ""))
     options += [("null", text) for text in ([null] if isinstance(null, str) else null or [])]
@@ -305,14 +305,7 @@ def _index_as_columns(frame: Any) -> Any:
     from ._large import pandas
 
     index = frame.index
-    if index.names == [None] and index.dtype.kind in "iu":
-        # These are usually the row numbers that a filter has left.
-        if type(index).__name__ != "RangeIndex":
-            logging.getLogger("wellhead").warning(
-                "the DataFrame's unnamed integer index is not loaded, because a column has values "
-                "of several types. Name it with rename_axis(), or discard it with "
-                "reset_index(drop=True)"
-            )
+    if index.names == [None] and type(index).__name__ == "RangeIndex":
         return frame
     named = [n for n in index.names if n is not None and n not in frame.columns]
     result = frame.reset_index(named) if named else frame.copy(deep=False)
@@ -385,7 +378,7 @@ def _json(value: Any) -> Any:
     if value is getattr(sys.modules.get("pandas"), "NA", None):
         return None
     if hasattr(value, "as_tuple"):  # a decimal, whose module is loaded by those who have one
-        return f"\0number {value:f}" if value.is_finite() else None
+        return f"\0number {value:f}" if value.is_finite() else float(value)
     if isinstance(value, (bytes, bytearray, memoryview)):
         return base64.b64encode(value).decode()
     if isinstance(value, (set, frozenset)):
@@ -416,8 +409,6 @@ def _warn(loaded: Loaded, found: Dict[str, Any]) -> None:
             warnings.warn(file["warning"], stacklevel=3)
         if file.get("changed"):
             warnings.warn(f"{file['name']} changed while it was being read: load it again when it is complete", stacklevel=3)
-        if file.get("infinite"):
-            warnings.warn(f"{file['infinite']} numbers in {file['name']} are infinite and were written as null, because JSON has no infinity", stacklevel=3)
         if file.get("known"):
             warnings.warn(f"{file['name']} is already loaded into {loaded.topic}: pass again=True to reload it", stacklevel=3)
     if loaded.dropped:

@@ -316,12 +316,30 @@ class TopicTable:
 
     def _native(self) -> _Table:
         client = self._topic.cluster.client()
-        source = json.dumps(self._topic.source), self._topic.as_of_ms
         relation = self._topic.relation
-        columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in self.schema.items()]
+        precise, types = self._with_microseconds()
+        source = json.dumps(precise), self._topic.as_of_ms
+        columns = [(c, t, relation.get("zones", {}).get(c)) for c, t in types.items()]
         pandas = relation.get("pandas") if "*" in self._wanted else None
         told, has_null_keys = self._topic.told, relation.get("is_sql_table", False)
         return _Table(source, columns, pandas, client, self._timeout, told, has_null_keys)
+
+    def _with_microseconds(self) -> tuple[dict[str, Any], dict[str, str]]:
+        """The source and the column types with which times keep their microseconds. The engine's
+        timestamps have milliseconds, so it reads these columns as text."""
+        source, types = self._topic.source, self.schema
+        precise = set(self._topic.relation.get("microseconds", ()))
+        if not precise:
+            return source, types
+        if "_timestamp" in types or self._topic.as_of_ms is not None:
+            precise.discard(source.get("time"))
+        precise &= {f["name"] for f in source["fields"] if types.get(f["name"]) == "timestamp"}
+        if source.get("time") in precise:
+            del source["time"]
+        source["fields"] = [
+            f | {"type": "string"} if f["name"] in precise else f for f in source["fields"]
+        ]
+        return source, types | dict.fromkeys(precise, "timestamptz[us]")
 
     def _view(self) -> Any:
         return self._topic.relation["select"](self.columns)

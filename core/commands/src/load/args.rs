@@ -28,10 +28,12 @@ pub struct Load {
     /// Show the detected format and the first rows, and load nothing
     #[arg(short = 'n', long)]
     pub dry_run: bool,
-    /// Load nothing if a row cannot be read, or if a guess would drop or move values
-    #[arg(long)]
-    pub strict: bool,
-    /// Load a file even if it was loaded before
+    /// Load nothing if a row is invalid, or if a guess would drop or move values; --strict=false
+    /// skips such rows and accepts such guesses [default: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "true")]
+    pub strict: Option<String>,
+    /// Append a file even if it, or an earlier version of it, was loaded before
     #[arg(long)]
     pub again: bool,
     /// Replace the topic's records, and rebuild the stored queries that read it
@@ -72,7 +74,8 @@ pub struct File {
     /// The file format: csv, xlsx, json, parquet, avro, text
     #[arg(long, value_name = "FORMAT")]
     pub file_format: Option<String>,
-    /// The encoding, such as utf-8, windows-1252 or shift_jis
+    /// The encoding of a file without a byte-order mark, such as windows-1252 or shift_jis
+    /// [default: utf-8]
     #[arg(long, value_name = "NAME")]
     pub encoding: Option<String>,
     /// The field separator: one character, or comma, semicolon, tab, pipe
@@ -116,6 +119,9 @@ pub struct File {
     /// Whether the row below the header holds units instead of values: yes or no
     #[arg(long, value_name = "YES")]
     pub units: Option<String>,
+    /// Whether the last row holds totals, and is left out: yes or no
+    #[arg(long, value_name = "YES")]
+    pub totals: Option<String>,
     /// The unit of numbers that are times: s, ms, us, ns
     #[arg(long, value_name = "UNIT")]
     pub time_unit: Option<String>,
@@ -148,6 +154,7 @@ impl File {
             one("spaces", &self.spaces),
             one("comment", &self.comment),
             one("units", &self.units),
+            one("totals", &self.totals),
             one("time_unit", &self.time_unit),
             one("sheet", &self.sheet),
         ];

@@ -5,25 +5,28 @@
 //! record was appended since. Only another producer's record with the same key and value could be
 //! mistaken for one.
 //!
-//! Each checkpoint goes to two groups. One is named by the file's content, and recognizes a copy.
-//! The other is named by its path, and recognizes a grown or changed file by the checksum of the
-//! loaded records.
+//! Each checkpoint goes to three groups. One is named by the file's content and the options, and
+//! recognizes a copy. One is named by its path and the options, and recognizes a grown or changed
+//! file by the checksum of the loaded records. The third is named by the path alone, and recognizes
+//! a load with other options. The broker keeps these offsets until their topic is deleted.
 //!
-//! A file's records also depend on the other files of its load. A checkpoint stores their
-//! `Overrides`, so that a later load with other files encodes the same records.
+//! A file's records also depend on its topic and on the other files of its load. A checkpoint
+//! stores their `Overrides`, so that a later load encodes the same records.
 
+use super::job::TopicInfo;
+use super::settings::Job;
 use crc_fast::{CrcAlgorithm, Digest};
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};
 use std::io::{BufReader, Read, Seek, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use wellhead::admin::OffsetSpec;
-use wellhead::{Admin, Consumer, Result, TopicPartition, TopicPartitionOffset};
+use wellhead::{Admin, Code, Consumer, Result, TopicPartition, TopicPartitionOffset};
 use wellhead_base::fnv::{self, Fnv};
 use wellhead_base::limits::OFFSET_METADATA_BYTES_MAX;
 use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
-use wellhead_files::Overrides;
+use wellhead_files::{Overrides, ReadOptions};
 use wellhead_session::LOAD_PREFIX;
 
 /// Release 2 identified a file by its size and this many bytes at each end.
@@ -33,35 +36,53 @@ pub fn checksum() -> Digest {
     Digest::new(CrcAlgorithm::Crc64Nvme)
 }
 
-/// The hashes that name a file's groups. Each includes the options of the load.
+/// The hashes that name a file's groups.
 #[derive(Clone, Copy)]
 pub struct FileId {
-    content: u64,
-    path: u64,
+    pub content: u64,
+    pub path: u64,
     /// Release 2's hash. It equals `content` if the ends cover the whole file.
-    ends: u64,
+    pub ends: u64,
+    /// Of the path, and only of the options that select a table within the file.
+    pub any_options: u64,
 }
 
-impl FileId {
-    /// None for anything but a regular file.
-    pub fn of(path: &Path, options: &str) -> Option<FileId> {
-        let size = std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file)?.len();
+/// What identifies a file, apart from the options of its load.
+pub struct FileDigest {
+    path: PathBuf,
+    size: u64,
+    ends: Vec<u8>,
+    /// None if the ends cover the whole file.
+    checksum: Option<u64>,
+}
+
+impl FileDigest {
+    pub fn of(path: &Path) -> Option<FileDigest> {
         let mut file = std::fs::File::open(path).ok()?;
-        let mut bytes = Vec::new();
-        file.by_ref().take(END_BYTES).read_to_end(&mut bytes).ok()?;
+        let (size, mut ends) = (file.metadata().ok()?.len(), Vec::new());
+        file.by_ref().take(END_BYTES).read_to_end(&mut ends).ok()?;
         file.seek(SeekFrom::Start(size.saturating_sub(END_BYTES))).ok()?;
-        file.by_ref().take(END_BYTES).read_to_end(&mut bytes).ok()?;
-        let ends = fnv::hash(&[&size.to_le_bytes(), &bytes, options.as_bytes()]);
-        let mut content = ends;
-        if size > 2 * END_BYTES {
-            let mut whole = checksum();
+        file.by_ref().take(END_BYTES).read_to_end(&mut ends).ok()?;
+        let mut whole = (size > 2 * END_BYTES).then(checksum);
+        if let Some(whole) = &mut whole {
             file.rewind().ok()?;
-            std::io::copy(&mut BufReader::with_capacity(1 << 18, file), &mut whole).ok()?;
-            content = fnv::hash(&[&ends.to_le_bytes(), &whole.finalize().to_le_bytes()]);
+            std::io::copy(&mut BufReader::with_capacity(1 << 18, file), whole).ok()?;
         }
         let path = std::fs::canonicalize(path).ok()?;
-        let path = fnv::hash(&[path.as_os_str().as_encoded_bytes(), options.as_bytes()]);
-        Some(FileId { content, path, ends })
+        Some(FileDigest { path, size, ends, checksum: whole.map(|whole| whole.finalize()) })
+    }
+
+    pub fn id(&self, job: &Job, options: &ReadOptions) -> FileId {
+        let (text, path) = (job.fingerprint(options), self.path.as_os_str().as_encoded_bytes());
+        let ends = fnv::hash(&[&self.size.to_le_bytes(), &self.ends, text.as_bytes()]);
+        let with_middle = |sum: u64| fnv::hash(&[&ends.to_le_bytes(), &sum.to_le_bytes()]);
+        let table = options.sheet.as_ref().or(options.base.member.as_ref());
+        FileId {
+            content: self.checksum.map_or(ends, with_middle),
+            path: fnv::hash(&[path, text.as_bytes()]),
+            ends,
+            any_options: fnv::hash(&[path, b"\0", table.map_or(&[], String::as_bytes)]),
+        }
     }
 }
 
@@ -78,15 +99,6 @@ pub struct Checkpoint {
     end_offsets: Vec<i64>,
 }
 
-/// The checkpoints of earlier loads into the topic.
-#[derive(Default)]
-pub struct History {
-    pub same_content: Option<Checkpoint>,
-    pub same_path: Option<Checkpoint>,
-    /// Of release 2, for a file that may differ from this one in the middle.
-    pub same_ends: Option<Checkpoint>,
-}
-
 /// Reads and commits the checkpoints of one file and topic.
 pub struct CheckpointStore<'a> {
     admin: &'a Admin,
@@ -95,6 +107,7 @@ pub struct CheckpointStore<'a> {
     /// The topic id, which distinguishes a recreated topic of the same name.
     id: String,
     timeout: Duration,
+    starts: Vec<i64>,
     /// Each partition's offset after our last record.
     ends: Vec<i64>,
 }
@@ -107,46 +120,45 @@ fn key_of(key: Option<&[u8]>, value: &[u8]) -> (u64, usize) {
 }
 
 impl<'a> CheckpointStore<'a> {
-    /// Reads what was committed for this file and topic.
     pub fn open(
         admin: &'a Admin,
-        topic: &str,
-        id: &str,
-        partitions: usize,
+        job: &Job,
+        topic: &TopicInfo,
         file: FileId,
-        timeout: Duration,
-    ) -> Result<(CheckpointStore<'a>, History)> {
-        let mut store = CheckpointStore {
+    ) -> Result<CheckpointStore<'a>> {
+        Ok(CheckpointStore {
             admin,
             file,
-            topic: topic.to_owned(),
-            id: id.to_owned(),
-            timeout,
-            ends: Vec::new(),
-        };
-        let all: Vec<TopicPartition> =
-            (0..partitions).map(|p| TopicPartition::new(topic, p as i32)).collect();
-        store.ends = store.offsets(&all, OffsetSpec::Latest)?;
-        // A topic that was emptied takes the file again.
-        let starts = store.offsets(&all, OffsetSpec::Earliest)?;
-        if starts == store.ends {
-            return Ok((store, History::default()));
+            topic: job.topic.clone(),
+            id: topic.id.clone(),
+            timeout: job.timeout,
+            starts: job.offsets(admin, topic.partitions, OffsetSpec::Earliest)?,
+            ends: job.offsets(admin, topic.partitions, OffsetSpec::Latest)?,
+        })
+    }
+
+    /// The checkpoint in the group of this hash, unless the topic has none of its records: it was
+    /// emptied, or its records were replaced.
+    pub fn read(&self, hash: u64) -> Result<Option<Checkpoint>> {
+        if self.starts == self.ends {
+            return Ok(None);
         }
-        // So does one whose records were replaced by those of another file.
-        let has_records = |c: &Checkpoint| {
-            c.rows == 0 || c.end_offsets.iter().zip(&starts).any(|(end, start)| end > start)
+        let (group, all) = (self.group(hash), self.partitions());
+        let committed = match self.admin.list_group_offsets(&group, Some(&all), false, self.timeout)
+        {
+            // This user's loads have no checkpoints.
+            Err(e) if e.code == Code::GROUP_AUTHORIZATION_FAILED => return Ok(None),
+            listed => listed?,
         };
-        let read = |hash| -> Result<Option<Checkpoint>> {
-            Ok(store
-                .parse(&admin.list_group_offsets(&store.group(hash), Some(&all), false, timeout)?)
-                .filter(has_records))
-        };
-        let history = History {
-            same_content: read(file.content)?,
-            same_path: read(file.path)?,
-            same_ends: if file.ends == file.content { None } else { read(file.ends)? },
-        };
-        Ok((store, history))
+        Ok(self.parse(&committed).filter(|c| match c.rows {
+            // An interrupted load may have sent records since.
+            0 => !c.complete && c.end_offsets != self.ends,
+            _ => c.end_offsets.iter().zip(&self.starts).any(|(end, start)| end > start),
+        }))
+    }
+
+    fn partitions(&self) -> Vec<TopicPartition> {
+        (0..self.ends.len()).map(|p| TopicPartition::new(self.topic.as_str(), p as i32)).collect()
     }
     fn group(&self, hash: u64) -> String {
         format!("{LOAD_PREFIX}{}-{hash:016x}", self.topic)
@@ -159,12 +171,14 @@ impl<'a> CheckpointStore<'a> {
             .map(|(_, o)| o.map(|o| o.offset))
             .collect()
     }
-    /// The metadata is `TOPIC_ID rows|all ROWS [CHECKSUM [OVERRIDES]]`, the same in each partition.
+    /// The metadata is `TOPIC_ID rows|all ROWS [CHECKSUM [OVERRIDES]]`, the same in each partition
+    /// that the topic had then.
     fn parse(&self, committed: &[TopicPartitionOffset]) -> Option<Checkpoint> {
         let text = committed.first()?.metadata.as_deref()?;
         let consistent = committed
             .iter()
             .zip(&self.ends)
+            .filter(|(c, _)| c.offset >= 0)
             .all(|(c, end)| c.metadata.as_deref() == Some(text) && c.offset <= *end);
         let mut words = text.splitn(5, ' ');
         let (id, state, rows) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
@@ -173,7 +187,7 @@ impl<'a> CheckpointStore<'a> {
             complete: state == "all",
             checksum: words.next().and_then(|word| word.parse().ok()),
             overrides: words.next().map_or(Some(Overrides::default()), Overrides::from_json),
-            end_offsets: committed.iter().map(|c| c.offset).collect(),
+            end_offsets: committed.iter().map(|c| c.offset.max(0)).collect(),
         })
     }
 
@@ -204,7 +218,7 @@ impl<'a> CheckpointStore<'a> {
         });
         let offsets: Vec<_> = offsets.collect();
         // The path first: a crash in between must not make the file look changed since its load.
-        for hash in [self.file.path, self.file.content] {
+        for hash in [self.file.path, self.file.content, self.file.any_options] {
             let done = self.admin.alter_group_offsets(&self.group(hash), &offsets, self.timeout)?;
             done.into_iter().find_map(|o| o.error).map_or(Ok(()), Err)?;
         }
@@ -218,23 +232,20 @@ impl<'a> CheckpointStore<'a> {
         checkpoint: &Checkpoint,
         properties: &[(String, String)],
     ) -> Result<DeliveredRecords> {
-        let all: Vec<TopicPartition> = (0..self.ends.len())
-            .map(|p| TopicPartition::new(self.topic.as_str(), p as i32))
-            .collect();
-        self.ends = self.offsets(&all, OffsetSpec::Latest)?;
+        self.ends = self.offsets(&self.partitions(), OffsetSpec::Latest)?;
         let (mut sent, mut positions) =
             (DeliveredRecords::default(), checkpoint.end_offsets.clone());
         // The records of an aborted replacement do not count. The second pass reads those that
         // another producer's open transaction hides.
         for isolation in ["read_committed", "read_uncommitted"] {
-            self.read(&mut positions, isolation, properties, &mut sent)?;
+            self.read_records(&mut positions, isolation, properties, &mut sent)?;
         }
         self.ends = positions;
         Ok(sent)
     }
 
     /// Advances `positions` to the partitions' ends, and adds the records in between to `sent`.
-    fn read(
+    fn read_records(
         &self,
         positions: &mut [i64],
         isolation: &str,

@@ -1,25 +1,24 @@
 //! Loads files into a topic, in order. Progress goes to a [`LoadObserver`]; nothing is printed.
 //!
-//! However the job ends, each row is written once or reported as missing. A restarted job resumes
-//! from its `checkpoint`.
+//! The `plan` refuses a load before it writes. However it ends after that, each row is written once
+//! or reported as missing. A restarted job resumes from its `checkpoint`.
 
-use super::checkpoint::{Checkpoint, CheckpointStore, DeliveredRecords, FileId, History, checksum};
+use super::checkpoint::{CheckpointStore, DeliveredRecords, checksum};
+use super::plan::{FilePlan, Planner};
 use super::records::RecordEncoder;
 use super::replacement::Replacement;
 use super::schema;
 use super::settings::{Job, producer};
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 use wellhead::admin::{NewTopic, OffsetSpec};
-use wellhead::streams::topic_schema::{Inference, SqlType, TopicSchema};
+use wellhead::streams::topic_schema::{SqlType, TopicSchema};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
 use wellhead_base::compat::Case;
-use wellhead_base::paths::WorkingDir;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{
-    BadRow, Column, Finding, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
+    BadRow, Column, Finding, Input, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
 };
 use wellhead_sql::syntax::{self, Kind, Statement};
 use wellhead_streams_sql::recorded;
@@ -42,23 +41,6 @@ impl Job {
             configs,
             ..NewTopic::default()
         }
-    }
-}
-
-pub enum Input {
-    File(PathBuf),
-    /// A single-pass source: standard input or an application's table.
-    Reader(Box<Reader>),
-}
-
-impl Input {
-    /// The paths of the files among `inputs`.
-    pub fn paths(inputs: &[Input]) -> Vec<PathBuf> {
-        let paths = inputs.iter().filter_map(|input| match input {
-            Input::File(path) => Some(path.clone()),
-            Input::Reader(_) => None,
-        });
-        paths.collect()
     }
 }
 
@@ -94,13 +76,11 @@ pub struct FileOutcome {
     pub already_loaded: bool,
     /// The file was modified during the load.
     pub changed: bool,
-    /// Infinite numbers, which JSON cannot represent.
-    pub infinite_numbers: u64,
     /// The load stopped before the end of the file.
     pub stopped: bool,
     /// Findings that were not known when the file was opened.
     pub found: Vec<Finding>,
-    /// How the file differs, or may differ, from an earlier load of it.
+    /// How the file may differ from an earlier load of it.
     pub warning: Option<String>,
 }
 
@@ -120,8 +100,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Whether it has added to records that may be the same rows. Only a file is recognized, and
-    /// only with the same options.
+    /// Whether it has added to records that may be the same rows. Only a file is recognized.
     pub fn may_have_duplicated(&self) -> bool {
         let is_new = |f: &FileOutcome| f.rows > 0 && f.already_present == 0 && f.warning.is_none();
         self.had_records && self.files.iter().all(is_new)
@@ -183,13 +162,6 @@ impl Outcome {
         Some(recorded::text(&Statement::Create { kind, name, if_not_exists: false, columns, with }))
     }
 
-    /// Merges in the columns that the rest of a pipe has widened or added.
-    fn widen_columns(&mut self, head: &TopicSchema, all: &TopicSchema) {
-        for wide in all.value.iter().filter(|column| !head.value.contains(column)) {
-            self.columns(&[Column { field: wide.field(), date: wide.ty == SqlType::Date }]);
-        }
-    }
-
     /// Merges in another file's columns, widening types that differ.
     fn columns(&mut self, reader: &[Column]) {
         for c in reader {
@@ -207,24 +179,29 @@ impl Outcome {
     }
 }
 
+/// An existing topic.
+pub(crate) struct TopicInfo {
+    pub id: String,
+    pub partitions: usize,
+}
+
+fn find_topic(admin: &Admin, name: &str, timeout: Duration) -> Result<Option<TopicInfo>> {
+    let Some(t) = admin.describe_topics(&[name], timeout)?.pop() else { return Ok(None) };
+    match t.error {
+        Some(e) if matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC) => Ok(None),
+        Some(e) => Err(e),
+        None => Ok(Some(TopicInfo { id: t.id.to_string(), partitions: t.partitions.len() })),
+    }
+}
+
 /// Creates the topic if needed. Returns its id, its partition count and whether it was created.
 pub(crate) fn ensure_topic(
     admin: &Admin,
     new: &NewTopic,
     timeout: Duration,
 ) -> Result<(String, usize, bool)> {
-    let look = || -> Result<Option<(String, usize)>> {
-        let all = admin.describe_topics(&[new.name.as_str()], timeout)?;
-        let Some(t) = all.into_iter().next() else { return Ok(None) };
-        match t.error {
-            Some(e) if matches!(e.code, Code::UNKNOWN_TOPIC_OR_PART | Code::UNKNOWN_TOPIC) => {
-                Ok(None)
-            }
-            Some(e) => Err(e),
-            None => Ok(Some((t.id.to_string(), t.partitions.len()))),
-        }
-    };
-    if let Some((id, partitions)) = look()? {
+    let look = || find_topic(admin, &new.name, timeout);
+    if let Some(TopicInfo { id, partitions }) = look()? {
         return Ok((id, partitions, false));
     }
     let made = admin
@@ -240,117 +217,62 @@ pub(crate) fn ensure_topic(
     let until = Instant::now() + timeout;
     loop {
         match look()? {
-            Some((id, partitions)) => return Ok((id, partitions, true)),
+            Some(TopicInfo { id, partitions }) => return Ok((id, partitions, true)),
             None if Instant::now() > until => return Err(Error::code(Code::TIMED_OUT)),
             None => std::thread::sleep(Duration::from_millis(50)),
         }
     }
 }
 
-/// The topic of a load.
-struct Target<'a> {
-    id: String,
-    partitions: usize,
-    replacement: Option<Replacement<'a>>,
-}
-
-impl<'a> Target<'a> {
-    fn open(admin: &'a Admin, job: &'a Job, outcome: &mut Outcome) -> Result<Target<'a>> {
-        let (id, partitions, is_new) = ensure_topic(admin, &job.new_topic(), job.timeout)?;
-        let offsets = |spec| job.offsets(admin, partitions, spec).ok();
-        outcome.topic_created = is_new;
-        outcome.notices.extend(admin.declare_purpose(&job.topic, Purpose::History, job.timeout));
-        outcome.had_records = !(is_new || job.again || job.replace)
-            && offsets(OffsetSpec::Earliest) != offsets(OffsetSpec::Latest);
-        let replacement =
-            (job.replace && !is_new).then(|| Replacement::begin(admin, job, partitions));
-        Ok(Target { id, partitions, replacement: replacement.transpose()? })
-    }
-}
-
-/// Fails for a missing or unreadable file, or a folder. It does not open a named pipe, which would
-/// consume it.
-fn check_readable(job: &Job, path: &Path, working_dir: &WorkingDir) -> Result<()> {
-    let resolved = working_dir.resolve(path);
-    let is_readable = match std::fs::metadata(&resolved) {
-        Ok(about) if about.is_file() => std::fs::File::open(&resolved).is_ok(),
-        Ok(about) => !about.is_dir(),
-        Err(_) => false,
-    };
-    // The reader words the error.
-    if is_readable { Ok(()) } else { Reader::open_in(working_dir, path, &job.options).map(drop) }
-}
-
-/// Reads a whole file, so that a strict load fails before it writes.
-fn validate(
-    job: &Job,
-    input: &mut Input,
-    working_dir: &WorkingDir,
-    files: &SetInference,
-    observer: &mut dyn LoadObserver,
-) -> Result<()> {
-    let Input::File(path) = &*input else { return Ok(()) };
-    let resolved = working_dir.resolve(path);
-    if std::fs::metadata(&resolved).is_ok_and(|about| !about.is_file() && !about.is_dir()) {
-        // A named pipe can be read only once. A strict reader validates a copy of it.
-        let name = path.display().to_string();
-        let pipe = std::fs::File::open(resolved)
-            .map_err(|e| Error::new(Code::FS, format!("cannot read {name}: {e}")))?;
-        *input = Input::Reader(Box::new(Reader::from_reader(&name, pipe, &job.options)?));
-        return Ok(());
-    }
-
-    let mut reader = files.open(path)?;
-    while observer.should_continue(None) {
-        if reader.next_batch()?.is_none() {
-            return Ok(());
-        }
-    }
-    Err(stopped())
-}
-
-pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
-    let (working_dir, paths) = (WorkingDir::current(), Input::paths(&inputs));
-    paths.iter().try_for_each(|path| check_readable(job, path, &working_dir))?;
-    let files = SetInference::of(&working_dir, &paths, &job.options)?;
-    if job.options.base.strict {
-        for input in &mut inputs {
-            validate(job, input, &working_dir, &files, observer)?;
-        }
-    }
-
+/// Loads the inputs. An error of their content or of the options means that nothing was written.
+pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Result<Outcome> {
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
+    let producer = producer(job, &[])?;
+    let existing = find_topic(&admin, &job.topic, job.timeout)?;
+    let stored =
+        if existing.is_some() && !job.replace { schema::stored(&admin, job)? } else { None };
+    let files = SetInference::of(inputs, &job.options, stored.as_ref().map_or(&[], |s| &s.value))?;
+    let mut planner = Planner { job, admin: &admin, producer: &producer, files: &files, observer };
+    let plans = planner.plan(existing.as_ref(), stored).map_err(refused)?;
+
+    // The topic is created only now, so that an unreadable file leaves none behind.
+    let (id, partitions, is_new) = ensure_topic(&admin, &job.new_topic(), job.timeout)?;
+    planner.check_topic_limits(&plans).map_err(refused)?;
+    let offsets = |spec| job.offsets(&admin, partitions, spec).ok();
+    let outcome = Outcome {
+        topic_created: is_new,
+        notices: admin
+            .declare_purpose(&job.topic, Purpose::History, job.timeout)
+            .into_iter()
+            .collect(),
+        had_records: !(is_new || job.again || job.replace)
+            && offsets(OffsetSpec::Earliest) != offsets(OffsetSpec::Latest),
+        ..Outcome::default()
+    };
+    let replacement = (job.replace && !is_new).then(|| Replacement::begin(&admin, job, partitions));
     let mut load = RunningLoad {
         job,
         admin: &admin,
-        producer: producer(job, &[])?,
-        working_dir,
-        files: &files,
-        target: None,
+        producer,
+        topic: TopicInfo { id, partitions },
+        replacement: replacement.transpose()?,
         schemas: Vec::new(),
         deferred: Vec::new(),
-        outcome: Outcome::default(),
+        sent_files: HashMap::new(),
+        outcome,
     };
-    for input in inputs {
-        let (mut reader, path) = match input {
-            Input::Reader(r) => (r, None),
-            Input::File(path) => match files.open(&path) {
-                Ok(reader) => (Box::new(reader), Some(path)),
-                Err(e) if load.outcome.files.is_empty() => return Err(e),
-                // The results of earlier files are still reported.
-                Err(e) => {
-                    let name = path.display().to_string();
-                    load.outcome.files.push(FileOutcome {
-                        name,
-                        why: Some(e),
-                        stopped: true,
-                        ..FileOutcome::default()
-                    });
-                    break;
-                }
-            },
+    for ((index, plan), input) in plans.into_iter().enumerate().zip(files.inputs()) {
+        let opened = files.open(index, &plan.overrides);
+        let sent = opened.and_then(|mut reader| load.send_file(&mut reader, plan, observer));
+        let done = match sent {
+            Ok(done) => done,
+            Err(e) if index == 0 => return Err(e),
+            // The results of earlier files are still reported.
+            Err(e) => {
+                let name = input.name().to_owned();
+                FileOutcome { name, why: Some(e), stopped: true, ..FileOutcome::default() }
+            }
         };
-        let done = load.send_file(&mut reader, path, observer)?;
         let is_stopped = done.stopped;
         load.outcome.files.push(done);
         if is_stopped {
@@ -360,19 +282,31 @@ pub fn run(job: &Job, mut inputs: Vec<Input>, observer: &mut dyn LoadObserver) -
     load.finish(observer)
 }
 
+fn refused(error: Error) -> Error {
+    match error.code {
+        Code::FS | Code::INVALID_ARG => {
+            let why = error.message();
+            let stop = if why.ends_with('?') { "" } else { "." };
+            Error::new(error.code, format!("{why}{stop} Nothing was loaded"))
+        }
+        _ => error,
+    }
+}
+
 /// The state that a job keeps from one file to the next.
 struct RunningLoad<'job> {
     job: &'job Job,
     admin: &'job Admin,
     producer: Producer,
-    working_dir: WorkingDir,
-    files: &'job SetInference,
-    target: Option<Target<'job>>,
+    topic: TopicInfo,
+    replacement: Option<Replacement<'job>>,
     /// The distinct schemas of the files so far.
     schemas: Vec<TopicSchema>,
     /// The checkpoints that wait for a replacement's commit, with their row counts, checksums and
     /// overrides.
     deferred: Vec<(CheckpointStore<'job>, u64, u64, Overrides)>,
+    /// The row counts of the files so far, by their content. A later file may be a copy of one.
+    sent_files: HashMap<u64, u64>,
     outcome: Outcome,
 }
 
@@ -380,20 +314,18 @@ impl RunningLoad<'_> {
     fn send_file(
         &mut self,
         reader: &mut Reader,
-        path: Option<PathBuf>,
+        plan: FilePlan,
         observer: &mut dyn LoadObserver,
     ) -> Result<FileOutcome> {
-        let (job, admin, files) = (self.job, self.admin, self.files);
-        let Self { working_dir, schemas, outcome, .. } = self;
+        let (job, admin) = (self.job, self.admin);
+        let Self { schemas, outcome, replacement, .. } = self;
         observer.opened(reader);
-        let (mut columns, mut schema, mut encoder) = prepare(reader, job)?;
+        outcome.columns(reader.columns());
+        // The encoder may project the reader.
+        let mut schema = schema::of_file(reader, job);
+        let mut encoder = RecordEncoder::new(reader, job)?;
         outcome.format.get_or_insert_with(|| encoder.format.clone());
 
-        // The topic is created only now, so that an unreadable file leaves none behind.
-        let Target { id, partitions, replacement } = match &mut self.target {
-            Some(target) => target,
-            none => none.insert(Target::open(admin, job, outcome)?),
-        };
         let is_appending = replacement.is_none();
         let mut announce = |schema: &TopicSchema, notices: &mut Vec<String>| {
             if !schema.value.is_empty() && !schemas.contains(schema) {
@@ -403,50 +335,39 @@ impl RunningLoad<'_> {
                 schemas.push(schema.clone());
             }
         };
+        announce(&schema, &mut outcome.notices);
 
-        let shape = job.fingerprint();
-        // Without checkpoints the load still works but cannot be resumed.
-        let (checkpoints, history) = path
-            .as_deref()
-            .and_then(|p| FileId::of(&working_dir.resolve(p), &shape))
-            .and_then(|file| {
-                CheckpointStore::open(admin, &job.topic, id, *partitions, file, job.timeout).ok()
-            })
-            .unzip();
-
-        let (done, sent) = (FileOutcome::default(), DeliveredRecords::default());
+        let content = plan.id.map(|id| id.content).filter(|_| !job.again && !job.replace);
+        let copied_rows = content.and_then(|content| self.sent_files.get(&content).copied());
+        let skip = copied_rows.or(plan.start.as_ref().map(|c| c.rows)).unwrap_or(0);
+        let already_loaded = plan.is_loaded || copied_rows.is_some();
+        let checkpoints = plan.id.map(|id| CheckpointStore::open(admin, job, &self.topic, id));
         let mut sending = FileSender {
             job,
-            files,
-            overrides: path.as_deref().map_or_default(|path| files.overrides(path)),
+            overrides: plan.overrides,
             producer: replacement.as_ref().map_or(&self.producer, |r| &r.producer).clone(),
             replacement: replacement.as_mut(),
             observer: &mut *observer,
-            checkpoints,
-            sent,
-            inference: reader.is_partly_sampled().then(|| Inference::widening(schema.clone())),
+            checkpoints: checkpoints.transpose()?,
+            sent: DeliveredRecords::default(),
             rows: 0,
             checksum: checksum(),
-            done,
+            done: FileOutcome { already_loaded, warning: plan.warning, ..FileOutcome::default() },
             last_report_at: Instant::now(),
         };
-        let skip = match path.zip(history) {
-            Some((path, history)) => sending.resume(&path, history).and_then(|skip| {
-                if sending.overrides != files.overrides(&path) {
-                    *reader = files.open_with(&path, &sending.overrides)?;
-                    (columns, schema, encoder) = prepare(reader, job)?;
-                }
-                Ok(skip)
-            }),
-            None => Ok(0),
-        };
-        outcome.columns(&columns);
-        if skip.is_ok() {
-            announce(&schema, &mut outcome.notices);
+        match (&mut sending.checkpoints, plan.start) {
+            _ if already_loaded => {}
+            (Some(store), Some(start)) if !start.complete => {
+                sending.sent = store.since(&start, &job.properties)?;
+            }
+            (_, start) => {
+                let sum = start.and_then(|c| c.checksum).unwrap_or(checksum().finalize());
+                sending.commit(skip, false, sum);
+            }
         }
 
         let is_tracked = sending.checkpoints.is_some();
-        let failed = skip.and_then(|skip| sending.file(reader, &mut encoder, skip)).err();
+        let failed = sending.file(reader, &mut encoder, skip).err();
         if failed.is_some() {
             // Records sent earlier are still in flight.
             let _ = sending.await_acknowledgements();
@@ -455,22 +376,12 @@ impl RunningLoad<'_> {
         for column in &mut schema.value {
             column.has_microseconds = reader.has_microseconds(&column.name);
         }
-        if schema.value.iter().any(|column| column.has_microseconds) {
-            announce(&schema, &mut outcome.notices);
-        }
-        if let Some(inference) = &sending.inference {
-            let widened = schema::of_pipe(&schema, inference);
-            announce(&widened, &mut outcome.notices);
-            outcome.widen_columns(&schema, &widened);
-        }
+        announce(&schema, &mut outcome.notices);
         outcome.has_untracked_rows |= !is_tracked && sending.rows > 0;
+        self.sent_files.extend(content.map(|content| (content, sending.rows.max(skip))));
         if let (Some(_), Some(store)) = (sending.replacement, sending.checkpoints) {
-            self.deferred.push((
-                store,
-                sending.rows,
-                sending.checksum.finalize(),
-                sending.overrides,
-            ));
+            let checksum = sending.checksum.finalize();
+            self.deferred.push((store, sending.rows, checksum, sending.overrides));
         }
 
         let mut done = sending.done;
@@ -481,7 +392,6 @@ impl RunningLoad<'_> {
             done.found = reader.found_while_reading().to_vec();
         }
         outcome.time_units.extend(reader.time_units());
-        done.infinite_numbers = encoder.infinite_numbers + done.unreadable.endless;
         done.stopped |= failed.is_some();
         done.why = failed.or(done.why);
         Ok(done)
@@ -489,9 +399,9 @@ impl RunningLoad<'_> {
 
     /// Commits or aborts a replacement, and completes the notices.
     fn finish(self, observer: &mut dyn LoadObserver) -> Result<Outcome> {
-        let Self { job, producer, target, schemas, deferred, mut outcome, .. } = self;
+        let Self { job, producer, replacement, schemas, deferred, mut outcome, .. } = self;
         producer.close(job.timeout);
-        if let Some(mut replacement) = target.and_then(|target| target.replacement) {
+        if let Some(mut replacement) = replacement {
             if let Some(last) = outcome.files.last_mut() {
                 last.stopped |= !observer.should_commit();
             }
@@ -506,12 +416,6 @@ impl RunningLoad<'_> {
         outcome.notices.dedup();
         Ok(outcome)
     }
-}
-
-/// A file's columns, and the schema and encoder of its records. The encoder may project the reader.
-fn prepare(reader: &mut Reader, job: &Job) -> Result<(Vec<Column>, TopicSchema, RecordEncoder)> {
-    let (columns, schema) = (reader.columns().to_vec(), schema::of_file(reader, job));
-    Ok((columns, schema, RecordEncoder::new(reader, &job.shape, job.options.time_unit)?))
 }
 
 pub(super) fn stopped() -> Error {
@@ -532,8 +436,6 @@ fn rejected_time(topic: &str, rows: &[u64], error: &Error) -> Error {
 
 struct FileSender<'a, 'job> {
     job: &'a Job,
-    files: &'a SetInference,
-    /// Those of the load that this one continues, or else those that the other files demand.
     overrides: Overrides,
     producer: Producer,
     /// Its checkpoints wait for its commit.
@@ -542,8 +444,6 @@ struct FileSender<'a, 'job> {
     checkpoints: Option<CheckpointStore<'job>>,
     /// The records that an earlier load sent after its last commit.
     sent: DeliveredRecords,
-    /// Widens the schema of a pipe, which was inferred from its head.
-    inference: Option<Inference>,
     /// Rows of the file so far.
     rows: u64,
     /// The checksum of those rows' records.
@@ -553,100 +453,6 @@ struct FileSender<'a, 'job> {
 }
 
 impl FileSender<'_, '_> {
-    /// Whether the file still begins with the rows that were loaded up to the checkpoint.
-    fn extends(&mut self, path: &Path, checkpoint: &Checkpoint) -> Result<bool> {
-        let overrides = checkpoint.overrides.as_ref().unwrap_or(&self.overrides);
-        let mut reader = match self.files.open_with(path, overrides) {
-            // The file has lost a column that the earlier overrides name.
-            Err(e) if e.code == Code::INVALID_ARG => return Ok(false),
-            opened => opened?,
-        };
-        let job = self.job;
-        let mut encoder = RecordEncoder::new(&mut reader, &job.shape, job.options.time_unit)?;
-        let (mut sum, mut left) = (checksum(), checkpoint.rows as usize);
-        while left > 0
-            && let Some(batch) = reader.next_batch()?
-        {
-            let records = encoder.records(&batch, &reader)?;
-            (0..records.len().min(left)).for_each(|i| records.hash(i, &mut sum));
-            left = left.saturating_sub(records.len());
-            if !self.observer.should_continue(None) {
-                return Err(stopped());
-            }
-        }
-        Ok(left == 0 && checkpoint.checksum == Some(sum.finalize()))
-    }
-
-    /// The checkpoint to continue from. Sets `known` if nothing is left to load.
-    fn starting_point(&mut self, path: &Path, history: History) -> Result<Option<Checkpoint>> {
-        let job = self.job;
-        let (file, topic) = (path.display(), &job.topic);
-        let History { same_content, same_path, same_ends } = history;
-        // Keyed rows were overwritten by the later version, so a file that is changed back loads.
-        let overwritten = |c: &Checkpoint| {
-            job.shape.key.is_some()
-                && c.complete
-                && same_path.as_ref().is_some_and(|last| last.checksum != c.checksum)
-        };
-        let same_file = match (same_content.filter(|c| !overwritten(c)), same_path, same_ends) {
-            (Some(checkpoint), ..) => checkpoint,
-            (None, Some(last), _) => {
-                if self.extends(path, &last)? {
-                    return Ok(Some(last));
-                }
-                self.done.warning = Some(format!(
-                    "{file} has changed since it was loaded: all its rows are loaded, and the {} \
-                     earlier rows stay in {topic}",
-                    last.rows
-                ));
-                return Ok(None);
-            }
-            (None, None, Some(checkpoint)) => {
-                self.done.warning = Some(format!(
-                    "{file} was loaded by an older version, which recorded only its size and its \
-                     ends: if it has changed in the middle, load it with the option again"
-                ));
-                checkpoint
-            }
-            (None, None, None) => return Ok(None),
-        };
-        self.done.already_loaded = same_file.complete;
-        Ok(Some(same_file))
-    }
-
-    /// Continues an earlier load, if any. Returns the number of rows to skip.
-    fn resume(&mut self, path: &Path, history: History) -> Result<u64> {
-        let start = if self.job.again || self.job.replace {
-            None
-        } else {
-            self.starting_point(path, history)?
-        };
-        if let Some(earlier) = start.as_ref().and_then(|c| c.overrides.clone()) {
-            if !earlier.includes(&self.overrides) {
-                self.done.warning = Some(format!(
-                    "{} keeps the types of its earlier load, which differ from those of the other \
-                     files, so {} has mixed types: load all files with the option replace",
-                    path.display(),
-                    self.job.topic
-                ));
-            }
-            self.overrides = earlier;
-        }
-
-        let rows = start.as_ref().map_or(0, |c| c.rows);
-        match (&mut self.checkpoints, start) {
-            _ if self.done.already_loaded => {}
-            (Some(book), Some(start)) if !start.complete => {
-                self.sent = book.since(&start, &self.job.properties)?;
-            }
-            (_, start) => {
-                let sum = start.and_then(|c| c.checksum).unwrap_or(checksum().finalize());
-                self.commit(rows, false, sum);
-            }
-        }
-        Ok(rows)
-    }
-
     fn commit(&mut self, rows: u64, complete: bool, checksum: u64) {
         if self.replacement.is_none() {
             let overrides = &self.overrides;
@@ -677,15 +483,11 @@ impl FileSender<'_, '_> {
             return Ok(());
         }
 
-        while let Some(batch) = reader.next_batch()? {
+        while let Some(records) = encoder.next(reader)? {
             self.replacement.as_mut().map_or(Ok(()), |replacement| replacement.renew())?;
-            let records = encoder.records(&batch, reader)?;
             for i in 0..records.len() {
                 self.rows += 1;
                 records.hash(i, &mut self.checksum);
-                if let Some(inference) = &mut self.inference {
-                    inference.observe_record(None, Some(records.value(i)));
-                }
 
                 if self.rows <= skip || self.sent.has(records.key(i), records.value(i)) {
                     self.done.already_present += 1;
@@ -725,7 +527,7 @@ impl FileSender<'_, '_> {
                 Err(e) if e.code == Code::QUEUE_FULL => {
                     self.poll_reports(Duration::from_millis(100));
                 }
-                Err(e) if matches!(e.code, Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE) => {
+                Err(e) if self.skips(&e) => {
                     let text = String::from_utf8_lossy(record.value.unwrap_or_default());
                     self.done.refused.add(BadRow {
                         line: self.rows,
@@ -745,6 +547,12 @@ impl FileSender<'_, '_> {
         }
     }
 
+    /// Whether the load continues without the rejected row.
+    fn skips(&self, error: &Error) -> bool {
+        !self.job.options.base.strict
+            && matches!(error.code, Code::MSG_SIZE_TOO_LARGE | Code::INVALID_MSG_SIZE)
+    }
+
     fn poll_reports(&mut self, wait: Duration) {
         for report in self.producer.poll_reports(1_024, wait) {
             let n = report.tokens.len() as u64;
@@ -758,7 +566,7 @@ impl FileSender<'_, '_> {
                         book.delivered(report.partition, report.base_offset + n as i64);
                     }
                 }
-                Some(e) if e.code == Code::MSG_SIZE_TOO_LARGE => {
+                Some(e) if self.skips(&e) => {
                     for row in report.tokens {
                         let why = e.message().to_owned();
                         self.done.refused.add(BadRow { line: row, text: String::new(), why });
@@ -797,7 +605,7 @@ impl FileSender<'_, '_> {
     }
 }
 
-/// Whether the files can replace a topic's records. Unreadable rows are skipped as in any load,
+/// Whether the files can replace a topic's records. Without `strict`, invalid rows are skipped,
 /// unless there are no others.
 fn check_complete(files: &[FileOutcome]) -> Result<()> {
     for file in files {

@@ -1,12 +1,13 @@
-//! `wellhead load` and its output. `job`, which Python uses too, does the work; `records` encodes
-//! rows, `schema` stores their types, and `checkpoint` makes a load resumable. `replacement`
-//! swaps a topic's records, and `follow` tails logs.
+//! `wellhead load` and its output. `job`, which Python uses too, does the work. `plan` checks the
+//! inputs first, `records` encodes rows, `schema` stores their types, and `checkpoint` makes a load
+//! resumable. `replacement` swaps a topic's records, and `follow` tails logs.
 
 mod args;
 mod checkpoint;
 mod follow;
 mod job;
 mod oversized;
+mod plan;
 mod records;
 mod replacement;
 mod schema;
@@ -14,7 +15,7 @@ mod settings;
 
 pub use args::{File, Load};
 pub(crate) use job::ensure_topic;
-pub use job::{FileOutcome as FileDone, Input, LoadObserver, Outcome, run as run_job};
+pub use job::{FileOutcome as FileDone, LoadObserver, Outcome, run as run_job};
 pub use records::Shape;
 pub use settings::Job;
 
@@ -34,7 +35,7 @@ use wellhead::streams::Format;
 use wellhead::streams::arrow::arrow_cast::display::{ArrayFormatter, FormatOptions};
 use wellhead::streams::format::Registered;
 use wellhead_base::paths::WorkingDir;
-use wellhead_files::{Finding, ReadOptions, Reader, SetInference, UnreadableRows};
+use wellhead_files::{Finding, Input, ReadOptions, Reader, SetInference, UnreadableRows};
 
 /// Rows that a dry run shows.
 const ROWS_SHOWN: usize = 5;
@@ -118,15 +119,14 @@ fn topic_of(path: &Path) -> Option<String> {
 }
 
 fn inputs(args: &Load, options: &ReadOptions) -> Result<Vec<Input>> {
-    let mut out = Vec::new();
+    let (dir, mut out) = (WorkingDir::current(), Vec::new());
     for given in &args.files {
         if given.as_os_str() == "-" {
-            let name = "standard input";
-            out.push(Input::Reader(Box::new(
-                Reader::from_reader(name, stdin(), options).map_err(failure)?,
-            )));
-        } else {
-            out.extend(wellhead_files::paths(given).map_err(failure)?.into_iter().map(Input::File));
+            out.push(Input::pipe("standard input", stdin(), options).map_err(failure)?);
+            continue;
+        }
+        for path in wellhead_files::paths(given).map_err(failure)? {
+            out.push(Input::path(&dir, &path, options).map_err(failure)?);
         }
     }
     Ok(out)
@@ -155,12 +155,20 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
     }
 
     let mut options = args.file.options()?;
-    options.base.strict = args.strict;
-    options.time.clone_from(&args.time);
-    options.sample_all_rows();
-    let inputs = inputs(args, &options)?;
+    if let Some(strict) = &args.strict {
+        options.set("strict", strict).map_err(failure)?;
+    }
+    let format = match args.format.as_deref() {
+        None => None,
+        Some("json") => Some(Format::Json),
+        Some("text") => Some(Format::Text),
+        // Avro's format needs the cluster, and its rows are read like those of CSV.
+        Some(_) => Some(Format::Csv { delimiter: ',' }),
+    };
+    let mut shape = Shape { key: args.key.clone(), time: args.time.clone(), format };
+    let mut options = shape.read_options(options);
     if args.dry_run {
-        return dry_run(global, args, &options, inputs);
+        return dry_run(global, options.clone(), inputs(args, &options)?);
     }
 
     let topic = target_topic(args)?;
@@ -171,27 +179,21 @@ pub fn run(global: &Global, args: &Load) -> CommandResult {
         producer.push(("compression.codec".to_owned(), codec.clone()));
     }
 
-    let format = match args.format.as_deref() {
-        None => None,
-        Some("csv") => Some(Format::Csv { delimiter: ',' }),
-        Some("text") => Some(Format::Text),
-        Some("avro") => {
-            let needed = || {
-                Failure::new("Avro records need a schema registry")
-                    .hint("Set it with --registry URL.")
-            };
-            let registry = cluster.registry(args.registry.as_ref())?.ok_or_else(needed)?;
-            Some(Format::Registered(Registered::value(&registry, &topic)))
-        }
-        Some(_) => Some(Format::Json),
-    };
+    if args.format.as_deref() == Some("avro") {
+        let needed = || {
+            Failure::new("Avro records need a schema registry").hint("Set it with --registry URL.")
+        };
+        let registry = cluster.registry(args.registry.as_ref())?.ok_or_else(needed)?;
+        shape.format = Some(Format::Registered(Registered::value(&registry, &topic)));
+    }
 
+    let inputs = inputs(args, &options)?;
     let stop = stop::listen(|_| {})?;
     let signal = stop.clone();
     options.stop_sampling_if(Arc::new(move || signal.requested()));
     let job = Job {
         topic,
-        shape: Shape { key: args.key.clone(), time: args.time.clone(), format },
+        shape,
         options,
         partitions: args.partitions,
         replicas: args.replication_factor,
@@ -274,13 +276,6 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
 
         print_skipped(&f.unreadable, &f.name, "was skipped", "Line");
         print_skipped(&f.refused, &f.name, "was skipped", "Row");
-        if f.infinite_numbers > 0 {
-            note(format_args!(
-                "{} numbers of {} are infinite, which JSON does not have: they are null.",
-                grouped(f.infinite_numbers),
-                f.name
-            ));
-        }
         if f.changed {
             note(format_args!(
                 "{} was modified during the load: load it again when it is complete.",
@@ -357,28 +352,21 @@ fn print_outcome(global: &Global, job: &Job, outcome: &Outcome, stop: &Stop) -> 
     if refused > 0 { Err(Failure::already_reported(1)) } else { Ok(()) }
 }
 
-/// Shows what would be loaded: how each file is understood, and its first rows.
-fn dry_run(
-    global: &Global,
-    args: &Load,
-    options: &ReadOptions,
-    inputs: Vec<Input>,
-) -> CommandResult {
-    let mut out = Out::stdout(global.json);
-    let mut options = options.clone();
-    options.base.rows = ROWS_SHOWN;
-    let paths = Input::paths(&inputs);
-    let files = SetInference::of(&WorkingDir::current(), &paths, &options).map_err(failure)?;
-    for input in inputs {
-        let mut reader = match input {
-            Input::File(path) => files.open(&path).map_err(failure)?,
-            Input::Reader(r) => *r,
-        };
-        if args.format.as_deref().is_none_or(|format| format == "json") {
-            let shape = Shape { key: args.key.clone(), time: args.time.clone(), format: None };
-            shape.keep_misfits(&mut reader);
-        }
+/// Shows how each file is understood, and its first rows. Fails if a load would refuse a file.
+fn dry_run(global: &Global, mut options: ReadOptions, inputs: Vec<Input>) -> CommandResult {
+    let check = |files: &SetInference| {
+        (0..inputs.len()).try_for_each(|i| files.open(i, files.overrides(i))?.check())
+    };
+    let mut files = SetInference::of(inputs.clone(), &options, &[]).map_err(failure)?;
+    let verdict = if options.base.strict { check(&files).map_err(failure) } else { Ok(()) };
+    if verdict.is_err() {
+        options.base.strict = false;
+        files = SetInference::of(inputs.clone(), &options, &[]).map_err(failure)?;
+    }
 
+    let mut out = Out::stdout(global.json);
+    for index in 0..inputs.len() {
+        let mut reader = files.open(index, files.overrides(index)).map_err(failure)?;
         let first = reader.next_batch().map_err(failure)?;
         while reader.rows() < ROWS_CHECKED && reader.next_batch().map_err(failure)?.is_some() {}
 
@@ -411,7 +399,7 @@ fn dry_run(
         }
 
         describe_file(&reader).iter().for_each(print_status);
-        print_skipped(reader.unreadable(), reader.name(), "would be left out", "Line");
+        print_skipped(reader.unreadable(), reader.name(), "is invalid", "Line");
         let more = if reader.rows() < ROWS_CHECKED { "" } else { "more than " };
         print_status(format_args!("{more}{}", rows(reader.rows())));
 
@@ -442,5 +430,6 @@ fn dry_run(
         }
     }
 
-    out.flush()
+    out.flush()?;
+    verdict
 }

@@ -1,17 +1,14 @@
 //! Encodes file rows as records with a key, value and timestamp. JSON rows keep their text. Other
 //! rows become JSON objects or the requested format, with ISO 8601 dates and times.
 
+use super::settings::Job;
 use std::sync::Arc;
-use wellhead::streams::arrow::arrow_array::types::{
-    Float64Type, Int64Type, TimestampMillisecondType,
-};
-use wellhead::streams::arrow::arrow_array::{
-    Array, ArrayRef, RecordBatch, StringArray, cast::AsArray,
-};
+use wellhead::streams::arrow::arrow_array::types::{Int64Type, TimestampMillisecondType};
+use wellhead::streams::arrow::arrow_array::{Array, ArrayRef, StringArray, cast::AsArray};
 use wellhead::streams::format::Encoder;
 use wellhead::streams::{Field, Format, Type, calendar};
 use wellhead::{Error, Result};
-use wellhead_files::{Column, Misfit, Reader, TimeUnit};
+use wellhead_files::{Column, ReadOptions, Reader, Target, TimeUnit, write_time};
 
 /// How rows map to records.
 #[derive(Clone, Debug, Default)]
@@ -30,11 +27,35 @@ impl Shape {
         self.format.clone().unwrap_or(if is_log { Format::Text } else { Format::Json })
     }
 
-    /// A JSON record can hold any value, so only the key and the time must fit their types.
-    pub(super) fn keep_misfits(&self, reader: &mut Reader) {
-        if self.format_of(reader) == Format::Json {
-            reader.keep_misfits(self.key.iter().chain(&self.time).cloned().collect());
+    /// The user's options, completed for a load of this shape.
+    pub fn read_options(&self, mut options: ReadOptions) -> ReadOptions {
+        let is_json = matches!(self.format, None | Some(Format::Json));
+        options.target = if is_json { Target::JsonRecords } else { Target::OtherRecords };
+        options.time.clone_from(&self.time);
+        options.known_columns.extend(self.key.clone());
+        options.sample_all_rows();
+        options
+    }
+
+    /// The positions of the key and of the time.
+    pub(super) fn columns_of(&self, reader: &Reader) -> Result<(Option<usize>, Option<usize>)> {
+        let columns = reader.columns();
+        let find = |name: &Option<String>| {
+            name.as_ref()
+                .map(|n| wellhead_files::column(columns.iter().map(|c| c.field.name.as_str()), n))
+                .transpose()
+        };
+        let (key, time) = (find(&self.key)?, find(&self.time)?);
+        if let Some(c) = time.map(|t| &columns[t])
+            && !matches!(c.field.ty, Type::Timestamp | Type::Int)
+        {
+            return Err(Error::invalid_arg(format!(
+                "column \"{}\" is {}, not a timestamp: if it holds dates, declare their order \
+                 and type (dates, type {}=timestamp)",
+                c.field.name, c.field.ty, c.field.name
+            )));
         }
+        Ok((key, time))
     }
 }
 
@@ -63,6 +84,15 @@ impl Records {
     pub fn value(&self, i: usize) -> &[u8] {
         part(&self.values, &self.value_ends, i)
     }
+    /// The size by which a producer judges record `i`.
+    pub fn bytes(&self, i: usize) -> usize {
+        wellhead_record::record_size_max(
+            self.key(i).map_or(0, <[u8]>::len),
+            self.value(i).len(),
+            0,
+            0,
+        )
+    }
     /// Adds record `i` to a checksum, which is stored and must not change between releases.
     pub fn hash(&self, i: usize, checksum: &mut crc_fast::Digest) {
         // The key and the time are taken from the row, all of which is in the value.
@@ -77,9 +107,8 @@ impl Records {
 enum Value {
     /// The rows' own texts.
     Texts,
-    /// The encoder's fields; of each whether it is a time that becomes text, and whether it is a
-    /// day.
-    Columns(Vec<Field>, Vec<Option<bool>>, Box<dyn Encoder>),
+    /// Of each column, whether it is a time that becomes text, and whether it is a day.
+    Columns(Vec<Option<bool>>, Box<dyn Encoder>),
 }
 
 /// Makes records of one file's batches.
@@ -90,37 +119,16 @@ pub struct RecordEncoder {
     time_unit: Option<TimeUnit>,
     value: Value,
     pub format: Format,
-    /// Numbers that JSON does not have, written as null.
-    pub infinite_numbers: u64,
+    /// Writes times as the command did up to release 0.5, to compare them with its checkpoints.
+    pub has_only_milliseconds: bool,
 }
 
 impl RecordEncoder {
     /// The columns of `reader` are chosen here: it must not have given a batch yet.
-    pub fn new(
-        reader: &mut Reader,
-        shape: &Shape,
-        time_unit: Option<TimeUnit>,
-    ) -> Result<RecordEncoder> {
+    pub fn new(reader: &mut Reader, job: &Job) -> Result<RecordEncoder> {
         let columns: Vec<Column> = reader.columns().to_vec();
-        let find = |name: &Option<String>| {
-            name.as_ref()
-                .map(|n| wellhead_files::column(columns.iter().map(|c| c.field.name.as_str()), n))
-                .transpose()
-        };
-        let (mut key, mut time) = (find(&shape.key)?, find(&shape.time)?);
-
-        if let Some(c) = time.map(|t| &columns[t])
-            && !matches!(c.field.ty, Type::Timestamp | Type::Int)
-        {
-            return Err(Error::invalid_arg(format!(
-                "column \"{}\" is {}, not a timestamp: if it holds dates, declare their order \
-                 and type (dates, type {}=timestamp)",
-                c.field.name, c.field.ty, c.field.name
-            )));
-        }
-
-        shape.keep_misfits(reader);
-        let format = shape.format_of(reader);
+        let (mut key, mut time) = job.shape.columns_of(reader)?;
+        let format = job.shape.format_of(reader);
         let value =
             if format == Format::Json && reader.format() == Some(wellhead_files::Format::Json) {
                 // Parse only the columns that are needed.
@@ -141,22 +149,26 @@ impl RecordEncoder {
                     )
                 });
                 let fields: Vec<Field> = fields.collect();
-                Value::Columns(
-                    fields.clone(),
-                    columns.iter().map(iso).collect(),
-                    format.encoder(&fields)?,
-                )
+                Value::Columns(columns.iter().map(iso).collect(), format.encoder(&fields)?)
             };
 
         let key = match key {
             Some(k) => Some((k, Format::Text.encoder(&[reader.columns()[k].field.clone()])?)),
             None => None,
         };
-        Ok(RecordEncoder { key, time, time_unit, value, format, infinite_numbers: 0 })
+        Ok(RecordEncoder {
+            key,
+            time,
+            time_unit: job.options.time_unit,
+            value,
+            format,
+            has_only_milliseconds: false,
+        })
     }
 
-    /// Encodes the reader's last batch.
-    pub fn records(&mut self, batch: &RecordBatch, reader: &Reader) -> Result<Records> {
+    /// Encodes the reader's next batch. None at the end.
+    pub fn next(&mut self, reader: &mut Reader) -> Result<Option<Records>> {
+        let Some(batch) = reader.next_batch()? else { return Ok(None) };
         let mut out = Records::default();
         match &mut self.value {
             Value::Texts => {
@@ -166,32 +178,14 @@ impl RecordEncoder {
                     out.value_ends.push(out.values.len());
                 }
             }
-            Value::Columns(fields, iso, encoder) => {
-                let made = batch.columns().iter().zip(iso).map(|(column, iso)| match iso {
-                    Some(day) => text_of(column, *day),
+            Value::Columns(iso, encoder) => {
+                let columns = batch.columns().iter().zip(iso).enumerate();
+                let made = columns.map(|(i, (column, iso))| match iso {
+                    Some(day) if self.has_only_milliseconds => text_of(column, &[], *day),
+                    Some(day) => text_of(column, reader.nanoseconds(i), *day),
                     None => column.clone(),
                 });
-                let made: Vec<ArrayRef> = made.collect();
-                if self.format == Format::Json {
-                    let floats = made.iter().filter_map(|c| c.as_primitive_opt::<Float64Type>());
-                    self.infinite_numbers += floats
-                        .map(|c| c.iter().flatten().filter(|x| x.is_infinite()).count() as u64)
-                        .sum::<u64>();
-                }
-
-                let slice = |from: usize, to: usize| -> Vec<ArrayRef> {
-                    made.iter().map(|column| column.slice(from, to - from)).collect()
-                };
-                let mut next = 0;
-                let rows: Vec<_> = reader.misfits().chunk_by(|a, b| a.row == b.row).collect();
-                for run in rows.chunk_by(|a, b| continues_run(a, b)) {
-                    let row = run[0][0].row;
-                    encoder.encode(&slice(next, row), &mut out.values, &mut out.value_ends)?;
-                    next = row + run.len();
-                    encode_with_misfits(fields.clone(), slice(row, next), run, &mut out)?;
-                }
-                let rest = slice(next, batch.num_rows());
-                encoder.encode(&rest, &mut out.values, &mut out.value_ends)?;
+                encoder.encode(&made.collect::<Vec<_>>(), &mut out.values, &mut out.value_ends)?;
             }
         }
         if let Some((i, encoder)) = &mut self.key {
@@ -209,37 +203,18 @@ impl RecordEncoder {
                 }
             };
         }
-        Ok(out)
+        Ok(Some(out))
     }
 }
 
-/// Whether two rows are adjacent, and have their misfits in the same columns.
-fn continues_run(row: &[Misfit], next: &[Misfit]) -> bool {
-    row[0].row + 1 == next[0].row && row.iter().map(|m| m.column).eq(next.iter().map(|m| m.column))
-}
-
-/// Encodes a run of rows as JSON, with the values that their columns could not hold.
-fn encode_with_misfits(
-    mut fields: Vec<Field>,
-    mut columns: Vec<ArrayRef>,
-    run: &[&[Misfit]],
-    out: &mut Records,
-) -> Result<()> {
-    for (i, misfit) in run[0].iter().enumerate() {
-        let values = StringArray::from_iter_values(run.iter().map(|row| &row[i].json));
-        fields[misfit.column].ty = Type::Json;
-        columns[misfit.column] = Arc::new(values);
-    }
-    Format::Json.encoder(&fields)?.encode(&columns, &mut out.values, &mut out.value_ends)
-}
-
-fn text_of(column: &ArrayRef, day: bool) -> ArrayRef {
+fn text_of(column: &ArrayRef, nanoseconds: &[u32], day: bool) -> ArrayRef {
     let mut text = Vec::new();
-    let times = column.as_primitive::<TimestampMillisecondType>().iter().map(|ms| {
+    let rests = nanoseconds.iter().copied().chain(std::iter::repeat(0));
+    let times = column.as_primitive::<TimestampMillisecondType>().iter().zip(rests);
+    let times = times.map(|(ms, rest)| {
         text.clear();
-        calendar::write(ms?, &mut text);
-        // A column of dates may have a time of day beyond the rows that were sampled.
-        let day = day && ms? % calendar::DAY_MS == 0;
+        write_time(ms?, rest, &mut text);
+        let day = day && ms? % calendar::DAY_MS == 0 && rest == 0;
         let iso = String::from_utf8_lossy(&text);
         let short = if day { iso.split('T').next() } else { iso.strip_suffix(".000Z") };
         Some(match short {
@@ -276,15 +251,12 @@ mod tests {
     use super::*;
 
     fn records(name: &str, text: &str, shape: &Shape) -> Vec<(Option<String>, String, i64)> {
-        let mut reader = wellhead_files::read(
-            name,
-            std::io::Cursor::new(text.to_owned()),
-            &wellhead_files::Options::default(),
-        )
-        .expect("a table");
-        let mut maker = RecordEncoder::new(&mut reader, shape, None).expect("a shape that fits");
-        let batch = reader.next_batch().expect("rows").expect("a batch");
-        let r = maker.records(&batch, &reader).expect("records");
+        let options = shape.read_options(ReadOptions::default());
+        let job = Job { shape: shape.clone(), options, ..Job::default() };
+        let text = std::io::Cursor::new(text.to_owned());
+        let mut reader = Reader::from_reader(name, text, &job.options).expect("a table");
+        let mut encoder = RecordEncoder::new(&mut reader, &job).expect("a shape that fits");
+        let r = encoder.next(&mut reader).expect("records").expect("a batch");
         let text = |b: &[u8]| String::from_utf8(b.to_vec()).expect("text");
         (0..r.len()).map(|i| (r.key(i).map(text), text(r.value(i)), r.time(i))).collect()
     }

@@ -1,8 +1,8 @@
-//! Stores the schema of a load.
+//! Compares the schema of a load with its topic's, and stores it.
 
 use super::settings::Job;
-use wellhead::Admin;
-use wellhead::streams::topic_schema::{self, Inference, SqlType, TopicSchema, Types};
+use wellhead::streams::topic_schema::{self, Column, SqlType, TopicSchema, Types, common_type};
+use wellhead::{Admin, Code, Error, Result};
 use wellhead_files::Reader;
 
 /// The schema of a file's records. The reader must still have all its columns.
@@ -18,16 +18,46 @@ pub fn of_file(reader: &Reader, job: &Job) -> TopicSchema {
     schema
 }
 
-/// The schema of all records of a pipe. `inference` started from `head`, and has observed them.
-pub fn of_pipe(head: &TopicSchema, inference: &Inference) -> TopicSchema {
-    let mut schema = inference.schema();
-    for (column, first) in schema.value.iter_mut().zip(&head.value) {
-        // Inference takes a column without values for text, but a later load may know better.
-        if first.ty == SqlType::Null && column.ty == SqlType::String {
-            column.ty = SqlType::Null;
+/// The schema of an existing topic. None if it has none, or if that may not be read.
+pub fn stored(admin: &Admin, job: &Job) -> Result<Option<TopicSchema>> {
+    match topic_schema::fetch(admin, &job.topic, job.timeout) {
+        Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => Ok(None),
+        fetched => fetched,
+    }
+}
+
+/// Fails if a file's column would turn the known values into text or JSON, so that equal values
+/// would differ. Otherwise it widens `known` for the file.
+pub fn check_types(
+    known: &mut Option<TopicSchema>,
+    new: TopicSchema,
+    file: &str,
+    job: &Job,
+) -> Result<()> {
+    use SqlType::{Bool, Date, Decimal, Float, Int, Json, String, Timestamp};
+    let Some(known) = known else {
+        *known = Some(new);
+        return Ok(());
+    };
+    let usual = |c: &Column| c.usual_type.clone().unwrap_or_else(|| c.ty.clone());
+    for column in &new.value {
+        let Some(old) = known.value.iter().find(|c| c.name == column.name) else { continue };
+        let (old, new) = (usual(old), usual(column));
+        let common = common_type(&old, &new);
+        if matches!(old, Bool | Int | Float | Decimal { .. } | Date | Timestamp | String)
+            && matches!(common, Json | String)
+            && common != old
+        {
+            return Err(Error::invalid_arg(format!(
+                "{file}: column {:?} is {new}, but {old} in the other rows of {}. Correct the file \
+                 or how it is read (type, dates, decimal), or load all rows with the option replace",
+                column.name, job.topic
+            )));
         }
     }
-    schema
+    // Storing the schema reports any other difference.
+    let _ = known.widen(&new);
+    Ok(())
 }
 
 /// Says how queries read the columns that were widened for outliers.

@@ -13,6 +13,7 @@ use wellhead_files::options_text::{optional, quoted};
 pub struct Job {
     pub topic: String,
     pub shape: Shape,
+    /// From [`Shape::read_options`].
     pub options: ReadOptions,
     /// The partition count if the topic is created.
     pub partitions: Option<i32>,
@@ -29,11 +30,10 @@ pub struct Job {
 
 impl Job {
     /// Identifies how rows become records. Checkpoints store its hash, so the text must not change.
-    pub(super) fn fingerprint(&self) -> String {
+    pub(super) fn fingerprint(&self, options: &ReadOptions) -> String {
         let Shape { key, time, format } = &self.shape;
         let [key, time] = [key, time].map(|column| optional(column.as_deref().map(quoted)));
-        let (format, options) =
-            (optional(format.as_ref().map(format_text)), self.options.fingerprint());
+        let (format, options) = (optional(format.as_ref().map(format_text)), options.fingerprint());
         format!("Shape {{ key: {key}, time: {time}, format: {format} }} {options}")
     }
 
@@ -88,7 +88,7 @@ mod tests {
     fn the_fingerprint_is_that_of_the_releases() {
         let options = ReadOptions::default().fingerprint();
         let plain = format!("Shape {{ key: None, time: None, format: None }} {options}");
-        assert_eq!(Job::default().fingerprint(), plain);
+        assert_eq!(Job::default().fingerprint(&ReadOptions::default()), plain);
         for (format, text) in [
             (Format::Json, "Json"),
             (Format::Text, "Text"),
@@ -102,7 +102,7 @@ mod tests {
             let (key, time) = (Some("k\"".into()), Some("at".into()));
             let job = Job { shape: Shape { key, time, format: Some(format) }, ..Job::default() };
             let shape = format!(r#"key: Some("k\""), time: Some("at"), format: Some({text})"#);
-            assert_eq!(job.fingerprint(), format!("Shape {{ {shape} }} {options}"));
+            assert_eq!(job.fingerprint(&job.options), format!("Shape {{ {shape} }} {options}"));
         }
     }
 

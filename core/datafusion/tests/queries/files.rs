@@ -109,7 +109,10 @@ fn files_are_tables() {
             .contains("did you mean \"dates\"?")
     );
 
-    let (rows, warnings) = desk.ask("SELECT a FROM '@/broken.csv'").expect("rows");
+    let refusal = desk.ask("SELECT count(*) FROM '@/broken.csv'").expect_err("an invalid row");
+    assert!(refusal.contains("line 3: 1 field where there are 2 columns"), "{refusal}");
+    let (rows, warnings) =
+        desk.ask("SELECT a FROM '@/broken.csv' WITH (strict = false)").expect("rows");
     assert!(rows.len() == 2 && warnings[0].contains("line 3"), "{rows:?} {warnings:?}");
     assert_eq!(desk.rows("SELECT a FROM '@/really_csv.parquet'"), [r#"{"a":1}"#]);
     assert!(
@@ -144,9 +147,14 @@ fn columns_that_streams_have_no_type_for() {
 fn results_are_written_to_files() {
     let desk = Desk::new(&[("in.csv", "id,name,at\n1,\"a;b\",2024-01-02\n2,,2024-01-03\n")]);
     let all = desk.rows("SELECT * FROM '@/in.csv'");
+    // Parquet has dates, which JSON output shows as text.
+    let dates =
+        [r#"{"id":1,"name":"a;b","at":"2024-01-02"}"#, r#"{"id":2,"name":null,"at":"2024-01-03"}"#];
     for name in ["out.parquet", "out.csv", "out.tsv", "out.jsonl", "again.parquet"] {
         desk.rows(&format!("COPY (SELECT * FROM '@/in.csv') TO '@/{name}'"));
-        assert_eq!(desk.rows(&format!("SELECT * FROM '@/{name}'")), all, "{name}");
+        let expected =
+            if name.ends_with("parquet") { dates.map(str::to_owned).to_vec() } else { all.clone() };
+        assert_eq!(desk.rows(&format!("SELECT * FROM '@/{name}'")), expected, "{name}");
     }
     desk.rows(
         "COPY (SELECT id, name FROM '@/in.csv') TO '@/semicolons.csv' (DELIMITER ';', HEADER \

@@ -4,12 +4,12 @@ use super::inference::{InferredType, is_null};
 use super::trimmed;
 use crate::event_time::TimeUnit;
 use crate::findings::short;
+use crate::losses::{text_nanoseconds, write_time};
 use crate::number::{self, Decimal};
 use crate::options::Options;
 use crate::time::{self, Order};
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
-use wellhead_expr::calendar::{self, has_sub_millisecond_digits};
 use wellhead_formats::format::Column;
 
 /// How the values of a column are read.
@@ -68,53 +68,13 @@ impl CellParser {
         }
     }
 
-    /// The JSON of a value that does not fit the column.
-    pub fn misfit_json(self, text: &str) -> String {
-        let value = match self {
-            CellParser::Int(decimal, _) | CellParser::Float(decimal, _) => {
-                json_value(trimmed(text), decimal)
-            }
-            _ => trimmed(text).into(),
-        };
-        value.to_string()
-    }
-
-    /// Whether the parser keeps this value as a word among numbers.
-    pub fn takes_as_word(self, value: &str) -> bool {
-        matches!(self, CellParser::NumberOrText(decimal)
-            if !is_null(value) && json_value(value, decimal).is_string())
-    }
-
-    /// Whether the parser drops digits below a millisecond from this field.
-    pub fn truncates(self, field: &[u8]) -> bool {
-        let value = || trimmed(str::from_utf8(field).unwrap_or_default());
-        match self {
-            CellParser::Time(_, unit) => {
-                let truncates = |n: i64| unit.unwrap_or(TimeUnit::guess(n)).truncates(n);
-                has_sub_millisecond_digits(field) || value().parse::<i64>().is_ok_and(truncates)
-            }
-            CellParser::TimeOrText(order) => {
-                has_sub_millisecond_digits(field) && time::parse(value(), order).is_some()
-            }
-            _ => false,
-        }
-    }
-
-    /// A field of a timestamp column, in microseconds since the epoch.
-    pub fn microseconds(self, field: &[u8]) -> Option<i64> {
-        let CellParser::Time(order, unit) = self else { return None };
-        let value = trimmed(str::from_utf8(field).ok()?);
-        if let Some(digits) = calendar::sub_millisecond_digits(field) {
-            let digits = digits.iter().chain(b"00").take(3);
-            let us = digits.fold(0, |n, digit| 10 * n + i64::from(digit - b'0'));
-            return Some(time::parse(value, order)?.ms.checked_mul(1000)? + us);
-        }
-        let n: i64 = value.parse().ok()?;
-        match unit.unwrap_or(TimeUnit::guess(n)) {
-            TimeUnit::Microseconds => Some(n),
-            TimeUnit::Nanoseconds => Some(n.div_euclid(1000)),
-            _ => None,
-        }
+    /// The nanoseconds of a time that the parser drops from this field. None if there are none.
+    pub fn nanoseconds(self, field: &[u8]) -> Option<u32> {
+        let CellParser::Time(_, unit) = self else { return None };
+        text_nanoseconds(field).or_else(|| {
+            let n = trimmed(str::from_utf8(field).ok()?).parse().ok()?;
+            Some(unit.unwrap_or(TimeUnit::guess(n)).nanoseconds(n)).filter(|rest| *rest > 0)
+        })
     }
 
     /// Appends a value, or returns why it does not fit the column.
@@ -199,7 +159,7 @@ impl CellParser {
 }
 
 /// Whether a value is null even in a column of text.
-pub fn is_missing(value: &str, options: &Options) -> bool {
+fn is_missing(value: &str, options: &Options) -> bool {
     value.is_empty() || value == "\\N" || options.nulls.iter().any(|n| n == value)
 }
 
@@ -217,6 +177,6 @@ fn json_value(text: &str, decimal: Decimal) -> serde_json::Value {
 fn iso_time(text: &str, order: Order) -> Vec<u8> {
     let Some(when) = time::parse(text, order) else { return text.into() };
     let mut iso = Vec::new();
-    calendar::write(when.ms, &mut iso);
+    write_time(when.ms, text_nanoseconds(text.as_bytes()).unwrap_or(0), &mut iso);
     iso.into_iter().take_while(|byte| !(when.date && *byte == b'T')).collect()
 }

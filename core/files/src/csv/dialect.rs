@@ -283,6 +283,7 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
     let head = &rows[0];
     let (header, header_certain) = match options.header {
         Some(declared) => (declared, true),
+        None if head.iter().any(|name| all.is_known_column(name)) => (true, true),
         None => is_header(head, rows, &below),
     };
     // A row of units is the only text in otherwise typed columns, and is empty in text columns.
@@ -308,6 +309,8 @@ pub fn find(text: &str, whole: bool, all: &ReadOptions) -> Option<Dialect> {
         &rows[usize::from(header)..],
         &options,
     );
+    // Below its units, a column has a type that its name does not fit.
+    let header_certain = header_certain || units;
     let units = all.units.unwrap_or(units);
     let min_fields = if head.len() > 1 { head.len().min(names.len()) } else { names.len() };
     Some(Dialect {
@@ -332,7 +335,9 @@ fn is_comment(row: &[String], width: usize) -> bool {
 
 fn column_stats(rows: &[Row], width: usize, options: &Options) -> Vec<ColumnStats> {
     let mut columns = vec![ColumnStats::default(); width];
-    for row in rows.iter().filter(|r| !is_comment(r, width)) {
+    // The fields of a longer row may be in the wrong columns.
+    let fits = |row: &Row| row.iter().skip(width).all(String::is_empty);
+    for row in rows.iter().filter(|r| !is_comment(r, width) && fits(r)) {
         for (cell, column) in row.iter().zip(&mut columns) {
             column.observe(cell, 0, options);
         }
@@ -430,7 +435,8 @@ fn title_rows(rows: &[Row], width: usize) -> usize {
 /// Whether the first row is a header, and whether that is certain.
 fn is_header(head: &[String], rows: &[Row], below: &[ColumnStats]) -> (bool, bool) {
     if rows.len() == 1 {
-        return (head.iter().all(|c| !c.starts_with(|c: char| c.is_ascii_digit())), false);
+        let has_values = head.iter().any(|c| c.starts_with(|c: char| c.is_ascii_digit()));
+        return (!has_values, has_values);
     }
     let number = |c: &String| c.parse::<f64>().is_ok();
     // Years as names: "country,2019,2020".

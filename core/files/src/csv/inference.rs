@@ -2,9 +2,11 @@
 //!
 //! A type is a candidate if all values parse as it. Ambiguous spellings (1,234 and 01/02/2024) are
 //! resolved by the other columns; otherwise the column stays text, with a warning. A few outliers
-//! among thousands of values are null in a query, and widen the type for a load, so the other
-//! values keep their meaning. More of them make the column text.
+//! among thousands of values make their rows invalid. Without `strict`, they are null in a query
+//! and widen the type for a load, so the other values keep their meaning. More of them make the
+//! column text.
 
+use super::versions::Versions;
 use crate::event_time::GuessedUnits;
 use crate::number::{self, Decimal};
 use crate::options::Options;
@@ -88,6 +90,10 @@ pub struct ColumnStats {
     not_year_first: bool,
     /// A date had a time of day.
     has_time: bool,
+    /// A time had digits below a millisecond.
+    pub has_microseconds: bool,
+    pub has_infinity: bool,
+    pub versions: Versions,
     /// The first unparsable value, with its line.
     first_unparsed: Option<(u64, String)>,
     pub last_unparsed_line: u64,
@@ -142,6 +148,10 @@ impl InferredType {
 pub enum Ambiguity {
     Number(String),
     Date(String),
+    /// A date such as 17/06/09.
+    Year(String),
+    /// A number such as 1.10, whose last zero matters.
+    Version(String),
     /// Digits that may be a phone number.
     Identifier(String),
     Unparsed(u64, String),
@@ -198,7 +208,9 @@ impl ColumnStats {
         }
         if self.all(self.day_first) && self.all(self.month_first) {
             let is_iso = str::from_utf8(cell).ok().and_then(calendar::parse).is_some();
-            return is_iso && (self.has_time || cell.len() == "2024-01-31".len());
+            return is_iso
+                && (self.has_time || cell.len() == "2024-01-31".len())
+                && (self.has_microseconds || !calendar::has_sub_millisecond_digits(cell));
         }
         let is_digits = |part: &[u8]| !part.is_empty() && part.iter().all(u8::is_ascii_digit);
         let mut parts = cell.trim_prefix(b"-").splitn(2, |b| *b == b'.');
@@ -220,6 +232,10 @@ impl ColumnStats {
             (self.point.observe(text, Decimal::Point), self.comma.observe(text, Decimal::Comma));
         (r.point, r.comma) = (point.is_some(), comma.is_some());
         if r.point || r.comma {
+            let is_infinite = |plain: &String| {
+                plain.contains(['e', 'i']) && plain.parse().is_ok_and(f64::is_infinite)
+            };
+            self.has_infinity |= point.iter().chain(&comma).any(is_infinite);
             if r.point && r.comma && point != comma {
                 self.number_differs.get_or_insert_with(|| text.to_owned());
             }
@@ -240,6 +256,7 @@ impl ColumnStats {
             (time::parse(text, Order::DayFirst), time::parse(text, Order::MonthFirst));
         (r.day_first, r.month_first) = (day.is_some(), month.is_some());
         self.has_time |= day.or(month).is_some_and(|w| !w.date);
+        self.has_microseconds |= calendar::has_sub_millisecond_digits(text.as_bytes());
         if day.is_some() && month.is_some() && day != month {
             self.date_differs.get_or_insert_with(|| text.to_owned());
         }
@@ -285,8 +302,8 @@ impl ColumnStats {
     pub fn days(&self) -> bool {
         self.all(self.point.fit) && !self.point.not_days
     }
-    /// A date that is read with the year last, if all dates could also begin with it.
-    pub fn ambiguous_year(&self) -> Option<&str> {
+    /// A date that may end or begin with its year, if all dates may.
+    fn ambiguous_year(&self) -> Option<&str> {
         self.year_differs.as_deref().filter(|_| !self.not_year_first)
     }
     /// Whether a value could be one of this column's.
@@ -352,6 +369,9 @@ impl ColumnStats {
         } else if self.all(self.day_first) || self.all(self.month_first) {
             match &self.date_differs {
                 Some(text) if order.is_none() => m.ambiguity = Some(Ambiguity::Date(text.clone())),
+                _ if let (Some(text), None) = (self.ambiguous_year(), locale.order) => {
+                    m.ambiguity = Some(Ambiguity::Year(text.to_owned()));
+                }
                 _ => m.ty = Type::Timestamp,
             }
         } else if let Some((line, text)) = &self.first_unparsed
@@ -380,7 +400,11 @@ fn number_type(n: &NumberStats) -> (Type, Option<Ambiguity>) {
 
 /// The locale on which all columns agree.
 pub fn agreed_locale<'a>(columns: impl IntoIterator<Item = &'a ColumnStats>) -> FileLocale {
-    let votes: Vec<FileLocale> = columns.into_iter().map(ColumnStats::votes).collect();
+    let votes = columns.into_iter().map(|column| {
+        let votes = column.votes();
+        FileLocale { order: votes.order.filter(|_| column.ambiguous_year().is_none()), ..votes }
+    });
+    let votes: Vec<FileLocale> = votes.collect();
     fn unanimous<T: PartialEq + Copy>(mut votes: impl Iterator<Item = T>) -> Option<T> {
         let first = votes.next()?;
         votes.all(|v| v == first).then_some(first)
@@ -410,7 +434,8 @@ pub fn missing_locale(
     let own = file_locale(columns, separator, options);
     let needs_decimal =
         options.decimal.is_none() && columns.iter().any(|c| c.number_differs.is_some());
-    let needs_order = own.order.is_none() && columns.iter().any(|c| c.date_differs.is_some());
+    let is_ambiguous = |c: &ColumnStats| c.date_differs.is_some() || c.ambiguous_year().is_some();
+    let needs_order = own.order.is_none() && columns.iter().any(is_ambiguous);
     FileLocale {
         decimal: shared.decimal.filter(|decimal| needs_decimal && own.decimal != Some(*decimal)),
         order: shared.order.filter(|_| needs_order),

@@ -1,18 +1,21 @@
 //! Delimited text in any dialect. `dialect` detects the syntax, `inference` the column types,
-//! `cell` parses a field and `read` the rows. This module combines them and reports the findings.
+//! `cell` parses a field and `read` the rows. `totals` and `versions` recognize a row and a column
+//! that only look like data and numbers. This module combines them and reports the findings.
 
 mod cell;
 mod dialect;
 pub mod inference;
 mod prepare;
 mod read;
+mod totals;
+mod versions;
 
-use crate::event_time::GuessedUnits;
+use crate::event_time::{GuessedUnits, TimeUnit};
 use crate::findings::{Finding, short};
 use crate::number::Decimal;
 use crate::options::{DeclaredType, Options};
-use crate::read_options::ReadOptions;
-use crate::rows::{Column, OpenedSource, Text, column};
+use crate::read_options::{ReadOptions, Target};
+use crate::rows::{Column, OpenedSource, Survey, Text, column};
 use crate::sample::Reopen;
 use cell::CellParser;
 use csv::ByteRecord;
@@ -23,6 +26,15 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
 
 const RENAMES_REPORTED_MAX: usize = 5;
+
+/// What inference saw of a text.
+#[derive(Clone, Debug, Default)]
+pub struct CsvSample {
+    pub columns: Vec<ColumnStats>,
+    /// The line of a last row that holds totals, and is left out.
+    totals_line: Option<u64>,
+    survey: Option<Survey>,
+}
 
 /// A value without surrounding spaces or fixed-width padding.
 fn trimmed(text: &str) -> &str {
@@ -62,16 +74,26 @@ pub fn open(
 
     let memo = all.sampling.memo.clone().unwrap_or_default();
     let _ = memo.separator.set(dialect.separator);
-    let guesses = memo.csv.get_or_init(|| {
-        let of_head = || (Box::new(io::Cursor::new(head.to_string())) as Text, whole);
-        let (text, whole) = reopen().map_or_else(of_head, |text| (text, true));
-        sample(text, whole, skipped as u64, &dialect, all)
+    let sampled = memo.csv.get_or_init(|| {
+        let rows = || {
+            let of_head = || Box::new(io::Cursor::new(head.to_string())) as Text;
+            let (text, dialect) = (reopen().unwrap_or_else(of_head), dialect.clone());
+            read::CsvSource::new(text, skipped as u64, dialect, Vec::new(), Vec::new(), options)
+                .ok()
+        };
+        sample(&rows, &dialect, all)
     });
+    let guesses = &sampled.columns;
     if guesses.len() != dialect.names.len() {
         return Err(Error::new(Code::FS, "its columns changed while it was being read"));
     }
     let locale = inference::file_locale(guesses, dialect.separator, options);
     let mut inferred: Vec<InferredType> = guesses.iter().map(|g| g.infer(locale)).collect();
+    for ((m, stats), name) in inferred.iter_mut().zip(guesses).zip(&dialect.names) {
+        if let (Type::Float, Some(version)) = (&m.ty, stats.versions.example(name)) {
+            (m.ty, m.ambiguity) = (Type::String, Some(Ambiguity::Version(version.to_owned())));
+        }
+    }
     apply_cell_types(&mut inferred, cell_types, guesses);
     apply_declared_types(&mut inferred, &dialect.names, options)?;
 
@@ -79,11 +101,11 @@ pub fn open(
     let is_bad_time =
         |(name, m): (&String, &InferredType)| all.time.as_ref() == Some(name) && m.has_outliers();
     let keeps_rows = !options.strict && !dialect.names.iter().zip(&inferred).any(is_bad_time);
-    let widens = keeps_rows && !all.sampling.narrows;
+    let widens = keeps_rows && all.target != Target::Query;
     let usual_type = |m: &InferredType| (keeps_rows && m.has_outliers()).then(|| m.sql_type());
     let usual_types: Vec<_> = inferred.iter().map(usual_type).collect();
-    let (mut cells, mut sampled) = (Vec::new(), guesses.clone());
-    for ((name, m), stats) in dialect.names.iter().zip(&mut inferred).zip(&mut sampled) {
+    let (mut cells, mut sample) = (Vec::new(), sampled.clone());
+    for ((name, m), stats) in dialect.names.iter().zip(&mut inferred).zip(&mut sample.columns) {
         let declared = options.types.iter().rfind(|(n, _)| n == name).map(|(_, declared)| declared);
         cells.push(if declared == Some(&DeclaredType::Serial) {
             CellParser::Serial
@@ -106,10 +128,24 @@ pub fn open(
         .zip(&inferred)
         .map(|(f, m)| Column { field: f.clone(), date: m.ty == Type::Timestamp && m.date })
         .collect();
+    let is_doubtful = |i: &usize| {
+        let is_declared = options.types.iter().any(|(name, _)| *name == dialect.names[*i]);
+        (is_declared && inferred[*i].ty != Type::String)
+            || inferred[*i].has_outliers()
+            || guesses[*i].has_infinity
+            || (guesses[*i].has_microseconds && all.target == Target::OtherRecords)
+    };
+    let doubtful_columns = (0..fields.len()).filter(is_doubtful).collect();
     let mut found = layout_guesses(&head, &dialect, all);
+    found.extend(sample.totals_line.map(|line| {
+        let found =
+            Finding::sure("totals", format!("the last row, line {line}, is left out"), "totals");
+        Finding { sure: all.totals.is_some(), ..found }
+    }));
     found.extend(table_findings(&dialect, guesses, &inferred, options, keeps_rows));
     let mut rows = read::CsvSource::new(text, skipped as u64, dialect, fields, cells, options)?;
-    rows.sampled = sampled;
+    rows.sample = sample;
+    rows.doubtful_columns = doubtful_columns;
     rows.usual_types = usual_types;
     Ok(OpenedSource { columns, found, rows: Box::new(rows) })
 }
@@ -151,6 +187,9 @@ fn apply_declared_types(
             (Some(Ambiguity::Date(d)), Type::Timestamp, _) => Some(format!(
                 "\"{d}\" may begin with the day or with the month: set the order (dates)"
             )),
+            (Some(Ambiguity::Year(d)), Type::Timestamp, _) => {
+                Some(format!("\"{d}\" may begin or end with the year: set the order (dates)"))
+            }
             (Some(Ambiguity::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
                 Some(format!(
                     "\"{n}\" may have a decimal or a thousands separator: set the decimal \
@@ -181,84 +220,79 @@ fn skip(text: &mut Text, lines: usize) -> io::Result<usize> {
     Ok(lines)
 }
 
-/// Observes the values of a text. Errors are left to the reader, which meets them again.
+/// Observes the values of a text, which `rows` opens. Errors are left to the reader, which meets
+/// them again.
 fn sample(
-    text: Text,
-    whole: bool,
-    before: u64,
+    rows: &dyn Fn() -> Option<read::CsvSource>,
     dialect: &Dialect,
     all: &ReadOptions,
-) -> Vec<ColumnStats> {
+) -> CsvSample {
     let options = &all.base;
-    let mut guesses = vec![ColumnStats::default(); dialect.names.len()];
-    for (name, guess) in dialect.names.iter().zip(&mut guesses) {
+    let mut columns = vec![ColumnStats::default(); dialect.names.len()];
+    for (name, column) in dialect.names.iter().zip(&mut columns) {
         let declared = options.types.contains(&(name.clone(), DeclaredType::Type(Type::Timestamp)));
-        guess.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
+        column.time_units = (declared && all.time_unit.is_none()).then(GuessedUnits::default);
+        column.has_microseconds = declared && all.time_unit > Some(TimeUnit::Milliseconds);
     }
+    let Some(mut source) = rows() else { return CsvSample { columns, ..CsvSample::default() } };
 
-    let source =
-        read::CsvSource::new(text, before, dialect.clone(), Vec::new(), Vec::new(), options);
-    let Ok(mut source) = source else { return guesses };
-
+    let mut survey = Survey { is_well_formed: true, ..Survey::default() };
     let mut observe = |line: u64, record: &ByteRecord| {
-        // Such a row is reported and skipped, so it must not affect type inference.
+        survey.row_bytes_max = survey.row_bytes_max.max(record.as_slice().len());
+        survey.is_well_formed &=
+            record.as_slice().is_ascii() || record.iter().all(|cell| str::from_utf8(cell).is_ok());
+        // Such a row is invalid, so it must not affect type inference.
         if record.len() < dialect.min_fields
             || record.iter().skip(dialect.names.len()).any(|c| !c.trim_ascii().is_empty())
             || repeats_header(record, dialect)
         {
+            survey.is_well_formed = false;
             return;
         }
-        for (cell, guess) in record.iter().zip(&mut guesses) {
-            if guess.covers(cell) {
-                guess.covered += 1;
+        for (cell, column) in record.iter().zip(&mut columns) {
+            column.versions.observe(cell);
+            if column.covers(cell) {
+                column.covered += 1;
             } else {
-                guess.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
+                column.observe(trimmed(&String::from_utf8_lossy(cell)), line, options);
             }
         }
     };
 
-    let (mut last, mut last_line, mut rows, mut bytes) = (ByteRecord::new(), 0, 0, 0);
-    // The last row is held back: it may be truncated, or a row of totals.
-    while bytes < all.sampling.bytes_max()
-        && let Ok(Some(line)) = source.row()
-    {
-        observe(last_line, &last);
+    // The last row is held back: it may be a row of totals.
+    let (mut last, mut last_line, mut count, mut bytes) = (ByteRecord::new(), 0, 0_u64, 0);
+    let bytes_max = if all.totals == Some(true) { u64::MAX } else { all.sampling.bytes_max() };
+    let is_complete = loop {
+        let line = match source.row() {
+            Ok(Some(line)) if bytes < bytes_max => line,
+            end => break matches!(end, Ok(None)),
+        };
+        if count > 0 {
+            observe(last_line, &last);
+        }
         std::mem::swap(&mut last, &mut source.record);
-        (last_line, rows) = (line, rows + 1_u64);
+        (last_line, count) = (line, count + 1);
         bytes += (last.as_slice().len() + last.len()) as u64;
-    }
-    if whole && !(rows > 2 && is_total(&last)) {
+    };
+    let has_totals = is_complete
+        && all.totals.unwrap_or_else(|| {
+            count > 1
+                && totals::has_label(&last)
+                && rows().is_some_and(|rows| totals::sums_other_rows(&last, last_line, rows))
+        });
+    if count > 0 && !has_totals {
         observe(last_line, &last);
     }
-    guesses
+    let totals_line = (has_totals && count > 0).then_some(last_line);
+    CsvSample { columns, totals_line, survey: is_complete.then_some(survey) }
 }
 
-/// The header of another file, where several were concatenated.
+/// The header of another file, where several were concatenated. A single column may have its name
+/// as a value.
 fn repeats_header(record: &ByteRecord, dialect: &Dialect) -> bool {
     dialect.header
+        && record.len() > 1
         && record.iter().map(<[u8]>::trim_ascii).eq(dialect.names.iter().map(String::as_bytes))
-}
-
-/// Detects a row of totals below a table.
-fn is_total(record: &ByteRecord) -> bool {
-    const WORDS: &[&str] = &[
-        "total",
-        "totals",
-        "grand total",
-        "sum",
-        "summe",
-        "gesamt",
-        "totaal",
-        "totale",
-        "totalt",
-        "suma",
-        "итого",
-    ];
-    let first = record
-        .iter()
-        .map(|c| String::from_utf8_lossy(c).trim().to_lowercase())
-        .find(|c| !c.is_empty());
-    first.is_some_and(|c| WORDS.contains(&c.trim_end_matches(':')))
 }
 
 fn named_as_time(name: &str) -> bool {
@@ -373,6 +407,15 @@ fn table_findings(
                     "dates",
                 ));
             }
+            Some(Ambiguity::Year(d)) => {
+                out.push(text(format!("\"{d}\" may begin or end with the year"), "dates"));
+            }
+            Some(Ambiguity::Version(v)) => {
+                out.push(text(
+                    format!("\"{v}\" may be a version, whose last zero matters"),
+                    "type",
+                ));
+            }
             Some(Ambiguity::Identifier(n)) => out.push(text(
                 format!("\"{n}\" may be a number or an identifier, such as a phone number"),
                 "type",
@@ -399,13 +442,6 @@ fn table_findings(
                 out.push(text("a float would lose some of its digits".to_owned(), "type"));
             }
             None => {}
-        }
-
-        let has_dates = m.ty == Type::Timestamp || m.has_outliers();
-        if let Some(date) = g.ambiguous_year().filter(|_| has_dates && options.dates.is_none()) {
-            let what =
-                format!("\"{date}\" is read with the year last, but may begin with it (ymd)");
-            out.push(Finding::open(name.clone(), what, "dates"));
         }
 
         if m.ty == Type::String {

@@ -3,22 +3,20 @@
 //! Every non-blank row is either read or reported with its line. A row has a size limit, so an
 //! unclosed quote cannot buffer the whole file.
 
-mod late_text;
-
-use super::cell::{CellParser, is_missing};
+use super::cell::CellParser;
 use super::dialect::{self, Dialect};
-use super::inference::ColumnStats;
-use super::{is_total, repeats_header, trimmed};
+use super::{CsvSample, repeats_header};
 use crate::batch::BATCH_BYTES;
-use crate::findings::{Finding, UnreadableRows, short};
+use crate::encoding::invalid_utf8;
+use crate::event_time::TimeUnit;
+use crate::findings::{UnreadableRows, short};
+use crate::losses::Losses;
 use crate::options::Options;
-use crate::rows::{Misfit, MisfitPolicy, RowSource, Text};
+use crate::rows::{RowSource, Survey, Text};
 use crate::sample;
 use crate::source::describe_io_error;
-use crate::truncation::{TruncatedColumns, precise_value};
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
-use late_text::LateText;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -91,18 +89,12 @@ pub struct CsvSource {
     wanted: Vec<usize>,
     options: Options,
     pub record: ByteRecord,
-    /// What inference saw of each column.
-    pub sampled: Vec<ColumnStats>,
+    pub sample: CsvSample,
+    /// The columns whose values inference has not proved.
+    pub doubtful_columns: Vec<usize>,
     /// Set for each column whose outliers keep their rows.
     pub usual_types: Vec<Option<SqlType>>,
-    policy: MisfitPolicy,
-    misfits: Vec<Misfit>,
-    /// One for each column.
-    late_texts: Vec<LateText>,
-    rows_read: u64,
-    /// The report of the first misfit that was kept, until a column proves to be text.
-    first_misfit: Option<Finding>,
-    truncated: TruncatedColumns,
+    losses: Losses,
     ended: bool,
     failed: Option<Error>,
 }
@@ -127,19 +119,15 @@ impl CsvSource {
             limit,
             dialect,
             lines_before,
-            late_texts: vec![LateText::default(); fields.len()],
-            rows_read: 0,
             fields,
             cells,
             wanted,
             options,
             record,
-            sampled: Vec::new(),
+            sample: CsvSample::default(),
+            doubtful_columns: Vec::new(),
             usual_types: Vec::new(),
-            policy: MisfitPolicy::Fail,
-            misfits: Vec::new(),
-            first_misfit: None,
-            truncated: TruncatedColumns::default(),
+            losses: Losses::default(),
             ended: false,
             failed: None,
         };
@@ -194,20 +182,15 @@ impl CsvSource {
             let blank = self.record.iter().all(|c| c.iter().all(u8::is_ascii_whitespace));
             let fence =
                 self.dialect.fenced && self.record.get(0).is_some_and(|c| c.starts_with(b"```"));
-            if !fence && !blank {
+            if !fence && !blank && self.sample.totals_line != Some(line) {
                 return Ok(Some(line));
             }
         }
         Ok(None)
     }
 
-    /// Appends the row's values and returns its kept misfits, or else why it is unreadable.
-    fn values(
-        &self,
-        line: u64,
-        row: usize,
-        columns: &mut [Column],
-    ) -> Result<Vec<Misfit>, RowError> {
+    /// Appends the row's values, or returns why it is unreadable.
+    fn values(&self, line: u64, columns: &mut [Column]) -> Result<(), RowError> {
         let (have, want) = (self.record.len(), self.cells.len());
         if have < self.dialect.min_fields {
             return Err(format!(
@@ -232,114 +215,37 @@ impl CsvSource {
             .into());
         }
 
-        let mut misfits = Vec::new();
-        for (at, (i, column)) in self.wanted.iter().zip(columns).enumerate() {
-            let name = || short(&self.fields[*i].name);
+        if repeats_header(&self.record, &self.dialect) {
+            return Err("it repeats the header".to_owned().into());
+        }
+
+        for (i, column) in self.wanted.iter().zip(columns) {
+            let about = |why| format!("column \"{}\": {why}", short(&self.fields[*i].name));
             let bytes = self.record.get(*i).unwrap_or_default();
-            let text = std::str::from_utf8(bytes).map_err(|e| {
-                let byte = &bytes[e.valid_up_to()..=e.valid_up_to()];
-                let (guess, _) = encoding_rs::WINDOWS_1252.decode_without_bom_handling(byte);
-                format!(
-                    "column \"{}\": the byte {:#04x} is not valid UTF-8; in windows-1252 it \
-                     is \"{guess}\" (option encoding)",
-                    name(),
-                    byte[0]
-                )
-            })?;
-            if let Some(json) = self.spelling(line, *i, text) {
-                misfits.push(Misfit { row, column: at, json });
-                column.null();
-                continue;
-            }
+            let text = str::from_utf8(bytes).map_err(|e| about(invalid_utf8(bytes, &e)))?;
             let Err(why) = self.cells[*i].read(text, column, &self.options) else { continue };
-            match self.cell_error(line, *i, format!("column \"{}\": {why}", name())) {
-                None => {}
-                Some(RowError::Misfit(_)) if self.policy.keeps(&self.fields[*i].name) => {
-                    misfits.push(Misfit {
-                        row,
-                        column: at,
-                        json: self.cells[*i].misfit_json(text),
-                    });
-                }
-                Some(RowError::Misfit(why)) if self.policy != MisfitPolicy::Fail => {
-                    return Err(sample::misfit_reason(&why).into());
-                }
-                Some(error) => return Err(error),
+            let is_outlier = line <= self.sample.columns[*i].last_unparsed_line;
+            if !self.is_inferred(&self.fields[*i].name) {
+                return Err(RowError::Invalid(about(why)));
+            } else if !is_outlier {
+                return Err(RowError::Misfit(about(why)));
+            } else if self.usual_types[*i].is_none() {
+                let remedy = "the option null or type can admit it";
+                return Err(RowError::Invalid(about(format!("{why}; {remedy}"))));
             }
             column.null();
         }
-        Ok(misfits)
+        Ok(())
     }
 
-    /// The JSON of a pipe's value that bypasses its column's parser.
-    fn spelling(&self, line: u64, column: usize, text: &str) -> Option<String> {
-        let (late, parser) = (self.late_texts[column], self.cells[column]);
-        // Such a parser rejects nothing, so its words are counted only as misfits.
-        let has_outliers = matches!(parser, CellParser::NumberOrText(_))
-            && line > self.sampled[column].last_unparsed_line
-            && self.policy.keeps(&self.fields[column].name);
-        if !late.has_words() && !has_outliers {
-            return None;
-        }
-
-        let value = Some(trimmed(text)).filter(|value| !is_missing(value, &self.options))?;
-        if parser.takes_as_word(value) {
-            return Some(parser.misfit_json(value));
-        }
-        late.spelling(value, parser).filter(|_| self.is_data())
-    }
-
-    fn keep(&mut self, line: u64, misfit: Misfit) {
-        let column = self.wanted[misfit.column];
-        let Field { name, ty } = &self.fields[column];
-        if self.late_texts[column].add_misfit(&misfit.json, self.cells[column], self.rows_read) {
-            let text = format!(
-                "text after line {line}, but its earlier values were loaded as {ty}, and may have \
-                 lost their spelling"
-            );
-            self.first_misfit = Some(Finding::open(short(name), text, "type"));
-        }
-        self.first_misfit.get_or_insert_with(|| {
-            let value = short(&misfit.json);
-            let text = format!("{ty}, but line {line} has {value}, and such values are loaded too");
-            Finding::open(short(name), text, "type")
-        });
-        self.misfits.push(misfit);
-    }
-
-    /// Keeps the digits that the current row would lose, or records their columns.
-    fn observe_truncation(&mut self, row: usize) {
+    /// Records the digits that the timestamps of the current row lack.
+    fn observe_nanoseconds(&mut self, row: usize) {
         for (at, i) in self.wanted.iter().enumerate() {
-            let (cell, field) = (self.cells[*i], self.record.get(*i).unwrap_or_default());
-            if !cell.truncates(field) {
-                continue;
-            }
-            let name = &self.fields[*i].name;
-            match self.truncated.keeps_microseconds.then(|| cell.microseconds(field)).flatten() {
-                Some(us) => {
-                    self.truncated.keep(name);
-                    self.misfits.push(precise_value(row, at, us));
-                }
-                None => self.truncated.add(name),
+            if let Some(rest) = self.cells[*i].nanoseconds(self.record.get(*i).unwrap_or_default())
+            {
+                self.losses.add_nanoseconds(&self.fields[*i].name, at, row, rest);
             }
         }
-    }
-
-    /// None for an outlier that is read as null.
-    fn cell_error(&self, line: u64, column: usize, why: String) -> Option<RowError> {
-        let is_data = self.is_data();
-        let is_outlier = line <= self.sampled[column].last_unparsed_line;
-        if is_data && is_outlier && self.usual_types[column].is_some() {
-            None
-        } else if is_data && !is_outlier && self.is_inferred(&self.fields[column].name) {
-            Some(RowError::Misfit(why))
-        } else {
-            Some(RowError::Invalid(why))
-        }
-    }
-
-    fn is_data(&self) -> bool {
-        !is_total(&self.record) && !repeats_header(&self.record, &self.dialect)
     }
 
     fn is_inferred(&self, column: &str) -> bool {
@@ -349,7 +255,7 @@ impl CsvSource {
 
 impl RowSource for CsvSource {
     fn refine(&self, schema: &mut TopicSchema) {
-        for (column, sampled) in schema.value.iter_mut().zip(&self.sampled) {
+        for (column, sampled) in schema.value.iter_mut().zip(&self.sample.columns) {
             if !self.is_inferred(&column.name) {
                 column.ty = column.ty.physical().into();
             } else if sampled.is_empty() {
@@ -362,17 +268,21 @@ impl RowSource for CsvSource {
             }
         }
     }
-    fn set_misfit_policy(&mut self, policy: MisfitPolicy) {
-        self.policy = policy;
+    fn is_precise(&self, column: usize) -> bool {
+        let stats = &self.sample.columns[column];
+        let mut units = stats.time_units.iter().flat_map(|guessed| &guessed.units);
+        stats.has_microseconds || units.any(|unit| *unit > TimeUnit::Milliseconds)
     }
-    fn misfits(&self) -> &[Misfit] {
-        &self.misfits
+    fn losses(&mut self) -> Option<&mut Losses> {
+        Some(&mut self.losses)
     }
-    fn findings(&self) -> Vec<Finding> {
-        self.first_misfit.iter().cloned().chain(self.truncated.findings()).collect()
-    }
-    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
-        Some(&mut self.truncated)
+    fn survey(&self) -> Option<Survey> {
+        let survey = self.sample.survey.clone()?;
+        // Only a cell's parser finds an invalid byte.
+        let all = || (0..self.fields.len()).collect();
+        let doubtful_columns =
+            if survey.is_well_formed { self.doubtful_columns.clone() } else { all() };
+        Some(Survey { doubtful_columns, ..survey })
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.wanted = columns.to_vec();
@@ -386,7 +296,6 @@ impl RowSource for CsvSource {
         let mut columns: Vec<Column> =
             self.wanted.iter().map(|i| Column::new(&self.fields[*i].ty, rows)).collect();
         let (mut n, mut bytes) = (0, 0);
-        self.misfits.clear();
 
         while n < rows && bytes < BATCH_BYTES && !self.ended {
             let line = match self.row() {
@@ -400,13 +309,9 @@ impl RowSource for CsvSource {
             };
 
             bytes += self.record.as_slice().len();
-            match self.values(line, n, &mut columns) {
-                Ok(misfits) => {
-                    self.rows_read += 1;
-                    self.observe_truncation(n);
-                    for misfit in misfits {
-                        self.keep(line, misfit);
-                    }
+            match self.values(line, &mut columns) {
+                Ok(()) => {
+                    self.observe_nanoseconds(n);
                     n += 1;
                 }
                 Err(RowError::Misfit(why)) => {

@@ -3,21 +3,23 @@
 
 mod envelope;
 mod non_finite;
+mod quoted_numbers;
 mod row_array;
 mod values;
 
 use crate::batch::BATCH_BYTES;
+use crate::encoding::invalid_utf8;
 use crate::findings::{Finding, UnreadableRows, short};
+use crate::losses::{Losses, text_nanoseconds};
 use crate::options::DeclaredType;
-use crate::read_options::ReadOptions;
-use crate::rows::{Column, MisfitPolicy, OpenedSource, RowSource, Text, Texts, column};
+use crate::read_options::{ReadOptions, Target};
+use crate::rows::{Column, OpenedSource, RowSource, Survey, Text, Texts, column};
 use crate::sample::{self, Reopen};
 use crate::source::describe_io_error;
 use crate::time::{self, Order};
-use crate::truncation::TruncatedColumns;
 use arrow_array::{ArrayRef, StringArray};
 use envelope::Envelope;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{self, Read};
 use std::sync::Arc;
 use values::{Layout, ValueSplitter};
@@ -30,6 +32,18 @@ use wellhead_formats::format::{Decoded, Decoder, outlier_decoder};
 use wellhead_formats::topic_schema::{JsonField, JsonFields, SqlType, TopicSchema};
 
 const MIXED_REPORTED_MAX: usize = 10;
+
+/// What inference saw of a text.
+#[derive(Clone, Debug, Default)]
+pub struct JsonSample {
+    columns: JsonFields,
+    objects: u64,
+    /// The number of values that are not objects.
+    others: u64,
+    /// For a query, the fields that have a time with digits below a millisecond.
+    precise_fields: BTreeSet<String>,
+    survey: Option<Survey>,
+}
 
 /// Whether a text of unknown format begins as JSON does.
 pub fn starts_with_value(head: &str) -> bool {
@@ -90,15 +104,15 @@ pub fn open(
             ValueSplitter::new(text, layout)
         }
     };
-    let mut sampled = values(Box::new(io::Cursor::new(head.as_bytes().to_vec())));
-    let (of_head, objects, others) = sample(&mut sampled, u64::MAX);
-    let of_file = || {
+    let head_values = || values(Box::new(io::Cursor::new(head.as_bytes().to_vec())));
+    let file_values = || {
         let (mut text, start) = (reopen()?, within.as_ref().map_or(0, |w| w.at as u64));
         io::copy(&mut text.by_ref().take(start), &mut io::sink()).ok()?;
-        Some(sample(&mut values(text), all.sampling.bytes_max()).0)
+        Some(values(text))
     };
     let memo = all.sampling.memo.clone().unwrap_or_default();
-    let columns = memo.json.get_or_init(|| of_file().unwrap_or(of_head));
+    let sampled = memo.json.get_or_init(|| sample(file_values().unwrap_or_else(head_values), all));
+    let (columns, objects) = (&sampled.columns, sampled.objects);
 
     let layout_name = match layout {
         _ if within.is_some() => "an array in an object",
@@ -113,7 +127,9 @@ pub fn open(
         found.push(Finding::sure("rows", what, "member"));
     }
     if let Some(mut envelope) = envelope.clone() {
-        scan_rest(&mut sampled, &mut envelope)?;
+        let mut values = head_values();
+        while let Ok(Some(_)) = values.next(&mut Vec::new()) {}
+        scan_rest(&mut values, &mut envelope)?;
         found.extend(envelope.finding());
     }
     if columns.is_truncated {
@@ -128,7 +144,7 @@ pub fn open(
     }
 
     // Values other than objects are rows all the same.
-    let is_table = others <= objects;
+    let is_table = sampled.others <= objects;
     let out = if is_table {
         typed(columns, all, &mut found)?
     } else {
@@ -136,27 +152,21 @@ pub fn open(
     };
     let fields: Vec<Field> = out.iter().map(|c| c.field.clone()).collect();
 
-    let is_inferred = |name: &str| is_table && options.types.iter().all(|(n, _)| n != name);
-    let inferred = columns.fields.iter().filter(|f| is_inferred(&f.name));
-    let accepts_outliers =
-        |f: &&JsonField| all.sampling.narrows && !options.strict && f.usual_type().is_some();
-    let narrowed: Vec<_> =
-        inferred.clone().filter(accepts_outliers).map(|f| f.name.clone()).collect();
-    let rows = JsonSource {
-        values: values(text),
-        decoder: is_table.then(|| outlier_decoder(&fields, narrowed.clone())),
-        time_columns: fields.iter().filter(|f| has_times(&f.ty)).map(|f| f.name.clone()).collect(),
-        truncated: TruncatedColumns::default(),
-        is_query: all.sampling.narrows,
-        fields,
-        inferred: inferred.map(|f| (f.name.clone(), f.clone())).collect(),
-        narrowed,
-        policy: MisfitPolicy::Fail,
-        envelope,
-        texts: Texts::default(),
-        failed: None,
-    };
+    let mut rows = JsonSource::new(values(text), fields, is_table, sampled, all);
+    if let Some(survey) = &mut rows.survey {
+        // The rest of an envelope is scanned after the rows.
+        survey.is_well_formed &= whole || envelope.is_none();
+    }
+    rows.envelope = envelope;
     Ok(OpenedSource { columns: out, found, rows: Box::new(rows) })
+}
+
+/// The type of a field's values apart from its outliers, if it is read with that type. Otherwise
+/// its type is wide enough for all of them.
+fn narrowed_type(field: &JsonField, options: &ReadOptions) -> Option<SqlType> {
+    // A record keeps an outlier among strings, and every query reads it as text.
+    let is_refused = |ty: &SqlType| options.base.strict && *ty != SqlType::String;
+    field.usual_type().filter(|ty| options.target == Target::Query || is_refused(ty))
 }
 
 fn has_times(ty: &Type) -> bool {
@@ -171,28 +181,51 @@ fn scan_rest(values: &mut ValueSplitter, envelope: &mut Envelope) -> Result<()> 
     read.map_err(|e| Error::new(Code::FS, describe_io_error(&e)))
 }
 
-/// Returns the fields of the objects, and the numbers of objects and of other values.
-fn sample(values: &mut ValueSplitter, mut bytes_left: u64) -> (JsonFields, u64, u64) {
-    let (mut columns, mut value, mut objects, mut others) =
-        (JsonFields::default(), Vec::new(), 0u64, 0u64);
-    while bytes_left > 0
-        && let Ok(Some(line)) = values.next(&mut value)
-    {
-        bytes_left = bytes_left.saturating_sub(value.len() as u64);
-        // The last one may be cut off; it is passed over like any that is broken.
-        if value.trim_ascii_start().starts_with(b"{") {
-            if !columns.observe(value.trim_ascii(), line)
-                && let Some((finite, _)) = non_finite::replace_with_null(&value)
-            {
-                columns.observe(finite.trim_ascii(), line);
-            }
-            objects += 1;
-        } else {
-            others += 1;
+/// Observes the values of a text. Errors are left to the reader, which meets them again.
+fn sample(mut values: ValueSplitter, options: &ReadOptions) -> JsonSample {
+    let (mut out, mut bytes) = (JsonSample::default(), Vec::new());
+    let mut survey = Survey { is_well_formed: true, ..Survey::default() };
+    let mut bytes_left = options.sampling.bytes_max();
+    while bytes_left > 0 {
+        bytes.clear();
+        let line = match values.next(&mut bytes) {
+            Ok(Some(line)) => line,
+            end => return JsonSample { survey: end.is_ok().then_some(survey), ..out },
+        };
+        bytes_left = bytes_left.saturating_sub(bytes.len() as u64);
+        survey.row_bytes_max = survey.row_bytes_max.max(bytes.len());
+        let value = bytes.trim_ascii();
+        if !value.starts_with(b"{") {
+            out.others += 1;
+            survey.is_well_formed = false;
+            continue;
         }
-        value.clear();
+
+        out.objects += 1;
+        survey.is_well_formed &= str::from_utf8(value).is_ok();
+        if !out.columns.observe(value, line) {
+            let finite = non_finite::replace_with_null(value);
+            survey.is_well_formed &= finite
+                .is_some_and(|(text, infinite)| out.columns.observe(&text, line) && infinite == 0);
+        } else if options.target == Target::Query {
+            visit_precise_fields(value, &mut |name, _| {
+                if !out.precise_fields.contains(name) {
+                    out.precise_fields.insert(name.to_owned());
+                }
+            });
+        }
     }
-    (columns, objects, others)
+    out
+}
+
+/// Visits the fields of a well-formed object that have a time with digits below a millisecond.
+fn visit_precise_fields(object: &[u8], visit: &mut dyn FnMut(&str, u32)) {
+    if object.starts_with(b"{") && has_sub_millisecond_digits(object) {
+        let _ = json::children(object, |name, value| {
+            text_nanoseconds(value).into_iter().for_each(|nanoseconds| visit(name, nanoseconds));
+            Ok(())
+        });
+    }
 }
 
 /// The columns with their inferred or configured types. Adds notes about them to `found`.
@@ -207,8 +240,8 @@ fn typed(
     };
 
     for field in &columns.fields {
-        let usual = field.usual_type().filter(|_| options.sampling.narrows);
-        let (name, ty) = (&field.name, usual.unwrap_or_else(|| field.ty()));
+        let usual = narrowed_type(field, options);
+        let (name, ty) = (&field.name, usual.clone().unwrap_or_else(|| field.ty()));
         out.push(Column { field: Field::new(name, ty.physical()), date: ty == SqlType::Date });
         match ty {
             SqlType::String if field.first_text.as_deref().is_some_and(is_date) => {
@@ -226,7 +259,12 @@ fn typed(
             _ => {}
         }
 
-        if let Some(text) = field.describe_outliers().filter(|_| options.sampling.narrows) {
+        if options.base.strict && usual.as_ref().is_some_and(|ty| *ty != SqlType::String) {
+            // Each outlier is a number in quotes, or makes its row invalid.
+            if matches!(ty, SqlType::Int | SqlType::Float) {
+                found.push(Finding::sure(short(name), "numbers in quotes are numbers", "type"));
+            }
+        } else if let Some(text) = usual.and_then(|_| field.describe_outliers()) {
             found.push(Finding::open(short(name), text, "type"));
         } else if let Some((line, what)) =
             field.first_mixed.filter(|_| found.len() < MIXED_REPORTED_MAX)
@@ -259,15 +297,16 @@ struct JsonSource {
     /// The columns whose type no option sets.
     inferred: HashMap<String, JsonField>,
     /// Those whose outliers the decoder accepts.
-    narrowed: Vec<String>,
-    policy: MisfitPolicy,
+    accepted: Vec<String>,
+    /// The columns of numbers that also have strings.
+    numbers: Vec<String>,
+    survey: Option<Survey>,
     /// None where values are no objects: the text is the only column.
     decoder: Option<Box<dyn Decoder>>,
-    /// The columns with timestamps that have lost no digits so far.
+    /// The columns with timestamps whose digits are still to be observed.
     time_columns: Vec<String>,
-    truncated: TruncatedColumns,
-    /// A query needs only its projection. A load projects too, but stores the types of all columns.
-    is_query: bool,
+    precise_fields: BTreeSet<String>,
+    losses: Losses,
     /// Set if the array of rows was guessed.
     envelope: Option<Envelope>,
     texts: Texts,
@@ -283,8 +322,8 @@ impl RowSource for JsonSource {
             match self.inferred.get(&column.name) {
                 Some(field) if field.has_only_nulls() => column.ty = SqlType::Null,
                 Some(field) => {
-                    column.usual_type =
-                        field.usual_type().filter(|_| schema.format == Format::Json);
+                    let is_wide = schema.format == Format::Json && column.ty == field.ty();
+                    column.usual_type = field.usual_type().filter(|_| is_wide);
                 }
                 None => column.ty = column.ty.physical().into(),
             }
@@ -292,23 +331,26 @@ impl RowSource for JsonSource {
     }
     fn project(&mut self, columns: &[usize]) -> Result<()> {
         self.fields = columns.iter().map(|i| self.fields[*i].clone()).collect();
-        if self.is_query {
+        // A load projects too, but its records have all columns.
+        if self.losses.target == Target::Query {
             self.time_columns.retain(|name| self.fields.iter().any(|f| f.name == *name));
         }
         if self.decoder.is_some() {
-            self.decoder = Some(outlier_decoder(&self.fields, self.narrowed.clone()));
+            self.decoder = Some(outlier_decoder(&self.fields, self.accepted.clone()));
         }
         Ok(())
     }
-    fn set_misfit_policy(&mut self, policy: MisfitPolicy) {
-        self.policy = policy;
-    }
     fn findings(&self) -> Vec<Finding> {
-        let envelope = self.envelope.as_ref().and_then(Envelope::finding);
-        envelope.into_iter().chain(self.truncated.findings()).collect()
+        self.envelope.iter().filter_map(Envelope::finding).collect()
     }
-    fn truncated(&mut self) -> Option<&mut TruncatedColumns> {
-        Some(&mut self.truncated)
+    fn is_precise(&self, column: usize) -> bool {
+        self.precise_fields.contains(&self.fields[column].name)
+    }
+    fn losses(&mut self) -> Option<&mut Losses> {
+        Some(&mut self.losses)
+    }
+    fn survey(&self) -> Option<Survey> {
+        self.survey.clone()
     }
     fn texts(&self) -> Option<&Texts> {
         Some(&self.texts)
@@ -345,100 +387,154 @@ impl RowSource for JsonSource {
             return Ok(None);
         }
 
-        let Some(decoder) = &mut self.decoder else { return self.whole(&lines, reported) };
-        let payloads: Vec<Option<&[u8]>> =
-            (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
-        let mut decoded = decoder.decode(&payloads);
-        if !decoded.bad.is_empty() {
-            bad_rows(&mut decoded);
-            let rows: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
-            if let Some(infinite) = replace_non_finite(&mut self.texts, &rows) {
-                reported.endless += infinite;
-                let payloads: Vec<Option<&[u8]>> =
-                    (0..lines.len()).map(|r| Some(self.texts.get(r))).collect();
-                decoded = decoder.decode(&payloads);
-                bad_rows(&mut decoded);
-            }
+        self.drop_invalid_utf8(&mut lines, reported)?;
+        let Some(mut decoded) = self.decode() else { return self.whole(&lines, reported) };
+        let rows: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
+        let is_finite = !rows.is_empty() && self.replace_non_finite(&rows, &lines);
+        let numbers = &self.numbers;
+        let is_unquoted = !numbers.is_empty()
+            && self.texts.rewrite(|_, text| quoted_numbers::unquote(text, numbers));
+        if is_finite || is_unquoted {
+            decoded = self.decode().unwrap_or(decoded);
         }
 
-        let misfit_column = |why: &str| self.inferred.keys().find(|name| blames_field(why, name));
-        decoded.bad.retain(|(_, why)| !misfit_column(why).is_some_and(|c| self.policy.keeps(c)));
         if !decoded.bad.is_empty() {
             for (row, why) in &decoded.bad {
-                let is_misfit = misfit_column(why).is_some();
-                if is_misfit && self.policy == MisfitPolicy::Fail {
-                    return Err(sample::misfit(lines[*row], why));
-                }
-                let text = self.texts.get(*row);
-                let why = if text.is_empty() {
-                    "the array does not end here: the file was cut off".to_owned()
-                } else if is_misfit {
-                    sample::misfit_reason(why)
-                } else {
-                    why.clone()
-                };
-                reported.record_bad_row(lines[*row], &String::from_utf8_lossy(text), why)?;
+                self.report(lines[*row], self.texts.get(*row), why, reported)?;
             }
-
-            let bad: Vec<usize> = decoded.bad.iter().map(|(row, _)| *row).collect();
-            self.texts.without(&bad);
-            let payloads: Vec<Option<&[u8]>> =
-                (0..self.texts.len()).map(|r| Some(self.texts.get(r))).collect();
-            decoded = decoder.decode(&payloads);
+            self.texts.without(&decoded.bad.iter().map(|(row, _)| *row).collect::<Vec<_>>());
+            decoded = self.decode().unwrap_or(decoded);
         }
-        self.observe_truncation();
+        self.observe_nanoseconds();
         Ok(Some((self.texts.len(), decoded.columns)))
     }
 }
 
-/// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. How many
-/// were infinite; None: there is none.
-fn replace_non_finite(texts: &mut Texts, rows: &[usize]) -> Option<u64> {
-    let (mut bytes, mut ends, mut found) =
-        (Vec::with_capacity(texts.bytes.len()), Vec::with_capacity(texts.ends.len()), None);
-    for row in 0..texts.len() {
-        match rows
-            .binary_search(&row)
-            .ok()
-            .and_then(|_| non_finite::replace_with_null(texts.get(row)))
-        {
-            Some((text, infinite)) => {
-                bytes.extend_from_slice(&text);
-                *found.get_or_insert(0) += infinite;
-            }
-            None => bytes.extend_from_slice(texts.get(row)),
-        }
-        ends.push(bytes.len());
-    }
-    found?;
-    (texts.bytes, texts.ends) = (bytes, ends);
-    found
-}
-
-/// Each row that cannot be read once, in their order.
-fn bad_rows(decoded: &mut Decoded) {
-    decoded.bad.sort_unstable_by_key(|(row, _)| *row);
-    decoded.bad.dedup_by_key(|(row, _)| *row);
-}
-
 impl JsonSource {
-    /// Records the columns in which the rows of the batch lose digits.
-    fn observe_truncation(&mut self) {
+    fn new(
+        values: ValueSplitter,
+        fields: Vec<Field>,
+        is_table: bool,
+        sampled: &JsonSample,
+        all: &ReadOptions,
+    ) -> JsonSource {
+        let (options, columns) = (&all.base, &sampled.columns);
+        let is_inferred = |name: &str| is_table && options.types.iter().all(|(n, _)| n != name);
+        let inferred = columns.fields.iter().filter(|f| is_inferred(&f.name));
+        let is_accepted = |f: &&JsonField| {
+            narrowed_type(f, all).is_some_and(|ty| !options.strict || ty == SqlType::String)
+        };
+        let accepted: Vec<_> =
+            inferred.clone().filter(is_accepted).map(|f| f.name.clone()).collect();
+        let has_quoted_numbers = |(column, field): &(&Field, &JsonField)| {
+            let is_number = matches!(column.ty, Type::Int | Type::Float);
+            is_table && is_number && field.first_text.is_some()
+        };
+        let numbers = fields.iter().zip(&columns.fields).filter(has_quoted_numbers);
+        let numbers = numbers.map(|(column, _)| column.name.clone()).collect();
+        let is_doubtful = |i: &usize| {
+            !is_inferred(&fields[*i].name)
+                || columns.fields[*i].usual_type().is_some()
+                || (all.target == Target::OtherRecords && has_times(&fields[*i].ty))
+        };
+        let survey = sampled.survey.as_ref().map(|survey| Survey {
+            doubtful_columns: (0..fields.len()).filter(is_doubtful).collect(),
+            ..*survey
+        });
+        JsonSource {
+            values,
+            decoder: is_table.then(|| outlier_decoder(&fields, accepted.clone())),
+            time_columns: fields
+                .iter()
+                .filter(|f| has_times(&f.ty))
+                .map(|f| f.name.clone())
+                .collect(),
+            precise_fields: sampled.precise_fields.clone(),
+            losses: Losses::default(),
+            inferred: inferred.map(|f| (f.name.clone(), f.clone())).collect(),
+            fields,
+            accepted,
+            numbers,
+            survey,
+            envelope: None,
+            texts: Texts::default(),
+            failed: None,
+        }
+    }
+
+    /// Decodes the batch, and lists each bad row once, in order. None where values are no objects.
+    fn decode(&mut self) -> Option<Decoded> {
+        let payloads: Vec<_> = (0..self.texts.len()).map(|row| Some(self.texts.get(row))).collect();
+        let mut decoded = self.decoder.as_mut()?.decode(&payloads);
+        decoded.bad.sort_unstable_by_key(|(row, _)| *row);
+        decoded.bad.dedup_by_key(|(row, _)| *row);
+        Some(decoded)
+    }
+
+    /// The decoder checks only the fields that it reads, but a record has the whole text.
+    fn drop_invalid_utf8(&mut self, lines: &mut Vec<u64>, bad: &mut UnreadableRows) -> Result<()> {
+        let mut rows = Vec::new();
+        for (row, line) in lines.iter().enumerate() {
+            let text = self.texts.get(row);
+            if let Err(e) = str::from_utf8(text) {
+                bad.record_bad_row(*line, &String::from_utf8_lossy(text), invalid_utf8(text, &e))?;
+                rows.push(row);
+            }
+        }
+        if !rows.is_empty() {
+            self.texts.without(&rows);
+            rows.iter().rev().for_each(|row| _ = lines.remove(*row));
+        }
+        Ok(())
+    }
+
+    /// Puts null where some rows, whose numbers rise, have numbers that JSON does not have. Returns
+    /// whether any had.
+    fn replace_non_finite(&mut self, rows: &[usize], lines: &[u64]) -> bool {
+        self.texts.rewrite(|row, text| {
+            rows.binary_search(&row).ok()?;
+            let (finite, infinite) = non_finite::replace_with_null(text)?;
+            if infinite > 0 {
+                self.losses.infinite("Infinity", &format!("the first is in line {}", lines[row]));
+            }
+            Some(finite)
+        })
+    }
+
+    fn report(&self, line: u64, text: &[u8], why: &str, bad: &mut UnreadableRows) -> Result<()> {
+        let why = match self.inferred.values().find(|field| blames_field(why, &field.name)) {
+            _ if text.is_empty() => "the array does not end here: the file was cut off".to_owned(),
+            Some(field) if field.usual_type().is_none() => return Err(sample::misfit(line, why)),
+            Some(_) => {
+                let why = why.replace("was declared", "was expected");
+                format!("{why}; the option type can admit it, as json does every value")
+            }
+            None => why.to_owned(),
+        };
+        bad.record_bad_row(line, &String::from_utf8_lossy(text), why)
+    }
+
+    /// Records the digits that the timestamps of the batch lack.
+    fn observe_nanoseconds(&mut self) {
         for row in 0..self.texts.len() {
             if self.time_columns.is_empty() {
                 return;
             }
-            let text = self.texts.get(row);
-            if !text.starts_with(b"{") || !has_sub_millisecond_digits(text) {
-                continue;
-            }
-            // The decoder reports a malformed row.
-            let _ = json::children(text, |name, value| {
-                let index = self.time_columns.iter().position(|column| column == name);
-                if let Some(index) = index.filter(|_| has_sub_millisecond_digits(value)) {
-                    self.truncated.keep(&self.time_columns.swap_remove(index));
+            visit_precise_fields(self.texts.get(row), &mut |name, nanoseconds| {
+                let Some(index) = self.time_columns.iter().position(|c| c == name) else { return };
+                let is_timestamp = |f: &Field| f.name == name && f.ty == Type::Timestamp;
+                match (self.losses.target, self.fields.iter().position(is_timestamp)) {
+                    (Target::Query, Some(at)) => {
+                        self.losses.add_nanoseconds(name, at, row, nanoseconds);
+                    }
+                    (Target::JsonRecords, _) => {
+                        self.losses.precise_columns.insert(self.time_columns.swap_remove(index));
+                    }
+                    (_, column) => {
+                        let remedy = if column.is_some() { "string" } else { "json" };
+                        self.losses.truncate(&self.time_columns.swap_remove(index), remedy);
+                    }
                 }
-                Ok(())
             });
         }
     }
@@ -453,7 +549,7 @@ impl JsonSource {
             serde_json::from_slice::<serde::de::IgnoredAny>(self.texts.get(*r)).is_err()
         };
         let rows: Vec<usize> = (0..lines.len()).filter(broken).collect();
-        reported.endless += replace_non_finite(&mut self.texts, &rows).unwrap_or(0);
+        self.replace_non_finite(&rows, lines);
         let mut bad = Vec::new();
         for row in rows {
             let text = self.texts.get(row);

@@ -5,8 +5,10 @@ use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use std::io::Cursor;
 use wellhead_files::{ReadOptions, Reader};
 
+/// They are lenient unless the text has `strict=yes`, so that a test sees what a guess reads.
 pub fn options(text: &str) -> ReadOptions {
     let mut o = ReadOptions::default();
+    o.base.strict = false;
     for (name, value) in text.split_whitespace().filter_map(|p| p.split_once('=')) {
         o.set(name, value).expect(text);
     }
@@ -42,4 +44,11 @@ fn all(mut reader: Reader) -> (String, Vec<String>, String) {
 pub fn of(name: &str, bytes: impl Into<Vec<u8>>, set: &str) -> (String, Vec<String>, String) {
     all(Reader::from_reader(name, Cursor::new(bytes.into()), &options(set))
         .unwrap_or_else(|e| panic!("{name}: {e}")))
+}
+/// Why the default options, changed by `set`, refuse a file.
+pub fn refusal(name: &str, bytes: impl Into<Vec<u8>>, set: &str) -> String {
+    let mut options = options(set);
+    options.base.strict = ReadOptions::default().base.strict;
+    let opened = Reader::from_reader(name, Cursor::new(bytes.into()), &options);
+    opened.err().unwrap_or_else(|| panic!("{name} is accepted with {set:?}")).message().to_owned()
 }

@@ -1,7 +1,7 @@
 //! One table and one list of objects in the forms in which people, spreadsheets and other systems
 //! save them: each gives the rows of the clean file, or a message that names the cause.
 
-use crate::common::of;
+use crate::common::{of, refusal};
 use std::fmt::Write as _;
 use std::io::Cursor;
 use wellhead_files::{Options, read};
@@ -50,9 +50,7 @@ fn a_table_in_other_forms_is_the_same_table() {
     for (form, bytes) in [
         ("a byte-order mark", marked(TABLE).into_bytes()),
         ("UTF-16 of Windows", utf16(&marked(TABLE), true)),
-        ("UTF-16 without a mark", utf16(&marked(TABLE), false)),
         ("Unicode text of Excel", utf16(&marked(&separated("\t").replace('\n', "\r\n")), true)),
-        ("a code page", page(TABLE)),
         ("lines of Windows", TABLE.replace('\n', "\r\n").into_bytes()),
         ("lines of old Macs", TABLE.replace('\n', "\r").into_bytes()),
         ("lines of both", TABLE.replacen('\n', "\r\n", 2).into_bytes()),
@@ -109,6 +107,31 @@ fn a_table_in_other_forms_is_the_same_table() {
 }
 
 #[test]
+fn an_encoding_is_marked_or_declared_and_never_guessed() {
+    let late = format!("a,b\n{}é,1\n", format!("{},1\n", "x".repeat(9_000)).repeat(1_000));
+    let late_json = format!(
+        "{}{{\"a\":\"é\"}}",
+        format!("{{\"a\":\"{}\"}}\n", "x".repeat(9_000)).repeat(1_000)
+    );
+    for (name, text, bytes, encoding, line) in [
+        ("t.csv", TABLE, page(TABLE), "windows-1252", "line 2: "),
+        ("t.csv", "n,dosé\n1,2\n", page("n,dosé\n1,2\n"), "latin1", "line 1: "),
+        ("t.csv", TABLE, utf16(&format!("\u{feff}{TABLE}"), false), "utf-16le", "UTF-16"),
+        ("t.csv", &late, page(&late), "cp1252", "line 1002: "),
+        ("t.jsonl", OBJECTS, page(OBJECTS), "windows-1252", "line 1: "),
+        ("t.jsonl", &late_json, page(&late_json), "cp1252", "line 1001: "),
+        ("t.log", "a\n5 µg\n", page("a\n5 µg\n"), "windows-1252", "line 2: "),
+    ] {
+        let why = refusal(name, bytes.clone(), "");
+        assert!(why.contains(line) && why.contains("option encoding"), "{why}");
+        assert_eq!(of(name, bytes, &format!("encoding={encoding}")).1, of(name, text, "").1);
+    }
+    let marked = of("t.csv", format!("\u{feff}{TABLE}"), "encoding=windows-1252");
+    assert_eq!(marked.1, of("t.csv", TABLE, "").1, "a mark decides");
+    assert!(refusal("t.csv", page(TABLE), "encoding=euc-kr").contains("not valid EUC-KR"));
+}
+
+#[test]
 fn errors_name_the_invalid_input() {
     for (form, text, says) in [
         (
@@ -129,12 +152,12 @@ fn errors_name_the_invalid_input() {
         (
             "a byte that does not belong",
             "a,b\nTroms\u{f8},1\n\u{c6}r\u{f8},2\n",
-            "line 4: column \"a\": the byte 0xe9 is not valid UTF-8; in windows-1252 it is \"é\"",
+            "line 4: column \"a\": the byte 0xe9 is not valid UTF-8: name the file's encoding",
         ),
         (
             "a total",
             "a,n,m\n1,2,3\n4,5,6\nTotal,7,9\n",
-            "line 4: column \"a\": \"Total\" is not a whole number",
+            "totals: the last row, line 4, is left out",
         ),
         (
             "a separator too many",
@@ -202,7 +225,6 @@ fn objects_in_other_forms_are_the_same_objects() {
     for (form, bytes) in [
         ("a byte-order mark", format!("\u{feff}{OBJECTS}").into_bytes()),
         ("UTF-16", utf16(&format!("\u{feff}{OBJECTS}"), true)),
-        ("a code page", page(OBJECTS)),
         ("lines of Windows", OBJECTS.replace('\n', "\r\n").into_bytes()),
         ("lines of old Macs", OBJECTS.replace('\n', "\r").into_bytes()),
         ("an array", format!("[{}]", lines.join(",\n")).into_bytes()),
@@ -247,7 +269,7 @@ fn objects_in_other_forms_are_the_same_objects() {
 fn a_strict_pipe_gives_no_row_before_a_bad_one() {
     let mut text = String::from("id,n\n");
     (0..30_000).for_each(|i| writeln!(text, "{i},{i}").expect("a text takes it"));
-    let strict = Options { strict: true, ..Options::default() };
+    let strict = Options::default();
     let mut whole = read("t.csv", Cursor::new(text.clone()), &strict).expect("a table");
     assert_eq!(
         std::iter::from_fn(|| whole.next_batch().expect("rows"))
@@ -288,9 +310,10 @@ fn compressed_files_are_read_transparently() {
     gz.write_all(long.as_bytes()).expect("memory");
     let gz = gz.finish().expect("memory");
 
-    let mut reader =
-        read("cut.csv.gz", Cursor::new(gz[..gz.len() / 2].to_vec()), &Options::default())
-            .expect("a head");
+    let cut = gz[..gz.len() / 2].to_vec();
+    assert!(refusal("cut.csv.gz", cut.clone(), "").starts_with("cut.csv.gz: "));
+    let lenient = Options { strict: false, ..Options::default() };
+    let mut reader = read("cut.csv.gz", Cursor::new(cut), &lenient).expect("a head");
     let e = loop {
         match reader.next_batch() {
             Ok(Some(_)) => {}

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use wellhead_files::{Options, Reader};
 
 fn read(name: &str, bytes: impl Into<Vec<u8>>) -> wellhead_base::Result<Reader> {
-    wellhead_files::read(name, Cursor::new(bytes.into()), &Options::default())
+    let lenient = Options { strict: false, ..Options::default() };
+    wellhead_files::read(name, Cursor::new(bytes.into()), &lenient)
 }
 
 fn pages(rows: usize, bytes: usize) -> RecordBatch {
@@ -75,9 +76,8 @@ fn a_wide_table_names_the_column_limit() {
 
 #[test]
 fn a_long_row_names_the_size_limit() {
-    let endless = b"{\"a\":1}\n".chain(std::io::repeat(b'1'));
-    let refusal =
-        wellhead_files::read("a.json", endless, &Options::default()).unwrap().check().unwrap_err();
+    let long = b"{\"a\":1}\n".chain(std::io::repeat(b'1').take(65 << 20));
+    let refusal = wellhead_files::read("a.json", long, &Options::default()).err().unwrap();
     assert!(refusal.message().ends_with("line 2 exceeds the limit of 64 MiB per row"), "{refusal}");
 }
 

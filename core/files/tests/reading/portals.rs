@@ -196,7 +196,12 @@ fn strict_refuses_a_lossy_guess_until_it_is_confirmed() {
         ("a,b\nx,1,2\nx,3,4\n", "x|1|2 x|3|4", "later rows 3", "names=a,b,c"),
         ("a,b\nx,1\ny,2,p\nz,3,q\n", "x|1|- y|2|p z|3|q", "later rows 3", "names=a,b,c"),
         ("a,b\nx,1\ny,2,p,5\nz,3,q,6\n", "x|1|-|- y|2|p|5 z|3|q|6", "rows 4", "names=a,b,c,d"),
-        ("a,b\nx,k\ny,l,p\nz,m,q\n", "x|k|- y|l|p z|m|q", "later rows 3", "names=a,b,c"),
+        ("a,b\nx,k\ny,l,p\nz,m,q\n", "x|k|- y|l|p z|m|q", "later rows 3", "names=a,b,c header=1"),
+        ("a,b\nx,k\ny,l\n", "x|k y|l", "header: the first row", "header=yes"),
+        ("a,b\nx,k\ny,l\n", "x|k y|l", "header: the first row", "type=a=string"),
+        ("k,n\nx,1\ny,2\nTotal,3\n", "x|1 y|2", "totals: the last row, line 4", "totals=yes"),
+        ("k;n\n1;0,5\n2;1,25\nGrand total:;1,75\n", "1|0.5 2|1.25", "totals", "totals=yes"),
+        ("k,n\nx,1\nSum x,1\ny,2\nSUM,3\n", "x|1 Sum x|1 y|2", "totals", "totals=yes"),
         ("x,1\ny,2,p\nz,3,q\n", "x|1|- y|2|p z|3|q", "later rows 3", "names=a,b,c"),
         (r#"{"rows":[{"a":1},{"a":2}],"more":[{"a":3}]}"#, "1 2", "not read", "member=rows"),
         (r#"{"id":7,"items":[{"a":1},{"a":2},{"a":3}]}"#, "1 2 3", "not read", "member=items"),
@@ -243,8 +248,8 @@ fn harmless_layouts_pass_strict() {
     for (text, options, rows) in [
         ("a,b\n1,2,\n3,4,\n", "", &["1|2", "3|4"][..]),
         ("sep=;\n;\na;b\n1;2\n", "", &["1|2"]),
-        (",name\n0,x\n1,y\n", "", &["0|x", "1|y"]),
-        ("name\nx\ny;z\n", "", &["x", "y;z"]),
+        (",name\n0,x\n1,y\n", "header=yes", &["0|x", "1|y"]),
+        ("name\nx\ny;z\n", "header=yes", &["x", "y;z"]),
         ("1,,\n2,3,4\n5,6,7\n", "", &["1|-|-", "2|3|4", "5|6|7"]),
         (
             "a, b, n\nx, \"1 St, Leeds\", 1\ny, \"2, York\", 2\n",
@@ -256,9 +261,37 @@ fn harmless_layouts_pass_strict() {
         ("n, a\n1, \"Hi\" he said\n2, \"x, y\"\n", "", &["1|\"Hi\" he said", "2|x, y"]),
         ("n,a\n1,\"x, \"\"y\"\"\"\n", "", &["1|x, \"y\""]),
         ("n,a\n# 5,\"\n1,\"x\n# y\"\n#\n2,#z\n# end", "comment=#", &["1|x\n# y", "2|#z"]),
+        ("k,n\nShell,1\nBP,2\nTotal,5\n", "", &["Shell|1", "BP|2", "Total|5"]),
+        ("k,n\nShell,1\nBP,2\nTotal,3\n", "totals=no", &["Shell|1", "BP|2", "Total|3"]),
+        ("k,v\n1,1.10\n2,1.1\n3,2\n", "", &["1|1.10", "2|1.1", "3|2"]),
+        ("k,version\n1,1.10\n2,1.9\n", "", &["1|1.10", "2|1.9"]),
+        ("k,price\n1,1.10\n2,1.9\n", "", &["1|1.1", "2|1.9"]),
+        ("k,v\n1,1.10\n2,1.1\n3,-0.125\n", "", &["1|1.1", "2|1.1", "3|-0.125"]),
         ("n,price\n1,$5\n2,€5\n", "", &["1|$5", "2|€5"]),
     ] {
         assert_eq!(of("t.csv", text, &format!("strict=yes {options}")).1, rows, "{text}");
+    }
+}
+
+#[test]
+fn the_default_refuses_an_invalid_value_wherever_it_is() {
+    let amounts = |odd: &str| format!("{}{{\"n\":{odd}}}\n", "{\"n\":10}\n".repeat(30));
+    for (name, text, options, message) in [
+        ("t.csv", "a,b\nx,1\ny,2,3\nz,4\n".to_owned(), "", "line 3: 3 fields"),
+        ("t.csv", "a,b\nx,y\na,b\nz,w\n".to_owned(), "header=yes", "line 3: it repeats the header"),
+        ("t.csv", "a,b\nx,1\ny,z\n".to_owned(), "type=b=int", "line 3: column \"b\""),
+        ("t.csv", format!("a,b\n{}y,tbd\n", "x,1\n".repeat(1_500)), "", "line 1502: column \"b\""),
+        ("t.json", amounts("\"tbd\""), "", "line 31: field \"n\""),
+        ("t.json", amounts("\"0047\""), "", "line 31: field \"n\""),
+        ("t.json", amounts("1,"), "", "line 31: "),
+        ("t.json", amounts("-Infinity"), "", "line 31"),
+        ("t.json", amounts("1.5"), "type=n=int", "line 31: field \"n\""),
+    ] {
+        let why = common::refusal(name, text, options);
+        assert!(why.contains(message) && why.contains("strict=false"), "{why}");
+    }
+    for (odd, options, last) in [("\"1250\"", "", "1250"), ("\"12.5\"", "type=n=float", "12.5")] {
+        assert_eq!(of("t.json", amounts(odd), &format!("strict=yes {options}")).1[30], last);
     }
 }
 
@@ -269,14 +302,6 @@ fn comment_lines_affect_neither_types_nor_line_numbers() {
     assert_eq!(got.0, "a int, b int");
     assert!(got.2.contains("line 2: ") && got.2.contains("option comment"), "{}", got.2);
     assert!(strict_error("t.csv", text, "comment=#").is_some_and(|e| e.contains("line 6: ")));
-}
-
-#[test]
-fn pound_signs_are_not_polish_letters() {
-    for rows in [1, 30] {
-        let bytes = [&b"n,note\n"[..], &b"1,paid \xa3512\n".repeat(rows)].concat();
-        assert_eq!(of("t.csv", bytes, "").1[0], "1|paid £512");
-    }
 }
 
 #[test]
@@ -317,11 +342,12 @@ fn a_workbook_keeps_the_types_of_its_cells() {
     for message in ["not read: \"Notes\"", "(skip 3)", "stored as text", "first in row 7"] {
         assert!(got.2.contains(message), "{message}: {}", got.2);
     }
-    assert_eq!(of("t.xlsx", WORKBOOK, "strict=yes sheet=sales skip=3").1, got.1);
+    assert_eq!(of("t.xlsx", WORKBOOK, "sheet=sales skip=3").1, got.1);
     assert_eq!(of("t.xlsx", WORKBOOK, "sheet=3").1, ["5"]);
     assert_eq!(of("t.xlsx", WORKBOOK, "sheet=1").1, [""; 0]);
     for (bytes, options, message) in [
         (WORKBOOK, "strict=yes skip=3", "option sheet"),
+        (WORKBOOK, "strict=yes sheet=sales skip=3", "without a stored result"),
         (WORKBOOK, "sheet=Sale", "among \"Empty\", \"Sales\", \"Notes\""),
         (&WORKBOOK[..2000], "", "not a complete zip"),
     ] {

@@ -1,11 +1,11 @@
 //! Dates and times that a reader may change, and must report.
 
-use crate::common::of;
+use crate::common::{of, refusal};
 use arrow_array::types::TimestampMicrosecondType;
 use arrow_array::{ArrayRef, ListArray, RecordBatch, TimestampNanosecondArray};
 use std::io::Cursor;
 use std::sync::Arc;
-use wellhead_files::{Options, Reader};
+use wellhead_files::{Options, ReadOptions, Reader, Target};
 
 const TRUNCATED: &str = "a timestamp drops its digits below a millisecond";
 
@@ -17,7 +17,7 @@ fn truncated(mut reader: Reader) -> Vec<String> {
 }
 
 fn strict_reader(name: &str, bytes: impl Into<Vec<u8>>) -> Reader {
-    let options = Options { strict: true, rows: 2, ..Options::default() };
+    let options = Options { rows: 2, ..Options::default() };
     wellhead_files::read(name, Cursor::new(bytes.into()), &options).unwrap()
 }
 
@@ -74,23 +74,32 @@ fn truncated_parquet_and_avro_are_reported_by_their_values() {
         // One record of four bytes.
         avro.extend([2_u8, 8].into_iter().chain(long(a)).chain(long(1_000)).chain(sync));
     }
-    assert_eq!(truncated(strict_reader("t.avro", avro)), ["a"]);
+    assert_eq!(truncated(strict_reader("t.avro", avro.clone())), ["a"]);
+
+    let mut options = ReadOptions::default();
+    options.target = Target::JsonRecords;
+    let mut reader = Reader::from_reader("t.avro", Cursor::new(avro), &options).unwrap();
+    for digits in [&[][..], &[1_000], &[2_000]] {
+        reader.next_batch().unwrap();
+        assert_eq!(reader.nanoseconds(0), digits);
+    }
 }
 
 #[test]
-fn a_year_that_may_be_first_is_reported() {
+fn a_year_that_may_be_first_leaves_its_column_text() {
     let spark = "day,n\n17/06/09,1\n17/06/10,2\n";
-    for (text, options, first_row, is_reported) in [
-        (spark, "", "2009-06-17T00:00:00|1", true),
-        (spark, "type=day=timestamp", "2009-06-17T00:00:00|1", true),
-        (spark, "dates=dmy", "2009-06-17T00:00:00|1", false),
-        (spark, "dates=ymd", "2017-06-09T00:00:00|1", false),
-        ("day,n\n17/06/09,1\n17/06/99,2\n", "", "2009-06-17T00:00:00|1", false),
-        ("day,n\n17/06/2009,1\n01/02/2009,2\n", "", "2009-06-17T00:00:00|1", false),
-        ("day,n\n06/17/2009,1\n01/02/2009,2\n", "dates=ymd", "2009-06-17T00:00:00|1", false),
+    for (text, options, first_row) in [
+        (spark, "", "17/06/09|1"),
+        (spark, "dates=dmy", "2009-06-17T00:00:00|1"),
+        (spark, "dates=ymd", "2017-06-09T00:00:00|1"),
+        ("day,n\n17/06/09,1\n17/06/99,2\n", "", "2009-06-17T00:00:00|1"),
+        ("day,n\n17/06/2009,1\n01/02/2009,2\n", "", "2009-06-17T00:00:00|1"),
+        ("day,n\n06/17/2009,1\n01/02/2009,2\n", "dates=ymd", "2009-06-17T00:00:00|1"),
     ] {
         let (_, rows, messages) = of("t.csv", text, options);
         assert_eq!(rows[0], first_row, "{text} {options}");
-        assert_eq!(messages.contains("with the year last"), is_reported, "{text} {options}");
+        let is_reported = messages.contains("may begin or end with the year");
+        assert_eq!(is_reported, first_row.contains('/'), "{text} {options}");
     }
+    assert!(refusal("t.csv", spark, "type=day=timestamp").contains("set the order (dates)"));
 }

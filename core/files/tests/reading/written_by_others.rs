@@ -23,7 +23,7 @@ fn parquet_of_pyarrow() {
             r#"-|-0.01|a|1969-12-31T23:59:59.999|-|-|[]|{"a":null,"b":null}|{}|-"#,
         ]
     );
-    assert!(got.2.contains("at: to the millisecond"), "{}", got.2);
+    assert!(got.2.contains("at: a timestamp drops its digits"), "{}", got.2);
     assert_eq!(
         of("t.parquet", PYARROW, "type=at=string").1[0].split('|').nth(3),
         Some("2024-03-01T11:00:00.123456+01:00"),
@@ -55,7 +55,6 @@ fn avro_of_fastavro() {
             r#"2|12.50|2024-03-01T10:00:00.123|A|[x, x]|{"a":2}"#
         ]
     );
-    assert!(got.2.contains("at: to the millisecond"), "{}", got.2);
     assert_eq!(
         of("t.avro", FASTAVRO, "type=at=string").1[0].split('|').nth(2),
         Some("2024-03-01T10:00:00.123000Z"),

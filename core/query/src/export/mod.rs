@@ -107,10 +107,6 @@ impl Export {
         Ok(())
     }
 
-    pub(crate) fn is_parquet(&self) -> bool {
-        self.format == "parquet"
-    }
-
     fn text_format(&self) -> Option<Format> {
         match self.format.as_str() {
             "csv" => Some(Format::Csv { delimiter: self.delimiter.unwrap_or(',') }),

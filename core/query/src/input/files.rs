@@ -1,6 +1,6 @@
 //! Files as tables, `FROM 'orders.csv' WITH (...)`, which `wellhead-files` reads for each scan.
 
-use super::{InputSource, Table, plain_schema};
+use super::{InputSource, Table};
 use crate::warnings::QueryWarnings;
 use arrow_array::RecordBatch;
 use std::ops::Range;
@@ -20,7 +20,8 @@ pub fn table(
     }
     let names = files.fields().iter().map(|f| f.name.clone());
     let columns = names.zip(files.logical_types().iter().cloned()).collect();
-    let (schema, row_bytes) = (plain_schema(files.fields()), files.row_bytes());
+    let all: Vec<usize> = (0..files.fields().len()).collect();
+    let (schema, row_bytes) = (files.schema(&all), files.row_bytes());
     Ok(Table { row_bytes, ..Table::new(columns, schema, InputSource::Files(Arc::new(files))) })
 }
 
@@ -60,13 +61,6 @@ impl FileReader {
                 }
                 if batch.is_some() {
                     return Ok(batch);
-                }
-                if bad.endless > 0 {
-                    self.warnings.note(format!(
-                        "{} numbers of {name} are infinite, which JSON does not have: they are \
-                         null",
-                        bad.endless
-                    ));
                 }
                 self.finished_bytes += part.reader.progress().read();
                 self.current = None;

@@ -11,7 +11,7 @@ pub use topic::{TopicReader, TopicScan};
 use crate::scan::{EXTENSION, JSON, Topic, normal};
 use crate::warnings::QueryWarnings;
 use arrow_array::{RecordBatch, RecordBatchOptions, UInt32Array};
-use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef};
+use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef, TimeUnit};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -99,6 +99,18 @@ impl Table {
         } else {
             files::table(paths, &options, warnings)
         }
+    }
+
+    /// Gives a text file's columns with microseconds the type of the dialect `postgres`.
+    pub(crate) fn with_microseconds(mut self) -> Table {
+        for ((_, ty), field) in self.columns.iter_mut().zip(self.schema.fields()) {
+            if matches!(self.source, InputSource::Files(_))
+                && matches!(field.data_type(), DataType::Timestamp(TimeUnit::Microsecond, _))
+            {
+                *ty = SqlType::PgTimestampTz;
+            }
+        }
+        self
     }
 
     pub(crate) fn relation(&self, name: &str) -> Relation {

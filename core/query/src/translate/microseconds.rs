@@ -1,4 +1,4 @@
-//! Arithmetic on timestamps and durations that have microseconds, as those of Parquet and of data
+//! Arithmetic on timestamps and durations that have microseconds, as those of files and of data
 //! frames do.
 //!
 //! Our expressions have milliseconds. So a sum, a difference or a choice among such values is

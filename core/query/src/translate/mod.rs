@@ -159,9 +159,9 @@ impl Program {
     pub fn new(request: &Request<'_>) -> Result<Program> {
         let plan = || {
             let export = Export::of(request.query)?;
-            let catalog = QueryCatalog::new(request);
-            let bound =
-                wellhead_sql::bind(&request.query.into(), &catalog, wellhead_sql::Mode::OneOff)?;
+            let query: wellhead_sql::syntax::Query = request.query.into();
+            let catalog = QueryCatalog::new(request, query.annotations.postgres.is_some());
+            let bound = wellhead_sql::bind(&query, &catalog, wellhead_sql::Mode::OneOff)?;
             translate(bound, &catalog, export)
         };
         wellhead_sql::with_large_stack(plan).map_err(|e| request.query.place.annotate(&e))

@@ -41,12 +41,7 @@ impl Translator<'_> {
         let block = self.query(query, Vec::new())?;
         let mut list = Vec::new();
         let data_frame = self.catalog.request.is_data_frame && export.is_none();
-        let is_arrow = data_frame || export.is_some_and(Export::is_parquet);
         for (value, (name, ty)) in block.output.into_iter().zip(output) {
-            // Released programs get the dates of a text file as timestamps.
-            if is_arrow && *ty == SqlType::Date && value.origin == Origin::File {
-                *ty = SqlType::Timestamp;
-            }
             let is_parquet = data_frame && value.origin == Origin::Parquet;
             let value = if is_parquet { self.with_loaded_type(value, ty)? } else { value };
             let value =

@@ -104,7 +104,8 @@ impl Translator<'_> {
             return self.scalar(&scanned(text).expr);
         }
         let is_uuid = *ty == SqlType::String && value.ty == DataType::FixedSizeBinary(16);
-        if is_uuid { self.physical(&value, ty) } else { Ok(value) }
+        let is_stored_as_text = is_uuid || *ty == SqlType::PgTimestampTz;
+        if is_stored_as_text { self.physical(&value, ty) } else { Ok(value) }
     }
 }
 

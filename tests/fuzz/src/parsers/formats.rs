@@ -132,7 +132,8 @@ fn check_records(format: &Format, fields: &[Field], records: &[Option<&[u8]>]) {
 
 /// The whole file is sampled, so every value fits its inferred type.
 fn read_file(name: &str, data: &[u8]) {
-    let (from, options) = (std::io::Cursor::new(data.to_vec()), wellhead_files::Options::default());
+    let from = std::io::Cursor::new(data.to_vec());
+    let options = wellhead_files::Options { strict: false, ..Default::default() };
     // Parquet's parser is not ours.
     if data.starts_with(b"PAR1") {
         return;
