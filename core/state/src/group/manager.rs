@@ -14,9 +14,10 @@ use std::sync::Arc;
 use wellhead_base::{Code, Error, TopicId};
 use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
-/// These groups never expire: a stored query that lost its offsets during a long pause would repeat
-/// its output. Dropping the query deletes its group.
-const STORED_QUERY_PREFIX: &str = "wellhead-query-";
+/// These groups never expire. A stored query that lost its offsets during a long pause would repeat
+/// its output, and a file whose checkpoint was lost would be loaded twice. Dropping the query, or
+/// deleting the loaded topic, deletes the group.
+const PERMANENT_PREFIXES: [&str; 2] = ["wellhead-query-", "wellhead-load-"];
 
 /// One row of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -264,7 +265,8 @@ impl GroupMetadataManager {
     /// Drops offsets that are past their retention, and empty groups that hold none.
     pub fn expire(&mut self, now: Now, fx: &mut Effects) {
         let mut gone = Vec::new();
-        for group in self.groups.values_mut().filter(|g| !g.id.starts_with(STORED_QUERY_PREFIX)) {
+        let is_permanent = |id: &str| PERMANENT_PREFIXES.iter().any(|p| id.starts_with(p));
+        for group in self.groups.values_mut().filter(|g| !is_permanent(&g.id)) {
             if group.expire(now, self.config.retention_ms, fx) {
                 gone.push(group.id.clone());
             }

@@ -272,18 +272,21 @@ fn records_have_kafkas_bytes() {
 }
 
 #[test]
-fn the_offsets_of_a_stored_query_never_expire() {
+fn the_offsets_of_a_stored_query_or_a_load_never_expire() {
     const QUERY: &str = "wellhead-query-0123456789abcdef";
+    const LOAD: &str = "wellhead-load-t-0123456789abcdef";
     let mut w = World::new();
     w.commit("", -1, "t", 1);
     let value = w.groups.fetch(G, "t", TopicId::ZERO, 0).cloned();
-    let record =
-        GroupRecord::Offset { group: QUERY.into(), topic: "t".into(), partition: 0, value };
-    w.groups.replay(w.now, record, None);
+    for (group, value) in [(QUERY, value.clone()), (LOAD, value)] {
+        let record =
+            GroupRecord::Offset { group: group.into(), topic: "t".into(), partition: 0, value };
+        w.groups.replay(w.now, record, None);
+    }
     w.pass(30 * 86_400_000);
     let mut fx = Effects::default();
     w.groups.expire(w.now, &mut fx);
     w.absorb(fx);
     let kept = |group| w.groups.fetch(group, "t", TopicId::ZERO, 0).is_some();
-    assert_eq!([G, QUERY].map(kept), [false, true]);
+    assert_eq!([G, QUERY, LOAD].map(kept), [false, true, true]);
 }
