@@ -433,6 +433,15 @@ fn a_load_uses_the_types_of_its_topic() {
 }
 
 #[test]
+fn a_script_with_carriage_returns_runs() {
+    let desk = Desk::new();
+    desk.file("mac.sql", b"-- first\rSELECT 1 AS n;\r-- second\rSELECT 2 AS n;\r");
+    for command in ["sql", "shell"] {
+        assert_eq!(desk.ok(&[command, "--json", "-f", "mac.sql"]).0, "{\"n\":1}\n{\"n\":2}\n");
+    }
+}
+
+#[test]
 fn the_files_of_a_load_share_their_types_and_keep_them() {
     let desk = Desk::new();
     desk.file("sales-1.csv", b"zip,amount\n01234,1\n12345,2\n");
