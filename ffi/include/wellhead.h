@@ -1952,7 +1952,7 @@ int32_t wh_streams_commit(uint64_t program, int32_t timeout_ms, struct wh_error 
 // `err` is null or points to a wh_error.
 int32_t wh_streams_catch_up(uint64_t program, int32_t timeout_ms, struct wh_error *err);
 
-// Returns this process's rows of the table at plan node `node`, sorted by key, with `_timestamp`
+// Returns all processes' rows of the table at plan node `node`, sorted by key, with `_timestamp`
 // as the last column. `stream` is overwritten with a one-batch Arrow stream. The caller must
 // release it, and it may outlive the application.
 //

@@ -390,7 +390,7 @@ pub unsafe extern "C" fn wh_streams_catch_up(
     ffi_call(err, || handle::program(program)?.catch_up(timeout(timeout_ms)))
 }
 
-/// Returns this process's rows of the table at plan node `node`, sorted by key, with `_timestamp`
+/// Returns all processes' rows of the table at plan node `node`, sorted by key, with `_timestamp`
 /// as the last column. `stream` is overwritten with a one-batch Arrow stream. The caller must
 /// release it, and it may outlive the application.
 ///

@@ -248,8 +248,9 @@ func (a *App) open() (uint64, error) {
 	return a.handle.Load(), nil
 }
 
-// Table returns this process's rows of a table, sorted by key, with _timestamp as the last column.
-// With the property query.scope=all, it returns those of all processes, as Range and Scan then do.
+// Table returns a table's rows from all processes, sorted by key, with _timestamp as the last
+// column. With the property query.scope=local, it returns only this process's, as Range and Scan
+// then do.
 //
 // A closed window is retained until the next window is complete; sessions and sliding windows are
 // removed when they close. Use t.ToStream().ToTable() to retain all windows.

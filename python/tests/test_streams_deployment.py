@@ -190,4 +190,4 @@ def test_two_members_count_a_backlog_that_one_is_slow_to_read(shop):
                 shop.write("a", [(f"c{i}", i) for i in range(50)], timestamp=second_of_day * 1000)
             for app in (first, second):
                 app.catch_up(60)
-            assert sum(row["n"] for table in tables for row in table.to_pylist()) == 400
+            assert [sum(row["n"] for row in table.to_pylist()) for table in tables] == [400, 400]

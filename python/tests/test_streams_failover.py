@@ -122,26 +122,22 @@ def test_any_process_answers_any_key(program: WordCount) -> None:
         assert counts(app) == {n}
         assert table.get("absent") is None
         assert [table.range(word, word).column("word")[0] for word in WORDS] == WORDS
-        assert len(table.range(WORDS[0], WORDS[-1])) == len(table.frame()), "as in release 0.2"
-        assert 0 < len(table.frame()) < len(WORDS), "a scan stays local"
+        assert len(table.range(WORDS[0], WORDS[-1])) == len(table.frame()) == len(WORDS)
 
 
 @pytest.mark.parametrize("listener", ["auto", "none"])
-def test_a_scan_covers_all_processes_or_warns(
-    program: WordCount, listener: str, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_scan_covers_all_processes_unless_it_is_local(program: WordCount, listener: str) -> None:
     scopes = [{"query.scope": "all"}, {"query.scope": "local"}, {}]
     apps = [program.start({**scope, "query.listener": listener}) for scope in scopes]
     heard(lambda: sorted(app.metrics()["tasks"] for app in apps), lambda n: n == [1, 1, 2])
     for app in reversed(apps):
         app.catch_up(TIMEOUT_S)
     whole, local, default = (app.result for app in apps)
-    assert list(whole.frame(TIMEOUT_S)["word"]) == WORDS
-    assert [word for page in whole.scan(3, TIMEOUT_S) for word in page["word"]] == WORDS
-    assert list(whole.range(WORDS[2], WORDS[9], TIMEOUT_S)["word"]) == WORDS[2:10]
-    for table in local, default, default:
-        assert len(table.to_pylist()) < len(WORDS)
-    assert heard(lambda: caplog.text.count("Set query.scope=all"), bool) == 1
+    for table in whole, default:
+        assert list(table.frame(TIMEOUT_S)["word"]) == WORDS
+        assert [word for page in table.scan(3, TIMEOUT_S) for word in page["word"]] == WORDS
+        assert list(table.range(WORDS[2], WORDS[9], TIMEOUT_S)["word"]) == WORDS[2:10]
+    assert len(local.to_pylist()) < len(WORDS)
 
 
 def test_lookups_and_other_requests_interleave_with_commits(program: WordCount) -> None:
@@ -228,7 +224,7 @@ def test_without_a_listener_a_process_copies_the_committed_state(program: WordCo
 
 def test_a_frozen_owner_is_replaced_by_a_copy_and_never_by_none(program: WordCount) -> None:
     owner = program.spawn({})
-    app = program.start({})
+    app = program.start({"query.scope": "local"})
     assert counts(app) == {1}
     owner.send_signal(signal.SIGSTOP)
     remote = min(set(WORDS) - set(app.result.frame().column("word")))

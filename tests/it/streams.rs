@@ -180,7 +180,8 @@ fn tasks_are_shared_with_a_second_process_and_come_back() {
     let bootstrap = broker.bootstrap_servers();
     topics(&bootstrap, &[("lines", 4)]);
     let (plan, node) = words();
-    let config = Config { purge_interval_ms: 0, ..Config::new("shared", bootstrap.clone()) };
+    let mut config = Config { purge_interval_ms: 0, ..Config::new("shared", bootstrap.clone()) };
+    config.client.push(("query.scope".to_owned(), "local".to_owned()));
 
     let names = ["ant", "bee", "cat", "dog", "eel", "fox", "gnu", "hen"];
     let lines = |n: i64| {

@@ -625,15 +625,15 @@ impl App {
         self.check_not_in_callback()?;
         self.handle.request(make, timeout)
     }
-    /// The rows of a table in this process, sorted by key. Blocks until the current batch is done.
+    /// The rows of a table in all processes, sorted by key. See [`Self::find`].
     pub fn table(&self, node: usize, timeout: Duration) -> Result<Chunk> {
         self.find(node, Keys::all(), timeout)
     }
     /// An interactive query for a key, a range or a page of a table, sorted by key.
     ///
-    /// A lookup, whose `from` and `to` start with the same value, is routed to the processes that
-    /// own the other partitions, and fails with TIMED_OUT while one is unavailable. Any other
-    /// selection covers the tasks of this process, unless `query.scope` is `all`.
+    /// It is routed to the processes that own the other partitions, and fails with TIMED_OUT while
+    /// one is unavailable. With `query.scope=local`, that holds only for a lookup, whose `from` and
+    /// `to` start with the same value; any other selection covers the tasks of this process.
     ///
     /// Each process reads a consistent snapshot between two batches, including uncommitted updates.
     /// Processing pauses meanwhile, so read large tables in pages.

@@ -45,8 +45,7 @@ pub struct Settings {
     commit_pacing: Option<bool>,
     pub standby_replicas: usize,
     pub query_listener: QueryListener,
-    /// `None` is `Local`, with a warning about a partial result.
-    pub query_scope: Option<QueryScope>,
+    pub query_scope: QueryScope,
     pub dead_letters: DeadLetterSettings,
     /// Those of the sinks that the application may not describe.
     pub sink_configs: TopicConfigs,
@@ -90,7 +89,7 @@ impl Settings {
                 "num.standby.replicas" => settings.standby_replicas = number(name, value, 0..=100)?,
                 "num.stream.threads" => settings.stream_threads = number(name, value, 0..=256)?,
                 "query.listener" => settings.query_listener = QueryListener::parse(value)?,
-                "query.scope" => settings.query_scope = Some(QueryScope::parse(value)?),
+                "query.scope" => settings.query_scope = QueryScope::parse(value)?,
                 "sink.exclusive" => settings.exclusive_sinks = boolean(name, value)?,
                 COMMIT_PACING => settings.commit_pacing = Some(boolean(name, value)?),
                 "state.version" => settings.state_version = StateVersion::parse(value),
@@ -186,9 +185,10 @@ impl DeadLetterSettings {
 }
 
 /// The partitions that a scan of a table covers. A lookup always covers all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum QueryScope {
     Local,
+    #[default]
     All,
 }
 

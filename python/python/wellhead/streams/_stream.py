@@ -480,14 +480,14 @@ class _Kept(_Rows):
     `duckdb.sql("SELECT ... FROM totals")`, `polars.DataFrame(totals)` and `wellhead.sql("...",
     totals=totals)` read it.
 
-    What is read is what the program has processed so far, committed or not: of one moment, between two batches, in this process. The
-    program waits while the rows are put together; a key, a range and a page take little of it.
+    A query sees what has been processed so far, committed or not. Each process contributes a
+    snapshot between two batches, and pauses meanwhile, so read a large table in pages.
     """
 
     def frame(self, timeout: Optional[float] = 10.0) -> Frame:
         """Returns the rows of the table, sorted by key (an interactive query).
 
-        With several processes, it has only this one's rows unless the app has `query_scope="all"`.
+        It has the rows of all processes, or only this one's if the app has `query_scope="local"`.
 
         Waits up to `timeout` seconds for the current batch to finish. A derived table (a filter,
         projection or table join) is computed on demand. Raises KafkaException if the application is

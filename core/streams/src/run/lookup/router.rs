@@ -42,8 +42,7 @@ pub struct Router {
     /// Since when no owner has answered for a partition.
     unserved: Mutex<BTreeMap<i32, Instant>>,
     warning: Once,
-    scope: Option<QueryScope>,
-    partial_scan_warning: Once,
+    scope: QueryScope,
     pub catch_ups: AtomicU64,
     pub remote_queries: AtomicU64,
     pub standby_queries: AtomicU64,
@@ -108,7 +107,6 @@ impl Router {
             unserved: Mutex::default(),
             warning: Once::new(),
             scope: settings.query_scope,
-            partial_scan_warning: Once::new(),
             catch_ups: AtomicU64::new(0),
             remote_queries: AtomicU64::new(0),
             standby_queries: AtomicU64::new(0),
@@ -143,9 +141,7 @@ impl Router {
         if missing.is_empty() {
             return Ok(Ok(rows));
         }
-        // Released programs add up the scans of their processes, so these are local by default.
-        if is_scan && ownership != Ownership::Idle && self.scope != Some(QueryScope::All) {
-            self.warn_of_partial_scan(&missing);
+        if is_scan && ownership != Ownership::Idle && self.scope == QueryScope::Local {
             return Ok(Ok(rows));
         }
         if ownership == Ownership::Joining {
@@ -179,18 +175,6 @@ impl Router {
 
         let all = Chunk::concat(&found.parts)?.unwrap_or_else(|| found.parts.swap_remove(0));
         range.cut(&all).map(Ok)
-    }
-
-    fn warn_of_partial_scan(&self, missing: &BTreeSet<i32>) {
-        if self.scope.is_none() {
-            self.partial_scan_warning.call_once(|| {
-                tracing::warn!(
-                    "the query returned only part of the table: the partitions {missing:?} are \
-                     not assigned to this process. Set query.scope=all to get the rows of all \
-                     processes, or query.scope=local to accept this"
-                );
-            });
-        }
     }
 
     fn ask_worker(&self, query: Query<'_>, scope: Scope) -> Result<PartialRows> {
