@@ -228,7 +228,7 @@ def test_every_job_fits_its_dead_letter_and_its_redrive(broker, admin, topic):
     # The first fills its batch to the last byte, and would grow if it were compressed.
     jobs = [random.Random(1).randbytes(4930), b"a" * 500_000]
     with (
-        JobQueue(topic, broker, max_attempts=1) as queue,
+        JobQueue(topic, broker, max_attempts=1, config={"fetch.max.bytes": 1 << 20}) as queue,
         JobQueue(topic, broker, config={"compression.type": "gzip"}) as compressing,
     ):
         queue.put(jobs[0])

@@ -42,10 +42,6 @@ def test_streams(python, program, result, warning):
 @pytest.mark.parametrize(
     "broker, client",
     [
-        ({}, {"fetch.max.bytes": 1_000_000, "message.max.bytes": 10_000_000}),
-        ({}, {"reconnect.backoff.ms": 500, "reconnect.backoff.max.ms": 100}),
-        ({}, {"message.timeout.ms": 60_000, "linger.ms": 60_000}),
-        ({}, {"enable.gapless.guarantee": True, "acks": 1}),
         ({"compression.gzip.level": 0, "compression.type": "gzip"}, {}),
         ({"replica.selector.class": "com.example.Selector"}, {}),
         ({"num.io.threads": 0}, {}),

@@ -150,31 +150,28 @@ def test_an_unusable_scan_cache(
     assert query("SELECT max(price) FROM t").count("WELLHEAD_SQL_CACHE_DIR") == 1
 
 
-@pytest.mark.parametrize(
-    "code",
-    [
-        "wellhead.Producer(bootstrap_servers=servers, **config).close()",
-        "wellhead.Consumer(bootstrap_servers=servers, group_id='g', **config).close()",
-        "wellhead.AdminClient({'bootstrap.servers': servers, **config}).close()",
-        "wellhead.load([{'n': 1}], 'first-client', bootstrap=servers, config=config)",
-    ],
-)
-def test_the_first_client_warns_about_its_properties(program: Run, code: str) -> None:
-    config = {"reconnect.backoff.ms": 200, "reconnect.backoff.max.ms": 100}
-    assert program(f"config = {config}; {code}; {code}").count("contradict each other") == 1
+def test_the_first_client_warns_about_its_properties(program: Run) -> None:
+    config = {"group.id": "g", "group.remote.assignor": "range"}
+    code = "wellhead.Consumer(bootstrap_servers=servers, **config).close()"
+    assert program(f"config = {config}; {code}; {code}").count("assignor has no effect") == 1
 
 
-@pytest.mark.parametrize("client", ["Producer", "Consumer", "ShareConsumer"])
-def test_property_warnings_go_to_the_clients_logger(broker, client, caplog):
+def test_property_warnings_go_to_the_clients_logger(broker, caplog):
     config = {
         "bootstrap.servers": broker.bootstrap_servers,
         "group.id": "g",
-        "reconnect.backoff.ms": 200,
-        "reconnect.backoff.max.ms": 100,
+        "group.remote.assignor": "range",
         "logger": logging.getLogger("mine"),
     }
-    getattr(wellhead, client)(config).close()
-    assert [r.name for r in caplog.records if "contradict" in r.getMessage()] == ["mine"]
+    wellhead.Consumer(config).close()
+    assert [r.name for r in caplog.records if "has no effect" in r.getMessage()] == ["mine"]
+
+
+@pytest.mark.parametrize("client", ["Producer", "Consumer", "ShareConsumer", "AdminClient"])
+def test_contradictory_properties_are_refused(broker: Any, client: str) -> None:
+    config = {"reconnect.backoff.ms": 200, "reconnect.backoff.max.ms": 100, "group.id": "g"}
+    with pytest.raises(wellhead.KafkaException, match="must be at most reconnect.backoff.max.ms"):
+        getattr(wellhead, client)({"bootstrap.servers": broker.bootstrap_servers, **config})
 
 
 def test_a_column_that_only_later_records_have(query, fill, topic):

@@ -490,19 +490,17 @@ fn files_without_a_broker() {
 }
 
 #[test]
-fn log_without_a_base_and_contradicting_properties_get_warnings() {
+fn log_without_a_base_gets_a_warning() {
     let dir = tempfile::tempdir().expect("a directory");
     let script = "CREATE STREAM s (n int) WITH (partitions = 1); INSERT INTO s VALUES (100); \
                   CREATE STREAM scaled AS SELECT log(n) AS l FROM s; \
                   SELECT l FROM scaled EMIT CHANGES LIMIT 1";
     let mut command = Command::new(BIN);
     command.args(["sql", "--json", "-e", script, "--data"]).arg(dir.path());
-    command.args(["-X", "fetch.max.bytes=100000", "-X", "message.max.bytes=200000"]);
     let output = command.output().expect("it ends");
     let warnings = String::from_utf8_lossy(&output.stderr);
     assert_eq!(String::from_utf8_lossy(&output.stdout), "{\"l\":2.0}\n", "{warnings}");
     assert!(warnings.contains("log10(x) or ln(x)"), "{warnings}");
-    assert!(warnings.contains("contradict each other"), "{warnings}");
 }
 
 #[test]

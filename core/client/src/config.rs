@@ -217,26 +217,18 @@ impl Config {
         self.props.is_set(name)
     }
 
-    /// Warns if two explicit values conflict; a default yields silently. It is not an error,
-    /// because release 0.1.0 accepted such configurations.
-    fn contradiction(&self, one: &str, other: &str, outcome: &str) {
-        if self.is_set(one) && self.is_set(other) {
-            let text = |name: &str| format!("{name}={}", self.text(name));
-            warn_once(format!(
-                "{} and {} contradict each other: {outcome}",
-                text(one),
-                text(other)
-            ));
+    /// Rejects two conflicting values if both are explicit. A default yields to the other value.
+    fn contradiction(&self, one: &str, relation: &str, other: &str) -> Result<()> {
+        if !self.is_set(one) || !self.is_set(other) {
+            return Ok(());
         }
+        let [one, other] = [one, other].map(|name| format!("{name}={}", self.text(name)));
+        Err(Error::invalid_arg(format!("{one} must be {relation} {other}: change or remove one")))
     }
 
     pub fn cluster(&self) -> Result<ClusterConfig> {
         if self.int("reconnect.backoff.ms") > self.int("reconnect.backoff.max.ms") {
-            self.contradiction(
-                "reconnect.backoff.ms",
-                "reconnect.backoff.max.ms",
-                "the backoff is always reconnect.backoff.ms",
-            );
+            self.contradiction("reconnect.backoff.ms", "at most", "reconnect.backoff.max.ms")?;
         }
 
         let protocol = self.text("security.protocol");
@@ -368,23 +360,19 @@ impl Config {
             _ => self.int("message.timeout.ms"),
         };
         if message_timeout_ms != 0 && message_timeout_ms as f64 <= linger {
-            self.contradiction(
-                "message.timeout.ms",
-                "linger.ms",
-                "batches linger for half of message.timeout.ms, so that records do not expire",
-            );
+            self.contradiction("message.timeout.ms", "more than", "linger.ms")?;
             linger = message_timeout_ms as f64 / 2.0;
         }
 
         if self.flag("enable.gapless.guarantee") && !idempotent {
-            let reason = excluded.unwrap_or("enable.idempotence=true");
-            warn_once(format!("enable.gapless.guarantee=true has no effect: it needs {reason}"));
+            let needs = excluded.unwrap_or("enable.idempotence=true");
+            return Err(Error::invalid_arg(format!("enable.gapless.guarantee=true needs {needs}")));
         }
 
         Ok(ProducerConfig {
             acks,
             idempotent,
-            gapless: idempotent && self.flag("enable.gapless.guarantee"),
+            gapless: self.flag("enable.gapless.guarantee"),
             in_flight_max: asked_in_flight.min(in_flight_bound),
             retries: u32::try_from(retries).unwrap_or(u32::MAX),
             request_timeout_ms: self.int("request.timeout.ms") as i32,
@@ -436,11 +424,7 @@ impl Config {
         }
 
         if self.int("fetch.max.bytes") < self.int("message.max.bytes") {
-            self.contradiction(
-                "fetch.max.bytes",
-                "message.max.bytes",
-                "a batch larger than fetch.max.bytes is fetched alone",
-            );
+            self.contradiction("fetch.max.bytes", "at least", "message.max.bytes")?;
         }
         let (session, poll) = (self.int("session.timeout.ms"), self.int("max.poll.interval.ms"));
         if poll < session && consumer_protocol.is_none() {
@@ -578,21 +562,23 @@ mod tests {
     }
 
     #[test]
-    fn values_that_contradict_each_other_are_resolved() {
+    fn explicit_values_must_not_contradict_each_other() {
         let read = |pairs: &[(&str, &str)]| {
             let c = Config::read(pairs.iter().copied())?;
             c.cluster()?;
             c.consumer()?;
             c.producer()
         };
-        let lingering = read(&[("message.timeout.ms", "10"), ("linger.ms", "10")]).unwrap();
-        assert_eq!(lingering.linger_us, 5000);
-        read(&[("fetch.max.bytes", "2000"), ("message.max.bytes", "3000")]).unwrap();
-        let backoff = [("reconnect.backoff.ms", "500"), ("reconnect.backoff.max.ms", "100")];
-        let cluster = Config::read(backoff).unwrap().cluster().unwrap();
-        assert_eq!(cluster.reconnect_backoff.after(3), 500);
-        for other in [("acks", "1"), ("enable.idempotence", "false")] {
-            assert!(!read(&[("enable.gapless.guarantee", "true"), other]).unwrap().gapless);
+        for pairs in [
+            [("message.timeout.ms", "10"), ("linger.ms", "10")],
+            [("fetch.max.bytes", "2000"), ("message.max.bytes", "3000")],
+            [("reconnect.backoff.ms", "500"), ("reconnect.backoff.max.ms", "100")],
+            [("enable.gapless.guarantee", "true"), ("acks", "1")],
+            [("enable.gapless.guarantee", "true"), ("enable.idempotence", "false")],
+        ] {
+            let e = read(&pairs).unwrap_err();
+            assert_eq!(e.code, Code::INVALID_ARG);
+            assert!(pairs.iter().all(|(name, _)| e.message().contains(name)), "{e}");
         }
         for pair in [
             ("reconnect.backoff.ms", "20000"),

@@ -325,8 +325,11 @@ pub fn run(global: &Global, args: &Produce) -> CommandResult {
     }
 
     // An unacknowledged record fails while the user is still watching, but after at least one
-    // retry. -X message.timeout.ms overrides this.
-    let patience = (2 * cluster.timeout.as_millis()).to_string();
+    // retry, which follows the user's linger time. -X message.timeout.ms overrides this.
+    let is_linger = |name: &str| matches!(name, "linger.ms" | "queue.buffering.max.ms");
+    let linger = cluster.properties(&[]).into_iter().rfind(|(name, _)| is_linger(name));
+    let linger_ms = linger.and_then(|(_, ms)| ms.parse::<u32>().ok()).unwrap_or(0);
+    let patience = (2 * cluster.timeout.as_millis() + u128::from(linger_ms)).to_string();
     let mut ours = vec![("message.timeout.ms", &*patience), ("linger.ms", "5")];
     if let Some(codec) = &args.codec {
         ours.push(("compression.codec", codec));

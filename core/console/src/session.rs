@@ -156,6 +156,8 @@ impl Session {
             ("enable.partition.eof", "true"),
             ("auto.offset.reset", "earliest"),
             ("fetch.max.bytes", "4194304"),
+            // The user's limit is for producers, and must not contradict the fetch size.
+            ("message.max.bytes", "4194304"),
             ("queued.max.messages.kbytes", "8192"),
             // A waiting fetch delays the next assignment.
             ("fetch.wait.max.ms", "10"),

@@ -121,7 +121,10 @@ impl Admin {
 
     fn derived_config(&self, extra: &[(&str, &str)]) -> Result<Config> {
         let inherited = self.inner.properties.iter().map(|(name, value)| (*name, value.as_str()));
-        let inherited = inherited.filter(|(name, _)| !name.starts_with("group."));
+        // The user's fetch size and linger time could contradict the overrides.
+        let inherited = inherited.filter(|(name, _)| {
+            !name.starts_with("group.") && !matches!(*name, "fetch.max.bytes" | "linger.ms")
+        });
         let mut config = Config::read(inherited.chain(OVERRIDES).chain(extra.iter().copied()))?;
         config.shared_sasl.clone_from(&self.inner.cluster.cfg.sasl);
         Ok(config)
