@@ -118,8 +118,7 @@ pub struct Job {
     /// A node of release 0.4 runs the plan as it is, but omits this field if it changes the object.
     #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]
     pub optimizer_version: OptimizerVersion,
-    /// Release 0.4 omits this field too, and fills its own changelogs from the sources. So a new
-    /// query prunes no table whose topic has a retention.
+    /// The value columns that each source table stores. A query of release 0.4 stores all.
     #[serde(default, skip_serializing_if = "TableColumns::is_empty")]
     pub table_columns: TableColumns,
     #[serde(default)]

@@ -6,7 +6,7 @@ mod pipeline;
 
 use super::instance::load_plan;
 use super::session::Session;
-use super::{dead_letters, purposes, scale_out, shadowing};
+use super::{dead_letters, scale_out, shadowing};
 use crate::catalog::{
     DesiredState, Instances, Job, Object, ObjectId, Relation, Work, to_stored, uses_registry,
 };
@@ -25,7 +25,8 @@ use wellhead_streams::{Format, Scalar, TableColumns, Type, choose_table_columns}
 use wellhead_streams_sql::{OptimizerVersion, execute_optimized, reads};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
-const MEMORY_BYTES_MIN: u64 = 8 << 20;
+const MEMORY_BYTES_MIN: u64 = 8_000_000;
+const DISK_BYTES_MIN: u64 = 1_000_000;
 const NAME_BYTES_MAX: usize = 249;
 const QUERY_OPTIONS: &[&str] =
     &["memory", "disk", "dead_letter_topic", "backfill", "max_ahead", "instances"];
@@ -115,7 +116,7 @@ impl Compiler<'_> {
         let mut job_option = |name| if has_query { take(with, name) } else { None };
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
         object.edit.backfill = parse_backfill(job_option("backfill"))?;
-        let disk_bytes = parse_disk(job_option("disk"))?;
+        let disk_bytes = self.disk_bytes(&object, job_option("disk"))?;
         let max_ahead_ms = parse_max_ahead(job_option("max_ahead"))?;
         let instances = self.instances(&object, job_option("instances"))?;
 
@@ -173,7 +174,7 @@ impl Compiler<'_> {
         let running = self.session.catalog.get(object.id).and_then(|old| old.job.as_ref());
         self.catalog = self.resolve(&Statement::Describe(from.clone()), running)?;
         let from = self.catalog.find(&from)?.0;
-        let memory_bytes = self.memory_bytes(take(&mut with, "memory"))?;
+        let memory_bytes = self.memory_bytes(&object, take(&mut with, "memory"))?;
         let options: Vec<_> = with.into_iter().map(|(name, value)| (name, text(value))).collect();
         let (work, topic) = super::sink::compile(
             self.session,
@@ -367,17 +368,8 @@ impl Compiler<'_> {
             }
         }
 
-        let mut table_columns = choose_table_columns(&checked, old.map(|job| &job.table_columns));
-        if old.is_none() {
-            // A node of release 0.4 would refill a pruned table, and miss its expired rows.
-            for topic in table_columns.keys().cloned().collect::<Vec<_>>() {
-                if purposes::may_lose_rows(self.session, &topic)? {
-                    table_columns.remove(&topic);
-                }
-            }
-        }
-
-        let memory_bytes = self.memory_bytes(memory)?;
+        let table_columns = choose_table_columns(&checked, old.map(|job| &job.table_columns));
+        let memory_bytes = self.memory_bytes(object, memory)?;
         let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
         Ok(Job {
             work: Work::Query { plan: stored },
@@ -397,9 +389,19 @@ impl Compiler<'_> {
         scale_out::parse(option, self.session.catalog.get(object.id).map(AsRef::as_ref))
     }
 
-    fn memory_bytes(&self, option: Option<String>) -> Result<u64> {
+    fn memory_bytes(&self, object: &Object, option: Option<String>) -> Result<u64> {
         let Some(text) = option else { return Ok(self.session.node.query_memory_bytes.max(1)) };
-        size("memory", &text, MEMORY_BYTES_MIN)
+        let stored = self.stored_job(object).map(|job| job.memory_bytes);
+        size("memory", &text, MEMORY_BYTES_MIN, stored)
+    }
+
+    fn disk_bytes(&self, object: &Object, option: Option<String>) -> Result<Option<u64>> {
+        let stored = self.stored_job(object).and_then(|job| job.disk_bytes);
+        option.map(|text| size("disk", &text, DISK_BYTES_MIN, stored)).transpose()
+    }
+
+    fn stored_job(&self, object: &Object) -> Option<&Job> {
+        self.session.catalog.get(object.id)?.job.as_ref()
     }
 
     /// The records that a query has written must stay readable, unless a refill replaces them.
@@ -489,10 +491,6 @@ fn not_explainable() -> Error {
     Error::invalid_arg("EXPLAIN takes a name, a SELECT, a CREATE or an INSERT ... SELECT")
 }
 
-fn parse_disk(option: Option<String>) -> Result<Option<u64>> {
-    option.map(|text| size("disk", &text, 1 << 20)).transpose()
-}
-
 fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
     let Some(text) = option else { return Ok(None) };
     let duration_ms = wellhead_streams::expr::parse_duration(&text).ok().filter(|ms| *ms >= 0);
@@ -503,13 +501,15 @@ fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
     })
 }
 
-/// Stored statements are compiled again, so `MB` stays binary as in release 0.3: it is read as `M`.
-fn size(option: &str, text: &str, min_bytes: u64) -> Result<u64> {
-    let bytes = parse_size(option, text.trim_suffix(['B', 'b']));
-    bytes.ok().map(|bytes| bytes as u64).filter(|bytes| *bytes >= min_bytes).ok_or_else(|| {
+/// Earlier releases read `MB` as `MiB`. A query that has `stored` such a size keeps it when its
+/// statement is compiled again.
+fn size(option: &str, text: &str, min_bytes: u64, stored: Option<u64>) -> Result<u64> {
+    let parse = |text: &str| parse_size(option, text).ok().map(|bytes| bytes as u64);
+    let kept = stored.filter(|bytes| parse(text.trim_suffix(['B', 'b'])) == Some(*bytes));
+    kept.or_else(|| parse(text)).filter(|bytes| *bytes >= min_bytes).ok_or_else(|| {
         Error::invalid_arg(format!(
-            "the option {option} is '{text}', but must be a size of at least '{} MiB'",
-            min_bytes >> 20
+            "the option {option} is '{text}', but must be a size of at least '{} MB'",
+            min_bytes / 1_000_000
         ))
     })
 }
@@ -526,4 +526,23 @@ fn text(value: Scalar) -> String {
 fn parse_backfill(option: Option<String>) -> Result<Option<bool>> {
     let parsed = option.map(|text| text.to_lowercase().parse()).transpose();
     parsed.map_err(|_| Error::invalid_arg("the option backfill must be true or false"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::size;
+
+    #[test]
+    fn a_size_is_decimal_unless_the_query_has_stored_it_as_binary() {
+        for (text, stored, bytes) in [
+            ("64MB", None, 64_000_000),
+            ("64 MiB", None, 64 << 20),
+            ("64M", None, 64 << 20),
+            ("64MB", Some(64 << 20), 64 << 20),
+            ("64MB", Some(32 << 20), 64_000_000),
+            ("64 MiB", Some(64_000_000), 64 << 20),
+        ] {
+            assert_eq!(size("memory", text, 1, stored).unwrap(), bytes, "{text} {stored:?}");
+        }
+    }
 }

@@ -61,11 +61,6 @@ fn expired_inputs(session: &Session<'_>, object: &Object) -> Result<Vec<String>>
     Ok(tables.filter_map(|topic| client.admin.check_log_start(topic, REQUEST_TIMEOUT)).collect())
 }
 
-/// Whether retention applies to the existing topic of a table, even with its purpose.
-pub fn may_lose_rows(session: &Session<'_>, topic: &str) -> Result<bool> {
-    Ok(protect(session, topic, Purpose::Table)?.is_some())
-}
-
 fn protect(session: &Session<'_>, topic: &str, purpose: Purpose) -> Result<Option<String>> {
     if session.is_dry_run || !session.node.host.has_topic(topic) {
         return Ok(None);

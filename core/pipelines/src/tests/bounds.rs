@@ -153,11 +153,12 @@ fn a_query_checks_the_volumes_of_other_nodes() {
 
 #[test]
 fn a_stored_budget_keeps_its_bytes_when_its_statement_is_compiled_again() {
-    // The first four are spellings of release 0.3.
+    // The first is stored as release 0.5 stored it.
     let budgets = [
         ("8 MB", 8u64 << 20),
-        ("500mb", 500 << 20),
-        ("1GB", 1 << 30),
+        ("8MB", 8_000_000),
+        ("500mb", 500_000_000),
+        ("1GB", 1_000_000_000),
         ("9000001 b", 9_000_001),
         ("1.5GiB", 3 << 29),
         ("9000k", 9000 << 10),
@@ -171,8 +172,10 @@ fn a_stored_budget_keeps_its_bytes_when_its_statement_is_compiled_again() {
     let directory = tempfile::tempdir().unwrap();
     let (broker, user) = open(directory.path(), &[]);
     user.run(ORDERS);
+    user.run("CREATE STREAM q0 WITH (memory = '8 MiB') AS SELECT n FROM orders");
     for (i, (text, _)) in budgets.iter().enumerate() {
-        user.run(&format!("CREATE STREAM q{i} WITH (memory = '{text}') AS SELECT n FROM orders"));
+        let options = format!("WITH (memory = '{text}')");
+        user.run(&format!("CREATE OR REPLACE STREAM q{i} {options} AS SELECT n FROM orders"));
     }
     drop((user, broker));
     let (_broker, user) = open(directory.path(), &[]);

@@ -69,7 +69,7 @@ fn a_refused_statement_changes_nothing() {
         (&with("topic = 'totals'"), "another writer"),
         (&with("topic = '_schemas'"), "is internal"),
         (&with("dead_letter_topic = 'orders'"), "its own output"),
-        (&with("memory = '1 MB'"), "at least '8 MiB'"),
+        (&with("memory = '1 MB'"), "at least '8 MB'"),
         (&with("format = 'avro'"), "has none: start it with --registry"),
     ] {
         user.refused(statement, error);

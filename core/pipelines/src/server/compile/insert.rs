@@ -1,6 +1,6 @@
 //! Compiles INSERT ... SELECT, as a new query or as the replacement of a stored one.
 
-use super::{Compiled, Compiler, parse_backfill, parse_disk, parse_max_ahead, take};
+use super::{Compiled, Compiler, parse_backfill, parse_max_ahead, take};
 use crate::catalog::{Job, Object, Work};
 use crate::server::dead_letters::attach_topic;
 use wellhead_base::{Error, Result};
@@ -79,7 +79,7 @@ impl Compiler<'_> {
     ) -> Result<()> {
         let mut with = named.map_or_default(|query| query.with);
         let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
-        let disk_bytes = parse_disk(take(&mut with, "disk"))?;
+        let disk_bytes = self.disk_bytes(object, take(&mut with, "disk"))?;
         let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
         let instances = self.instances(object, take(&mut with, "instances"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;

@@ -4,7 +4,7 @@
 //! It has neither optimizations nor pruned tables. Both depend on the whole plan, so a new
 //! statement could make the stores of the others useless.
 
-use super::{Compiled, Compiler, QUERY_OPTIONS, parse_backfill, parse_disk, parse_max_ahead, take};
+use super::{Compiled, Compiler, QUERY_OPTIONS, parse_backfill, parse_max_ahead, take};
 use crate::catalog::{Job, Member, Object, Pipeline};
 use crate::server::{dead_letters, drops, shadowing};
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +34,7 @@ impl Compiler<'_> {
         };
 
         let (memory, letters) = (take(&mut with, "memory"), take(&mut with, "dead_letter_topic"));
-        let disk_bytes = parse_disk(take(&mut with, "disk"))?;
+        let disk_bytes = self.disk_bytes(&object, take(&mut with, "disk"))?;
         let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
         if let Some((option, _)) = with.first() {
