@@ -83,10 +83,11 @@ func TestFractionalWindowSizeIsRejected(t *testing.T) {
 	}
 }
 
-func TestABoundIsRoundedDownToMilliseconds(t *testing.T) {
+func TestAFractionalBoundIsRejected(t *testing.T) {
 	for d, want := range map[time.Duration]string{
-		time.Second / 3: `"before_ms":333`,
-		5:               "not a whole number of milliseconds",
+		333 * time.Millisecond: `"before_ms":333`,
+		time.Second / 3:        "not a whole number of milliseconds",
+		5:                      "not a whole number of milliseconds",
 	} {
 		b := New("odd")
 		fields := Fields{{"k", String}, {"a", Int}}

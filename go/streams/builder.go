@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sort"
 	"strconv"
 	"strings"
@@ -37,7 +36,7 @@ const (
 func Decimal(precision, scale int) Type { return Type(fmt.Sprintf("decimal(%d,%d)", precision, scale)) }
 
 // List returns the type of lists.
-func List(of Type) Type { return "list<" + of + ">" }
+func List(of Type) Type { return withDefaults("list<"+of.String()+">", of.nestedDefaults()) }
 
 // Field is a named column.
 type Field struct {
@@ -309,17 +308,6 @@ type fractionalMillisError time.Duration
 
 func (n fractionalMillisError) Error() string {
 	return fmt.Sprintf("%v is not a whole number of milliseconds", time.Duration(n))
-}
-
-// truncateToMillis rounds down a grace period, join bound or idle time, as release 0.1.0 did. A
-// value below one millisecond is still rejected, because its unit was probably forgotten.
-func truncateToMillis(d time.Duration) planDuration {
-	whole := d.Truncate(time.Millisecond)
-	if whole == d || whole == 0 {
-		return planDuration(d)
-	}
-	slog.Warn(fmt.Sprintf("wellhead: %v is rounded down to %v", d, whole))
-	return planDuration(whole)
 }
 
 func (s planDuration) millis() (int64, error) {

@@ -101,7 +101,7 @@ func (d *TestDriver) AdvanceWall(by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	ms, err := truncateToMillis(by).millis()
+	ms, err := planDuration(by).millis()
 	if err != nil {
 		return kafka.NewError(kafka.ErrInvalidArg, err.Error(), false)
 	}

@@ -287,7 +287,7 @@ func TestBuildErrors(t *testing.T) {
 func TestOptionsWithoutEffect(t *testing.T) {
 	b := New("options")
 	bids := b.Stream("bids", bidFields).SelectKey("side").Repartition(-1)
-	bids.Join(b.Table("sides", leftFields, Key("k")), Within(time.Second)).To("joined")
+	bids.Join(b.Table("sides", leftFields, Key("k"))).To("joined")
 	bids.GroupBy("side").Grace(time.Second).Agg(Count("n")).To("counts")
 	d := driverOf(t, b)
 	if err := d.PipeString("sides", "buy", `{}`, time.UnixMilli(0)); err != nil {

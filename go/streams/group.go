@@ -198,7 +198,7 @@ func (g *Grouped) Agg(columns ...Agg) *Table {
 	for _, c := range columns {
 		list = append(list, [2]any{c.name, c.spec(b)})
 	}
-	spec := object{"by": g.by, "grace_ms": truncateToMillis(g.grace), "columns": list, "emit": g.emit}
+	spec := object{"by": g.by, "grace_ms": planDuration(g.grace), "columns": list, "emit": g.emit}
 	if g.window != nil {
 		spec["window"] = g.window.spec
 	}

@@ -15,23 +15,23 @@ type joinSpec struct {
 // Within matches right rows up to d before or after the left row. A stream-stream join requires
 // Within, Before or After.
 func Within(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = truncateToMillis(d), truncateToMillis(d) }
+	return func(j *joinSpec) { j.op["before_ms"], j.op["after_ms"] = planDuration(d), planDuration(d) }
 }
 
 // Before matches right rows up to d before the left row, in a stream-stream join.
 func Before(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["before_ms"] = truncateToMillis(d) }
+	return func(j *joinSpec) { j.op["before_ms"] = planDuration(d) }
 }
 
 // After matches right rows up to d after the left row, in a stream-stream join.
 func After(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["after_ms"] = truncateToMillis(d) }
+	return func(j *joinSpec) { j.op["after_ms"] = planDuration(d) }
 }
 
 // Grace sets the grace period of a stream-stream join. In a stream-table join, it buffers rows for
 // d of event time, so that they see the table as of their timestamp.
 func Grace(d time.Duration) JoinOption {
-	return func(j *joinSpec) { j.op["grace_ms"] = truncateToMillis(d) }
+	return func(j *joinSpec) { j.op["grace_ms"] = planDuration(d) }
 }
 
 // On sets the left-side expressions that are matched with the right side's key, in a global table

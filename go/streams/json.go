@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"reflect"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -106,22 +105,18 @@ func (b *Batch) String() string {
 
 // RowsAs decodes rows into structs, matching columns to fields as Unmarshal does. Timestamps
 // decode into time.Time, and JSON columns into json.RawMessage or any matching type. Columns
-// without a field are ignored; a type mismatch is an error. A field that has no column or cannot
-// hold a null stays zero, and is logged once with log/slog.
+// without a field are ignored; a type mismatch is an error. So is a field that has no column or
+// cannot hold a null, unless its json tag has omitzero or omitempty.
 func RowsAs[T any](b *Batch) ([]T, error) {
 	text, err := json.Marshal(b)
 	if err != nil {
 		return nil, kafka.NewError(kafka.ErrInvalidArg, err.Error(), false).Because(err)
 	}
 	var out []T
-	unset, err := structs.Unmarshal(text, &out)
-	if err != nil {
+	if err := structs.Unmarshal(text, &out); err != nil {
 		text := fmt.Sprintf("the rows (%s) do not fit %T: %v",
 			strings.Join(b.Names(), ", "), *new(T), err)
 		return nil, kafka.NewError(kafka.ErrInvalidArg, text, false).Because(err)
-	}
-	if len(unset) > 0 {
-		warnUnset(reflect.TypeFor[T](), unset, b.Names())
 	}
 	return out, nil
 }

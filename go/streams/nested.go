@@ -18,13 +18,15 @@ func Struct(members ColumnSet) Type {
 	fields := members.fields()
 	texts := make([]string, len(fields))
 	for i, f := range fields {
-		texts[i] = cabi.MemberType(f.Name, string(f.Type))
+		texts[i] = cabi.MemberType(f.Name, f.Type.String())
 	}
-	return Type("struct<" + strings.Join(texts, ", ") + ">")
+	return withDefaults("struct<"+strings.Join(texts, ", ")+">", defaultsOf(fields))
 }
 
 // Map returns the type of maps. Keys are String, Int or Bool.
-func Map(key, value Type) Type { return "map<" + key + ", " + value + ">" }
+func Map(key, value Type) Type {
+	return withDefaults("map<"+key.String()+", "+value.String()+">", value.nestedDefaults())
+}
 
 // AddNested adds a column that the function declared as a Struct, Map or List. The values are
 // converted as encoding/json does, and nil is null. Until then the batch holds their JSON texts.
@@ -59,7 +61,7 @@ func (b *Batch) useDeclaredNames(declared []Field) {
 			column, _ = find(declared, "") // the result of a SQL function
 		}
 		members := map[string]bool{}
-		for _, match := range memberName.FindAllStringSubmatch(string(column.Type), -1) {
+		for _, match := range memberName.FindAllStringSubmatch(column.Type.String(), -1) {
 			members[match[1]] = true
 		}
 		name := func(f structs.Field) string {

@@ -7,9 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"log/slog"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
@@ -96,21 +94,8 @@ func (f finder) one(t Queryable, key KeyOf) (*Batch, error) {
 	problem := fmt.Sprintf("the key has the columns %s, and %d value(s) were given: "+
 		"use Range to query by key prefix",
 		strings.Join(names[:least], ", "), len(key))
-	if len(key) == 0 || len(key) > len(names) {
-		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
-	}
-	// Release 0.1.0 accepted a partial key that matches at most one row.
-	b, err := f.rows(t, keyRange{From: encodeKey(key), To: encodeKey(key), Limit: 2})
-	if err == nil && b.Len() > 1 {
-		return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
-	}
-	partialKeyWarning.Do(func() {
-		slog.Warn("wellhead: Get will fail once several rows match: " + problem)
-	})
-	return b, err
+	return nil, kafka.NewError(kafka.ErrInvalidArg, problem, false)
 }
-
-var partialKeyWarning sync.Once
 
 func (f finder) get(t Queryable, key KeyOf) (map[string]any, error) {
 	b, err := f.one(t, key)

@@ -38,10 +38,8 @@ func TestKeysRangesAndPages(t *testing.T) {
 	}
 	_, err = d.Get(windows, "ann")
 	wantText(t, err, "user, window_start", "Range")
-	// As in release 0.1.0, a partial key finds its only row.
-	if row, err := d.Get(windows, "bob"); err != nil || row["n"] != int64(1) {
-		t.Error(row, err)
-	}
+	_, err = d.Get(windows, "bob") // He has only one window.
+	wantText(t, err, "user, window_start", "Range")
 	_, err = d.Get(users, 5)
 	wantText(t, err, "not valid for key column id")
 	_, err = d.Get(New("x").Table("users", Fields{{"id", String}, {"n", Int}}, Key("id")), "u1")

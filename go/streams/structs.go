@@ -6,57 +6,45 @@ import (
 	"encoding"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/structs"
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-const unsetAdvice = "name the column in a json tag, use a pointer for null, or add omitzero " +
-	"to the tag of an optional field"
-
 // FieldsOf declares the columns of a struct, as Marshal writes them. A type without a column type
 // of its own, such as a map or an interface, is JSON. It panics if T is not a struct.
 //
-// A field that a record omits is null, not zero. FieldsOf logs a warning if omitempty or omitzero
-// would turn a value such as 0, false or "" into null.
+// A source reads a field that omitempty or omitzero has omitted as its zero value, such as 0, false
+// or "". An omitted pointer, slice, map or time.Time is null.
 func FieldsOf[T any]() Fields { return fieldsOf(structs.Deref(reflect.TypeFor[T]()), nil) }
 
 func fieldsOf(t reflect.Type, enclosing []reflect.Type) (columns Fields) {
-	warnOmittedZeros(t)
 	for _, f := range structs.Fields(t) {
 		column := Field{f.Column, String}
 		if !f.Quoted {
 			column.Type = typeOf(f.Type, append(enclosing, t))
+		}
+		if f.OmitsZero {
+			column.Type = withZero(column.Type, f)
 		}
 		columns = append(columns, column)
 	}
 	return columns
 }
 
-// omittedZeroWarnings has an entry for each struct type that was warned about.
-var omittedZeroWarnings sync.Map
-
-func warnOmittedZeros(t reflect.Type) {
-	var columns []string
-	for _, f := range structs.Fields(t) {
-		if f.OmitsZero {
-			columns = append(columns, f.Column)
-		}
+// withZero adds the field's zero value as the default, unless the field's type cannot encode it.
+func withZero(t Type, f structs.Field) Type {
+	zero, err := Marshal(reflect.New(f.Type).Interface())
+	if err == nil && f.Quoted {
+		zero, err = json.Marshal(string(zero))
 	}
-	if len(columns) == 0 {
-		return
+	if err != nil {
+		return t
 	}
-	if _, warned := omittedZeroWarnings.LoadOrStore(t, nil); !warned {
-		slog.Warn(fmt.Sprintf("wellhead: %v omits the zero values of %s, so streams read them as "+
-			"null: remove omitempty or omitzero from the json tag, or make the field a pointer "+
-			"and replace null with coalesce()", t, strings.Join(columns, ", ")))
-	}
+	return withDefaults(t.String(), append(t.defaults(), fieldDefault{JSON: string(zero)}))
 }
 
 func typeOf(t reflect.Type, enclosing []reflect.Type) Type {
@@ -104,25 +92,9 @@ func Marshal(v any) ([]byte, error) {
 // It fails if a field has no column or cannot hold a null, unless the field's json tag has
 // omitzero or omitempty.
 func Unmarshal(data []byte, v any) error {
-	unset, err := structs.Unmarshal(data, v)
-	if err == nil && len(unset) > 0 {
-		err = fmt.Errorf("%s: %s", strings.Join(unset, ", "), unsetAdvice)
-	}
-	if err != nil {
+	if err := structs.Unmarshal(data, v); err != nil {
 		text := fmt.Sprintf("the record does not fit %T: %v", v, err)
 		return kafka.NewError(kafka.ErrInvalidArg, text, false).Because(err)
 	}
 	return nil
-}
-
-// unsetWarnings has an entry for each field of the program that was warned about.
-var unsetWarnings sync.Map
-
-func warnUnset(t reflect.Type, unset, columns []string) {
-	for _, problem := range unset {
-		if _, warned := unsetWarnings.LoadOrStore([2]any{t, problem}, nil); !warned {
-			slog.Warn("wellhead: the field "+problem+", so it is left zero: "+unsetAdvice,
-				"columns", columns)
-		}
-	}
 }

@@ -3,9 +3,7 @@
 package streams
 
 import (
-	"bytes"
 	"encoding/json"
-	"log"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -106,53 +104,47 @@ func TestNoFieldIsLeftZeroSilently(t *testing.T) {
 	table := b.Table("in", columns, Key("id"))
 	d := driverOf(t, b)
 	feed(t, d, "in", `a={"total":1}`)
-	var logged bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	unsetWarnings.Clear()
-	for range 2 {
-		_, err = GetAs[row](d, table, "a")
-		must(t, err)
-	}
-	for _, problem := range problems {
-		if strings.Count(logged.String(), problem) != 1 {
-			t.Errorf("expected one warning %q: %s", problem, &logged)
-		}
-	}
+	_, err = GetAs[row](d, table, "a")
+	wantText(t, err, problems...)
+	_, err = RowsAs[row](tableOf(t, d, table))
+	wantText(t, err, problems...)
 }
 
-func TestFieldsOfWarnsOfOmittedZeros(t *testing.T) {
+func TestAnOmittedZeroIsReadAsZero(t *testing.T) {
 	type line struct {
 		Note string `json:",omitzero"`
 	}
 	type order struct {
-		Price    int
 		Discount int       `json:"off,omitempty"`
 		Refunded bool      `json:",omitempty"`
-		Created  audit     `json:",omitzero"`
-		Changed  audit     `json:",omitempty"` // has no effect on a struct
+		Serial   int64     `json:",omitempty,string"`
+		First    line      `json:",omitzero"`
 		Tip      *float64  `json:",omitempty"`
 		PaidAt   time.Time `json:",omitzero"`
 		Lines    []line    `json:",omitempty"`
 	}
-	var logged bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&logged)
-	omittedZeroWarnings.Clear()
-	for range 2 {
-		FieldsOf[order]()
-	}
-	warnings := []string{
-		"streams.order omits the zero values of off, refunded, created, so",
-		"streams.line omits the zero values of note, so",
-	}
-	for _, warning := range warnings {
-		if !strings.Contains(logged.String(), warning) {
-			t.Errorf("expected the warning %q: %s", warning, &logged)
-		}
-	}
-	if strings.Count(logged.String(), "\n") != len(warnings) {
-		t.Errorf("expected one warning for each type: %s", &logged)
+	b := New("zeros")
+	columns := append(FieldsOf[order](), Field{"by_shop", Map(String, Struct(FieldsOf[line]()))})
+	b.Stream("in", columns, Strict()).To("out")
+	d := driverOf(t, b)
+	value, err := Marshal(order{Lines: []line{{}}})
+	must(t, err)
+	feed(t, d, "in", string(value), `{"off":null,"by_shop":{"a":{}}}`)
+	zeros := `"refunded":false,"serial":"0","first":{"note":""},"tip":null,"paid_at":null`
+	wantWritten(t, d, "out",
+		`{"off":0,`+zeros+`,"lines":[{"note":""}],"by_shop":null}@0`,
+		`{"off":null,`+zeros+`,"lines":null,"by_shop":{"a":{"note":""}}}@0`)
+}
+
+func TestAJoinOptionWithoutEffectIsRejected(t *testing.T) {
+	for want, option := range map[string]JoinOption{
+		"within, before and after have no effect": Within(time.Second),
+		"grace has no effect":                     Grace(time.Second),
+	} {
+		b, columns := New("unused"), Schema{"k": String, "n": Int}
+		b.Table("l", columns, Key("k")).Join(b.Table("r", columns, Key("k")), option).To("out")
+		_, err := b.Plan()
+		wantText(t, err, want)
 	}
 }
 

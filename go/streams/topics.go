@@ -84,7 +84,7 @@ func EventTime(column string) SourceOption {
 
 // IdleAfter lets event time advance with the wall clock once no record has arrived for d.
 func IdleAfter(d time.Duration) SourceOption {
-	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = truncateToMillis(d) })
+	return sourceOption(func(s *sourceSpec) { s.op["idle_after_ms"] = planDuration(d) })
 }
 
 // FromLatest starts at the end of partitions that have no committed offset.
@@ -96,7 +96,7 @@ func FromLatest() SourceOption {
 // sent to DeadLetters.
 func Strict() SourceOption { return sourceOption(func(s *sourceSpec) { s.op["strict"] = true }) }
 
-// Columns selects the columns that a sink writes. The default is all that do not start with "_".
+// Columns selects the columns that a sink writes. The default is all but metadata.
 func Columns(names ...string) SinkOption {
 	return sinkOption(func(s *sinkSpec) { s.op["columns"] = names })
 }
@@ -132,6 +132,9 @@ func (b *Builder) source(kind, topic string, columns ColumnSet, opts []SourceOpt
 		}
 	}
 	s.op["key"], s.op["fields"] = key, value
+	if defaults := defaultsOf(value); defaults != nil {
+		s.op["defaults"] = defaults
+	}
 	return b.push(object{"source": s.op})
 }
 

@@ -147,43 +147,6 @@ def test_annotations() -> None:
         assert schema_of(TypedDict("T", {"c": annotation})) == {"c": expected}
 
 
-@pytest.mark.parametrize(
-    "decorate, base",
-    [
-        (dataclasses.dataclass, object),
-        (pydantic.dataclasses.dataclass, object),
-        (lambda cls: cls, pydantic.BaseModel),
-        (lambda cls: cls, NamedTuple),
-    ],
-)
-def test_a_source_warns_of_defaults(decorate: Any, base: Any, topic: str, caplog: Any) -> None:
-    @decorate
-    class Order(base):
-        item: str
-        qty: int = 1
-        gift: bool = False
-        note: str | None = None
-
-    for _ in range(2):
-        assert App("a").stream(topic, Order).columns == ["item", "qty", "gift", "note"]
-    (warning,) = caplog.messages
-    assert warning.startswith(f"topic {topic}: the defaults of Order.qty, Order.gift do not apply")
-    assert "fill_null()" in warning
-
-
-def test_nested_defaults_and_factories_are_named(topic: str, caplog: Any) -> None:
-    class Node(pydantic.BaseModel):
-        children: list["Node"] = pydantic.Field(default_factory=list, alias="nodes")
-
-    tags = ("tags", list[str], dataclasses.field(default_factory=list))
-    tree = dataclasses.make_dataclass("Tree", [("root", Node | None), tags])
-    App("a").stream("required", Model)
-    App("a").stream("positional", tree, format="csv")
-    App("a").table(topic, {"trees": list[tree]})
-    (warning,) = caplog.messages
-    assert "the defaults of Tree.tags, Node.nodes do not apply" in warning
-
-
 @pytest.mark.parametrize("kind", ["dataclass", "NamedTuple", "TypedDict"])
 def test_annotations_may_name_what_is_defined_later(kind: str) -> None:
     @dataclasses.dataclass

@@ -27,16 +27,14 @@ CLIENT = """
 """
 
 
-@pytest.mark.parametrize(
-    "program, result, warning",
-    [
-        ('orders.join(people, grace="1s")', "'name': 'Ann'", "grace has no effect"),
-        ('orders.select(l="log(n)")', "'l': 2.0", "log10(x) or ln(x)"),
-    ],
-)
-def test_streams(python, program, result, warning):
-    done = python(STREAMS % program)
-    assert result in done.stdout and warning in done.stderr, done
+def test_a_function_whose_meaning_changed_gets_a_warning(python):
+    done = python(STREAMS % 'orders.select(l="log(n)")')
+    assert "'l': 2.0" in done.stdout and "log10(x) or ln(x)" in done.stderr, done
+
+
+def test_a_join_option_without_effect_is_refused(python):
+    done = python(STREAMS % 'orders.join(people, grace="1s")')
+    assert "ValueError" in done.stderr and "grace has no effect" in done.stderr, done
 
 
 @pytest.mark.parametrize(

@@ -57,15 +57,12 @@ def test_a_code_that_becomes_a_number(text: str, number: int, warns: bool, caplo
     assert (f"write lit('{text}') for the text" in caplog.text) == warns
 
 
-@pytest.mark.parametrize(
-    "text, size_ms, warns",
-    [("3M", 180_000, True), ("3MS", 3, True), ("3m", 180_000, False), ("1H3M", 3_780_000, False)],
-)
-def test_a_duration_that_looks_like_months(
-    text: str, size_ms: int, warns: bool, caplog: Any
-) -> None:
-    assert repr(tumble(text)) == f"<tumbling window size_ms={size_ms}>"
-    assert ("not months" in caplog.text) == warns
+def test_a_duration_that_looks_like_months_is_refused() -> None:
+    for text in "3M", "3MS":
+        with pytest.raises(ValueError, match=f'means months in pandas.*write "{text.lower()}"'):
+            tumble(text)
+    for text, size_ms in ("3m", 180_000), ("3ms", 3), ("1H3M", 3_780_000):
+        assert repr(tumble(text)) == f"<tumbling window size_ms={size_ms}>"
 
 
 def test_a_batch_yields_its_rows() -> None:

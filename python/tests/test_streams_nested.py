@@ -107,7 +107,7 @@ def test_a_join_with_a_debezium_table_finds_every_row(
 
 def test_a_program_warns_of_a_misspelt_column(caplog: pytest.LogCaptureFixture) -> None:
     app = App("misspelt")
-    app.stream("t", schema={"userid": int}).to("out")
+    app.stream("t", schema={"usrId": int}).to("out")
     TestDriver(app).pipe("t", {"userId": 1})
     heard(lambda: caplog.text, lambda text: 'did you mean "userId"' in text)
 

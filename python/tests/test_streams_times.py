@@ -6,7 +6,7 @@ import datetime as dt
 import pytest
 
 from wellhead.streams import App, Frame, TestDriver, col, count, lit, tumble
-from wellhead.streams._times import bound_ms, ms, time_ms
+from wellhead.streams._times import ms, time_ms
 
 np = pytest.importorskip("numpy")
 pd = pytest.importorskip("pandas")
@@ -105,15 +105,13 @@ def test_a_length_that_milliseconds_cannot_say_is_refused():
     assert ms(np.timedelta64(2000, "us"), "size") == 2 and ms("0.1s", "size") == 100
 
 
-def test_a_bound_is_rounded_down_with_a_warning(caplog):
-    assert bound_ms(dt.timedelta(seconds=1) / 3, "grace") == 333
-    assert "grace: 0:00:00.333333 is rounded down to 333 ms" in caplog.text
-    assert [bound_ms(t, "grace") for t in ("1.5ms", "0.3333s", "0s", "2s")] == [2, 333, 0, 2000]
-    assert "grace: 1.5ms is rounded to 2 ms" in caplog.text
+@pytest.mark.parametrize("odd", [dt.timedelta(seconds=1) / 3, "1.5ms", "0.2ms"])
+def test_a_bound_with_a_fraction_of_a_millisecond_is_refused(odd):
+    rows = App("odd").stream("in", {"n": int}, key="k")
     with pytest.raises(ValueError, match="grace.*not a whole number of milliseconds"):
-        bound_ms("0.2ms", "grace")
-    with pytest.raises(ValueError, match="grace.*not a whole number of milliseconds"):
-        bound_ms(dt.timedelta(microseconds=5), "grace")
+        rows.group_by("k").window(tumble("1s"), grace=odd)
+    with pytest.raises(ValueError, match="within.*not a whole number of milliseconds"):
+        rows.join(rows, within=odd)
 
 
 def test_no_time_is_null_for_rows_and_a_mistake_elsewhere():

@@ -358,6 +358,7 @@ impl Discovered {
             idle_after_ms: None,
             from_latest: false,
             strict: false,
+            defaults: Vec::new(),
         }
     }
 }

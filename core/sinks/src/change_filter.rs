@@ -229,6 +229,7 @@ mod tests {
             fields,
             format,
             time: None,
+            defaults: Vec::new(),
         })
     }
 

@@ -195,6 +195,7 @@ impl World {
             fields: vec![Field::new("n", Type::Int)],
             format: Format::Text,
             time: None,
+            defaults: Vec::new(),
         };
 
         let (world, writer) = (self.clone(), self.rng.borrow_mut().next_u64());

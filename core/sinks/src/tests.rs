@@ -37,6 +37,7 @@ fn source() -> Relation {
         fields: vec![Field::new("city", Type::String)],
         format: Format::Json,
         time: None,
+        defaults: Vec::new(),
     })
 }
 

@@ -610,7 +610,7 @@ fn a_length_of_time_is_kept_or_refused() {
     }
     let (b, s) = rows();
     s.group_by(&["a"]).window(tumbling(Duration::from_millis(2))).grace(odd).agg(&[count("n")]);
-    assert!(b.plan().expect("0.1.0 ran it").to_json().contains(r#""grace_ms":1,"#));
+    assert!(b.plan().unwrap_err().message().contains("whole number of milliseconds"));
     let (b, s) = rows();
     s.group_by(&["a"]).window(tumbling(Duration::from_millis(2))).grace(odd / 2).agg(&[count("n")]);
     assert!(b.plan().is_err());

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::expr::{Bound, Expr, col};
 use crate::format::Format;
+use crate::sink_columns::{default_key_format, sink_columns, sink_key_format};
 use crate::types::{Field, Schema, Type};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -624,44 +625,4 @@ pub fn dead_letter_fields() -> Vec<Field> {
         Field::new("partition", Type::Int),
         Field::new("offset", Type::Int),
     ]
-}
-
-/// One column as text (bytes as they are), several as JSON.
-pub fn default_key_format(fields: &[Field]) -> Format {
-    match fields {
-        [Field { ty: Type::Bytes, .. }] => Format::Raw,
-        [Field { ty: Type::List(_), .. }] => Format::Json,
-        [_] => Format::Text,
-        _ => Format::Json,
-    }
-}
-
-/// Which columns a sink writes as key and as value.
-pub fn sink_columns(s: &super::Sink, schema: &Schema) -> Result<(Vec<usize>, Vec<usize>)> {
-    let find = |names: &[String]| names.iter().map(|n| schema.find(n)).collect::<Result<Vec<_>>>();
-    let key = match &s.key {
-        Some(names) => find(names)?,
-        None => (0..schema.key_len()).collect(),
-    };
-    let value = match &s.columns {
-        Some(names) => find(names)?,
-        // A single-value format gets the value column. Other formats get all public columns.
-        None if matches!(
-            s.format,
-            Format::Raw | Format::Text | Format::Int64 | Format::Int32 | Format::Double
-        ) =>
-        {
-            (schema.key_len()..schema.len()).collect()
-        }
-        None => (0..schema.len()).filter(|i| !schema.fields()[*i].name.starts_with('_')).collect(),
-    };
-    if value.is_empty() {
-        return Err(Error::invalid_arg("the sink would write no column"));
-    }
-    Ok((key, value))
-}
-
-/// The format of a sink's key.
-pub fn sink_key_format(s: &super::Sink, key: &[Field]) -> Format {
-    s.key_format.clone().unwrap_or_else(|| default_key_format(key))
 }

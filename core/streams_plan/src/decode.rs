@@ -143,9 +143,10 @@ impl RecordDecoder {
 
 impl From<&Source> for SourceSchema {
     fn from(source: &Source) -> SourceSchema {
-        let Source { topic, kind, key, key_format, fields, format, time, .. } = source.clone();
+        let Source { topic, kind, key, key_format, fields, format, time, defaults, .. } =
+            source.clone();
         let is_stream = kind == SourceKind::Stream;
         let format = if source.strict { format.without_outliers() } else { format };
-        SourceSchema { topic, is_stream, key, key_format, fields, format, time }
+        SourceSchema { topic, is_stream, key, key_format, fields, format, time, defaults }
     }
 }

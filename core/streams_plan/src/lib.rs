@@ -21,12 +21,13 @@ mod operators;
 pub mod properties;
 mod relational;
 mod rules;
+mod sink_columns;
 mod versioning;
 mod warnings;
 
 #[doc(inline)]
 pub use crate::agg::Agg;
-pub use check::{dead_letter_fields, sink_columns, sink_key_format};
+pub use check::dead_letter_fields;
 pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
 };
@@ -45,6 +46,7 @@ pub use relational::{
     Frame, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction, UnboundedJoin, Unnest,
 };
 pub use rules::{JoinRules, Matches, Rules, null_key};
+pub use sink_columns::{sink_columns, sink_key_format};
 pub use versioning::INPUT_TIME_HEADER;
 
 use wellhead_expr::{expr, headers, types};

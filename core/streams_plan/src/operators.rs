@@ -15,7 +15,7 @@
 use crate::agg::Agg;
 use crate::clock_filter::ClockFilter;
 use crate::expr::Expr;
-use crate::format::Format;
+use crate::format::{FieldDefault, Format};
 use crate::relational::{Over, Rank, UnboundedJoin, Unnest};
 use crate::types::Field;
 use serde::{Deserialize, Serialize};
@@ -206,6 +206,9 @@ pub struct Source {
     /// An undecodable record fails the application instead of becoming a dead letter.
     #[serde(default)]
     pub strict: bool,
+    /// The values of fields that a JSON record omits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defaults: Vec<FieldDefault>,
 }
 
 impl Source {
@@ -224,7 +227,7 @@ pub struct Sink {
     /// None: text for one column, JSON for several.
     #[serde(default)]
     pub key_format: Option<Format>,
-    /// None: all columns but those whose name begins with `_`.
+    /// None: all columns but those whose name begins with `_`. Builders list the user's own.
     #[serde(default)]
     pub columns: Option<Vec<String>>,
     /// The record's key; None: the rows' key.

@@ -1,11 +1,33 @@
 //! Warnings about a valid plan: options without effect, and functions whose meaning differs between
-//! releases. Release 0.1.0 ran such plans, so they are not errors.
+//! releases. Stored plans may have them, so only a builder's join options are errors.
 
-use super::{Aggregate, Checked, Join, Kind, Node, NodeOp, SourceKind};
+use super::{Aggregate, Checked, Join, Kind, Node, NodeOp, Plan, Rules, SourceKind};
 use crate::expr::Expr;
+use wellhead_base::{Error, Result};
 
 const LOG_BASE: &str = "log(x) is the logarithm to base 10, and was the natural logarithm in \
                         Wellhead 0.1.0. Write log10(x) or ln(x)";
+
+impl Plan {
+    /// Rejects an option that a builder has given to a join on which it has no effect.
+    pub(crate) fn check_join_options(&self) -> Result<()> {
+        let is_built = |id: &usize| {
+            matches!(self.nodes[*id].op, NodeOp::Join(_)) && self.rules(*id) != Rules::Standard
+        };
+        let joins: Vec<usize> = (0..self.nodes.len()).filter(is_built).collect();
+        // Only a valid plan shows which inputs are streams. `check` reports all other errors.
+        let Some(Ok(checked)) = (!joins.is_empty()).then(|| self.check()) else { return Ok(()) };
+        for id in joins {
+            let node = &self.nodes[id];
+            if let Some(text) = checked.unused_options(node).first() {
+                let name = node.name.as_deref().unwrap_or("-");
+                let text = format!("{name} (node {id}, join): {text}. Remove the option");
+                return Err(Error::invalid_arg(text).naming_plan_node(true));
+            }
+        }
+        Ok(())
+    }
+}
 
 impl Checked {
     /// One message per finding, each with its node. They are logged when the plan starts to run.
@@ -107,8 +129,12 @@ mod tests {
     use crate::released::Plan;
     use serde_json::{Value, json};
 
-    /// The warnings of a stream (node 0), a second source (node 1) and `op` over `inputs`.
     fn warnings(second: Value, op: Value, inputs: &[usize]) -> Vec<String> {
+        Plan::from_json(&plan(second, op, inputs)).unwrap().check().unwrap().warnings()
+    }
+
+    /// A stream (node 0), a second source (node 1) and `op` over `inputs`.
+    fn plan(second: Value, op: Value, inputs: &[usize]) -> String {
         let source = |topic: &str, more: Value| {
             let mut s = json!({
                 "topic": topic,
@@ -119,8 +145,7 @@ mod tests {
             json!({"op": {"source": s}, "inputs": []})
         };
         let last = json!({"op": op, "inputs": inputs});
-        let plan = json!({"nodes": [source("a", json!({})), source("b", second), last]});
-        Plan::from_json(&plan.to_string()).unwrap().check().unwrap().warnings()
+        json!({"nodes": [source("a", json!({})), source("b", second), last]}).to_string()
     }
 
     fn one(found: &[String], part: &str) {
@@ -128,16 +153,26 @@ mod tests {
     }
 
     #[test]
-    fn options_without_effect_are_warnings() {
-        let join = |kind: &str, mut options: Value| {
+    fn a_join_option_without_effect_is_refused_unless_the_plan_was_deployed() {
+        for (kind, mut options, refusal) in [
+            ("global", json!({"grace_ms": 5}), Some("grace has no effect")),
+            ("table", json!({"before_ms": 5}), Some("within, before and after")),
+            ("table", json!({"grace_ms": 5}), None),
+            ("stream", json!({"before_ms": 5, "grace_ms": 5}), None),
+        ] {
             options["how"] = json!("inner");
-            warnings(json!({"kind": kind}), json!({"join": options}), &[0, 1])
-        };
-        one(&join("global", json!({"grace_ms": 5})), "grace has no effect");
-        one(&join("table", json!({"before_ms": 5})), "within, before and after");
-        assert_eq!(join("table", json!({"grace_ms": 5})), [""; 0]);
-        assert_eq!(join("stream", json!({"before_ms": 5, "grace_ms": 5})), [""; 0]);
+            let text = plan(json!({"kind": kind}), json!({"join": options}), &[0, 1]);
+            let errors = Plan::from_json(&text).err().map(|e| e.message().to_owned());
+            match refusal {
+                Some(part) => one(errors.as_slice(), part),
+                None => assert_eq!(errors, None),
+            }
+            Plan::check_earlier(&text).unwrap();
+        }
+    }
 
+    #[test]
+    fn options_without_effect_are_warnings() {
         let aggregate = |grace_ms: i64, column: Value| {
             let op = json!({"by": ["k"], "grace_ms": grace_ms, "columns": [["c", column]]});
             warnings(json!({}), json!({"aggregate": op}), &[0])

@@ -171,8 +171,10 @@ impl Builder {
         if let Some(e) = &inner.error {
             return Err(e.clone());
         }
-        inner.plan.check()?;
-        Ok(inner.plan.to_released())
+        let mut plan = inner.plan.clone();
+        plan.list_sink_columns();
+        plan.check()?;
+        Ok(plan.to_released())
     }
 }
 
@@ -288,6 +290,7 @@ impl Source {
             idle_after_ms: None,
             from_latest: false,
             strict: false,
+            defaults: Vec::new(),
         })
     }
     /// The record's key is this column, as text.
@@ -313,7 +316,7 @@ impl Source {
     }
     /// After this time without records, event time advances with the wall clock.
     pub fn idle_after(mut self, d: Duration) -> Source {
-        self.0.idle_after_ms = Some(bound_ms(d));
+        self.0.idle_after_ms = Some(ms(d));
         self
     }
     /// Starts at the end of the topic if there is no committed offset.
@@ -333,16 +336,6 @@ fn ms(d: Duration) -> i64 {
         return plan::FRACTIONAL_MS;
     }
     i64::try_from(d.as_millis()).unwrap_or(i64::MAX)
-}
-/// A grace period, a join's bound or an idle time. As in release 0.1.0, a fraction of a millisecond
-/// is cut off. Less than a millisecond is still refused.
-fn bound_ms(d: Duration) -> i64 {
-    let whole = Duration::new(d.as_secs(), d.subsec_millis() * 1_000_000);
-    if whole == d || whole.is_zero() {
-        return ms(d);
-    }
-    tracing::warn!(target: "wellhead_streams::build", "{d:?} is rounded down to {whole:?}");
-    ms(whole)
 }
 /// Fixed-size windows without overlap.
 pub fn tumbling(size: Duration) -> Window {
@@ -673,9 +666,9 @@ impl Stream {
     /// A windowed join with another stream, by key.
     pub fn join_stream(&self, right: &Stream, how: How, within: Within) -> Stream {
         let j = Join {
-            before_ms: bound_ms(within.before),
-            after_ms: bound_ms(within.after),
-            grace_ms: Some(bound_ms(within.grace)),
+            before_ms: ms(within.before),
+            after_ms: ms(within.after),
+            grace_ms: Some(ms(within.grace)),
             ..plain_join(how)
         };
         Stream(self.0.join(&right.0, j))
@@ -687,7 +680,7 @@ impl Stream {
     /// A temporal join: buffers each row for `grace` of event time, then joins it with the table as
     /// of the row's timestamp.
     pub fn join_table_after(&self, right: &Table, how: How, grace: Duration) -> Stream {
-        Stream(self.0.join(&right.0, Join { grace_ms: Some(bound_ms(grace)), ..plain_join(how) }))
+        Stream(self.0.join(&right.0, Join { grace_ms: Some(ms(grace)), ..plain_join(how) }))
     }
     /// Looks the expressions up in a global table's key.
     pub fn join_global<E: IntoExpr>(
@@ -801,7 +794,7 @@ impl Grouped {
     }
     /// How long a window accepts out-of-order rows after its end.
     pub fn grace(mut self, d: Duration) -> Grouped {
-        self.spec.grace_ms = bound_ms(d);
+        self.spec.grace_ms = ms(d);
         self
     }
     pub fn emit(mut self, e: Emit) -> Grouped {

@@ -239,6 +239,7 @@ impl Catalog {
                     idle_after_ms: None,
                     from_latest: false,
                     strict: false,
+                    defaults: Vec::new(),
                 });
             }
         }

@@ -3,6 +3,7 @@ package structs
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
 	"strconv"
@@ -34,14 +35,18 @@ func Rename(text raw, t reflect.Type, name func(Field) string) raw {
 	})
 }
 
-// Unmarshal decodes text into v. It returns a description of each field that got no value, and
-// that is neither optional nor able to represent null.
-func Unmarshal(text []byte, v any) (unset []string, err error) {
+// Unmarshal decodes text into v. It fails if a field gets no value, and is neither optional nor
+// able to represent null.
+func Unmarshal(text []byte, v any) error {
 	var d decoder
 	if v != nil {
 		text = d.adapt(text, reflect.TypeOf(v))
 	}
-	return d.unset, json.Unmarshal(text, v)
+	if err := json.Unmarshal(text, v); err != nil || len(d.unset) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s: name the column in a json tag, use a pointer for null, or add omitzero "+
+		"to the tag of an optional field", strings.Join(d.unset, ", "))
 }
 
 type decoder struct{ unset []string }

@@ -11,7 +11,7 @@ import pathlib
 import sys
 import typing
 import uuid
-from collections.abc import Mapping
+from collections.abc import ItemsView, Mapping
 from typing import Any
 
 #: Classes whose column value is their `str()`.
@@ -63,34 +63,45 @@ def annotations_of(cls: Any) -> dict[str, Any]:
     return hints
 
 
-def fields_with_defaults(annotation: Any) -> list[str]:
-    """`Class.column` for each default other than None, also in nested record classes."""
-    found: list[str] = []
-    pending, seen = [annotation], set()
-    while pending:
-        cls = pending.pop(0)
-        pending += cls.values() if isinstance(cls, Mapping) else typing.get_args(cls)
-        if is_record_class(cls) and cls not in seen:
-            seen.add(cls)
-            pending += annotations_of(cls).values()
-            found += [f"{cls.__name__}.{column}" for column in _columns_with_defaults(cls)]
-    return found
+@dataclasses.dataclass(frozen=True)
+class Factory:
+    """A default that a function makes for each instance."""
+
+    function: Any
 
 
-def _columns_with_defaults(cls: Any) -> list[str]:
-    # A field with a default factory has a sentinel as its default.
+def defaults_of(cls: Any) -> dict[str, Any]:
+    """The default or the `Factory` of each column, unless it is None."""
+    defaults: dict[str, Any] = {}
     if (fields := _pydantic_fields(cls)) is not None:
-        defaults = {_column_name(n, f): f.default for n, f in fields.items() if not f.is_required()}
+        for name, field in fields.items():
+            if field.default_factory is not None:
+                defaults[_column_name(name, field)] = Factory(field.default_factory)
+            elif not field.is_required():
+                defaults[_column_name(name, field)] = field.default
     elif dataclasses.is_dataclass(cls):
-        defaults = {
-            field.name: field.default
-            for field in dataclasses.fields(cls)
-            if field.default is not dataclasses.MISSING
-            or field.default_factory is not dataclasses.MISSING
-        }
+        for field in dataclasses.fields(cls):
+            if field.default_factory is not dataclasses.MISSING:
+                defaults[field.name] = Factory(field.default_factory)
+            elif field.default is not dataclasses.MISSING:
+                defaults[field.name] = field.default
     else:
         defaults = getattr(cls, "_field_defaults", {})
-    return [column for column, default in defaults.items() if default is not None]
+    return {column: default for column, default in defaults.items() if default is not None}
+
+
+def iterates_over_fields(value: Any) -> bool:
+    """Whether it is a row or a data frame, whose iteration gives cells or columns, not records."""
+    if isinstance(value, (Mapping, ItemsView)):
+        return True
+    # A named tuple, a row of SQLAlchemy or Spark, and a frame of pandas, Polars or Arrow.
+    if any(hasattr(type(value), name) for name in ("_fields", "asDict", "columns")):
+        return True
+    if any(base.__name__ == "void" for base in type(value).__mro__):  # numpy's structured row
+        return True
+    # A pandas row or a database driver's. A pandas column has numbers as its keys.
+    keys = list(value.keys()) if hasattr(type(value), "keys") else []
+    return bool(keys) and all(isinstance(key, str) for key in keys)
 
 
 def to_builtin(value: Any) -> Any:

@@ -101,7 +101,7 @@ fn a_debezium_table_has_the_current_rows() {
 #[test]
 fn a_misspelt_column_and_seconds_give_warnings() {
     let mut s = Session::open();
-    s.is("CREATE STREAM t (userid int, at timestamp) WITH (partitions = 1)", &[]);
+    s.is("CREATE STREAM t (usrId int, at timestamp) WITH (partitions = 1)", &[]);
     send(&s, [("", r#"{"userId":1,"at":1700000000}"#)].into_iter());
     let (Statement::Ask(q), _) = parse_script("SELECT * FROM t").unwrap().remove(0) else {
         panic!("a query")

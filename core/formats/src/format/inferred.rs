@@ -3,12 +3,13 @@
 //! source that is marked as having outliers, those are reported and their rows are kept.
 
 use super::compat::{SchemaOrigin, SourceFormat};
-use super::json::{self, JsonDecoder};
+use super::json::{self, JsonDecoder, Members};
 use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, excerpt, strip_bom};
 use crate::topic_schema::{EXACT_INT_MAX, is_outlier};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 use wellhead_base::{Code, Error};
 use wellhead_expr::{Field, Type};
 
@@ -70,9 +71,10 @@ pub fn outlier_decoder(fields: &[Field], columns: Vec<String>) -> Box<dyn Decode
 pub(super) fn json_decoder(
     source: &SourceSchema,
     fields: &[Field],
+    members: Arc<Members>,
     check: &InputCheck,
 ) -> JsonDecoder {
-    let mut decoder = JsonDecoder::new(fields);
+    let mut decoder = JsonDecoder::new(fields).with_members(&members);
     if source.format.has_outliers() {
         let (topic, check) = (source.topic.clone(), check.clone());
         decoder = decoder.accepting_outliers(Box::new(move |field, value| {
@@ -94,7 +96,10 @@ pub(super) fn json_decoder(
     let (topic, check) = (source.topic.clone(), check.clone());
     decoder.on_new_shape(Box::new(move |object| {
         visit_members(object, &mut |name, _| {
-            if known.len() < known_max && !known.contains(name) {
+            if known.len() < known_max
+                && !known.contains(name)
+                && members.similar(name, &mut String::new()).is_none()
+            {
                 known.insert(name.to_owned());
                 check.report_unknown_field(&topic, name);
             }

@@ -48,7 +48,7 @@ pub(crate) use logical::LOGICAL_PACKAGES;
 pub use null_key::{NULL_KEY, encode_null_key};
 pub use registered::{JsonRenderer, Registered, read_json};
 pub use source::SourceDecoder;
-pub use source_schema::SourceSchema;
+pub use source_schema::{FieldDefault, SourceSchema};
 pub use time_unit::TimeUnit;
 pub use wellhead_expr::decode::{Column, from_json};
 
@@ -58,6 +58,7 @@ use arrow_array::{
 };
 use base64::Engine;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 #[doc(hidden)]
 pub use wellhead_expr::decode::quoted;
@@ -154,10 +155,19 @@ impl Format {
     /// Creates a decoder for `fields`, which may be a subset of the record's. Fails if the format
     /// cannot supply them.
     pub fn decoder(&self, fields: &[Field]) -> Result<Box<dyn Decoder>> {
+        self.decoder_with(fields, &Arc::default())
+    }
+    /// `members` apply to plain, framed and registered JSON.
+    fn decoder_with(
+        &self,
+        fields: &[Field],
+        members: &Arc<json::Members>,
+    ) -> Result<Box<dyn Decoder>> {
+        let json = || Box::new(json::JsonDecoder::new(fields).with_members(members));
         Ok(match self {
             Format::Raw => Box::new(raw::RawCodec::new(fields)?),
             Format::Text => Box::new(text::TextCodec::new(fields)?),
-            Format::Json => Box::new(json::JsonDecoder::new(fields)),
+            Format::Json => json(),
             Format::Int64 => Box::new(number::NumberCodec::new(number::Width::Int64, fields)?),
             Format::Int32 => Box::new(number::NumberCodec::new(number::Width::Int32, fields)?),
             Format::Double => Box::new(number::NumberCodec::new(number::Width::Double, fields)?),
@@ -175,7 +185,7 @@ impl Format {
                 Box::new(connect::ConnectDecoder::new(fields, connect::Accept::WithSchema))
             }
             Format::FramedJson { schema_id } => Box::new(frame::FramedDecoder {
-                inner: Box::new(json::JsonDecoder::new(fields)),
+                inner: json(),
                 schema_id: *schema_id,
                 skip_indexes: None,
             }),
@@ -191,12 +201,16 @@ impl Format {
                     skip_indexes: Some(Box::new(move |bytes| own.skip_indexes(bytes))),
                 })
             }
-            Format::Registered(r) => Box::new(registered::RegistryDecoder::new(r, fields)?),
+            Format::Registered(r) => {
+                Box::new(registered::RegistryDecoder::new(r, fields, members.clone())?)
+            }
             Format::Debezium(inner) => {
                 Box::new(debezium::DebeziumDecoder::new(inner, fields, debezium::Mode::Changelog)?)
             }
             Format::TimeUnits { of: inner, units } => {
-                time_unit::decoder(inner, units, fields, |fields| inner.decoder(fields))?
+                time_unit::decoder(inner, units, fields, |fields| {
+                    inner.decoder_with(fields, members)
+                })?
             }
         })
     }

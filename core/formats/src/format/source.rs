@@ -4,8 +4,10 @@ use super::connect::{self, Accept};
 use super::debezium::{self, Mode, OP_COLUMN};
 use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
+use super::json::Members;
 use super::source_schema::SourceSchema;
 use super::{Decoded, Decoder, Format, NULL_KEY, Registered, time_unit};
+use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_expr::types::Field;
 
@@ -27,13 +29,14 @@ impl SourceDecoder {
     ) -> Result<SourceDecoder> {
         let source = &source.into();
         let guard = MisfitGuard::new(source, &source.format, fields);
+        let members = Arc::new(Members::of(source)?);
         let inner = match source.format.declared() {
             json @ Format::Json
                 if guard.is_some() && (source.is_stream || !names_envelope(source, json)) =>
             {
-                Box::new(inferred::json_decoder(source, fields, check))
+                Box::new(inferred::json_decoder(source, fields, members, check))
             }
-            format => value_decoder(source, format, fields)?,
+            format => value_decoder(source, format, fields, &members)?,
         };
         Ok(SourceDecoder {
             inner,
@@ -150,20 +153,21 @@ fn value_decoder(
     source: &SourceSchema,
     format: &Format,
     fields: &[Field],
+    members: &Arc<Members>,
 ) -> Result<Box<dyn Decoder>> {
     let is_stream = source.is_stream;
     let (of, mode) = match format {
         Format::TimeUnits { of, units } => {
             time_unit::check(units, &source.fields)?;
             return time_unit::decoder(of, units, fields, |fields| {
-                value_decoder(source, of, fields)
+                value_decoder(source, of, fields, members)
             });
         }
         Format::Debezium(of) if is_stream && source.fields.iter().any(|f| f.name == OP_COLUMN) => {
             (&**of, Mode::Events)
         }
         _ if !is_stream && names_envelope(source, format) => (format, Mode::Envelope),
-        _ => return format.decoder(fields),
+        _ => return format.decoder_with(fields, members),
     };
     Ok(Box::new(debezium::DebeziumDecoder::new(of, fields, mode)?))
 }

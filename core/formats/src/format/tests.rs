@@ -42,33 +42,24 @@ fn decode(format: &Format, ty: Type, payloads: &[Option<&[u8]>]) -> Decoded {
 
 #[test]
 fn one_column_formats_return_what_they_wrote() {
-    let ints: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![
+    let ints: ArrayRef = Arc::new(arrow_array::Int64Array::from(vec![
         Some(1),
         None,
         Some(-5),
         Some(i64::from(i32::MAX)),
     ]));
-    let floats: ArrayRef = std::sync::Arc::new(arrow_array::Float64Array::from(vec![
-        Some(1.5),
-        None,
-        Some(-0.0),
-        Some(1e300),
-    ]));
-    let texts: ArrayRef =
-        std::sync::Arc::new(StringArray::from(vec![Some("é"), None, Some(""), Some("x")]));
-    let bytes: ArrayRef = std::sync::Arc::new(arrow_array::BinaryArray::from(vec![
+    let floats: ArrayRef =
+        Arc::new(arrow_array::Float64Array::from(vec![Some(1.5), None, Some(-0.0), Some(1e300)]));
+    let texts: ArrayRef = Arc::new(StringArray::from(vec![Some("é"), None, Some(""), Some("x")]));
+    let bytes: ArrayRef = Arc::new(arrow_array::BinaryArray::from(vec![
         Some(&b"\xff"[..]),
         None,
         Some(b""),
         Some(b"x"),
     ]));
-    let bools: ArrayRef = std::sync::Arc::new(arrow_array::BooleanArray::from(vec![
-        Some(true),
-        None,
-        Some(false),
-        Some(true),
-    ]));
-    let times: ArrayRef = std::sync::Arc::new(arrow_array::TimestampMillisecondArray::from(vec![
+    let bools: ArrayRef =
+        Arc::new(arrow_array::BooleanArray::from(vec![Some(true), None, Some(false), Some(true)]));
+    let times: ArrayRef = Arc::new(arrow_array::TimestampMillisecondArray::from(vec![
         Some(1),
         None,
         Some(-5),
@@ -187,7 +178,7 @@ fn a_format_refuses_columns_it_cannot_hold() {
         message(Format::Raw, &[x(Type::Bytes), Field::new("y", Type::Bytes)]),
         "the format raw holds one column, not 2: x, y"
     );
-    let big: ArrayRef = std::sync::Arc::new(arrow_array::Int64Array::from(vec![1 << 40]));
+    let big: ArrayRef = Arc::new(arrow_array::Int64Array::from(vec![1 << 40]));
     let e = Format::Int32.encoder(&[x(Type::Int)]).expect("an encoder").encode(
         &[big],
         &mut Vec::new(),
@@ -197,7 +188,7 @@ fn a_format_refuses_columns_it_cannot_hold() {
         e.expect_err("too big").message(),
         "1099511627776 of column \"x\" does not fit the 32 bits of the format int32"
     );
-    let text: ArrayRef = std::sync::Arc::new(StringArray::from(vec!["a"]));
+    let text: ArrayRef = Arc::new(StringArray::from(vec!["a"]));
     let e = Format::Json.encoder(&[x(Type::Int)]).expect("an encoder").encode(
         &[text],
         &mut Vec::new(),

@@ -193,6 +193,7 @@ fn an_unseen_misfit_fails_and_an_unseen_field_is_reported() {
         fields: fields.clone(),
         format: Format::Json.inferred(),
         time: None,
+        defaults: Vec::new(),
     };
     let check = InputCheck::default();
     let mut decoder = SourceDecoder::value(source, &fields, &check).unwrap();

@@ -115,6 +115,7 @@ fn add_stream(catalog: &mut Catalog, topic: &str, mut schema: TopicSchema) -> Re
         idle_after_ms: None,
         from_latest: false,
         strict: false,
+        defaults: Vec::new(),
     };
     catalog.add_topic(topic, source, columns.into_iter().map(|c| (c.name, c.ty)).collect())?;
     catalog.set_sink(topic, sink)

@@ -172,6 +172,7 @@ mod tests {
             fields: vec![Field::new("v", Type::String)],
             format: Format::Text,
             time: None,
+            defaults: Vec::new(),
         });
         let mut decoder = RowDecoder::new(&relation).unwrap();
         decoder.hashes_records = true;

@@ -25,6 +25,7 @@ fn source(topic: &str, kind: SourceKind, format: Format, fields: Vec<Field>) -> 
         idle_after_ms: None,
         from_latest: false,
         strict: true,
+        defaults: Vec::new(),
     })
 }
 fn text(topic: &str, kind: SourceKind) -> NodeOp {

@@ -77,6 +77,7 @@ fn plan() -> (Plan, Functions) {
             idle_after_ms: None,
             from_latest: false,
             strict: true,
+            defaults: Vec::new(),
         }),
         vec![],
     );

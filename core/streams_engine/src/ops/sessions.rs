@@ -711,6 +711,7 @@ mod tests {
             idle_after_ms: None,
             from_latest: false,
             strict: true,
+            defaults: Vec::new(),
         };
 
         let from = p.push(NodeOp::Source(source), vec![]);

@@ -28,6 +28,7 @@ fn plan(window: Window, grace_ms: i64, emit: Emit, function: &str) -> (Plan, Nod
             idle_after_ms: None,
             from_latest: false,
             strict: true,
+            defaults: Vec::new(),
         }),
         vec![],
     );

@@ -12,10 +12,19 @@ const NEW_AGGREGATES: [&str; 6] =
     ["_covariance", "mode", "bit_and", "bit_or", "bit_xor", "single_value"];
 
 impl Plan {
+    /// Reads the plan of a program's builder.
     pub fn from_json(text: &str) -> Result<Plan> {
-        let plan = Self::read(text)?;
+        let mut plan = Self::read(text)?;
         if plan.nodes.iter().any(|n| matches!(n.op, NodeOp::Join(_))) {
             plan.require_join_windows(text)?;
+        }
+        let mut private = crate::Plan::from(&plan);
+        private.list_sink_columns();
+        private.check_join_options()?;
+        for (node, listed) in plan.nodes.iter_mut().zip(private.nodes) {
+            if let (NodeOp::Sink(sink), crate::NodeOp::Sink(listed)) = (&mut node.op, listed.op) {
+                *sink = listed;
+            }
         }
         Ok(plan)
     }

@@ -91,6 +91,7 @@ pub(super) fn source(
         idle_after_ms,
         from_latest,
         strict,
+        defaults: Vec::new(),
     };
 
     // Validate the source now instead of at its first use.

@@ -48,7 +48,8 @@ impl Catalog {
         let mut columns = names(o.schema.value_fields());
         if o.entry.repeats_key() {
             columns = names(o.schema.fields());
-            columns.retain(|name| !name.starts_with('_'));
+            let listed = sink.columns.as_deref().unwrap_or_default();
+            columns.retain(|name| !name.starts_with('_') || listed.contains(name));
         }
         let key = (o.schema.key_len() > 0).then(|| names(o.schema.key_fields()));
         plan.push(NodeOp::Sink(Sink { columns: Some(columns), key, ..sink }), vec![r.node]);

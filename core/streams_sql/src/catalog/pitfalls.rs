@@ -112,8 +112,7 @@ pub(super) fn unwritten_columns(name: &str, sink: &Sink, rows: &Relation) -> Opt
     let omitted: Vec<String> = fields.filter(|field| !is_written(field)).collect();
     (!omitted.is_empty()).then(|| {
         format!(
-            "{name} omits {}, because a column whose name starts with _ is not written: give it \
-             an alias",
+            "{name} omits {}, because Wellhead reserves that name: give the column an alias",
             omitted.join(", ")
         )
     })
@@ -160,8 +159,9 @@ mod tests {
             (view, "sum(n) FROM best", ""),
             (view, "DISTINCT ON (n > 1) cid FROM best ORDER BY n > 1", "does not keep the order"),
             (view, "id FROM c ORDER BY city", "no effect on a stored result"),
-            (stream, "* FROM o", "r omits _id,"),
-            (stream, "_id AS id, n FROM o", ""),
+            (stream, "* FROM o", ""),
+            (stream, "n, _offset FROM o", "r omits _offset,"),
+            (stream, "n, _offset AS position FROM o", ""),
             (stream, "l[1] AS x FROM copy", "start at 0"),
             (stream, "at AT TIME ZONE 'Asia/Tokyo' AS x FROM copy", ""),
         ] {

@@ -66,7 +66,10 @@ impl Catalog {
             _ => {}
         }
 
-        let sink = Sink { topic, format, key_format, columns: None, key: None, partitions };
+        let selected = r.columns();
+        let is_selected = |name: &str| selected.iter().any(|(_, field)| field == name);
+        let columns = plan.columns_for_sink(&format, &r.schema, &is_selected);
+        let sink = Sink { topic, format, key_format, columns, key: None, partitions };
         plan.push_sink(sink.clone(), r.node, history_ms);
         plan.check()?;
         self.warnings.extend(pitfalls::unwritten_columns(name, &sink, &r));

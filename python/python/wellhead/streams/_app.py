@@ -30,7 +30,7 @@ from ._frame import Frame
 from ._plan import PlanBuilder, Shape
 from ._source import KeyLike, source_json
 from ._stream import GlobalTable, Stream, Table, _Rows
-from ._times import Duration, bound_ms
+from ._times import Duration, ms
 from ._types import SchemaLike
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -312,7 +312,7 @@ class App:
         if time is not None:
             source["time"] = time
         if idle_after is not None:
-            source["idle_after_ms"] = bound_ms(idle_after, "idle_after")
+            source["idle_after_ms"] = ms(idle_after, "idle_after")
         if from_latest:
             source["from_latest"] = True
         if strict:

@@ -14,7 +14,7 @@ from ._formats import format_name
 from ._frame import Frame, json_default
 from . import _find
 from ._stream import _Rows
-from ._times import Duration, bound_ms, is_moment, is_span, moment_ms, time_ms
+from ._times import Duration, is_moment, is_span, moment_ms, ms, time_ms
 
 _NUMBERS = {"int64": ">q", "int32": ">i", "double": ">d"}
 
@@ -75,7 +75,7 @@ class TestDriver:
         `to` is epoch milliseconds, a datetime, or a duration to add, such as "10s".
         """
         if isinstance(to, str) or is_span(to):
-            self._time += bound_ms(to, "to")
+            self._time += ms(to, "to")
         else:
             self._time = max(self._time, time_ms(to, "to"))
         self._last = self._time
@@ -83,7 +83,7 @@ class TestDriver:
 
     def advance_wall(self, by: Duration) -> None:
         """Advances the wall clock, which drives wall-clock timers and idle sources."""
-        self._driver.advance_wall(bound_ms(by, "by"))
+        self._driver.advance_wall(ms(by, "by"))
 
     def read(self, topic: str) -> Optional[Record]:
         """Returns the next output record of a topic, or None.

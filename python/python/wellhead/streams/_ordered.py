@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._expr import Expr, column_expr, lit
-from ._times import Duration, bound_ms
+from ._times import Duration, ms
 from .functions import Aggregation
 
 Json = dict[str, Any]
@@ -67,8 +67,8 @@ def group_json(by: Names, ttl: Duration | None, grace: Duration = "0s") -> Json:
     """The fields that the plan's `rank` and `over` nodes share."""
     return {
         "by": [by] if isinstance(by, str) else list(by),
-        "ttl_ms": None if ttl is None else bound_ms(ttl, "ttl"),
-        "grace_ms": bound_ms(grace, "grace"),
+        "ttl_ms": None if ttl is None else ms(ttl, "ttl"),
+        "grace_ms": ms(grace, "grace"),
     }
 
 
@@ -87,7 +87,7 @@ def order_json(order: OrderLike, names: Collection[str]) -> list[Json]:
 def frame_json(preceding: int | Duration | None) -> Json:
     if preceding is None or isinstance(preceding, int):
         return {"rows": {"preceding": preceding}}
-    return {"range": {"preceding_ms": bound_ms(preceding, "preceding")}}
+    return {"range": {"preceding_ms": ms(preceding, "preceding")}}
 
 
 def columns_json(

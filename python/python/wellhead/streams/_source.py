@@ -3,8 +3,7 @@
 
 from typing import Any, Dict, Mapping, Optional, Sequence, Union
 
-from .._log_once import warn_once
-from .._record_classes import fields_with_defaults
+from ._defaults import defaults_json
 from ._formats import ONE_COLUMN, FormatLike, Where, format_json, format_name, look_up, of_registry
 from ._types import SchemaLike, columns_of, fields, type_name
 
@@ -57,8 +56,8 @@ def source_json(
     values = {n: t for n, t in values.items() if n not in keys}
     source: Dict[str, Any] = {"topic": topic, "kind": kind, "fields": fields(values)}
     source["format"] = written
-    if format_name(written) in ("json", "framed_json"):
-        _warn_of_defaults(topic, schema)
+    if _is_json(written) and (defaults := defaults_json(topic, schema, keys)):
+        source["defaults"] = defaults
     if keys:
         source["key"] = fields(keys)
         if key_format is None:
@@ -68,10 +67,10 @@ def source_json(
     return source
 
 
-def _warn_of_defaults(topic: str, schema: SchemaLike) -> None:
-    if names := fields_with_defaults(schema):
-        warn_once(
-            f"topic {topic}: the defaults of {', '.join(names)} do not apply, so a field that a "
-            "record omits is null. Replace the null with fill_null() or coalesce(). A schema "
-            "without defaults avoids this warning"
-        )
+def _is_json(format: Any) -> bool:
+    """Whether a record may omit fields. Other formats have their own schema or a fixed order."""
+    if isinstance(format, Mapping) and "time_units" in format:
+        return _is_json(format["time_units"]["of"])
+    if isinstance(format, Mapping) and "registered" in format:
+        return str(format["registered"].get("kind") or "json").lower() == "json"
+    return format_name(format) in ("json", "framed_json")

@@ -21,7 +21,7 @@ from ._expr import Expr, call, column_expr, condition_json, lit, named
 from ._formats import FormatLike, sink_format
 from ._frame import Frame, native
 from ._process import State
-from ._times import Duration, bound_ms
+from ._times import Duration, ms
 from ._types import SchemaLike, fields
 from ._windows import Window, window_json
 from .functions import Aggregation
@@ -193,8 +193,8 @@ class _Rows:
         join = {
             "how": how,
             "condition": None if condition is None else condition_json(condition, self.columns),
-            "ttl_ms": None if ttl is None else bound_ms(ttl, "ttl"),
-            "grace_ms": bound_ms(grace, "grace"),
+            "ttl_ms": None if ttl is None else ms(ttl, "ttl"),
+            "grace_ms": ms(grace, "grace"),
             "prefix": prefix,
         }
         return self._app._rows(self._push({"unbounded_join": join}, other, name=name))
@@ -214,7 +214,7 @@ class _Rows:
 
         `key`: the columns of the record key. Defaults to the current key. One column is written as
             text and several as JSON, unless `key_format` is set.
-        `columns`: the columns of the value. Defaults to all that do not start with `_`.
+        `columns`: the columns of the value. Defaults to all but metadata, such as `_headers`.
         `partitions`: the partition count of a new topic. Defaults to that of the input.
         `emit`: sets the emit mode of the upstream aggregate; see `agg()`.
         """
@@ -449,9 +449,9 @@ class Stream(_Rows):
                 )
             if by is not None:
                 left, right = left._keyed(by), other._keyed(by)
-            around = 0 if within is None else bound_ms(within, "within")
-            join["before_ms"] = around if before is None else bound_ms(before, "before")
-            join["after_ms"] = around if after is None else bound_ms(after, "after")
+            around = 0 if within is None else ms(within, "within")
+            join["before_ms"] = around if before is None else ms(before, "before")
+            join["after_ms"] = around if after is None else ms(after, "after")
         else:
             for word, t in times.items():
                 if t is not None:
@@ -464,7 +464,7 @@ class Stream(_Rows):
             elif by is not None:
                 left = left._keyed(by)
         if grace is not None:
-            join["grace_ms"] = bound_ms(grace, "grace")
+            join["grace_ms"] = ms(grace, "grace")
         return Stream(self._app, left._push({"join": join}, right, name=name))
 
     def _keyed(self, by: Sequence[ColumnLike]) -> "Stream":
@@ -609,7 +609,7 @@ class Grouped:
         A row that arrives more than `grace` after its window's end is late; see `Table.late`.
         """
         window_json(window)
-        return Grouped(self._rows, self._by, window, bound_ms(grace, "grace"))
+        return Grouped(self._rows, self._by, window, ms(grace, "grace"))
 
     def agg(
         self, *aggregations: Union[Aggregation, Mapping[str, Aggregation]], emit: Optional[str] = None, name: Optional[str] = None, **columns: Aggregation

@@ -8,13 +8,10 @@ numpy is not needed, and not loaded.
 import datetime as _dt
 import math
 import operator
-import logging
 import re
 import sys
 from fractions import Fraction
 from typing import Any, Optional, Union
-
-from .._log_once import warn_once
 
 _UNITS = {
     "ms": 1,
@@ -144,9 +141,10 @@ def ms(value: Any, what: str) -> int:
     if abs(total - round(total)) > 1e-3:
         raise ValueError(f'{what}: "{value}" is not a whole number of milliseconds')
     if (part := _PART.fullmatch(value)) and part[2] in _MONTH_LIKE:
-        warn_once(
-            f'{what}: "{value}" is in {_MONTH_LIKE[part[2]]}, not months: write "{value.lower()}". '
-            'A month has no fixed length; group by col(...).dt.truncate("month") instead'
+        raise ValueError(
+            f'{what}: "{value}" means months in pandas, and a month has no fixed length. For '
+            f'{_MONTH_LIKE[part[2]]}, write "{value.lower()}"; for months, group by '
+            'col(...).dt.truncate("month")'
         )
     return round(total)
 
@@ -166,22 +164,6 @@ def _text_ms(value: str, what: str) -> float:
             "w)"
         )
     return total
-
-
-def bound_ms(value: Any, what: str) -> int:
-    """A grace period, a join's bound or an idle time. As in release 0.1.0, a timedelta's fraction
-    of a millisecond is cut off and a text's is rounded. What would become 0 is still refused."""
-    if isinstance(value, str):
-        exact = _text_ms(value, what)
-        if (whole := round(exact)) > 0 and abs(exact - whole) > 1e-3:
-            logging.getLogger("wellhead").warning(f"{what}: {value} is rounded to {whole} ms")
-            return whole
-    if isinstance(value, _dt.timedelta) and not _whole(value):
-        whole = value // _dt.timedelta(milliseconds=1)
-        if whole > 0:
-            logging.getLogger("wellhead").warning(f"{what}: {value} is rounded down to {whole} ms")
-            return whole
-    return ms(value, what)
 
 
 def time_ms(value: Any, what: str = "time") -> int:

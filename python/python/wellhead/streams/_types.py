@@ -28,22 +28,31 @@ class Type(str):
     TIMESTAMP: "Type"
     #: JSON of any shape, kept as text.
     JSON: "Type"
+    #: What a list, struct or map was made of, which may have defaults.
+    _inner: Any = None
 
     @staticmethod
     def list_of(item: Any) -> "Type":
         """A list with elements of this type."""
-        return Type(f"list<{type_name(item)}>")
+        return _container(f"list<{type_name(item)}>", item)
 
     @staticmethod
     def struct_of(members: "SchemaLike") -> "Type":
         """A struct with these field types. In a schema, a plain mapping means the same."""
         quoted = {name.replace('"', '""'): type_name(t) for name, t in columns_of(members).items()}
-        return Type("struct<" + ", ".join(f'"{name}": {t}' for name, t in quoted.items()) + ">")
+        listed = ", ".join(f'"{name}": {t}' for name, t in quoted.items())
+        return _container(f"struct<{listed}>", members)
 
     @staticmethod
     def map_of(key: Any, value: Any) -> "Type":
         """A map with keys of type str, int or bool. `dict[K, V]` means JSON instead."""
-        return Type(f"map<{type_name(key)}, {type_name(value)}>")
+        return _container(f"map<{type_name(key)}, {type_name(value)}>", value)
+
+
+def _container(name: str, inner: Any) -> Type:
+    container = Type(name)
+    container._inner = inner
+    return container
 
 
 Type.BOOL, Type.INT, Type.FLOAT, Type.STRING = Type("bool"), Type("int"), Type("float"), Type("string")

@@ -14,6 +14,7 @@ fn source(format: &Format, columns: &str) -> SourceSchema {
         fields: fields(columns),
         format: format.clone(),
         time: None,
+        defaults: Vec::new(),
     }
 }
 
@@ -44,8 +45,8 @@ fn a_warning_names_the_cause() {
     let (plain, cdc) = (&Format::Json, &Format::Debezium(Box::new(Format::Json)));
     let event = |row: Value| json!({"op": "c", "after": row});
     for (format, columns, record, cause) in [
-        (plain, "userid int, n int", json!({"userId": 1, "n": 1}), "mean \"userId\""),
-        (plain, "u struct<user_id int>", json!({"u": {"userId": 1}}), "mean \"userId\""),
+        (plain, "usrid int, n int", json!({"userid": 1, "n": 1}), "mean \"userid\""),
+        (plain, "u struct<usr_id int>", json!({"u": {"user_id": 1}}), "mean \"user_id\""),
         (plain, "usr struct<id int>", json!({"user": {"id": 1}}), "mean \"user\""),
         (plain, "id int", json!({"data": {"row": {"id": 1}}}), "\"data.row.id\""),
         (plain, "id int", json!({"schema": {}, "payload": {"id": 1}}), "connect_json"),
@@ -100,6 +101,7 @@ fn a_key_with_microseconds_gives_a_warning_in_a_table() {
             fields: fields("v int"),
             format: format.clone(),
             time: None,
+            defaults: Vec::new(),
         };
         let check = InputCheck::default();
         let mut decoder = SourceDecoder::key(source.clone(), &source.key[..1], &check).unwrap();
@@ -134,6 +136,7 @@ fn a_key_that_differs_from_its_field_is_reported() {
             fields: fields("n int"),
             format: Format::Json,
             time: None,
+            defaults: Vec::new(),
         };
         let (check, text) = (InputCheck::default(), value.to_string());
         let record = (key.map(str::as_bytes), Some(text.as_bytes()));

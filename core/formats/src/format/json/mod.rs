@@ -2,7 +2,8 @@
 //!
 //! Each column reads the field of the same name. `a.b` reads `b` inside the object `a`, unless a
 //! field is literally named `a.b`. A missing field is null, and the last duplicate wins. Undeclared
-//! fields are validated and skipped, and a byte-order mark is ignored.
+//! fields are validated and skipped, and a byte-order mark is ignored. A source's decoder also has
+//! the other spellings and the defaults of `members`.
 //!
 //! Any value that this table does not allow makes the record unreadable:
 //!
@@ -25,6 +26,7 @@
 //! both with serde_json.
 
 mod block;
+mod members;
 mod read;
 mod shape;
 mod simd;
@@ -36,7 +38,9 @@ mod tests;
 use super::Column;
 use super::{Decoded, Decoder};
 use block::{BLOCK_ROWS, Block, RowSet, rows_of};
+pub(crate) use members::Members;
 use shape::{Leaf, ShapeCache};
+use std::sync::Arc;
 pub(crate) use wellhead_expr::decode::json::{append, check, children, unescape};
 use wellhead_expr::decode::scan::{self, Scanner, SyntaxError};
 use wellhead_expr::types::{Field, Type};
@@ -79,6 +83,19 @@ struct FieldNames {
     names: Vec<Box<[u8]>>,
     /// Some name has a dot, so nested objects matter.
     dotted: bool,
+    /// Those of the source. Without any, only exact names match.
+    members: Arc<Members>,
+}
+
+impl FieldNames {
+    /// The field that reads a member of another spelling, if it has no value yet.
+    fn similar(&self, name: &[u8], scratch: &mut String, out: &[Span]) -> Option<usize> {
+        if self.members.is_empty() {
+            return None;
+        }
+        let member = self.members.similar(str::from_utf8(name).ok()?, scratch)?;
+        self.names.iter().position(|n| **n == *member.name.as_bytes()).filter(|i| out[*i].is_none())
+    }
 }
 
 /// Begins the reason for a record that no schema could read.
@@ -116,6 +133,7 @@ struct ScanState {
     /// A column lies inside another column's object, so the leaves do not determine a shape.
     overlap: bool,
     name: Vec<u8>,
+    folded: String,
 }
 
 impl JsonDecoder {
@@ -125,13 +143,17 @@ impl JsonDecoder {
         let work = ScanState { depth: vec![0; names.len()], ..ScanState::default() };
         JsonDecoder {
             fields: fields.to_vec(),
-            names: FieldNames { names, dotted },
+            names: FieldNames { names, dotted, members: Arc::default() },
             shapes: ShapeCache::default(),
             scanned: vec![Span::NONE; fields.len()],
             work,
             on_new_shape: None,
             outliers: None,
         }
+    }
+    pub fn with_members(mut self, members: &Arc<Members>) -> JsonDecoder {
+        self.names.members = members.clone();
+        self
     }
     /// Passes each well-formed record that matches no cached shape to `observer`.
     pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
@@ -186,14 +208,17 @@ impl Decoder for JsonDecoder {
             self.fields.iter().map(|f| Column::new(&f.ty, payloads.len())).collect();
         let mut spans = vec![[Span::NONE; BLOCK_ROWS]; columns.len()];
         let mut block = Block::new();
+        let declared = self.names.members.clone();
+        let members: Vec<_> = self.fields.iter().map(|f| declared.get(&f.name)).collect();
         let (mut first, mut bad, mut errors) = (0, Vec::new(), Vec::new());
         while first < payloads.len() {
             let payloads = &payloads[first..first + block.fill(&payloads[first..])];
             self.locate(&block, payloads, &mut spans, &mut errors);
             for (i, field) in self.fields.iter().enumerate() {
                 let (known, outliers) = (errors.len(), self.outliers.as_ref());
+                let (block, member) = (&block, members[i]);
                 let cells =
-                    read::Cells { field, block: &block, payloads, spans: &spans[i], outliers };
+                    read::Cells { field, member, block, payloads, spans: &spans[i], outliers };
                 cells.append_to(&mut columns[i], &mut errors);
                 for (row, _) in &errors[known..] {
                     columns[..i].iter_mut().for_each(|column| column.void(first + row));
@@ -269,11 +294,13 @@ fn scan_object(
                 work.prefix.extend_from_slice(raw);
             }
             let found = names.names.iter().position(|n| **n == *work.prefix);
+            let found = found.or_else(|| names.similar(&work.prefix, &mut work.folded, out));
             scan_nested_field(scan, names, work, out, depth, found)?;
             work.prefix.truncate(before);
         } else {
             let n = names.names.len();
             let found = (hint..n).chain(0..hint).find(|i| *names.names[*i] == *raw);
+            let found = found.or_else(|| names.similar(raw, &mut work.folded, out));
             let start = scan.at;
             let escapes = scan.value(depth + 1)?;
             if let Some(i) = found {

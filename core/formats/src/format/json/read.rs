@@ -1,6 +1,7 @@
 //! Converts the located JSON values to columns, with fast paths for short numbers and strings.
 
 use super::block::{BLOCK_ROWS, Block};
+use super::members::Member;
 use super::simd::{WINDOW_BYTES, parse_eight_digits, parse_suffix};
 use super::{BlockSpans, Field, OutlierFilter, Type};
 use std::ops::Range;
@@ -14,6 +15,7 @@ const FLOAT_DIGITS: usize = 15;
 /// One field's values in a block.
 pub(super) struct Cells<'a> {
     pub field: &'a Field,
+    pub member: Option<&'a Member>,
     pub block: &'a Block,
     pub payloads: &'a [Option<&'a [u8]>],
     pub spans: &'a BlockSpans,
@@ -25,6 +27,7 @@ impl Cells<'_> {
     /// accepted outlier.
     pub fn append_to(&self, column: &mut Column, bad: &mut Vec<(usize, String)>) {
         let (mut row, end, mut ints) = (0, self.payloads.len(), [0; BLOCK_ROWS]);
+        let nested = self.member.map(|member| &member.nested).filter(|nested| !nested.is_empty());
         while row < end {
             // A fast path returns how many leading rows it took. The next takes the general path.
             row += match self.field.ty {
@@ -37,9 +40,14 @@ impl Cells<'_> {
             let Some(payload) = self.payloads.get(row) else { break };
             let span = self.spans[row];
             let text = &payload.unwrap_or_default()[span.start()..span.end as usize];
-            if span.is_none() || self.may_round(text) && self.accepts_outlier(text) {
+            if span.is_none() {
+                self.append_absent(row, column, bad);
+            } else if self.may_round(text) && self.accepts_outlier(text) {
                 column.null();
-            } else if let Err(why) = value(text, span.escaped(), column) {
+            } else if let Err(why) = match nested {
+                Some(members) => members.append(text, column),
+                None => value(text, span.escaped(), column),
+            } {
                 if !self.accepts_outlier(text) {
                     column.null();
                     bad.push((row, format!("field \"{}\": {why}", self.field.name)));
@@ -48,6 +56,21 @@ impl Cells<'_> {
                 }
             }
             row += 1;
+        }
+    }
+
+    /// A tombstone and an unreadable record have no defaults.
+    fn append_absent(&self, row: usize, column: &mut Column, bad: &mut Vec<(usize, String)>) {
+        match self.member.and_then(|member| Some((member.default.as_ref()?, &member.nested))) {
+            Some((default, nested))
+                if self.payloads[row].is_some() && bad.iter().all(|(other, _)| *other != row) =>
+            {
+                if let Err(why) = nested.append(default, column) {
+                    column.null();
+                    bad.push((row, format!("the default of field \"{}\": {why}", self.field.name)));
+                }
+            }
+            _ => column.null(),
         }
     }
 

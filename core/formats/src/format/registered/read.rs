@@ -6,6 +6,7 @@ use crate::format::rows::RowBuilder;
 use crate::format::{Decoded, Decoder, avro, frame, json, protobuf};
 use crate::registry::{Registry, SchemaKind};
 use std::collections::HashMap;
+use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::types::Field;
 
@@ -15,6 +16,7 @@ const REJECTED_IDS_MAX: usize = 10_000;
 pub(in crate::format) struct RegistryDecoder {
     format: Registered,
     fields: Vec<Field>,
+    members: Arc<json::Members>,
     /// None: no schema is known yet.
     inner: Option<Box<dyn Decoder>>,
     /// For each id seen so far, its schema or the reason that it is unusable.
@@ -36,10 +38,15 @@ enum Rejection {
 }
 
 impl RegistryDecoder {
-    pub fn new(of: &Registered, fields: &[Field]) -> Result<RegistryDecoder> {
+    pub fn new(
+        of: &Registered,
+        fields: &[Field],
+        members: Arc<json::Members>,
+    ) -> Result<RegistryDecoder> {
         let mut r = RegistryDecoder {
             format: of.clone(),
             fields: fields.to_vec(),
+            members,
             inner: None,
             ids: HashMap::new(),
             last: None,
@@ -71,7 +78,9 @@ impl RegistryDecoder {
                 self.format.descriptor_set()?,
                 &self.fields,
             )?),
-            SchemaKind::Json => Box::new(json::JsonDecoder::new(&self.fields)),
+            SchemaKind::Json => {
+                Box::new(json::JsonDecoder::new(&self.fields).with_members(&self.members))
+            }
         })
     }
     /// Adds all loaded schemas to `ids`.
