@@ -1,5 +1,9 @@
 """Ctrl-C stops the work. Each join here would take hours, and occupies DataFusion's threads."""
 
+import signal
+
+import pytest
+
 
 def test_joins_and_scans(python, tmp_path):
     ran = python(
@@ -49,3 +53,34 @@ def test_joins_and_scans(python, tmp_path):
         tmp_path / "data",
     )
     assert ran.returncode == 0 and ran.stdout.count("was cancelled") == 2, ran.stderr
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_the_interpreter_exits_while_a_query_runs(python, tmp_path, in_thread):
+    ran = python(
+        """
+        import _thread, signal, sys, threading, pyarrow as pa, wellhead
+        from wellhead import _executor
+
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        call, once = _executor._call, threading.Lock()
+
+        def interrupting(*args):
+            if once.acquire(blocking=False):
+                _thread.interrupt_main()
+            return call(*args)
+
+        db = wellhead.connect(sys.argv[1])
+        db.load(pa.table({"n": range(100_000)}), "t")
+        _executor._call = interrupting
+        query = "SELECT count(*) FROM t a, t b WHERE (a.n * b.n) % 1000 = 7"
+        if sys.argv[2] == "True":
+            threading.Thread(target=db.execute, args=[query], daemon=True).start()
+            while True:
+                threading.Event().wait(0.01)
+        db.execute(query)
+        """,
+        tmp_path / "data",
+        in_thread,
+    )
+    assert ran.returncode == -signal.SIGINT and "KeyboardInterrupt" in ran.stderr, ran
