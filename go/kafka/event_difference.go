@@ -3,18 +3,33 @@
 package kafka
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"math/big"
 	"reflect"
+	"slices"
+
+	"github.com/wellhead-io/wellhead/go/internal/structs"
 )
 
 // differenceDepthMax ends the comparison of cyclic values. encoding/json has the same limit.
 const differenceDepthMax = 10_000
 
-// difference finds where two values of one type differ. Unlike reflect.DeepEqual, it takes an empty
-// slice or map for nil, and asks types such as time.Time and big.Int whether they are equal.
+// difference finds where b, which was decoded from the JSON of a, lacks information of a. Unlike
+// reflect.DeepEqual, it takes an empty slice or map for nil, asks types such as time.Time and
+// big.Int whether they are equal, and compares raw JSON and the content of an any by their meaning.
 func difference(a, b reflect.Value, depth int) (path string, differs bool) {
 	if a.Type() != b.Type() || depth > differenceDepthMax {
 		return "", true
+	}
+	if a.Kind() == reflect.Interface && !a.IsNil() &&
+		(b.IsNil() || a.Elem().Type() != b.Elem().Type()) {
+		return differenceInAny(a, b, depth)
+	}
+	if isRawJSON(a.Type()) && sameJSON(a.Bytes(), b.Bytes()) {
+		return "", false
 	}
 	if kind := a.Kind(); kind == reflect.Pointer || kind == reflect.Interface {
 		if a.IsNil() || b.IsNil() {
@@ -61,6 +76,64 @@ func difference(a, b reflect.Value, depth int) (path string, differs bool) {
 		return "", !a.Equal(b)
 	}
 	return "", false
+}
+
+// differenceInAny compares the content of an interface with the float64, map or slice that stands
+// for it. Its own type must get everything back from its JSON, and b must have that JSON.
+func differenceInAny(a, b reflect.Value, depth int) (path string, differs bool) {
+	if !a.CanInterface() {
+		return "", true
+	}
+	given, err := json.Marshal(a.Interface())
+	own := reflect.New(a.Elem().Type())
+	if err != nil || json.Unmarshal(given, own.Interface()) != nil {
+		return "", true
+	}
+	if path, differs := difference(a.Elem(), own.Elem(), depth+1); differs {
+		return path, true
+	}
+	read, err := json.Marshal(b.Interface())
+	return "", err != nil || !sameJSON(given, read)
+}
+
+// isRawJSON is true for json.RawMessage and types like it.
+func isRawJSON(kind reflect.Type) bool {
+	return kind.Kind() == reflect.Slice && kind.Elem().Kind() == reflect.Uint8 &&
+		structs.Implements[json.Marshaler](kind)
+}
+
+// sameJSON ignores white space, escapes, the order of members and the notation of numbers. An empty
+// text is null, as json.RawMessage writes it.
+func sameJSON(a, b []byte) bool {
+	var values [2]any
+	for i, text := range [][]byte{a, b} {
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.UseNumber()
+		if len(text) > 0 && (!json.Valid(text) || decoder.Decode(&values[i]) != nil) {
+			return false
+		}
+	}
+	return sameValue(values[0], values[1])
+}
+
+func sameValue(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, sameValue)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, sameValue)
+	case json.Number:
+		b, ok := b.(json.Number)
+		if !ok || a == b {
+			return ok
+		}
+		x, isX := new(big.Rat).SetString(a.String())
+		y, isY := new(big.Rat).SetString(b.String())
+		return isX && isY && x.Cmp(y) == 0
+	}
+	return a == b
 }
 
 // compareByMethod uses Equal(T) bool or Cmp(T) int, of the type or of a pointer to it.

@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/wellhead-io/wellhead/go/internal/cabi"
+	"github.com/wellhead-io/wellhead/go/internal/structs"
 )
 
 // TypedEvent is an event with a type and an id, which it stores as a CloudEvent.
 type TypedEvent struct {
-	// Value is a struct or a pointer to one, which is stored as JSON. A []byte is stored as it is.
+	// Value is a struct or a pointer to one, which is stored as JSON. A field without a name in its
+	// json tag is written in snake case: TotalCents as total_cents. A []byte is stored as it is.
 	Value any
 	// Type is only for a []byte. A struct's type is the result of its method EventType() string,
 	// or else its name.
@@ -154,20 +156,21 @@ func encodeEvent(event any) (value []byte, name string, err error) {
 	if value, err = json.Marshal(event); err != nil {
 		return nil, "", err
 	}
+	value = structs.ToColumns(value, given.Type())
 	read, err := decodeEvent(given.Type(), value)
 	if err != nil {
 		return nil, "", fmt.Errorf("it could not be read back: %w", err)
 	}
 	if path, differs := difference(given, read, 0); differs {
-		return nil, "", fmt.Errorf("%s%s would be read back with another value; give it a "+
-			"concrete type, and export it without the tag \"-\"", name, path)
+		return nil, "", fmt.Errorf("%s%s would be read back with another value; export it "+
+			"without the tag \"-\", and give it a type whose JSON has all of it", name, path)
 	}
 	return value, name, nil
 }
 
 func decodeEvent(kind reflect.Type, value []byte) (reflect.Value, error) {
 	target := reflect.New(kind)
-	if err := json.Unmarshal(value, target.Interface()); err != nil {
+	if err := json.Unmarshal(structs.FromColumns(value, kind), target.Interface()); err != nil {
 		return reflect.Value{}, err
 	}
 	if kind.Kind() == reflect.Pointer && target.Elem().IsNil() {

@@ -4,6 +4,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math/big"
 	"reflect"
@@ -81,18 +82,66 @@ func TestLossyEventsAreRefused(t *testing.T) {
 
 	secret := maskedText("abc")
 	for cause, value := range map[string]any{
-		"richEvent.Any":     richEvent{Any: 1},
-		"richEvent.Secret":  richEvent{Secret: &secret},
-		"richEvent.Skipped": richEvent{Skipped: 1},
-		"richEvent.hidden":  richEvent{hidden: 1},
-		"not a struct":      map[string]int{},
-		"no name":           struct{}{},
-		"is nil":            (*deposited)(nil),
+		"richEvent.Any would":  richEvent{Any: int64(1<<53 + 1)},
+		"richEvent.Any.hidden": richEvent{Any: richEvent{hidden: 1}},
+		"richEvent.Any[k]":     richEvent{Any: map[string]any{"k": maskedText("abc")}},
+		"richEvent.Secret":     richEvent{Secret: &secret},
+		"richEvent.Skipped":    richEvent{Skipped: 1},
+		"richEvent.hidden":     richEvent{hidden: 1},
+		"not a struct":         map[string]int{},
+		"no name":              struct{}{},
+		"is nil":               (*deposited)(nil),
 	} {
 		_, err := store.AppendTyped(ctx, "ann", ExpectAny, TypedEvent{Value: value})
 		if !errors.Is(err, ErrValueSerialization) || !strings.Contains(err.Error(), cause) {
 			t.Fatal(cause, err)
 		}
+	}
+}
+
+func TestJSONThatKeepsItsMeaningIsStored(t *testing.T) {
+	type received struct {
+		Body json.RawMessage
+		Meta map[string]any
+	}
+	ctx, store := t.Context(), testEventStore(t, testBroker(t).BootstrapServers())
+	for _, event := range []received{
+		{},
+		{Body: []byte(`{"paid": true, "to": "<a>", "n": 1.0e2}` + "\n")},
+		{Meta: map[string]any{"attempt": 1, "ratio": float32(0.1), "none": []int(nil)}},
+		{Meta: map[string]any{"tags": []string{"a"}, "at": time.Now(), "last": &deposited{5}}},
+	} {
+		_, err := store.AppendTyped(ctx, "ann", ExpectAny, TypedEvent{Value: event})
+		must(t, err)
+	}
+}
+
+func TestEventsHaveSnakeCaseNamesAndReadEarlierOnes(t *testing.T) {
+	type line struct{ UnitPrice int }
+	type placed struct {
+		TotalCents int
+		Lines      []line
+		Tagged     int `json:"KeptAsIs"`
+		ID         int `json:"id,omitempty"`
+		MongoID    int `json:"_id"`
+	}
+	ctx, store := t.Context(), testEventStore(t, testBroker(t).BootstrapServers())
+	event := placed{TotalCents: 5, Lines: []line{{2}}, Tagged: 3, MongoID: 4}
+	released := []byte(`{"TotalCents":5,"Lines":[{"UnitPrice":2}],"KeptAsIs":3,"_id":4}`)
+	_, err := store.AppendTyped(ctx, "ann", ExpectNew,
+		TypedEvent{Value: event}, TypedEvent{Value: released, Type: "placed"})
+	must(t, err)
+	history, err := store.Read(ctx, "ann")
+	must(t, err)
+	want := `{"KeptAsIs":3,"_id":4,"lines":[{"unit_price":2}],"total_cents":5}`
+	if got := string(history.Events[0].Value); got != want {
+		t.Error(got)
+	}
+	types, err := NewEventTypes(placed{})
+	must(t, err)
+	got, err := types.DecodeAll(history.Events)
+	if err != nil || !reflect.DeepEqual(got, []placed{event, event}) {
+		t.Error(got, err)
 	}
 }
 

@@ -1,9 +1,11 @@
 """Typed events: classes that come back, refused encodings, ids, and SQL by type."""
 
 import collections
+import contextlib
 import dataclasses
 import enum
 import json
+import sqlite3
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +16,8 @@ from pathlib import PurePosixPath
 from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired, TypedDict
 from zoneinfo import ZoneInfo
 
+import pandas
+import pyarrow
 import pydantic
 import pytest
 from pydantic import BaseModel, Field, SecretStr
@@ -93,13 +97,37 @@ def test_classes_come_back_and_are_cloud_events(store: EventStore, untyped: Even
 
     record = store.read("typed").records[1]
     assert record.type == "Deposited" and uuid.UUID(record.id).version == 4
+    written = datetime(1970, 1, 1) + timedelta(milliseconds=record.timestamp)
     assert dict(record.headers) == {
         "ce_type": b"Deposited",
         "ce_id": str(record.id).encode(),
         "ce_source": f"/topics/{store.topic}".encode(),
         "ce_specversion": b"1.0",
+        "ce_time": f"{written.isoformat(timespec='milliseconds')}Z".encode(),
         "content-type": b"application/json",
     }
+
+
+def test_a_named_tuple_keeps_its_names(store: EventStore, untyped: EventStore) -> None:
+    moved, fields = Moved("bob", AT.date()), {"to": "bob", "on": "2026-01-02"}
+    untyped.append("k", [moved, {"all": [moved]}, holding(Moved, moved)], expected=NEW)
+    assert untyped.read("k").events == [fields, {"all": [fields]}, {"x": fields}]
+
+    untyped.append("release 0.5", [NewEvent(["bob", "2026-01-02"], type="Moved")], expected=NEW)
+    assert store.read("release 0.5").events == [moved]
+
+
+def test_a_row_or_a_frame_is_no_list_of_events(untyped: EventStore) -> None:
+    frame = pandas.DataFrame({"x": [1.5], "y": [2.5]})
+    with contextlib.closing(sqlite3.connect(":memory:")) as db:
+        db.row_factory = sqlite3.Row
+        selected = db.execute("SELECT 1 AS x, 2 AS y").fetchone()
+    rows = [frame.iloc[0], next(frame.itertuples()), frame.to_records()[0], selected]
+    for value in *rows, frame, pyarrow.table(frame), {"x": 1}.items():
+        with pytest.raises(TypeError, match="expected a list of events"):
+            untyped.append("k", value, expected=NEW)
+    untyped.append("k", pandas.Series([{"x": 1}, {"x": 2}]), expected=NEW)
+    assert untyped.read("k").events == [{"x": 1}, {"x": 2}]
 
 
 def test_dicts_get_headers_only_on_request(untyped: EventStore) -> None:

@@ -9,6 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date
 
+import pandas
 import pytest
 from conftest import NOWHERE
 from testkit import PATIENCE_S, Server, until
@@ -62,10 +63,11 @@ def test_a_dict_comes_back_and_a_lossy_one_is_refused(queue):
     assert sorted(received) == [(0, job), (1, {}), (2, "text")]
 
 
-def test_put_many_warns_about_a_dict(queue):
-    with pytest.warns(UserWarning, match="each key of a dict") as warnings:
-        queue.put_many({"a": 1, "b": 2})
-    assert warnings[0].filename == __file__
+def test_put_many_refuses_one_record_in_place_of_jobs(queue):
+    for record in {"a": "x", "b": "y"}, pandas.Series({"a": "x", "b": "y"}):
+        with pytest.raises(TypeError, match="put.. adds a single one"):
+            queue.put_many(record)
+    queue.put_many(pandas.Series(["a", "b"]))
     assert drain(queue) == [b"a", b"b"]
 
 

@@ -35,7 +35,7 @@ fn only_an_event_with_a_type_becomes_a_cloud_event() {
     let f = Fixture::new();
     let (store, event) = (f.store("accounts"), NewEvent::new("{}"));
     let own = [("ce_source", Some(&b"/bank"[..]))];
-    let typed = event.event_type("Opened");
+    let typed = event.event_type("Opened").timestamp_ms(1_709_251_199_007);
     let events = [event, event.id("1"), typed.id("2").headers(&own), typed, typed];
     store.append("k", &events, Expected::New).unwrap();
 
@@ -46,10 +46,10 @@ fn only_an_event_with_a_type_becomes_a_cloud_event() {
         pairs.collect::<Vec<_>>().join(" ")
     };
     assert_eq!([headers(0), headers(1)], ["", "ce_id=1"]);
-    assert_eq!(headers(2), "ce_source=/bank ce_type=Opened ce_id=2 ce_specversion=1.0");
+    let defaults = "ce_specversion=1.0 ce_time=2024-02-29T23:59:59.007Z";
+    assert_eq!(headers(2), format!("ce_source=/bank ce_type=Opened ce_id=2 {defaults}"));
     let id = stored[3].id().unwrap();
-    let expected =
-        format!("ce_type=Opened ce_id={id} ce_source=/topics/accounts ce_specversion=1.0");
+    let expected = format!("ce_type=Opened ce_id={id} ce_source=/topics/accounts {defaults}");
     assert_eq!(headers(3), expected);
     assert!(id.len() == 36 && &id[13..15] == "-4" && stored[4].id() != Some(id), "{id}");
 

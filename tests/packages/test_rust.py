@@ -10,7 +10,7 @@ from stranger import REPO, at_home, commit, one, run, serving
 #: The most crates that a program compiles with these features of the facade; the README has the
 #: same numbers. Who adds a crate to the clients has a reason.
 CRATES = {
-    "": 79,  # with two versions of digest, since crc-fast has the earlier one
+    "": 84,  # with serde_json for CloudEvents, and two versions of digest for the sake of crc-fast
     "broker": 125,  # with two versions of parking_lot, since prometheus-client has the earlier one
     "streams": 158,  # with ring, which encrypts the lookups between processes
     "broker,streams": 181,

@@ -44,6 +44,7 @@ pub use version::Version;
 use crate::admin::Admin;
 use crate::config::ProducerConfig;
 use append::Append;
+use futures_util::TryFutureExt;
 use producers::ProducerPool;
 use routing::{Call, Router};
 use std::sync::{Arc, Once};
@@ -173,7 +174,11 @@ impl EventStore {
     pub fn start_read(&self, key: &[u8], options: ReadOptions) -> Result<Operation<History>> {
         options.check()?;
         let (call, shared) = (self.call("reading a key")?, self.shared.clone());
-        let work = read::run(shared, call, key.to_vec().into(), options);
+        let stored = read::run(shared, call, key.to_vec().into(), options);
+        let work = stored.map_ok(|history| {
+            let events = history.events.into_iter().map(RecordedEvent::into_binary_mode).collect();
+            History { events, ..history }
+        });
         Ok(Operation::new(self.shared.router.cluster.spawn(work), Code::DESTROY))
     }
 

@@ -8,6 +8,8 @@ pub mod aio;
 pub mod assignor;
 #[doc(hidden)]
 pub mod bounded_read;
+#[doc(hidden)]
+pub mod cloud_event;
 mod cluster;
 mod config;
 pub mod consumer;

@@ -7,7 +7,7 @@ use crate::warnings::QueryWarnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::{RecordRef, RecordSet};
+use wellhead_client::RecordSet;
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::types::TimestampMillisecondType;
 use wellhead_streams::arrow::arrow_array::{
@@ -18,7 +18,9 @@ use wellhead_streams::arrow::arrow_schema::SchemaRef;
 use wellhead_streams::arrow::arrow_select;
 use wellhead_streams::chunk::{Chunk, kernel};
 use wellhead_streams::expr::{Bound, Expr, PSEUDO};
-use wellhead_streams::format::{Decoder, Format, KeyCheck, SourceDecoder};
+use wellhead_streams::format::{
+    CloudEventReader, CloudEvents, Decoder, Format, KeyCheck, SourceDecoder,
+};
 use wellhead_streams::headers::{self, Headers};
 use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::selection::matches_by_name;
@@ -52,6 +54,7 @@ pub struct RecordDecoder {
     /// An event time that is computed, with the columns that it reads.
     computed_time: Option<(Bound, Arc<Schema>, Vec<Origin>)>,
     key_check: KeyCheck,
+    cloud_events: CloudEventReader,
     early_filter: Option<FilterEvaluator>,
     warnings: QueryWarnings,
     normalize: fn(&ArrayRef) -> ArrayRef,
@@ -89,8 +92,8 @@ struct FilterEvaluator {
 }
 impl FilterEvaluator {
     /// The records that are wanted; None: all.
-    fn rows(&mut self, set: &RecordSet) -> Result<Option<Vec<u32>>> {
-        let (batch, bad) = self.columns.read(set, None, &[])?;
+    fn rows(&mut self, set: &RecordSet, events: &CloudEvents) -> Result<Option<Vec<u32>>> {
+        let (batch, bad) = self.columns.read(set, events, None, &[])?;
         let mask = (self.test.wanted)(&batch)?;
         // A record with an unreadable key is kept, so that it is reported.
         let is = |i: &usize| (mask.is_valid(*i) && mask.value(*i)) || bad.contains_key(i);
@@ -209,6 +212,7 @@ impl RecordDecoder {
             },
             topic: topic.clone(),
             key_check: KeyCheck::new(s, warnings.input_check()),
+            cloud_events: CloudEventReader::new(s),
             early_filter: None,
             normalize: normal,
             unknown_fields: BTreeSet::new(),
@@ -246,6 +250,7 @@ impl RecordDecoder {
     fn read(
         &mut self,
         set: &RecordSet,
+        events: &CloudEvents,
         rows: Option<&[u32]>,
         payloads: &[Option<&[u8]>],
     ) -> Result<(RecordBatch, BTreeMap<usize, String>)> {
@@ -316,8 +321,13 @@ impl RecordDecoder {
                 Origin::Partition => ints(vec![i64::from(set.partition); n]),
                 Origin::Offset => ints(pick(set.offsets().to_vec(), rows)),
                 Origin::Headers => {
-                    let records = pick(set.iter().collect(), rows);
-                    let headers = Headers::of(records.iter().map(RecordRef::headers));
+                    let all = events.headers(Headers::of(set.iter().map(|r| r.headers())));
+                    let headers = match rows {
+                        Some(rows) => {
+                            all.and_then(|h| h.take(rows.iter().map(|r| Some(*r as usize))))
+                        }
+                        None => all,
+                    };
                     Arc::new(headers.map_or_else(|| StringArray::new_null(n), |h| h.json()))
                 }
             }
@@ -340,9 +350,10 @@ impl RecordDecoder {
             self.key_check.report_keyless_row();
         }
 
-        let rows = self.early_filter.as_mut().map(|s| s.rows(set)).transpose()?.flatten();
-        let mut payloads = pick(set.values().collect(), rows.as_deref());
-        let (batch, bad) = self.read(set, rows.as_deref(), &payloads)?;
+        let events = self.cloud_events.read_set(set);
+        let rows = self.early_filter.as_mut().map(|s| s.rows(set, &events)).transpose()?.flatten();
+        let mut payloads = pick(events.values_of(set), rows.as_deref());
+        let (batch, bad) = self.read(set, &events, rows.as_deref(), &payloads)?;
         let record = |i: usize| rows.as_ref().map_or(i as u32, |r| r[i]);
         if let Some((i, why)) = bad.first_key_value() {
             let (topic, at) = (&*set.topic, set.offsets()[record(*i) as usize]);

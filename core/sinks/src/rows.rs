@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Result, fnv};
+use wellhead_client::RecordSet;
 use wellhead_expr::chunk::{Chunk, Origin};
 use wellhead_expr::expr::{Bound, Expr, col};
 use wellhead_expr::{Schema, Type};
-use wellhead_formats::format::{Decoder, InputCheck, SourceDecoder};
+use wellhead_formats::format::{CloudEventReader, CloudEvents, Decoder, InputCheck, SourceDecoder};
 
 /// Consecutive records of one partition and leader epoch.
 pub struct Rows {
@@ -68,6 +69,7 @@ pub struct RowMetadata {
 pub struct RowDecoder {
     key: Option<SourceDecoder>,
     value: SourceDecoder,
+    cloud_events: CloudEventReader,
     topic: Arc<str>,
     is_table: bool,
     schema: Arc<Schema>,
@@ -99,6 +101,7 @@ impl RowDecoder {
         Ok(RowDecoder {
             key,
             value: SourceDecoder::value(source.clone(), &source.fields, &check)?.passing_misfits(),
+            cloud_events: CloudEventReader::new(source.clone()),
             topic: source.topic.as_str().into(),
             is_table: !source.is_stream,
             event_time: source.time.as_deref().map(bind_time).transpose()?,
@@ -139,6 +142,14 @@ impl RowDecoder {
 
     /// Decodes at least one record. Fails if they may be readable later, as when the schema
     /// registry is down.
+    pub fn decode_set(&mut self, set: &RecordSet) -> Result<Rows> {
+        let events = self.cloud_events.read_set(set);
+        let (keys, values): (Vec<_>, Vec<_>) = set.keys().zip(set.values()).unzip();
+        let position = (set.partition, set.leader_epoch);
+        self.decode_with(position, set.offsets(), set.timestamps(), &keys, &values, &events)
+    }
+
+    #[cfg(test)]
     pub fn decode(
         &mut self,
         partition: i32,
@@ -148,9 +159,24 @@ impl RowDecoder {
         keys: &[Option<&[u8]>],
         values: &[Option<&[u8]>],
     ) -> Result<Rows> {
+        let events = CloudEvents::default();
+        self.decode_with((partition, leader_epoch), offsets, timestamps, keys, values, &events)
+    }
+
+    /// Hashes and checksums are those of the stored values.
+    fn decode_with(
+        &mut self,
+        (partition, leader_epoch): (i32, i32),
+        offsets: &[i64],
+        timestamps: &[i64],
+        keys: &[Option<&[u8]>],
+        values: &[Option<&[u8]>],
+        events: &CloudEvents,
+    ) -> Result<Rows> {
         let (mut columns, mut unreadable) = (Vec::new(), BTreeMap::new());
         let key = self.key.as_mut().map(|decoder| ("key", decoder.decode(keys)));
-        for (part, decoded) in key.into_iter().chain([("value", self.value.decode(values))]) {
+        let value = self.value.decode(&events.values(values));
+        for (part, decoded) in key.into_iter().chain([("value", value)]) {
             decoded.stop.map_or(Ok(()), Err)?;
             columns.extend(decoded.columns);
             for (row, reason) in decoded.bad {

@@ -131,14 +131,7 @@ impl TopicSource {
     }
 
     fn decode(&mut self, set: &RecordSet) -> Result<Rows> {
-        let rows = self.decoder.decode(
-            set.partition,
-            set.leader_epoch,
-            set.offsets(),
-            set.timestamps(),
-            &set.keys().collect::<Vec<_>>(),
-            &set.values().collect::<Vec<_>>(),
-        )?;
+        let rows = self.decoder.decode_set(set)?;
         Ok(Rows { is_transactional: set.has_transactional(), ..rows })
     }
 

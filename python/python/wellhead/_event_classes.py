@@ -178,7 +178,7 @@ def _from_record(cls: Any, data: Any, path: str) -> Any:
     if is_pydantic(cls):
         return cls.__pydantic_validator__.validate_json(json.dumps(data))
     if issubclass(cls, tuple):
-        # A store without types writes an array, and `collections.namedtuple` has no annotations.
+        # Release 0.5 wrote an array without types, and `collections.namedtuple` has no annotations.
         if isinstance(data, list) and len(data) <= len(cls._fields):
             data = dict(zip(cls._fields, data))
         # FORWARDREF leaves an undefined name for `annotations_of` to report.

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from ._callbacks import refuse_coroutine
 from ._event_classes import describe, is_event_class
 from ._event_json import EventTypes, TypedJson, encode_untyped
+from ._record_classes import iterates_over_fields
 from ._serdes import awaited
 from .error import (
     KeyDeserializationError,
@@ -120,7 +121,10 @@ class EventCodec:
 
     async def encode(self, events: Iterable[Any], headers: Headers) -> list[Encoded]:
         if type(events) is not list and _is_single_event(events):
-            raise TypeError("expected a list of events; write [event] for a single one")
+            raise TypeError(
+                f"expected a list of events, not {type(events).__name__}: write [event] for a "
+                "single one, and convert a row or a data frame to dicts"
+            )
         shared: list[Any] = list(headers.items() if isinstance(headers, Mapping) else headers)
         records: list[Encoded] = []
         for event in events:
@@ -185,7 +189,7 @@ def _is_single_event(events: Any) -> bool:
     if is_event_class(type(events)):
         iterate = getattr(type(events), "__iter__", None)
         return getattr(iterate, "__module__", "pydantic").partition(".")[0] == "pydantic"
-    return isinstance(events, (str, bytes, bytearray, Mapping))
+    return isinstance(events, (str, bytes, bytearray, memoryview)) or iterates_over_fields(events)
 
 
 def _id_text(event_id: Any) -> str | None:

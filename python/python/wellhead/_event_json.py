@@ -61,9 +61,9 @@ def encode_untyped(event: Any) -> tuple[str, str | None]:
     """Returns the event's JSON, and the name of its class if it has one."""
     if isinstance(event, (str, bytes, bytearray, memoryview)):
         raise TypeError("pass the event as a dict, or open the store with format='text' or 'raw'")
-    text = _JSON.encode(event)
     if _is_plain(event):
-        return text, None
+        return _JSON.encode(event), None
+    text = _JSON.encode(_with_names(event))
     name = type(event).__name__ if is_event_class(type(event)) else None
     if loss := _find_loss(event, json.loads(text), name or "event"):
         raise ValueError(f"{loss}. Store it in another form")
@@ -80,6 +80,19 @@ def _is_plain(value: Any) -> bool:
     if type(value) is list:
         return _SCALARS.issuperset(map(type, value)) or all(map(_is_plain, value))
     return type(value) in _SCALARS
+
+
+def _with_names(value: Any) -> Any:
+    """Replaces named tuples and other rows with dicts, since `json` would write them as arrays."""
+    if isinstance(value, tuple) and hasattr(value, "_fields"):
+        value = fields_of(value)
+    elif isinstance(value, (list, tuple)) and hasattr(value, "keys"):
+        value = dict(zip(value.keys(), value))
+    if isinstance(value, dict):
+        return {key: _with_names(item) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [_with_names(item) for item in value]
+    return value
 
 
 def _find_loss(value: Any, data: Any, path: str) -> str | None:
@@ -121,7 +134,7 @@ def _find_loss_in_fields(event: Any, data: Any, path: str) -> str | None:
 
 def _json_default(value: Any) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return dataclasses.asdict(value)
+        return _with_names(dataclasses.asdict(value))
     if hasattr(type(value), "model_fields"):
         return value.model_dump(mode="json", by_alias=True)
     if isinstance(value, enum.Enum):

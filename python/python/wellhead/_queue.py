@@ -3,7 +3,6 @@
 import math
 import threading
 import time
-import warnings
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from datetime import datetime, timedelta
@@ -17,6 +16,7 @@ from ._green import call_blocking, is_green
 from ._live import EXIT_FLUSH_S
 from ._put import JobId as JobId
 from ._put import JobValue, Put
+from ._record_classes import iterates_over_fields
 from ._reopen import Reopening
 from ._serdes import at_once
 from ._share import ShareConsumer
@@ -354,11 +354,10 @@ class JobQueue(_BaseJobQueue):
 
 
 def check_many(values: Iterable[JobValue]) -> None:
-    if isinstance(values, (str, bytes)):
-        raise TypeError("expected an iterable of jobs; put() adds a single one")
-    if isinstance(values, Mapping):
-        text = "put_many() adds each key of a dict as a job; put() adds the dict as one job"
-        warnings.warn(text, stacklevel=3)
+    if isinstance(values, (str, bytes)) or iterates_over_fields(values):
+        raise TypeError(
+            f"expected an iterable of jobs, not {type(values).__name__}: put() adds a single one"
+        )
 
 
 def check_handlers(handlers: Mapping[Any, Any], queue_type: type) -> None:

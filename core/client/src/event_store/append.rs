@@ -375,7 +375,7 @@ fn encode(store: &Shared, key: &[u8], events: &[NewEvent<'_>]) -> Result<Bytes> 
         };
         let headers = event.headers.iter().map(|(name, value)| (name.as_bytes(), *value));
         let appended = if event.has_attributes() {
-            let attributes = event.attribute_headers(&store.router.topic)?;
+            let attributes = event.attribute_headers(&store.router.topic, timestamp_ms)?;
             let more =
                 attributes.iter().map(|(name, text)| (name.as_bytes(), Some(text.as_bytes())));
             let headers: Vec<_> = headers.chain(more).collect();

@@ -66,7 +66,8 @@ pub struct History {
     pub more: bool,
 }
 
-/// A committed event.
+/// A committed event. A CloudEvent in structured mode has its `data` as the value, and its
+/// attributes as headers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordedEvent {

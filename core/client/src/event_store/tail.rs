@@ -301,7 +301,10 @@ impl Tail {
             {
                 let change = match record.key.map(Vec::from) {
                     Some(key) if is_erasure(&record) => Change::Erased { key },
-                    key => Change::Appended { key, event: RecordedEvent::new(set, &record) },
+                    key => Change::Appended {
+                        key,
+                        event: RecordedEvent::new(set, &record).into_binary_mode(),
+                    },
                 };
                 changes.push_back((change, position(set, record.offset + 1)));
             }

@@ -9,6 +9,7 @@
 //! null if it cannot be a value.
 
 mod avro;
+mod cloud_events;
 mod compat;
 mod connect;
 mod csv;
@@ -38,6 +39,8 @@ mod nested_tests;
 mod tests;
 
 pub use avro::{AvroHeader, AvroOptions, Block as AvroBlock, Blocks as AvroBlocks, WriterSchema};
+#[doc(hidden)]
+pub use cloud_events::{CloudEventReader, CloudEvents};
 #[doc(hidden)]
 pub use inferred::outlier_decoder;
 pub use input_check::InputCheck;

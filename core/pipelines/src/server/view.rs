@@ -33,7 +33,7 @@ use wellhead_client::consumer::{Released, TransactionGate};
 use wellhead_client::{
     Consumer, Event, OFFSET_BEGINNING, RecordSet, TopicMetadata, TopicPartition,
 };
-use wellhead_streams::format::{Decoder, InputCheck, SourceDecoder};
+use wellhead_streams::format::{CloudEventReader, Decoder, InputCheck, SourceDecoder};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::plan::Source;
 use wellhead_streams::state::rows::{self, Layout, Rows};
@@ -375,6 +375,7 @@ struct RowDecoder {
     /// None for a table without a key, which has one row.
     key: Option<SourceDecoder>,
     value: SourceDecoder,
+    cloud_events: CloudEventReader,
     types: Vec<Type>,
 }
 
@@ -385,15 +386,16 @@ impl RowDecoder {
         Ok(RowDecoder {
             key: key.transpose()?,
             value: SourceDecoder::value(source, &source.fields, &check)?,
+            cloud_events: CloudEventReader::new(source),
             types: source.key.iter().chain(&source.fields).map(|field| field.ty.clone()).collect(),
         })
     }
 
     /// The records' sortable keys, their rows, and why some of them are unreadable.
     fn decode(&mut self, set: &RecordSet) -> Result<(Rows, Rows, BTreeMap<usize, String>)> {
-        let (keys, values): (Vec<_>, Vec<_>) = set.iter().map(|r| (r.key, r.value)).unzip();
+        let keys: Vec<_> = set.keys().collect();
         let key = self.key.as_mut().map_or_default(|decoder| decoder.decode(&keys));
-        let value = self.value.decode(&values);
+        let value = self.value.decode(&self.cloud_events.read_set(set).values_of(set));
         key.stop.or(value.stop).map_or(Ok(()), Err)?;
         let keyless = (0..keys.len()).filter(|at| self.key.is_some() && keys[*at].is_none());
         let keyless = keyless.map(|at| (at, "it has no key".to_owned()));

@@ -8,7 +8,7 @@ use crate::chunk::{Chunk, Op, Origin};
 use crate::dead_letters::{DeadLetter, RecordPosition, RejectionPolicy};
 use crate::dropped::{DropKind, DroppedRecords};
 use crate::erasure;
-use crate::format::Encoder;
+use crate::format::{CloudEventReader, Encoder};
 use crate::headers::{self, Headers};
 use crate::plan::{self, Checked, NodeKind, NodeOp, SourceKind};
 use crate::state::rows;
@@ -83,6 +83,7 @@ pub struct SourceReader {
     schema: Arc<Schema>,
     dead_schema: Arc<Schema>,
     decoder: plan::RecordDecoder,
+    cloud_events: CloudEventReader,
 }
 
 impl SourceReader {
@@ -90,6 +91,7 @@ impl SourceReader {
         let dead_schema = Schema::new(plan::dead_letter_fields(), 1)?;
         Ok(SourceReader {
             decoder: plan::RecordDecoder::new(source, schema)?,
+            cloud_events: CloudEventReader::new(source),
             source: source.clone(),
             schema: schema.clone(),
             dead_schema,
@@ -147,7 +149,9 @@ impl SourceReader {
             self.policy.skipped.check(&name, problem)
         };
 
-        let (mut columns, mut bad) = self.decoder.decode(input.keys, input.values)?;
+        let events = self.cloud_events.read(input.values, input.headers);
+        let (mut columns, mut bad) =
+            self.decoder.decode(input.keys, &events.values(input.values))?;
         let mut misfits = Vec::new();
         for i in self.decoder.misfits() {
             // The record is not at fault, so it must not be lost.
@@ -185,7 +189,7 @@ impl SourceReader {
             .then(|| (0..n).map(|i| if is_delete(i) { Op::Delete } else { Op::Insert }).collect());
         let mut rows = Chunk::new(self.schema.clone(), columns, times)
             .with_ops(ops)
-            .with_headers(erasure::with_markers(input.headers, &markers));
+            .with_headers(events.headers(erasure::with_markers(input.headers, &markers)));
         let topic: Arc<str> = topic.into();
         rows.origin = Some(Arc::new(Origin {
             topic: topic.clone(),

@@ -8,9 +8,7 @@ use wellhead_base::Code;
 use wellhead_base::env::Rng;
 use wellhead_log::KeyPlacement;
 use wellhead_record::partitioner::Partitioner;
-use wellhead_record::{
-    BatchBuilder, BatchError, BuilderOptions, HEADER_LEN, NO_HEADERS, record_size_max,
-};
+use wellhead_record::{BatchBuilder, BatchError, BuilderOptions, HEADER_LEN, record_size_max};
 
 /// Memory is reserved in steps, since all requests share one counter.
 const RESERVATION_STEP_BYTES: usize = 16 << 10;
@@ -94,7 +92,12 @@ impl<'a> Batcher<'a> {
                 format!("{what} exceeds the topic's max.message.bytes ({batch_bytes_max})");
             Err(IngestError::new(Code::MESSAGE_TOO_LARGE, reason))
         };
-        let size = record_size_max(key.map_or(0, <[u8]>::len), value.len(), 0, 0);
+        let headers =
+            self.params.headers.iter().map(|(name, text)| (name.as_bytes(), Some(&text[..])));
+        let header_bytes =
+            self.params.headers.iter().map(|(name, text)| name.len() + text.len()).sum();
+        let size =
+            record_size_max(key.map_or(0, <[u8]>::len), value.len(), headers.len(), header_bytes);
         if HEADER_LEN + size > batch_bytes_max {
             return too_large("the record");
         }
@@ -114,7 +117,7 @@ impl<'a> Batcher<'a> {
             self.full.entry(partition).or_default().push(seal(builder)?);
         }
         let before = if builder.is_empty() { 0 } else { builder.size_estimate() };
-        builder.append(self.now_ms, key, Some(value), NO_HEADERS)?;
+        builder.append(self.now_ms, key, Some(value), headers)?;
         self.spare_bytes -= builder.size_estimate() - before;
         Ok(())
     }

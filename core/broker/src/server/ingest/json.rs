@@ -16,7 +16,13 @@ pub(super) fn split(
 ) -> IngestResult<Warnings> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut splitter = Splitter { body, at: 0, params, batcher, warnings: Warnings::default() };
-    if params.is_json_lines { splitter.lines() } else { splitter.values() }?;
+    if params.is_one_event {
+        splitter.event_data()?;
+    } else if params.is_json_lines {
+        splitter.lines()?;
+    } else {
+        splitter.values()?;
+    }
     Ok(splitter.warnings)
 }
 
@@ -30,6 +36,21 @@ struct Splitter<'a, 'p> {
 }
 
 impl Splitter<'_, '_> {
+    /// The records of several objects would share one id.
+    fn event_data(&mut self) -> IngestResult<()> {
+        let is_object = self.peek() == Some(b'{');
+        if is_object {
+            self.value()?;
+        }
+        if !is_object || self.peek().is_some() {
+            return Err(IngestError::invalid(
+                "a request with ce- headers is one CloudEvent, so its body must be one JSON \
+                 object. Send several events as application/cloudevents-batch+json",
+            ));
+        }
+        Ok(())
+    }
+
     /// One object per line.
     fn lines(&mut self) -> IngestResult<()> {
         for line in self.body.split(|byte| *byte == b'\n') {

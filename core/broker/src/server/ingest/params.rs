@@ -3,9 +3,9 @@
 use super::compression::ContentEncoding;
 use super::error::{IngestError, IngestResult};
 use super::otlp::{self, Signal};
-use hyper::header::ORIGIN;
+use hyper::header::{CONTENT_TYPE, HeaderMap, ORIGIN};
 use hyper::{Method, Request, StatusCode};
-use percent_encoding::percent_decode_str;
+use percent_encoding::{percent_decode, percent_decode_str};
 use wellhead_net::http::server::media_type;
 use wellhead_record::crc32c;
 use wellhead_record::partitioner::Partitioner;
@@ -13,6 +13,8 @@ use wellhead_record::partitioner::Partitioner;
 pub(super) const ROUTES: &str =
     "use POST /topics/NAME, /producers, /v1/logs, /v1/metrics or /v1/traces";
 const JSON_LINES: [&str; 3] = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
+const CLOUD_EVENT: &str = "application/cloudevents+json";
+const CLOUD_EVENT_BATCH: &str = "application/cloudevents-batch+json";
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Params {
@@ -29,6 +31,10 @@ pub(super) struct Params {
     pub partitioner: Option<Partitioner>,
     /// The producer id and the first sequence number.
     pub producer: Option<(i64, i32)>,
+    /// The headers of every record, which make it a CloudEvent.
+    pub headers: Vec<(String, Vec<u8>)>,
+    /// The body is the data of one CloudEvent in binary mode.
+    pub is_one_event: bool,
 }
 
 impl Params {
@@ -40,6 +46,10 @@ impl Params {
             is_json_lines: JSON_LINES.contains(&&*media_type(request.headers())),
             ..Params::default()
         };
+
+        if params.signal.is_none() {
+            params.read_cloud_event(request.headers());
+        }
 
         let (mut producer, mut sequence) = (None, None);
         for pair in request.uri().query().unwrap_or("").split('&').filter(|p| !p.is_empty()) {
@@ -93,6 +103,34 @@ impl Params {
         }
         Ok(params)
     }
+
+    /// Translates CloudEvents' HTTP binding to its Kafka binding.
+    fn read_cloud_event(&mut self, headers: &HeaderMap) {
+        if [CLOUD_EVENT, CLOUD_EVENT_BATCH].contains(&&*media_type(headers)) {
+            self.headers.push((CONTENT_TYPE.to_string(), CLOUD_EVENT.into()));
+            return;
+        }
+        for (name, value) in headers {
+            if let Some(attribute) = name.as_str().strip_prefix("ce-") {
+                let text = percent_decode(&unquote(value.as_bytes())).collect();
+                self.headers.push((format!("ce_{attribute}"), text));
+            }
+        }
+        self.is_one_event = !self.headers.is_empty();
+        if let Some(content_type) = headers.get(CONTENT_TYPE).filter(|_| self.is_one_event) {
+            self.headers.push((CONTENT_TYPE.to_string(), content_type.as_bytes().to_vec()));
+        }
+    }
+}
+
+/// The content of a quoted string (RFC 9110, section 5.6.4), or else the value itself.
+fn unquote(value: &[u8]) -> Vec<u8> {
+    let [b'"', quoted @ .., b'"'] = value else { return value.to_vec() };
+    let mut bytes = quoted.iter().copied();
+    std::iter::from_fn(|| {
+        bytes.next().and_then(|b| if b == b'\\' { bytes.next() } else { Some(b) })
+    })
+    .collect()
 }
 
 /// The checksum rejects made-up ids, whose records could pass for another producer's duplicates.

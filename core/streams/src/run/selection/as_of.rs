@@ -7,7 +7,7 @@ use super::horizon::PartitionHistory;
 use super::keys::KeySet;
 use super::versions::VersionCheck;
 use crate::expr::{Bound, Scalar};
-use crate::format::{Decoder, InputCheck, SourceDecoder};
+use crate::format::{CloudEventReader, Decoder, InputCheck, SourceDecoder};
 use crate::run::compaction::CleanupPolicy;
 use crate::run::port::topic_configs;
 use crate::run::ranges::OffsetRanges;
@@ -193,6 +193,7 @@ struct EventTime {
     schema: Arc<Schema>,
     key: Option<SourceDecoder>,
     value: SourceDecoder,
+    cloud_events: CloudEventReader,
     time: Bound,
 }
 
@@ -211,6 +212,7 @@ impl EventTime {
         Ok(Some(EventTime {
             key: key.transpose()?,
             value: SourceDecoder::value(source, &fields, &check)?,
+            cloud_events: CloudEventReader::new(source),
             time: Bound::new(&time.cast(Type::Int), &schema)?,
             schema,
         }))
@@ -218,7 +220,8 @@ impl EventTime {
 
     /// A deletion, and a row without an event time, have the timestamp of their record.
     fn read(&mut self, set: &RecordSet) -> Result<Vec<i64>> {
-        let (keys, mut values): (Vec<_>, Vec<_>) = set.keys().zip(set.values()).unzip();
+        let events = self.cloud_events.read_set(set);
+        let (keys, mut values) = (set.keys().collect::<Vec<_>>(), events.values_of(set));
         let (keys, mut columns) = (self.key.as_mut().map(|key| key.decode(&keys)), Vec::new());
         for decoded in keys.into_iter().chain([self.value.decode(&values)]) {
             columns.extend(decoded.stop.map_or(Ok(decoded.columns), Err)?);
