@@ -1,6 +1,9 @@
 # Builds an image from source, with only the command and the libraries that it links.
 #   docker build -t wellhead --build-arg WELLHEAD_COMMIT=$(git rev-parse HEAD) .
-#   docker run -p 9092:9092 -v wellhead:/data wellhead
+# Its node refuses to start unless it authenticates clients (see docs/guides/security.md), or is
+# told not to:
+#   docker run -p 127.0.0.1:9092:9092 -e KAFKA_WELLHEAD_ALLOW_UNAUTHENTICATED=true \
+#     -v wellhead:/data wellhead
 FROM docker.io/library/rust:1.100-trixie AS build
 # Python collects the license notices.
 COPY --from=docker.io/library/python:3.15-slim-trixie /usr/local/ /usr/local/

@@ -8,6 +8,8 @@ x-node: &node
     - serve
     - --data=/data
     - --admin=0.0.0.0:9644
+    # Only this host and the containers of this project can connect.
+    - --allow-unauthenticated
     - --join=wellhead-1:19092,wellhead-2:19092,wellhead-3:19092
   restart: unless-stopped
   stop_grace_period: 60s

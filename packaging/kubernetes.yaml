@@ -2,7 +2,8 @@
 #   wellhead cluster token --new |
 #     kubectl create secret generic wellhead --from-file=token=/dev/stdin
 #   kubectl apply -f kubernetes.yaml
-# Clients bootstrap from wellhead:9092.
+# Clients bootstrap from wellhead:9092, with TLS and a password. Create the first user with
+#   kubectl exec -it wellhead-0 -- wellhead user add admin --admin --data /data
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,7 +73,12 @@ spec:
             - serve
             - --data=/data
             - --listen=0.0.0.0:9092
-            - --admin=0.0.0.0:9644
+            - --tls
+            - --sasl
+            # The names of the Service from which clients bootstrap.
+            - --tls-name=wellhead
+            - --tls-name=wellhead.$(NAMESPACE).svc
+            - --admin=https://0.0.0.0:9644
             # The list stays the same with more replicas.
             - --join=wellhead-0.$(DOMAIN):9092,wellhead-1.$(DOMAIN):9092,wellhead-2.$(DOMAIN):9092
           env:
@@ -92,7 +98,7 @@ spec:
             - {name: admin, containerPort: 9644}
           # There is no liveness probe: a node that cannot continue exits.
           readinessProbe:
-            httpGet: {path: /readyz, port: 9644}
+            httpGet: {path: /readyz, port: 9644, scheme: HTTPS}
             periodSeconds: 2
           resources:
             requests: {cpu: 500m, memory: 1Gi}

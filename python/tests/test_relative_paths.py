@@ -213,6 +213,7 @@ def test_oauth_files_are_read_again(keys: None, home: Path, leave: Leave) -> Non
         "sasl.enabled.mechanisms": "OAUTHBEARER",
         "sasl.oauthbearer.jwks.endpoint.url": "file:jwks",
         "sasl.oauthbearer.expected.audience": "kafka",
+        "super.users": "User:ann",
     }
     client = {
         "security.protocol": "sasl_plaintext",

@@ -41,8 +41,6 @@ def test_a_join_option_without_effect_is_refused(python):
     "broker, client",
     [
         ({"compression.gzip.level": 0, "compression.type": "gzip"}, {}),
-        ({"replica.selector.class": "com.example.Selector"}, {}),
-        ({"num.io.threads": 0}, {}),
         ({"process.roles": "controller"}, {}),
         ({"max.connections.per.ip": 0}, {}),
     ],

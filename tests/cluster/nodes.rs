@@ -183,6 +183,8 @@ impl Process {
         let mut command = std::process::Command::new(line.next().expect("the program at least"));
         command.args(line);
         command.arg("serve").arg("--data").arg(dir).args(["--listen", listen]).args(&how.more);
+        // Some tests give each node a network namespace with its own address.
+        command.arg("--allow-unauthenticated");
         command.args([
             "-c",
             &format!("node.id={id}"),

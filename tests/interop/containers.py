@@ -9,8 +9,12 @@ import sys
 from conftest import WELLHEAD, need, skip, until
 
 ENVIRONMENT = {"PATH": os.environ["PATH"]}
-GET = """import http.client, sys
+# Like a kubelet's probe, it verifies no certificate.
+GET = """import http.client, ssl, sys
 connection = http.client.HTTPConnection(sys.argv[1], timeout=5)
+if sys.argv[3] == "HTTPS":
+    context = ssl._create_unverified_context()
+    connection = http.client.HTTPSConnection(sys.argv[1], timeout=5, context=context)
 connection.request("GET", sys.argv[2])
 print(connection.getresponse().status)"""
 
@@ -119,10 +123,11 @@ class Container(Namespace):
             self.process.kill()
             self.process.wait()
 
-    def wait_ok(self, path="/readyz", port=9644):
-        def ok():
-            assert self.process.poll() is None, f"{self.name} has exited"
-            get = [sys.executable, "-S", "-c", GET, f"{self.address}:{port}", path]
-            return self.network.run(*get).stdout == "200\n"
+    def status(self, path: str, port: int = 9644, scheme: str = "HTTP") -> str:
+        """The HTTP status that another host gets; empty if the request fails."""
+        assert self.process.poll() is None, f"{self.name} has exited"
+        get = [sys.executable, "-S", "-c", GET, f"{self.address}:{port}", path, scheme]
+        return self.network.run(*get).stdout.strip()
 
-        until(ok, 60)
+    def wait_ok(self, path="/readyz", port=9644, scheme="HTTP"):
+        until(lambda: self.status(path, port, scheme) == "200", 60)

@@ -29,6 +29,7 @@ UNKNOWN_TOPIC, TIMED_OUT, DENIED, AUTHENTICATION_FAILED = 3, 7, 29, 58
 KEY = ECKey.generate_key("P-256", {"kid": "k"})
 # These users cost no password hashing.
 JAAS = f'sasl.jaas.config=M required user_root="{PASSWORD}" user_app="{PASSWORD}";'
+OPEN = "allow.everyone.if.no.acl.found=true"
 Start = Callable[..., Server]
 
 
@@ -175,7 +176,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[list[Server]]:
-    nodes = Nodes(tmp_path, 3, ["--sasl", *options(JAAS, "registry.listeners=127.0.0.1:0")])
+    nodes = Nodes(tmp_path, 3, ["--sasl", *options(JAAS, OPEN, "registry.listeners=127.0.0.1:0")])
 
     def voters() -> list[int]:
         status = owner(nodes.all[0], "cluster", "status", "--json", check=False)
@@ -226,6 +227,7 @@ def test_a_restarted_node_decides_nothing_until_it_has_caught_up(cluster: list[S
 
 def test_a_session_ends_with_its_oauth_token(start: Start) -> None:
     node = start()
+    owner(node, "acl", "grant", "ann", "read", "t")
     assert 0 < Client(node).bearer(-5) <= 595_000, "a token within the clock skew ends too"
     renewed, waiting, expired = Client(node), Client(node), Client(node)
     renewed.bearer(4)
@@ -242,6 +244,7 @@ def test_a_session_ends_with_its_oauth_token(start: Start) -> None:
 def test_deleting_a_user_ends_its_connections_and_tokens(start: Start) -> None:
     node = start()
     owner(node, "user", "add", "eve")
+    owner(node, "acl", "grant", "eve", "read", "t")
     eve, app, delegate, app_delegate = (Client(node, u) for u in ("eve", "app", None, None))
     issued, other = (c.ask("CreateDelegationToken", 1, {}) for c in (eve, app))
     assert 0 < delegate.delegate(issued)["SessionLifetimeMs"] <= 86_400_000
@@ -254,6 +257,7 @@ def test_deleting_a_user_ends_its_connections_and_tokens(start: Start) -> None:
     owner(node, "user", "delete", "eve")
     owner(node, "user", "add", "eve", stdin="another")
     assert eve.is_closed() and delegate.is_closed()
+    assert "User:eve" not in owner(node, "acl", "list")
     assert send_proof()["ErrorCode"] == AUTHENTICATION_FAILED
     assert Client(node).delegate(issued)["ErrorCode"] == AUTHENTICATION_FAILED
 
@@ -354,8 +358,7 @@ def test_denials_and_changes_are_logged(start: Start, tmp_path: Path) -> None:
     def events(name: str) -> list[dict]:
         return [e for e in map(json.loads, audit.read_text().splitlines()) if e["event"] == name]
 
-    assert "ACLs are now enforced" in owner(node, "user", "add", "boss", "--admin")
-    wait_log(node, "ACLs are now enforced")
+    owner(node, "user", "add", "boss", "--admin")
     app = Client(node, "app")
     assert app.is_served() and app.ask("ListGroups", 0, {})["ErrorCode"] == 0
     assert not events("denied"), "a filtered listing is not a denial"
@@ -368,10 +371,8 @@ def test_denials_and_changes_are_logged(start: Start, tmp_path: Path) -> None:
 
     app.ask("Metadata", 1, {"Topics": [{"Name": f"\nforged{i}"} for i in range(5_000)]})
     owner(node, "acl", "revoke", "boss")
-    wait_log(node, "ACLs are no longer enforced")
     log = node.log_path.read_text()
     assert 0 < log.count("forged") < 500 and "\nforged" not in log
-    assert [e["enforced"] for e in events("acl_enforcement")] == [True, False]
     assert len(events("denied")) + sum(
         json.loads(line).get("suppressed", 0) for line in audit.read_text().splitlines()
     ) == 5_001
@@ -389,15 +390,32 @@ def test_denials_and_changes_are_logged(start: Start, tmp_path: Path) -> None:
 def test_the_registry_accepts_the_brokers_credentials(start: Start) -> None:
     node = start("registry.listeners=127.0.0.1:0")
     valid = f"Bearer {token(600)}"
-    assert [registry_status(node, h) for h in (valid, basic("app"))] == [200, 200]
+    assert [registry_status(node, h) for h in (valid, basic("app"))] == [403, 403]
     for header in f"Bearer {token(-700)}", basic("wellhead-owner"), "Digest x":
         assert registry_status(node, header) == 401
     owner(node, "acl", "grant", "app", "read", "_schemas")
     assert [registry_status(node, h) for h in (valid, basic("app"))] == [403, 200]
+    owner(node, "acl", "grant", "ann", "read", "_schemas")
+    assert registry_status(node, valid) == 200
+
+
+def test_a_node_without_acls_tells_how_to_let_users_in(tmp_path: Path) -> None:
+    node = Server(tmp_path / "data", ["--sasl"])
+    try:
+        assert "No ACL names ann" in owner(node, "user", "add", "ann")
+        node.stop()
+        node.start()
+        wait_log(node, "all users are denied. Create an administrator")
+        assert Client(node, "ann").fetch()["ErrorCode"] == DENIED
+        owner(node, "user", "add", "ann", "--admin")
+        Client(node, "ann").create_topic("t", 1)
+    finally:
+        node.stop()
 
 
 def test_byte_rates_hold_across_connections(start: Start) -> None:
     node = start()
+    owner(node, "acl", "grant", "app", "all", "t")
     batch = Client(node, "root").fetch()["Records"]
     set_quota(node, "producer_byte_rate", 8_000)
     began = time.monotonic()

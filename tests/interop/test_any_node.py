@@ -38,7 +38,7 @@ def registry(node):
 def test_the_owner_of_a_directory_knows_all_nodes_whatever_their_certificates(tmp_path):
     with running(tmp_path, "--tls", "--sasl") as nodes:
         for i, node in enumerate(nodes.all):
-            at(node, "user", "add", f"user{i}", "--data", node.data, stdin="a password\n")
+            at(node, "user", "add", f"user{i}", "--admin", "--data", node.data, stdin="a password\n")
         last = nodes.all[-1]
         (tmp_path / "wellhead-data").symlink_to(last.data)
         at(last, "topic", "create", "t", "-p", 3, "--replication-factor", 1, cwd=tmp_path)

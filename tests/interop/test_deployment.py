@@ -1,5 +1,6 @@
 """Runs the configuration of packaging/compose.yaml and kubernetes.yaml."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -24,11 +25,11 @@ def token():
     return subprocess.check_output([WELLHEAD, "cluster", "token", "--new"], text=True)
 
 
-def start(nodes):
+def start(nodes, **probe):
     for node in nodes:
         node.start()
     for node in nodes:
-        node.wait_ok()
+        node.wait_ok(**probe)
 
 
 def fill(network, servers, options=""):
@@ -112,9 +113,21 @@ def test_the_stateful_set_survives_late_dns_new_addresses_and_a_lost_claim(netwo
         p.start()
     until(lambda: "waiting for the other seeds" in pods[0].log.read_text())
     network.publish(pods)
+    probe = spec["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]
     for p in pods:
-        p.wait_ok(**spec["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"])
-    servers = f"{pods[0].name}:9092"
+        p.wait_ok(**probe)
+    assert pods[0].status("/metrics", scheme="HTTPS") == "401"
+
+    servers, data = f"{pods[0].name}:9092", pods[0].mounts["/data"]
+    add = [WELLHEAD, "user", "add", "admin", "--admin", "--data", data, "-b", "localhost:9092"]
+    pods[0].run(*add, input="secret\n").check_returncode()
+    trusted = network.home / "ca.pem"
+    trusted.write_text(network.wellhead(servers, f"cluster ca --data {data}"))
+    settings = f"security.protocol=SASL_SSL ssl.ca.location={trusted} sasl.mechanism=SCRAM-SHA-512"
+    settings += " sasl.username=admin sasl.password=secret"
+    network.client_args = [f"-X{setting}" for setting in settings.split()]
+    # SCRAM takes seconds in a debug build on a busy machine.
+    network.query_timeout = "15"
     fill(network, servers)
 
     for number, p in enumerate(pods, 11):
@@ -123,15 +136,16 @@ def test_the_stateful_set_survives_late_dns_new_addresses_and_a_lost_claim(netwo
     shutil.rmtree(pods[0].mounts["/data"])
     pods.append(pod(network, stateful_set, 3))
     network.publish(pods)
-    start(pods[:3])
+    start(pods[:3], **probe)
     assert_replicated(network, servers)
-    start(pods[3:])
+    start(pods[3:], **probe)
     until(lambda: addresses(network, servers) == [f"{p.name}:9092" for p in pods])
-    pods[0].wait_ok("/restartz")
+    pods[0].wait_ok("/restartz", scheme="HTTPS")
 
 
 def test_wildcard_listeners_with_tls_survive_restarts_and_new_addresses(network, token):
     args = "serve --data=/data --listen=0.0.0.0:9092 --admin=0.0.0.0:9644 --tls --join=a,b,c"
+    args += " --allow-unauthenticated"
     env = {"WELLHEAD_TOKEN": token}
     nodes = [Container(network, n, args.split(), env, {"/data": network.home / n}) for n in "abc"]
     network.publish(nodes)
@@ -153,6 +167,7 @@ def test_wildcard_listeners_with_tls_survive_restarts_and_new_addresses(network,
 
 def test_a_survivor_with_a_wildcard_listener_recovers(network: Network, token: str) -> None:
     args = "serve --data=/data --listen=0.0.0.0:9092 --admin=0.0.0.0:9644 --join=a,b,c"
+    args += " --allow-unauthenticated"
     env = {"WELLHEAD_TOKEN": token}
     nodes = [Container(network, n, args.split(), env, {"/data": network.home / n}) for n in "abc"]
     network.publish(nodes)
@@ -181,3 +196,23 @@ def test_user_add_takes_the_address_from_the_data_directory(network):
     user = lambda *words: [WELLHEAD, "user", *words, "--data", network.home / "a"]
     network.run(*user("add", "alice"), input="a long password\n").check_returncode()
     assert "alice" in network.run(*user("list")).stdout
+
+
+def test_the_image_starts_only_with_a_decision_on_authentication(network: Network) -> None:
+    args = json.loads(re.search(r"(?m)^CMD (.*)", (REPO / "Dockerfile").read_text())[1])
+    node = Container(network, "a", args, {}, {"/data": network.home / "a"})
+    node.start()
+    assert node.process.wait(60) == 1
+    variable, value = re.search(r"(KAFKA_\w+)=(\w+)", node.log.read_text()).groups()
+    node.env[variable] = value
+    node.start()
+    until(lambda: "listens on" in node.log.read_text())
+    network.wellhead(f"{node.address}:9092", "topic create orders")
+
+
+def test_metrics_take_no_unencrypted_password_from_another_host(network: Network) -> None:
+    for name, admin, status in ("a", "0.0.0.0", "403"), ("b", "http://0.0.0.0", "401"):
+        args = f"serve --data=/data --listen=0.0.0.0:9092 --tls --sasl --admin={admin}:9644"
+        node = Container(network, name, args.split(), {}, {"/data": network.home / name})
+        start([node])
+        assert node.status("/metrics") == status

@@ -30,6 +30,7 @@ def start_cluster(network):
         args = ["serve", "--data=/data", f"--listen=PLAINTEXT://{address}", f"--join={SERVERS}"]
         # The smallest budget makes the leaders check their index files too.
         args += ["--admin=0.0.0.0:9644", "-c", "wellhead.key.index.memory.bytes=4096"]
+        args += ["--allow-unauthenticated"]
         mounts = {"/data": network.home / str(number)}
         Container(network, f"node-{number}", args, {"WELLHEAD_TOKEN": token}, mounts)
     start(network.containers)

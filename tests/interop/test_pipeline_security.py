@@ -18,14 +18,13 @@ from test_tls_certificates import CA, issue
 from test_tokens import Provider
 
 SCRIPT = "CREATE STREAM t (n int); CREATE TABLE total AS SELECT sum(n) AS n FROM t"
-AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
 
 class Node:
     """A node with ACLs in the current directory, where the command is its owner by default."""
 
     def __init__(self, *args: str) -> None:
-        common = ["--tls", "--ingest", "127.0.0.1:0", f"-c{AUTHORIZER}"]
+        common = ["--tls", "--ingest", "127.0.0.1:0"]
         self.server = Server(Path("wellhead-data").absolute(), [*common, *args])
         self.ca = self.server.data / "tls-authority.pem"
 

@@ -187,6 +187,26 @@ def test_a_view_stops_when_its_owner_is_deleted(start):
     command(node, f"user delete ann --data {node.data}")
     with connect(node, "root", password="secret") as root:
         until(lambda: "was deleted" in str(root.execute("SHOW QUERIES").fetchall()))
+        altered = root.execute("ALTER MATERIALIZED VIEW public.total OWNER TO root")
+        assert altered.statusmessage == "ALTER MATERIALIZED VIEW"
+        root.execute("INSERT INTO numbers SELECT * FROM numbers")
+        counted = root.execute("SELECT count(*) FROM numbers").fetchall()
+        assert root.execute("SELECT * FROM total").fetchall() == counted
+
+
+def test_a_connection_does_not_pass_to_a_namesake(start):
+    node = start("--sasl")
+    add = f"user add ann --admin --data {node.data}"
+    command(node, add, "leaked")
+    with connect(node, "ann", password="leaked") as ann:
+        command(node, add, "changed")
+        assert ann.execute("SELECT 1").fetchone() == (1,)
+        command(node, f"user delete ann --data {node.data}")
+        command(node, add, "new")
+        with pytest.raises(psycopg.OperationalError, match="User:ann was deleted"):
+            ann.execute("SELECT 1")
+    with connect(node, "ann", password="new") as namesake:
+        assert namesake.execute("SELECT 1").fetchone() == (1,)
 
 
 def set_quota(node, name, value):

@@ -23,12 +23,13 @@ class Site:
             "sasl.enabled.mechanisms": "OAUTHBEARER,SCRAM-SHA-512",
             "sasl.oauthbearer.jwks.endpoint.url": self.provider.url("keys/"),
             "sasl.oauthbearer.expected.audience": "events",
+            "super.users": "User:billing",
             "listener.name.sasl_ssl.oauthbearer.sasl.jaas.config": jaas,
         }
         args = ["--tls", "--sasl", "--registry", "127.0.0.1:0"]
         args += [f"-c{name}={value}" for name, value in settings.items()]
         self.node = Server(folder / "wellhead-data", args)
-        assert self.run({}, "user", "add", "ann", stdin="secret\n").returncode == 0
+        assert self.run({}, "user", "add", "ann", "--admin", stdin="secret\n").returncode == 0
         self.url = re.findall(r"https://127\.0\.0\.1:\d+", self.node.log_path.read_text())[-1]
         self.tls = {
             "security.protocol": "SASL_SSL",

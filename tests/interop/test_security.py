@@ -27,7 +27,7 @@ def wellhead(*args, stdin=None) -> str:
 def guarded(tmp_path_factory):
     """What an operator types: a node with TLS and logins, and its first user."""
     s = Server(tmp_path_factory.mktemp("guarded") / "data", ["--tls", "--login"])
-    said = wellhead("user", "add", "ann", "--data", s.data, "-b", s.address, stdin="ann's password\n")
+    said = wellhead("user", "add", "ann", "--admin", "--data", s.data, "-b", s.address, stdin="ann's password\n")
     assert "Set the password of ann." in said
     s.authority = s.data / "tls-authority.pem"
     yield s
@@ -66,7 +66,7 @@ def test_confluent_and_ours_in_python(guarded, module, mechanism):
 def test_a_new_password_and_a_token_while_a_client_lives(guarded):
     import wellhead as wh
 
-    wellhead("user", "add", "eve", "--data", guarded.data, "-b", guarded.address, stdin="first\n")
+    wellhead("user", "add", "eve", "--admin", "--data", guarded.data, "-b", guarded.address, stdin="first\n")
     errors = []
     p = wh.Producer({**confluent(guarded, "SCRAM-SHA-256", "second"), "sasl.username": "eve", "error_cb": errors.append})
     end = time.monotonic() + 30

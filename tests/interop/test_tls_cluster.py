@@ -1,4 +1,4 @@
-"""The secure set-up seen from another host: generated certificates, warnings and rotation."""
+"""The secure set-up seen from another host: generated certificates, refusals and rotation."""
 
 import hmac
 import json
@@ -18,6 +18,7 @@ from containers import Container, Network
 from test_deployment import assert_replicated, fill
 
 SECURE = "--listen 0.0.0.0:9092 --tls --sasl"
+OPEN = "--listen 0.0.0.0:9092 --allow-unauthenticated"
 CA = "tls-authority.pem"
 LIBRDKAFKA = """import json, sys, confluent_kafka
 producer, errors = confluent_kafka.Producer(json.loads(sys.argv[1])), []
@@ -69,7 +70,7 @@ def as_owner(node: Container, line: str, stdin: str = "") -> subprocess.Complete
 
 def set_up_client(node: Container) -> dict[str, str]:
     """Adds a user, and returns the settings that the node has printed."""
-    as_owner(node, "user add ann", "secret\n").check_returncode()
+    as_owner(node, "user add ann --admin", "secret\n").check_returncode()
     logs(node, "sasl.mechanism=")
     names = "security.protocol|bootstrap.servers|ssl.ca.location|sasl.mechanism"
     printed = rf"(?m)^(?:clients need| ) ({names})=([^\s,]+)"
@@ -132,7 +133,7 @@ def test_three_nodes_share_a_ca_that_outlives_the_founder(network: Network) -> N
 
 
 def test_a_plaintext_cluster_that_enables_tls_agrees_on_a_ca(network: Network) -> None:
-    nodes = cluster(network, "--listen 0.0.0.0:9092")
+    nodes = cluster(network, OPEN)
     fill(network, "a:9092", "--replication-factor 3")
     for node in nodes:
         node.kill()
@@ -151,8 +152,9 @@ def test_a_rolling_upgrade_keeps_certificates_until_the_ca_is_replaced(network: 
     a.program = released
     start(a)
     token = as_owner(a, "cluster token").stdout
-    b = host(network, "b", "--listen 192.0.2.2:9092 --tls --join a", token)
-    c = host(network, "c", "--listen 192.0.2.3:9092 --tls --join a", token)
+    joining = "--tls --allow-unauthenticated --join a"
+    b = host(network, "b", f"--listen 192.0.2.2:9092 {joining}", token)
+    c = host(network, "c", f"--listen 192.0.2.3:9092 {joining}", token)
     for node in (b, c):
         start(node, ready="takes part in cluster")
     old, new = ((data(node) / CA).read_text() for node in (a, b))
@@ -164,6 +166,7 @@ def test_a_rolling_upgrade_keeps_certificates_until_the_ca_is_replaced(network: 
 
     certificate = data(a) / "tls.pem"
     a.program, before = WELLHEAD, certificate.read_text()
+    a.args.append("--allow-unauthenticated")
     start(a, ready="takes part in cluster")
     assert (certificate.read_text(), (data(a) / CA).read_text()) == (before, old)
     as_owner(b, "cluster token --rotate").check_returncode()
@@ -200,7 +203,7 @@ def test_rotation_with_a_node_down(network: Network) -> None:
 
 @pytest.mark.parametrize("flag", ["", "--tls"])
 def test_an_interrupted_rotation_survives_restarts_and_resumes(network: Network, flag: str) -> None:
-    a, b, c = nodes = cluster(network, f"--listen 0.0.0.0:9092 {flag}")
+    a, b, c = nodes = cluster(network, f"{OPEN} {flag}")
     if flag:
         network.client_args = ["-Xsecurity.protocol=SSL", f"-Xssl.ca.location={data(a) / CA}"]
     fill(network, "a:9092", "--replication-factor 3")
@@ -261,20 +264,24 @@ EXPOSED = {
     NAMED: ["9092"],
     f"{NAMED},0.0.0.0:9093 --tls --sasl": ["9092"],
     "--listen 127.0.0.1:9092 --registry 0.0.0.0:8081 --admin 127.0.0.1:9644": ["8081"],
-    f"{SECURE} --registry 0.0.0.0:8081 --admin 0.0.0.0:9644": ["9644"],
+    f"{SECURE} --registry 0.0.0.0:8081 --admin 0.0.0.0:9644": [],
+    "--listen 127.0.0.1:9092 --admin 0.0.0.0:9644 --ingest :8080": ["8080", "9644"],
     f"{SECURE} -cadvertised.listeners=PLAINTEXT://kafka.example:9092": [],
     f"{MUTUAL} -cssl.client.auth=requested": ["9092", "8081"],
     f"{MUTUAL} -cssl.client.auth=required": [],
 }
 
 
-def test_every_unauthenticated_listener_gets_a_warning(network: Network) -> None:
+def test_every_unauthenticated_listener_is_refused_unless_allowed(network: Network) -> None:
     for number, (args, ports) in enumerate(EXPOSED.items()):
         node = host(network, f"n{number}", args)
+        if ports:
+            start(node, ready="--allow-unauthenticated")
+            assert node.process.wait(60) == 1
+            assert re.findall(r":(\d+) can be reached", node.log.read_text()) == ports, args
+            node.args.append("--allow-unauthenticated")
         start(node)
-        log = node.log.read_text()
-        assert re.findall(r"WARN.*:(\d+) can be reached .* without auth", log) == ports, args
-        assert "does not cover" not in log
+        assert "does not cover" not in node.log.read_text()
     node = host(network, "ineffective", f"{NAMED} --tls --sasl")
     start(node, ready="--tls has no effect")
     assert node.process.wait(60) != 0

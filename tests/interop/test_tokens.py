@@ -81,6 +81,7 @@ def provider(tmp_path_factory):
 def broker(tmp_path_factory, provider):
     properties = {
         "sasl.enabled.mechanisms": "OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": provider.url("keys"), "sasl.oauthbearer.expected.audience": "events",
+        "allow.everyone.if.no.acl.found": "true",
     }
     with pytest.MonkeyPatch.context() as m:
         m.setenv("SSL_CERT_FILE", str(provider.certificate))

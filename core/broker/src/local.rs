@@ -311,7 +311,6 @@ impl LocalNode {
 
     /// Applies the config changes in `records`, which are already in the image.
     pub(crate) fn reconfigure(&self, records: &[Record]) {
-        self.config.authorizer.records_applied(&self.metadata.image());
         for warning in config_warnings(records) {
             tracing::warn!("{warning}");
         }

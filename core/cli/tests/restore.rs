@@ -380,6 +380,8 @@ fn a_restore_needs_alter_on_the_cluster_and_the_connection() {
     let target = world.serve("target", &["--sasl"]);
     target.run(&format!("acl grant ann alter cluster {}", owner("target")));
     target.fails(&restore, "add it to wellhead.connection.b.principals");
+    target.fails(&format!("cluster verify --from b {ANN}"), "connection.b.principals");
+    target.run(&format!("cluster verify {ANN}"));
     target.fails(&format!("topic restore t --as u {}", owner("target")), "Choose one");
     target.stop();
     let listed = ["--sasl", "-c", "wellhead.connection.b.principals=User:bob;User:ann"];

@@ -112,6 +112,12 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
                 out.value(&json!({ "user": name, "admin": all }))?;
             } else {
                 out.line(&format!("Set the password of {name}."))?;
+                if !all && acls_of(&cluster, &admin, Some(&name)).is_ok_and(|a| a.is_empty()) {
+                    note(format!(
+                        "No ACL names {name} yet. Give access with `wellhead acl grant`, or \
+                         create an administrator with --admin."
+                    ));
+                }
             }
         }
 
@@ -145,6 +151,7 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
                 .map_or(Ok(Vec::new()), |(_, c)| c)
                 .map_err(|e| cluster.failure(&e))?;
 
+            let acls = acls_of(&cluster, &admin, Some(&name)).unwrap_or_default();
             let changes: Vec<_> = credentials
                 .iter()
                 .map(|c| (name.clone(), ScramChange::Delete { mechanism: c.mechanism }))
@@ -156,10 +163,11 @@ pub fn user(global: &Global, command: UserCommand) -> CommandResult {
             }
 
             note(format!(
-                "{name} is deleted. By default, Wellhead brokers also close the user's connections \
-                 and revoke its delegation tokens. Its ACLs (`wellhead acl revoke {name}`) and \
-                 quotas remain, as does any certificate, OAuth token or sasl.jaas.config password \
-                 for this name."
+                "{name} is deleted. Wellhead brokers also delete the user's {} ACL(s), close its \
+                 connections, revoke its delegation tokens and stop its stored queries. Its quotas \
+                 remain, as does any certificate, OAuth token or sasl.jaas.config password for \
+                 this name.",
+                acls.len()
             ));
         }
     }
@@ -196,10 +204,6 @@ fn grant(global: &Global, g: &Grant) -> CommandResult {
     Ok(())
 }
 
-fn has_no_acls(cluster: &Cluster, admin: &Admin) -> bool {
-    admin.describe_acls(&AclFilter::default(), cluster.timeout).is_ok_and(|all| all.is_empty())
-}
-
 fn revoke(global: &Global, g: &Grant) -> CommandResult {
     let (cluster, admin) = connect_as_owner(global, &g.own)?;
     let filters: Vec<AclFilter> = if g.operation.is_none() {
@@ -228,24 +232,23 @@ fn revoke(global: &Global, g: &Grant) -> CommandResult {
         return Err(Failure::new("There is no such ACL").hint("`wellhead acl list` shows them."));
     }
     note(format!("ACLs deleted: {gone}"));
-    if has_no_acls(&cluster, &admin) {
-        note(
-            "No ACL is left: all authenticated users have full access, unless the brokers set \
-             authorizer.class.name.",
-        );
-    }
     Ok(())
 }
 
-/// Lists the ACLs of one user, or of all.
-fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandResult {
-    let mut out = Out::stdout(global.json);
-    let (cluster, admin) = connect_as_owner(global, own)?;
+/// The ACLs of one user, or of all.
+fn acls_of(cluster: &Cluster, admin: &Admin, name: Option<&str>) -> Result<Vec<Acl>> {
     let any = AclFilter::default();
     let mut all = Vec::new();
     for filter in name.map_or_else(|| vec![any.clone()], |name| for_user(&any, name)) {
         all.extend(admin.describe_acls(&filter, cluster.timeout).map_err(|e| cluster.failure(&e))?);
     }
+    Ok(all)
+}
+
+fn list_acls(global: &Global, name: Option<&str>, own: &OwnerArgs) -> CommandResult {
+    let mut out = Out::stdout(global.json);
+    let (cluster, admin) = connect_as_owner(global, own)?;
+    let all = acls_of(&cluster, &admin, name)?;
 
     let resource = |a: &Acl| {
         format!(
@@ -367,7 +370,6 @@ fn acl_bindings(g: &Grant) -> Result<Vec<Acl>> {
 }
 
 fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> CommandResult {
-    let first = has_no_acls(cluster, admin);
     for done in admin.create_acls(wanted, cluster.timeout).map_err(|e| cluster.failure(&e))? {
         done.map_err(|e| match e.code {
             Code::SECURITY_DISABLED => Failure::new(
@@ -378,13 +380,6 @@ fn create(cluster: &Cluster, admin: &Admin, wanted: &[Acl]) -> CommandResult {
             ),
             _ => cluster.failure(&e),
         })?;
-    }
-    if first {
-        note(
-            "These are the first ACLs, so ACLs are now enforced: all users, including running \
-             clients, are denied whatever no ACL allows. Give them access with `wellhead acl \
-             grant`.",
-        );
     }
     Ok(())
 }

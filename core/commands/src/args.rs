@@ -122,9 +122,12 @@ pub struct Serve {
     /// Add a host name or IP address to the generated certificate; may be repeated
     #[arg(long, value_name = "NAME", requires = "tls")]
     pub tls_name: Vec<String>,
-    /// Require SASL authentication; `wellhead user add` creates users
+    /// Require SASL authentication, and deny what no ACL allows; see `wellhead user add --admin`
     #[arg(long)]
     pub sasl: bool,
+    /// Let other hosts connect without authentication; otherwise such a listener is refused
+    #[arg(long)]
+    pub allow_unauthenticated: bool,
     /// Deprecated alias of --sasl
     #[arg(long)]
     pub login: bool,
@@ -188,7 +191,7 @@ pub enum UserCommand {
         #[command(flatten)]
         own: OwnerArgs,
     },
-    /// Delete a user
+    /// Delete a user and its ACLs
     Delete {
         name: String,
         #[command(flatten)]
@@ -230,6 +233,12 @@ pub struct Grant {
 pub enum Cluster {
     /// Print, create or rotate the token that nodes need to join a cluster
     Token(token::Token),
+    /// Print the certificate of the generated CA, which clients need for TLS
+    Ca {
+        /// The data directory of any node
+        #[arg(long, value_name = "DIR", default_value = "wellhead-data")]
+        data: PathBuf,
+    },
     /// Generate a CA to replace that of a cluster (docs/guides/tls.md)
     NewCa {
         /// A new directory for tls-authority.pem and tls-authority.key
@@ -315,6 +324,7 @@ impl Doctor {
             tls: false,
             tls_name: Vec::new(),
             sasl: false,
+            allow_unauthenticated: false,
             login: false,
             admin: None,
             console: NodeConsole::default(),

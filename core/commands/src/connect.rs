@@ -69,6 +69,13 @@ fn as_owner(dir: &Path, bootstrap: &str) -> Option<Vec<(String, String)>> {
     (here && !is_taken_over(dir, bootstrap)).then_some(access.properties)
 }
 
+/// The listener at which the owner of a directory can authenticate, or else the first one.
+fn owner_address(dir: &Path) -> Option<String> {
+    let Ok(Some(access)) = Broker::owner_access(dir) else { return Broker::last_address(dir) };
+    let (host, port) = (access.host.as_deref().unwrap_or("localhost"), access.port);
+    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+}
+
 /// Whether the node of a directory is stopped, and another server listens at its address. While
 /// none listens, the node may be starting, and a test of its lock could make that fail.
 fn is_taken_over(dir: &Path, address: &str) -> bool {
@@ -111,7 +118,7 @@ impl Cluster {
             .clone()
             .or(set)
             .or_else(env)
-            .or_else(|| dir.and_then(Broker::last_address))
+            .or_else(|| dir.and_then(owner_address))
             .unwrap_or_else(|| "localhost:9092".to_owned())
     }
     pub fn at(bootstrap: String, global: &Global) -> Self {

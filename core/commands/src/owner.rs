@@ -35,7 +35,7 @@ pub fn connect_as_owner(global: &Global, own: &OwnerArgs) -> Result<(Cluster, Ad
         Ok(cluster.clone().with(access.properties.iter().map(|(k, v)| (k.as_str(), v.clone()))))
     });
     cluster.check_reachable()?;
-    // The address may be another listener than the first, which is the recorded one.
+    // The address may be another listener than the recorded one.
     let has_ca = dir.join("tls-authority.pem").exists();
     let guessed = ["sasl_ssl", "ssl", "sasl_plaintext", "plaintext"]
         .into_iter()

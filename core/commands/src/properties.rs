@@ -148,7 +148,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
     let known = broker::look_up(name, value);
     if let Some(at) = comment
         && !secret
-        && (matches!(known, Err(_) | Ok(PropertyLookup::Invalid(_))) || name.contains("log.dir"))
+        && (known.is_err() || name.contains("log.dir"))
     {
         return Err(format!(
             "\"{}\" would be part of {name}; a comment needs a line of its own",
@@ -156,7 +156,7 @@ fn check(pair: &Pair) -> std::result::Result<String, String> {
         ));
     }
     match known {
-        Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => Ok(p.name.to_owned()),
+        Ok(PropertyLookup::Row(p)) => Ok(p.name.to_owned()),
         Ok(_) => Ok(name.clone()),
         Err(e) => Err(e.message().to_owned()),
     }

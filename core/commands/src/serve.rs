@@ -52,7 +52,9 @@ pub fn run(args: &Serve) -> CommandResult {
         }
     }
     if let Some(admin) = broker.admin_addr() {
-        let _ = out.line(&format!("http://{admin}/metrics is answered, /healthz and /readyz too"));
+        let has_tls = broker.node().config.admin.as_ref().is_some_and(|l| l.protocol.tls);
+        let url = format!("{}://{admin}", if has_tls { "https" } else { "http" });
+        let _ = out.line(&format!("{url}/metrics is answered, /healthz and /readyz too"));
     }
     if let Some(url) = broker.registry_url() {
         let _ = out.line(&format!("{url} is a schema registry"));
@@ -173,6 +175,10 @@ pub fn plan(args: &Serve) -> Result<Plan> {
     let listen = security::apply_flags(args, listen, &mut properties)?;
     properties.retain(|(k, _)| k != "listeners");
     properties.push(("listeners".to_owned(), listen.clone()));
+
+    if args.allow_unauthenticated {
+        properties.push(("wellhead.allow.unauthenticated".to_owned(), "true".to_owned()));
+    }
 
     let joins = join(args, &data, &mut properties)?;
     let ca_file = security::provide_certificate(args, &data, &mut properties)?;
@@ -297,6 +303,7 @@ mod tests {
             tls: false,
             tls_name: Vec::new(),
             sasl: false,
+            allow_unauthenticated: false,
             login: false,
             admin: None,
             ingest: None,

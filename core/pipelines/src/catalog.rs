@@ -2,7 +2,8 @@
 //!
 //! The topic holds objects, not statements, so loading it executes nothing and an unreadable record
 //! affects only its own object. `object/ID` is an [`Object`] as JSON, and `node/ID` the node
-//! of its first instance. `siblings/ID` has the [`Siblings`] of a query with several.
+//! of its first instance. `siblings/ID` has the [`Siblings`] of a query with several. `security`
+//! says whether the last leader enforced ACLs; see [`Catalog::security_change`].
 //!
 //! A pipeline is one record. The catalog derives an object for each of its members, so that their
 //! names resolve like any other, and nothing can change them apart from it.
@@ -22,8 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result, fnv};
-use wellhead_broker::extension::Identity;
-use wellhead_session::identity::stored::StoredInsert;
+use wellhead_broker::extension::{AclState, Identity};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::TableColumns;
 use wellhead_streams::plan::{NodeOp, Plan, Source};
@@ -32,6 +32,8 @@ use wellhead_streams_sql::{OptimizerVersion, execute};
 
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
+
+const SECURITY_KEY: &str = "security";
 
 /// A declaration has a relation, an INSERT, a pipeline or a sink has a job, and CREATE ... AS has
 /// both.
@@ -204,6 +206,10 @@ impl Object {
             pipeline: None,
             member_of: None,
         }
+    }
+    /// The new revision restarts its query with the rights of that owner.
+    pub fn given_to(&self, owner: Identity) -> Object {
+        Object { owner, revision: self.revision.wrapping_add(1), ..self.clone() }
     }
     pub fn topic(&self) -> Option<&str> {
         self.relation.as_ref()?.topic.as_deref()
@@ -421,17 +427,29 @@ impl Catalog {
     pub fn jobs(&self) -> impl Iterator<Item = (&Arc<Object>, &Job)> {
         self.live().filter_map(|object| Some((object, object.job.as_ref()?)))
     }
-    pub fn inserts(&self) -> Vec<StoredInsert<'_>> {
-        let all = self.live().filter(|object| object.kind() == "query");
-        all.map(|o| StoredInsert {
-            name: &o.name,
-            owner: o.owner.principal(),
-            statement: &o.statement,
-        })
-        .collect()
-    }
     pub fn assigned_to(&self, node: i32) -> impl Iterator<Item = &Arc<Object>> {
         self.all().filter(move |o| o.needs_node() && self.instance_on(o, node).is_some())
+    }
+
+    /// The records to write when the cluster has been secured or opened, and otherwise none.
+    ///
+    /// An anonymous client of an open cluster has all rights. When the cluster is secured, its
+    /// objects pass to the node, so they keep running and no later anonymous client owns them.
+    /// Objects that such a client creates under ACLs stay its own. A catalog of release 0.5 does
+    /// not tell which kind it has, so it counts as open only if there is no ACL.
+    pub fn security_change(&self, acls: AclState) -> Vec<Record> {
+        let state = if acls == AclState::Disabled { "open" } else { "secured" };
+        let before = self.records.get(SECURITY_KEY).map(|state| &**state);
+        if before == Some(state) {
+            return Vec::new();
+        }
+        let mut records = vec![(SECURITY_KEY.to_owned(), Some(state.to_owned()))];
+        if before == Some("open") || before.is_none() && acls == AclState::Empty {
+            for object in self.live().filter(|o| o.member_of.is_none() && o.owner.is_anonymous()) {
+                records.push(object_record(object.id, Some(&object.given_to(Identity::node()))));
+            }
+        }
+        records
     }
 
     /// Names are unique, ignoring case.
@@ -439,9 +457,9 @@ impl Catalog {
         self.live().nth(names::find(name, self.live().map(|object| object.name.as_str()))?)
     }
 
-    /// The error suggests the nearest visible name.
+    /// A hidden object seems not to exist. The error suggests the nearest visible name.
     pub fn find(&self, name: &str, is_visible: impl Fn(&Object) -> bool) -> Result<&Arc<Object>> {
-        self.named(name).ok_or_else(|| {
+        self.named(name).filter(|object| is_visible(object)).ok_or_else(|| {
             let names = self.live().filter(|o| is_visible(o)).map(|o| o.name.as_str());
             let hint = nearest(names, name).map(|near| format!("; did you mean {near}?"));
             Error::invalid_arg(format!(

@@ -17,6 +17,7 @@ use crate::protocol::{CatalogUpdate, QueryState, Report, Snapshot, Status, Versi
 use crate::scheduler::{Candidate, Reports, schedule};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wellhead_base::{Code, Error, Result};
+use wellhead_broker::extension::AclState;
 
 /// A node loses its queries when the controller fences it, or after this long without a heartbeat.
 const SESSION_TIMEOUT_MS: i64 = 10_000;
@@ -86,6 +87,13 @@ impl Coordinator {
             return Err(Error::new(Code::POLICY_VIOLATION, why));
         }
         self.write(cx, records, all.first().map(|object| object.id), None)
+    }
+
+    /// Must precede every other decision, so that each object is known to be from before or after
+    /// the cluster was secured.
+    pub fn follow_security(&mut self, cx: &mut Context<'_>, acls: AclState) -> Result<()> {
+        let records = self.catalog.security_change(acls);
+        if records.is_empty() { Ok(()) } else { self.write(cx, records, None, None) }
     }
 
     pub fn heartbeat(&mut self, cx: &mut Context<'_>, node: i32, report: Report) -> Result<()> {

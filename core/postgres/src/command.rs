@@ -329,7 +329,7 @@ fn tag_of(t: &Tokens<'_>) -> String {
     let words: Vec<_> = words.filter(|word| !["OR", "REPLACE"].contains(&word.as_str())).collect();
     let count = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["TRUNCATE", ..] => return "TRUNCATE TABLE".to_owned(),
-        ["CREATE" | "DROP", "MATERIALIZED" | "GLOBAL", _, ..] => 3,
+        ["CREATE" | "DROP" | "ALTER", "MATERIALIZED" | "GLOBAL", _, ..] => 3,
         ["CREATE" | "DROP" | "ALTER", _, ..] => 2,
         _ => words.len().min(1),
     };

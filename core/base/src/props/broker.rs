@@ -12,7 +12,6 @@ mod tier;
 
 pub use super::unused::TABLE as UNUSED;
 use super::{Kind, Property, Side, joined, rows};
-use crate::compat::properties::ignored_by_first_release;
 use crate::error::{Error, Result};
 
 const CONNECTION_PREFIX: &str = "wellhead.connection.";
@@ -70,23 +69,18 @@ pub enum PropertyLookup {
     Row(&'static Property),
     /// A property of an older Kafka or of a plugin. It is ignored without validation.
     Foreign,
-    /// A row with an invalid value that release 0.1.0 ignored. The default applies, with a warning.
-    Invalid(&'static Property),
 }
 
 /// Finds a property and validates its value; an empty value means unset. Rejects unknown names, and
 /// unsupported security settings, which would be unsafe to ignore.
 pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
-    let checked = |p: &'static Property, ignorable: bool| match p.check(value) {
+    let checked = |p: &'static Property| match p.check(value) {
         Err(_) if value.is_empty() => Ok(PropertyLookup::Row(p)),
-        Err(_) if ignorable => Ok(PropertyLookup::Invalid(p)),
         outcome => outcome.map(|_| PropertyLookup::Row(p)),
     };
 
     if let Some(p) = super::find(TABLE, name) {
-        // Releases without the new group protocols started with any value of their properties.
-        let was_ignored = !name.starts_with("errors.") && super::find(groups::ROWS, name).is_some();
-        return checked(p, ignored_by_first_release(p) || was_ignored);
+        return checked(p);
     }
 
     if let Some((_, _, property)) = parse_listener_property(name) {
@@ -114,7 +108,7 @@ pub fn look_up(name: &str, value: &str) -> Result<PropertyLookup> {
         )));
     }
     if let Some(p) = unused {
-        return checked(p, true);
+        return checked(p);
     }
 
     let former = |f: &&str| if f.ends_with('.') { name.starts_with(*f) } else { name == *f };
@@ -204,7 +198,6 @@ mod tests {
         let message = |name: &str, value: &str| match look_up(name, value) {
             Ok(PropertyLookup::Row(p)) => p.name.to_owned(),
             Ok(PropertyLookup::Foreign) => "foreign".into(),
-            Ok(PropertyLookup::Invalid(_)) => "invalid".into(),
             Ok(PropertyLookup::Listener) => "listener".into(),
             Ok(PropertyLookup::Connection) => "connection".into(),
             Err(e) => e.message().to_owned(),
@@ -219,9 +212,12 @@ mod tests {
         assert_eq!(message("listener.name.external.ssl.engine.factory.class", ""), "foreign");
         for (name, value, part) in [
             ("num.partitions", "0", "from 1 to"),
-            ("num.io.threads", "0", "invalid"),
+            ("num.io.threads", "0", "from 1 to"),
+            ("log.retention.hours", "0", "-1"),
+            ("replica.lag.time.max.ms", "soon", "Invalid value"),
+            ("group.share.delivery.count.limit", "many", "Invalid value"),
             ("wellhead.connection.lake", "file:///lake", "NAME.KEY"),
-            ("replica.selector.class", "com.example.Mine", "invalid"),
+            ("replica.selector.class", "com.example.Mine", "RackAwareReplicaSelector"),
             ("num.io.thread", "8", "num.io.threads"),
             ("ssl.engine.factory.class", "x.Y", "not supported"),
             ("listener.name.external.ssl.engine.factory.class", "x.Y", "not supported"),

@@ -30,7 +30,7 @@ const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 fn authorize(node: &Node, context: &RequestContext, operation: Operation) -> Result<(), Error> {
-    if node.config.authorizer.is_security_disabled(&node.metadata, &node.config.listener_security) {
+    if !node.enforces_acls() {
         let reason = "No Authorizer is configured and no listener authenticates clients. Enable \
                       SASL or mTLS on a listener, or set authorizer.class.name.";
         return Err(Error::new(Code::SECURITY_DISABLED, reason));

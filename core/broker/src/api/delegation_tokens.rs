@@ -32,11 +32,7 @@ fn token_principal(node: &Node, peer: &Peer) -> Result<Principal, Code> {
     let known = principal.kind() == "User"
         && principal != Principal::anonymous()
         && !principal.token_authenticated;
-    let has_users = !node
-        .config
-        .authorizer
-        .is_security_disabled(&node.metadata, &node.config.listener_security);
-    if known || is_operator(&principal) && has_users {
+    if known || is_operator(&principal) && node.enforces_acls() {
         Ok(principal)
     } else {
         Err(Code::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)

@@ -140,13 +140,30 @@ pub(super) fn alter(
     let node = node.clone();
     let peer = context.peer.clone();
     Ok(context.respond_exclusive(async move {
-        let results =
-            match audited::command(&node, &peer, move |image, _| image.alter_users(&requested))
-                .await
-            {
-                Ok(results) => results.into_iter().map(result).collect(),
-                Err(e) => all(&e),
-            };
+        let altered = async {
+            disown_namesakes(&node, &requested).await?;
+            audited::command(&node, &peer, move |image, _| image.alter_users(&requested)).await
+        };
+        let results = match altered.await {
+            Ok(results) => results.into_iter().map(result).collect(),
+            Err(e) => all(&e),
+        };
         AlterUserScramCredentialsResponse { throttle_time_ms: 0, results }
     }))
+}
+
+/// Keeps new users from inheriting the stored queries of deleted ones. This happens before their
+/// creation, because a deletion must succeed even while the catalog is unavailable.
+async fn disown_namesakes(node: &Arc<Node>, requested: &[AlterUser]) -> Result<(), Error> {
+    let is_new = |a: &AlterUser| a.new.is_some() && !node.has_password(&a.name);
+    if !requested.iter().any(is_new) || node.metadata.image().catalog().is_none() {
+        return Ok(());
+    }
+    let owned = node.clone();
+    let disown = move || owned.extension.get().map_or(Ok(()), |e| e.hooks.disown_deleted_users());
+    let outcome = node.spawn_blocking(disown).await;
+    outcome.unwrap_or_else(|_| Err(Code::UNKNOWN_SERVER_ERROR.into())).map_err(|e| {
+        let why = "cannot check whether an earlier user of this name has left stored queries";
+        Error::new(Code::COORDINATOR_NOT_AVAILABLE, format!("{why}: {}. Try again", e.message()))
+    })
 }

@@ -13,7 +13,7 @@ use wellhead_auth::{Principal, host};
 use wellhead_net::stream::Stream;
 use wellhead_net::tls;
 
-const MECHANISM: Mechanism = Mechanism::Sha256;
+pub(crate) const MECHANISM: Mechanism = Mechanism::Sha256;
 
 /// The checks that one connection must pass.
 pub struct Gate {

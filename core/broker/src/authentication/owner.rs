@@ -114,12 +114,13 @@ pub(crate) fn publish(dir: &Path, node: &Node) {
     }
 }
 
-/// For the listener at `port`, or the first. None if it is plaintext or unknown. Blocks.
+/// For the listener at `port`, or the first one that is not plaintext. None if the listener is
+/// plaintext or unknown. Blocks.
 pub(crate) fn access(dir: &Path, port: Option<u16>) -> Result<Option<Access>> {
     let Some(file) = AccessFile::read(dir) else { return Ok(None) };
     let found = std::iter::once(file.first)
         .chain(file.others)
-        .find(|e| port.is_none_or(|port| port == e.port));
+        .find(|e| port.map_or(e.protocol != "PLAINTEXT", |port| port == e.port));
     let Some(endpoint) = found.filter(|e| e.protocol != "PLAINTEXT") else { return Ok(None) };
     let mut properties = vec![("security.protocol", endpoint.protocol.clone())];
     if endpoint.protocol.starts_with("SASL") {

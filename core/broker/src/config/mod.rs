@@ -85,10 +85,6 @@ pub struct Config {
 /// Java policy classes, which are not run.
 const POLICIES: [&str; 2] = ["create.topic.policy.class.name", "alter.config.policy.class.name"];
 
-/// Prefixes of the properties that limit authenticated sessions.
-const AUTHENTICATION: [&str; 3] =
-    ["connections.max.reauth.", "connection.failed.authentication.", "delegation.token."];
-
 impl Config {
     /// Parses Kafka's broker properties. Unknown or invalid ones are errors. Those without effect
     /// are logged in one line.
@@ -102,7 +98,7 @@ impl Config {
     /// Not generic, so that it is compiled once.
     fn read_pairs(pairs: &mut dyn Iterator<Item = (&str, &str)>) -> Result<Config> {
         let (mut kept, mut ineffective) = (Vec::new(), std::collections::BTreeSet::new());
-        let (mut overrides, mut invalid) = (security::ListenerOverrides::default(), Vec::new());
+        let mut overrides = security::ListenerOverrides::default();
         let (mut connections, mut cleared) = (Vec::new(), Vec::new());
 
         for (name, value) in pairs {
@@ -117,10 +113,6 @@ impl Config {
             match known {
                 PropertyLookup::Row(p) if p.has_effect => {
                     p.warning(value).inspect(|warning| tracing::warn!("{warning}"));
-                }
-                PropertyLookup::Invalid(p) => {
-                    invalid.extend(p.check(value).err().map(|e| (p.name, e)));
-                    continue;
                 }
                 PropertyLookup::Row(p) if POLICIES.contains(&p.name) => {}
                 PropertyLookup::Row(p) => drop(ineffective.insert(p.name.to_owned())),
@@ -145,15 +137,6 @@ impl Config {
         let properties = Properties::read(&[broker::TABLE, broker::UNUSED], kept)?;
         cleared.retain(|name| !properties.is_set(name));
         let config = Config { cleared, connections, ..Self::of(properties, &overrides)? };
-
-        let authenticates = config.listeners.iter().any(|l| l.protocol.sasl);
-        for (name, error) in invalid {
-            // Release 0.1.0 had no SASL, and a default must not replace a limit on sessions.
-            if authenticates && AUTHENTICATION.iter().any(|prefix| name.starts_with(prefix)) {
-                return Err(error);
-            }
-            tracing::warn!("{}. The value is ignored", error.message());
-        }
 
         let unused = |name: &&str| config.given(name).is_some() && *name != config.seed_property;
         ineffective.extend(seeds::KAFKA_QUORUM.into_iter().filter(unused).map(str::to_owned));
@@ -209,13 +192,16 @@ impl Config {
             ));
         }
         let postgres = by_http("wellhead.postgres.listeners", secured)?;
-        let mut admin = by_http("wellhead.admin.listener", SecurityProtocol::default())?;
+        // Health checks often know neither the CA nor TLS.
+        let mut admin =
+            by_http("wellhead.admin.listener", SecurityProtocol { tls: false, ..secured })?;
         if admin.len() > 1 {
             return Err(Error::invalid_arg("wellhead.admin.listener takes one address"));
         }
 
         let authorizer = Authorizer::read(
-            &read.text("authorizer.class.name"),
+            given("authorizer.class.name").is_some()
+                || listener_security.iter().any(ListenerSecurity::authenticates),
             &read.text("super.users"),
             read.bool("allow.everyone.if.no.acl.found"),
             AuditLog::new(paths::resolve_str(&read.text(audit::PROPERTY))),
@@ -330,7 +316,6 @@ impl Config {
             Err(e) => tracing::warn!("the connection limits are unchanged: {e}"),
         }
         self.renew_certificates(image);
-        self.authorizer.image_loaded(image);
         for side in [ThrottleSide::Leader, ThrottleSide::Follower] {
             self.throttles.set(side, dynamic_int(self, image, side.rate()));
         }

@@ -1,6 +1,7 @@
 //! The node's services for its extension.
 
-use super::impersonation::{self, ClientAccess};
+use super::impersonation::ClientAccess;
+use crate::authentication::gate;
 use crate::cluster::join::block_on;
 use crate::inter_broker::links::{LinkError, RpcKind};
 use crate::inter_broker::result::decode_result;
@@ -12,12 +13,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use wellhead_auth::Principal;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_base::props::purpose::{self, Purpose};
 use wellhead_base::{Code, Error, Result};
 use wellhead_state::image::is_internal;
 
 const DIRECTORY: &str = "stored-queries";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AclState {
+    /// Anonymous clients have full access: the node is not secured, or they are super users.
+    Disabled,
+    /// ACLs are enforced, but none exists.
+    Empty,
+    InUse,
+}
 
 /// A weak handle to the node. Its methods may block, so async tasks must not call them.
 #[derive(Clone)]
@@ -140,6 +151,31 @@ impl Host {
         &self.connections
     }
 
+    /// Whether ACLs restrict anonymous clients, and whether any exist.
+    pub fn acl_state(&self) -> Result<AclState> {
+        let node = self.node()?;
+        let is_exempt = node.config.authorizer.is_exempt(&Principal::anonymous());
+        Ok(match (node.enforces_acls() && !is_exempt, node.metadata.has_acls()) {
+            (false, _) => AclState::Disabled,
+            (true, false) => AclState::Empty,
+            (true, true) => AclState::InUse,
+        })
+    }
+
+    /// The user `name` as a client at the address of `client`. Users with a certificate or an OAuth
+    /// token are not recorded, so any name is accepted where a listener admits those.
+    pub fn user(&self, name: &str, client: &Identity) -> Result<Identity> {
+        let node = self.node()?;
+        let has_password = node.has_password(name);
+        let mut listeners = node.config.listener_security.iter();
+        if !has_password && !listeners.any(|l| l.bearer.is_some() || l.authenticates() && !l.sasl) {
+            let why = format!("there is no user {name}: create it with `wellhead user add`");
+            return Err(Error::invalid_arg(why));
+        }
+        let mechanism = has_password.then_some("SCRAM");
+        Ok(Identity::authenticated(&Principal::user(name), mechanism, Some(client.host)))
+    }
+
     /// Checks the ACLs, and logs a denial.
     pub fn authorize(
         &self,
@@ -182,16 +218,14 @@ impl Host {
 
     /// Fails with SASL_AUTHENTICATION_FAILED if a query may not run as this client.
     pub fn check_owner(&self, identity: &Identity) -> Result<()> {
-        let principal = identity.to_principal();
+        let principal = identity.principal();
         let reason = match identity.credential {
             CredentialKind::DelegationToken => {
                 "authenticated with a delegation token, which a \
                 stored query would outlive: use the user's own credentials"
             }
-            CredentialKind::Password
-                if !impersonation::has_password(&*self.node()?, &principal) =>
-            {
-                "was deleted: create the user again, or replace the query as another user"
+            _ if self.is_deleted(identity) => {
+                "was deleted: give its queries to another user with ALTER ... OWNER TO"
             }
             _ => return Ok(()),
         };
@@ -200,9 +234,18 @@ impl Host {
 
     /// Whether the client has authenticated with the password of a user that was deleted since.
     pub fn is_deleted(&self, identity: &Identity) -> bool {
-        let has_password = |node| impersonation::has_password(node, &identity.to_principal());
+        let is_gone = |node: Arc<Node>| !node.has_password(identity.to_principal().name());
         identity.credential == CredentialKind::Password
-            && self.node.upgrade().as_deref().is_some_and(|node| !has_password(node))
+            && (identity.is_tombstone() || self.node.upgrade().is_some_and(is_gone))
+    }
+
+    /// Grows whenever the password of this client of PostgreSQL's protocol is deleted. Its
+    /// connection must then end, even if the name has a new user by its next message.
+    pub fn password_deletions(&self, identity: &Identity) -> u64 {
+        let node = self.node.upgrade().filter(|_| identity.credential == CredentialKind::Password);
+        node.map_or(0, |node| {
+            node.metadata.revocation.deletions(gate::MECHANISM, identity.to_principal().name())
+        })
     }
 
     /// Lets clients in this process act as `identity`, with additional full access to the topics,

@@ -11,8 +11,6 @@ use crate::security::authorizer::is_operator;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::{Arc, Weak};
-use wellhead_auth::Principal;
-use wellhead_auth::scram::Mechanism;
 use wellhead_net::connection::gateway::Gateway;
 use wellhead_net::task::Task;
 use wellhead_net::{Address, Connection, Impersonation, NetError, Peer};
@@ -95,12 +93,5 @@ pub(crate) fn begin(peer: &Peer, message: &[u8]) -> Result<(), &'static str> {
 pub(crate) fn is_revoked(node: &Node, peer: &Peer) -> bool {
     peer.impersonation
         .get()
-        .is_some_and(|i| i.needs_password && !has_password(node, &peer.principal()))
-}
-
-/// Whether the principal is a SCRAM user, or is in this node's JAAS configuration.
-pub(super) fn has_password(node: &Node, principal: &Principal) -> bool {
-    let (image, user) = (node.metadata.image(), principal.name());
-    Mechanism::ALL.into_iter().any(|mechanism| image.credential(mechanism, user).is_some())
-        || node.config.listener_security.iter().any(|l| l.plain_users.contains_key(user))
+        .is_some_and(|i| i.needs_password && !node.has_password(peer.principal().name()))
 }

@@ -7,7 +7,7 @@ pub mod postgres;
 
 pub use crate::authentication::gate::{Denial, Gate, ScramExchange};
 pub use crate::node::extension::{Caller, FirstUnread, Identity, Metric};
-pub use host::Host;
+pub use host::{AclState, Host};
 pub use impersonation::ClientAccess;
 pub use wellhead_auth::acl::{CLUSTER, Kind, Operation};
 pub use wellhead_state::image::CATALOG_TOPIC;
@@ -31,6 +31,11 @@ pub trait Extension: Sized + Send + Sync + 'static {
     fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>>;
     /// Called at startup and after metadata changes, if the catalog exists. Must not block.
     fn metadata_changed(&self) {}
+    /// Gives the objects of deleted users to their [`Identity::tombstone`]. It is called before a
+    /// user is created, if the catalog exists. An error refuses the new user. May block.
+    fn disown_deleted_users(&self) -> Result<()> {
+        Ok(())
+    }
     /// Called at shutdown while the node still serves all requests. May block.
     fn stop(&self) {}
     /// Must not block.
@@ -58,6 +63,9 @@ impl<E: Extension> Hooks for E {
     }
     fn metadata_changed(&self) {
         Extension::metadata_changed(self);
+    }
+    fn disown_deleted_users(&self) -> Result<()> {
+        Extension::disown_deleted_users(self)
     }
     fn stop(&self) {
         Extension::stop(self);

@@ -28,9 +28,13 @@ impl StoredCredential {
     }
 }
 
-/// The watched connections, by connection id.
 #[derive(Default)]
-pub(crate) struct Revocation(Mutex<BTreeMap<u64, (Arc<Peer>, StoredCredential)>>);
+pub(crate) struct Revocation {
+    /// By connection id.
+    watched: Mutex<BTreeMap<u64, (Arc<Peer>, StoredCredential)>>,
+    /// How often each password has been deleted since the node started.
+    deletions: Mutex<BTreeMap<(Mechanism, String), u64>>,
+}
 
 impl Revocation {
     /// Returns false if the credential has changed since it was verified.
@@ -42,18 +46,32 @@ impl Revocation {
     ) -> bool {
         let valid = used.is_in(image);
         if valid {
-            self.0.lock().insert(peer.id, (peer.clone(), used));
+            self.watched.lock().insert(peer.id, (peer.clone(), used));
         }
         valid
     }
 
     pub(crate) fn forget(&self, peer: &Peer) {
-        self.0.lock().remove(&peer.id);
+        self.watched.lock().remove(&peer.id);
+    }
+
+    /// A connection that is not watched compares this count with the one at its start.
+    pub(crate) fn deletions(&self, mechanism: Mechanism, user: &str) -> u64 {
+        self.deletions.lock().get(&(mechanism, user.to_owned())).copied().unwrap_or(0)
+    }
+
+    fn count_deletion(&self, mechanism: Mechanism, user: &str) {
+        *self.deletions.lock().entry((mechanism, user.to_owned())).or_default() += 1;
     }
 
     /// A changed password leaves connections open, so that passwords can be rotated.
     pub(super) fn records_applied(&self, image: &MetadataImage, records: &[Record]) {
         use Record::{RemoveToken, RemoveUser, Token};
+        for record in records {
+            if let RemoveUser { name, mechanism } = record {
+                self.count_deletion(*mechanism, name);
+            }
+        }
         if records
             .iter()
             .any(|r| matches!(r, RemoveUser { .. } | Token { .. } | RemoveToken { .. }))
@@ -64,11 +82,15 @@ impl Revocation {
 
     /// In a snapshot, a changed password may be a user that was deleted and created again.
     pub(super) fn snapshot_installed(&self, old: &MetadataImage, new: &MetadataImage) {
+        for (user, credentials) in old.users() {
+            let changed = credentials.filter(|(m, was)| new.credential(*m, user) != Some(was));
+            changed.for_each(|(mechanism, _)| self.count_deletion(mechanism, user));
+        }
         self.revoke(new, |m, user| old.credential(m, user) == new.credential(m, user));
     }
 
     fn revoke(&self, image: &MetadataImage, user_remains: impl Fn(Mechanism, &str) -> bool) {
-        for (peer, used) in self.0.lock().values() {
+        for (peer, used) in self.watched.lock().values() {
             let (valid, kind) = match used {
                 StoredCredential::Password { user, mechanism, .. } => {
                     (user_remains(*mechanism, user), "password")

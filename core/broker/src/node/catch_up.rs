@@ -43,8 +43,7 @@ impl Node {
             self.caught_up.store(true, Ordering::Release);
             return true;
         }
-        self.config.authorizer.is_security_disabled(&self.metadata, &self.config.listener_security)
-            && !self.may_catch_up_soon()
+        !self.enforces_acls() && !self.may_catch_up_soon()
     }
 
     /// True right after a restart, and after the first contact with a controller. Under Kafka's

@@ -22,6 +22,7 @@ pub(crate) struct ExtensionHandle {
 pub(crate) trait Hooks: Send + Sync {
     fn handle(&self, caller: &Caller, body: &[u8]) -> Result<Vec<u8>>;
     fn metadata_changed(&self);
+    fn disown_deleted_users(&self) -> Result<()>;
     fn stop(&self);
     fn metrics(&self) -> Vec<Metric>;
     fn unread(&self, offsets: &mut FirstUnread) -> Result<()>;
@@ -56,6 +57,9 @@ pub(crate) enum CredentialKind {
     Other,
 }
 
+/// A principal type that no client can authenticate as.
+const DELETED: &str = "Deleted";
+
 impl Identity {
     /// The nodes' own identity, which has all rights.
     pub fn node() -> Identity {
@@ -66,6 +70,20 @@ impl Identity {
     /// For example `User:ann`.
     pub fn principal(&self) -> &str {
         &self.principal
+    }
+
+    pub fn is_anonymous(&self) -> bool {
+        self.to_principal() == Principal::anonymous()
+    }
+
+    /// What remains of a deleted user. It differs from every later user of that name.
+    pub fn tombstone(&self) -> Identity {
+        let principal = Principal::of(DELETED, self.to_principal().name()).to_string();
+        Identity { principal, ..self.clone() }
+    }
+
+    pub(crate) fn is_tombstone(&self) -> bool {
+        self.to_principal().kind() == DELETED
     }
 
     pub(crate) fn of(peer: &Peer) -> Identity {

@@ -33,6 +33,7 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
+use wellhead_auth::scram::Mechanism;
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng};
 use wellhead_net::{Endpoint, Peer};
@@ -139,10 +140,18 @@ impl Node {
     pub fn member(&self) -> bool {
         self.membership.is_member()
     }
+    /// Whether this is a SCRAM user, or is in this node's JAAS configuration.
+    pub(crate) fn has_password(&self, user: &str) -> bool {
+        let image = self.metadata.image();
+        Mechanism::ALL.into_iter().any(|mechanism| image.credential(mechanism, user).is_some())
+            || self.config.listener_security.iter().any(|l| l.plain_users.contains_key(user))
+    }
+    pub(crate) fn enforces_acls(&self) -> bool {
+        self.config.authorizer.enforces(&self.metadata)
+    }
     /// Whether any listener's clients are subject to TLS, authentication or ACLs.
     pub(crate) fn restricts_clients(&self) -> bool {
-        let has_acls = self.config.authorizer.enforces(&self.metadata);
-        self.config.listeners.iter().any(|l| l.protocol.tls || l.protocol.sasl || has_acls)
+        self.config.listeners.iter().any(|l| l.protocol.tls || self.enforces_acls())
     }
     /// None for a standalone node.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {

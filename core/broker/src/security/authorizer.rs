@@ -1,14 +1,14 @@
 //! Authorization: every ACL check goes through [`RequestAuthorizer`]. `wellhead_auth::acl`
 //! evaluates the ACLs, and `api::TABLE` lists the permissions of each API.
 //!
-//! ACLs are enforced as soon as one exists or `authorizer.class.name` is set. The embedding
-//! program, other nodes and the holder of the cluster secret are exempt.
+//! A node that authenticates clients or has `authorizer.class.name` denies whatever no ACL allows.
+//! Any other node does so while its cluster has an ACL, so that it is no way around the others. The
+//! embedding program, other nodes and the holder of the cluster secret are exempt.
 
 use crate::metadata::MetadataStore;
-use crate::security::ListenerSecurity;
 use crate::security::audit::{AuditLog, clip};
 use crate::security::sasl_state::address;
-use parking_lot::{Mutex, RecursiveRwLock};
+use parking_lot::RecursiveRwLock;
 use serde_json::json;
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -44,13 +44,11 @@ pub struct Authorizer {
     pub(crate) audit: Arc<AuditLog>,
     super_users: HashSet<String>,
     allow_if_no_acl: bool,
-    /// Whether there were ACLs at the last change; None before any metadata is loaded.
-    had_acls: Mutex<Option<bool>>,
 }
 
 impl Authorizer {
     pub(crate) fn read(
-        class: &str,
+        always: bool,
         super_users: &str,
         allow_if_no_acl: bool,
         audit: AuditLog,
@@ -68,13 +66,7 @@ impl Authorizer {
             }
             all.insert(user.to_owned());
         }
-        Ok(Authorizer {
-            always: !class.is_empty(),
-            audit: Arc::new(audit),
-            super_users: all,
-            allow_if_no_acl,
-            had_acls: Mutex::default(),
-        })
+        Ok(Authorizer { always, audit: Arc::new(audit), super_users: all, allow_if_no_acl })
     }
 
     /// Costs one atomic load while ACLs are not enforced.
@@ -128,39 +120,12 @@ impl Authorizer {
         self.always || metadata.has_acls()
     }
 
-    /// Whether this node neither authenticates clients nor enforces ACLs.
-    pub(crate) fn is_security_disabled(
-        &self,
-        metadata: &MetadataStore,
-        listener_security: &[ListenerSecurity],
-    ) -> bool {
-        !listener_security.iter().any(ListenerSecurity::authenticates) && !self.enforces(metadata)
-    }
-
-    /// As [`Self::records_applied`], except that the metadata found at startup is not a change.
-    pub(crate) fn image_loaded(&self, image: &MetadataImage) {
-        let is_blank = image.first_record().is_some();
-        if !is_blank {
-            self.had_acls.lock().get_or_insert(!image.acls().is_empty());
-            self.records_applied(image);
-        }
-    }
-
-    /// Logs when ACL enforcement is switched on or off.
-    pub(crate) fn records_applied(&self, image: &MetadataImage) {
-        let enforced = !image.acls().is_empty();
-        if self.always || self.had_acls.lock().replace(enforced).unwrap_or(false) == enforced {
-            return;
-        }
-        self.audit.change("acl_enforcement", json!({ "enforced": enforced }));
-        if enforced {
-            tracing::warn!("ACLs are now enforced, because the first ACL was created");
-        } else {
-            tracing::warn!(
-                "ACLs are no longer enforced, because the last ACL was deleted: all clients have \
-                 full access. Set authorizer.class.name to deny access while there are no ACLs"
-            );
-        }
+    /// Whether the node has users or topics, but only the owner can use them.
+    pub(crate) fn locks_everyone_out(&self, image: &MetadataImage) -> bool {
+        let is_in_use = image.users().next().is_some() || image.topics().next().is_some();
+        let has_grants =
+            self.allow_if_no_acl || !self.super_users.is_empty() || !image.acls().is_empty();
+        self.always && is_in_use && !has_grants
     }
 }
 

@@ -239,6 +239,8 @@ fn the_api_is_hidden_from_other_clients_and_needs_authentication() {
     let properties = [
         ("listeners", "SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0"),
         ("wellhead.admin.listener", "127.0.0.1:0"),
+        ("sasl.jaas.config", "PlainLoginModule required user_root=pw;"),
+        ("super.users", "User:root"),
     ];
     let broker = Broker::start(&dir, properties).unwrap();
     let [sasl, plain] = [0, 1].map(|i| broker.listen_addrs()[i].to_string());
@@ -269,7 +271,8 @@ fn the_api_is_hidden_from_other_clients_and_needs_authentication() {
     };
     assert_eq!(request(&plain, b"fail"), Code::INVALID_ARG);
     assert_eq!(request(&plain, &vec![0; 2 << 20]), Code::MESSAGE_TOO_LARGE);
-    let metrics = HttpEndpoint::parse(&format!("http://{}/metrics", broker.admin_addr().unwrap()));
+    let admin = broker.admin_addr().unwrap();
+    let metrics = HttpEndpoint::parse(&format!("http://root:pw@{admin}/metrics"));
     let page = metrics.unwrap().execute(&HttpRequest { method: "GET", ..Default::default() }, None);
     assert!(
         String::from_utf8(page.unwrap().body)

@@ -73,3 +73,16 @@ fn overridden_credentials_get_a_warning() {
     assert!(!warning.contains("ann-secret"), "{warning}");
     assert!(!warnings(&["-X", "client.id=tool"]).contains("overrides"));
 }
+
+#[test]
+fn the_owner_finds_the_listener_that_authenticates() {
+    let dir = tempfile::tempdir().unwrap();
+    let listeners = "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0";
+    let mut serve = Command::new(BIN);
+    let _server =
+        Server::start(serve.args(["serve", "--listen", listeners, "--data"]).arg(dir.path()));
+    let mut grant = Command::new(BIN);
+    grant.args(["acl", "grant", "ann", "read", "orders", "--data"]).arg(dir.path());
+    let output = grant.env_remove("WELLHEAD_BOOTSTRAP").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}

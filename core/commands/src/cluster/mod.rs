@@ -21,6 +21,18 @@ pub fn run(global: &Global, command: Asked) -> CommandResult {
     let mut out = Out::stdout(global.json);
     match command {
         Asked::Token(args) => token::run(&mut out, args)?,
+        Asked::Ca { data } => {
+            let path = data.join("tls-authority.pem");
+            let pem = std::fs::read_to_string(&path).map_err(|e| {
+                crate::fail::Failure::new(format!("{} cannot be read: {e}", path.display()))
+                    .hint("A node writes it when it starts with --tls and no keystore of its own.")
+            })?;
+            if out.json {
+                out.value(&serde_json::json!({ "certificate": pem }))?;
+            } else {
+                pem.lines().try_for_each(|line| out.line(line))?;
+            }
+        }
         Asked::NewCa { dir } => {
             wellhead::Broker::new_cluster_ca(&dir)?;
             crate::stderr::note(format!(

@@ -32,6 +32,9 @@ pub fn run(out: &mut Out, Token { data, new, rotate, skip }: Token) -> CommandRe
         "Keep this token secret: it grants cluster membership and access to all data. On \
          {machines}:"
     ));
-    note(format!("  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --join {seeds}"));
+    note(format!(
+        "  WELLHEAD_TOKEN=... wellhead serve --listen HOST:9092 --tls --sasl --join {seeds}"
+    ));
+    note("All nodes need the same security flags: --tls --sasl, or --allow-unauthenticated.");
     if out.json { out.value(&json!({ "token": token })) } else { out.line(&token) }
 }

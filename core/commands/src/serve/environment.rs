@@ -76,7 +76,7 @@ fn select(
         }
 
         let name = match property {
-            Ok(PropertyLookup::Row(p) | PropertyLookup::Invalid(p)) => p.name.to_owned(),
+            Ok(PropertyLookup::Row(p)) => p.name.to_owned(),
             Ok(_) => name,
             Err(e)
                 if is_broker

@@ -99,7 +99,7 @@ pub fn client_settings(broker: &Broker, ca_file: Option<&Path>) -> Vec<String> {
             }
             Some(m) => lines.push(format!(
                 "  sasl.mechanism={m}, sasl.username and sasl.password (`wellhead user add \
-                 NAME` creates users)"
+                 NAME --admin` creates the first user)"
             )),
             None => {}
         }

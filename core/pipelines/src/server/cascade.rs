@@ -93,7 +93,8 @@ impl Cascade<'_> {
             Statement::NamedInsert(query, _) if query.replace => query.name.clone(),
             insert @ Statement::Insert { .. } => {
                 let (insert, script) = (Insert::of(insert)?, &self.request.inserts);
-                insert.predecessor(&catalog.inserts(), caller.principal(), script).ok()??.to_owned()
+                let stored = self.before.inserts();
+                insert.predecessor(&stored, caller.principal(), script).ok()??.to_owned()
             }
             _ => return None,
         };

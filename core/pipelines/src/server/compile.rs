@@ -104,7 +104,7 @@ impl Compiler<'_> {
             return Err(not_explainable());
         };
         let Some(mut object) = self.object(name, replace, *if_not_exists)? else {
-            let old = self.session.find(name)?;
+            let old = self.session.catalog.find(name, |_| true)?;
             if !is_same_definition(&old.statement, self.text) {
                 let topic = take(with, "topic").or_else(|| take(with, "kafka_topic"));
                 shadowing::check_substitute(self.session, old, topic.as_ref().unwrap_or(name))?;
@@ -137,6 +137,7 @@ impl Compiler<'_> {
         }
         let entry = self.catalog.find(&object.name)?.0;
         object.relation = Some(self.relation_of(&object.name)?);
+        shadowing::check_declaration(self.session, &object)?;
         shadowing::check_new(self.session, &object)?;
         match self.repeated(&object) {
             // The plan is the stored one, so its result has the stored columns.
@@ -204,7 +205,7 @@ impl Compiler<'_> {
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
     /// and with it the query's offsets and state.
     fn object(&self, name: &str, replace: bool, if_not_exists: bool) -> Result<Option<Object>> {
-        let Session { node, caller, catalog, .. } = self.session;
+        let Session { node, caller, ref catalog, .. } = *self.session;
         let old = catalog.named(name);
         old.map_or(Ok(()), |old| shadowing::check_use(node, caller, old))?;
         match old {
@@ -213,8 +214,11 @@ impl Compiler<'_> {
                 self.session.check_may_change(old)?;
                 let is_paused = old.desired == DesiredState::Paused;
                 let desired = if is_paused { DesiredState::Paused } else { DesiredState::Running };
+                // Only a new definition of a query must not run with another user's rights.
+                let is_edit = old.job.is_some() && !is_same_definition(&old.statement, self.text);
                 Ok(Some(Object {
                     id: old.id,
+                    owner: if is_edit { caller } else { &old.owner }.clone(),
                     desired,
                     created_topics: old.created_topics.clone(),
                     edit: old.edit.clone(),

@@ -33,11 +33,12 @@ pub fn dropped(
         user.or_else(|| remaining().find(|o| topics.iter().any(|t| uses_topic(o, t))))
     {
         let name = object.names().find(|name| user.uses.contains(*name)).unwrap_or(&object.name);
-        let removal = removal(&session.catalog, user);
-        return Err(Error::invalid_arg(format!(
-            "{} uses {name} or its topic: {removal} first",
-            user.name
-        )));
+        return Err(Error::invalid_arg(if session.is_visible(user) {
+            let removal = removal(&session.catalog, user);
+            format!("{} uses {name} or its topic: {removal} first", user.name)
+        } else {
+            format!("another user's object uses {name} or its topic: have it dropped first")
+        }));
     }
 
     let mut ids = Vec::new();

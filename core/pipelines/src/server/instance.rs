@@ -228,14 +228,23 @@ impl Instance {
 /// Every request is authorized too, but an idle query sends few, and to its clients a topic without
 /// Describe just seems to be missing.
 pub fn check_may_run(node: &Node, object: &Object) -> Result<()> {
+    check_rights(node, object)?;
+    let has_state = object.job.is_some() && !object.is_sink();
+    if has_state { check_free_space(&node.host.directory()) } else { Ok(()) }
+}
+
+/// Fails if the owner lacks an ACL that its query or sink needs.
+pub fn check_rights(node: &Node, object: &Object) -> Result<()> {
     let Object { owner, job: Some(job), .. } = object else { return Ok(()) };
     node.host.check_owner(owner)?;
     // One ACL revokes all queries of a principal whose certificate or token the nodes never see.
-    node.host.authorize(owner, Operation::Create, Kind::Cluster, CLUSTER)?;
+    node.host.authorize(owner, Operation::Create, Kind::Cluster, CLUSTER).map_err(|e| {
+        e.reworded(format!("{}: grant it, or choose a user with ALTER ... OWNER TO", e.message()))
+    })?;
     for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)] {
         topics.iter().try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
     }
-    if object.is_sink() { Ok(()) } else { check_free_space(&node.host.directory()) }
+    Ok(())
 }
 
 /// A consumer just waits for a deleted topic, so the query would seem to be healthy.

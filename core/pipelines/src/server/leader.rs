@@ -43,7 +43,9 @@ impl Leader {
             host.write_catalog(epoch, &batch, REQUEST_TIMEOUT).inspect_err(|_| is_current = false)
         };
         let (now_ms, live_nodes) = (node.now_ms(), &host.live_nodes());
-        let result = decide(&mut machine, &mut Context { now_ms, live_nodes, append: &mut append });
+        let cx = &mut Context { now_ms, live_nodes, append: &mut append };
+        let followed = host.acl_state().and_then(|acls| machine.follow_security(cx, acls));
+        let result = followed.and_then(|()| decide(&mut machine, cx));
         *loaded = is_current.then_some((epoch, machine));
         result
     }

@@ -17,6 +17,7 @@
 //! | `pull`, `view`, `row_store` | pull queries |
 //! | `freshness` | warnings for the readers of stopped or lagging queries |
 //! | `projection` | waiting for a version of an event store |
+//! | `owners` | OWNER TO, and the objects of deleted users |
 //! | `shadowing` | stored names that are also the names of topics |
 
 mod cascade;
@@ -35,6 +36,7 @@ mod leader;
 mod memory;
 mod node;
 mod overcommit;
+mod owners;
 mod pipeline_edit;
 mod projection;
 mod pull;
@@ -116,6 +118,10 @@ impl Extension for QueryServer {
     fn metadata_changed(&self) {
         self.node.metadata_changes.fetch_add(1, Ordering::Relaxed);
         self.runner.wake();
+    }
+
+    fn disown_deleted_users(&self) -> Result<()> {
+        owners::disown_deleted_users(&self.node)
     }
 
     fn stop(&self) {

@@ -84,7 +84,10 @@ fn check_running(session: &Session<'_>, query: &Object) -> Result<()> {
 /// The topics that have the rows of a relation, or the results of a query. The caller must be
 /// able to see them.
 fn topics_of(session: &Session<'_>, name: &str) -> Result<BTreeSet<String>> {
-    let named = session.find(name)?;
+    let has_visible_result = |object: &Object| {
+        object.job.iter().flat_map(|job| &job.writes).any(|topic| session.may_describe(topic))
+    };
+    let named = session.catalog.find(name, |o| session.is_visible(o) || has_visible_result(o))?;
     if named.is_sink() {
         return Err(Error::invalid_arg("it is a sink: name a stream, table, view or query"));
     }

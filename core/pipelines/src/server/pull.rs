@@ -33,8 +33,10 @@ pub fn execute(
     caller: &Identity,
     lookup: &Lookup,
 ) -> Result<FoundRows> {
-    let table = match node.cached_catalog().named(&lookup.table) {
-        Some(table) if !lookup.fresh => table.clone(),
+    let may_describe = |topic| node.host.permits(caller, Operation::Describe, Kind::Topic, topic);
+    let cached = node.cached_catalog();
+    let table = match cached.named(&lookup.table) {
+        Some(table) if !lookup.fresh && table.topic().is_some_and(may_describe) => table.clone(),
         _ => Session::open(node, caller)?.find(&lookup.table)?.clone(),
     };
     shadowing::check_use(node, caller, &table)?;

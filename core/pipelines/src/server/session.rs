@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
+use wellhead_session::identity::stored::StoredInsert;
 use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::Source;
@@ -54,7 +55,8 @@ impl<'a> Session<'a> {
             return Ok(());
         }
         self.authorize_cluster(Operation::Alter).map_err(|e| {
-            Error::new(e.code, format!("{} has another owner: {}", object.name, e.message()))
+            let name = if self.is_visible(object) { &object.name } else { "an affected object" };
+            Error::new(e.code, format!("{name} has another owner: {}", e.message()))
         })
     }
 
@@ -71,16 +73,36 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// A stream or table is visible with its topic, and a view with all topics behind it.
+    pub fn may_describe(&self, topic: &str) -> bool {
+        self.node.host.permits(self.caller, Operation::Describe, Kind::Topic, topic)
+    }
+
+    /// A stream or table is visible with its topic. A client runs a view's definition itself, so
+    /// seeing it takes Read on the view's name, and it reveals all topics behind it.
     pub fn is_visible(&self, object: &Object) -> bool {
-        let permits =
-            |topic| self.node.host.permits(self.caller, Operation::Describe, Kind::Topic, topic);
         // A name that the catalog lacks is a topic.
         let mut behind = (object.uses.iter())
             .filter_map(|name| self.catalog.named(name).map_or(Some(&**name), |o| o.topic()));
+        let may_read_view = || {
+            self.node.host.permits(self.caller, Operation::Read, Kind::Topic, &object.name)
+                && behind.all(|topic| self.may_describe(topic))
+        };
         self.may_manage(object)
             || object.relation.is_some()
-                && object.topic().map_or_else(|| behind.all(permits), permits)
+                && object.topic().map_or_else(may_read_view, |topic| self.may_describe(topic))
+    }
+
+    /// The stored INSERTs. Those that an embedding program or an open cluster has left to the node
+    /// count as an administrator's own, so that an edited script replaces them.
+    pub fn inserts(&self) -> Vec<StoredInsert<'_>> {
+        let (node, caller) = (Identity::node(), self.caller.principal());
+        let all = self.catalog.live().filter(|object| object.kind() == "query");
+        let inserts = all.map(|o| {
+            let is_inherited = o.owner.principal() == node.principal() && self.may_manage(o);
+            let owner = if is_inherited { caller } else { o.owner.principal() };
+            StoredInsert { name: &o.name, owner, statement: &o.statement }
+        });
+        inserts.collect()
     }
 
     pub fn authorize_cluster(&self, operation: Operation) -> Result<()> {

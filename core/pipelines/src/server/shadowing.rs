@@ -3,6 +3,9 @@
 //! A stored name precedes a topic's, so it redirects that topic's readers and writers. Its owner
 //! therefore needs Read and Write on the topic. Topics and ACLs change after a name is stored, so
 //! each use checks that again, and the topic wins for the other users who can see it.
+//!
+//! A declaration under its topic's own name decides what everyone reads there, so its author needs
+//! Write on that topic. It stays valid afterwards, like the records that the author has written.
 
 use super::node::Node;
 use super::session::Session;
@@ -11,13 +14,34 @@ use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 
+/// Refuses a declaration that redefines a topic, unless the caller may write that topic.
+pub fn check_declaration(session: &Session<'_>, new: &Object) -> Result<()> {
+    let old = session.catalog.get(new.id);
+    let is_repeated = old.is_some_and(|old| old.relation == new.relation);
+    let topic = new.topic().filter(|topic| topic.eq_ignore_ascii_case(&new.name));
+    let Some(topic) = topic.filter(|_| new.job.is_none() && !is_repeated) else { return Ok(()) };
+    session.authorize_topic(Operation::Write, topic).map_err(|e| {
+        e.reworded(format!(
+            "declaring {} would decide what all users read from that topic, so {}. A reader can \
+             choose another name, WITH (topic = '{topic}')",
+            new.name,
+            e.message()
+        ))
+    })
+}
+
 /// Refuses a new name that would hide a topic.
 pub fn check_new(session: &Session<'_>, new: &Object) -> Result<()> {
     let old = session.catalog.get(new.id);
-    if old.is_some_and(|old| old.topic() == new.topic() && is_owner(session.caller, old)) {
+    if old.is_some_and(|old| old.topic() == new.topic() && is_owner(&new.owner, old)) {
         return Ok(());
     }
-    let Some(topic) = hidden_topics(session.node, new).pop() else { return Ok(()) };
+    check_owner(session.node, new)
+}
+
+/// Fails if the object hides a topic on which its owner has no right.
+pub fn check_owner(node: &Node, new: &Object) -> Result<()> {
+    let Some(topic) = hidden_topics(node, new).pop() else { return Ok(()) };
     let (kind, name, user) = (new.kind(), &new.name, new.owner.principal());
     let why = format!(
         "the {kind} {name} would hide the topic {topic}, for which {user} needs Read and Write on \

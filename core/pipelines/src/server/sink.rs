@@ -76,6 +76,16 @@ pub fn compile(
     Ok((work, source.topic.clone()))
 }
 
+/// Fails if the object is a sink whose owner may not use its connection.
+pub fn check_connection(node: &Node, object: &Object) -> Result<()> {
+    match object.job.as_ref().map(|job| &job.work) {
+        Some(Work::Sink { source, options, .. }) => {
+            load(node, &object.owner, source, options).map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
 pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Result<RunningSink> {
     let job = object.job.as_ref().expect("only a job is started");
     let Work::Sink { source, options, .. } = &job.work else { unreachable!("it is a sink") };

@@ -6,7 +6,7 @@ use super::drops::{self, removal};
 use super::node::{REQUEST_TIMEOUT, catch_panic, check_outcomes, spawn_error, thread};
 use super::purposes::protect_topics;
 use super::session::Session;
-use super::{dead_letters, renames, replace, show};
+use super::{dead_letters, owners, renames, replace, show};
 use crate::catalog::{DesiredState, Object};
 use crate::edit::impact::feeds_backfill;
 use crate::protocol::{
@@ -143,6 +143,9 @@ impl<'a> Execution<'a> {
             }
             Statement::AddColumn { table, column, definition, if_not_exists } => {
                 self.add_column(table, column, definition, *if_not_exists)
+            }
+            Statement::AlterOwner { kind, name, if_exists, owner } => {
+                self.alter_owner(kind, name, *if_exists, owner.as_deref())
             }
 
             Statement::Pause(name) => self.set_desired(name, DesiredState::Paused, "Paused"),
@@ -321,7 +324,7 @@ impl<'a> Execution<'a> {
     }
 
     fn to_drop(&self, name: &str, kinds: &[&str], if_exists: bool) -> Result<Option<&Object>> {
-        if (if_exists || self.request.is_retry) && self.session.catalog.named(name).is_none() {
+        if (if_exists || self.request.is_retry) && self.session.find(name).is_err() {
             return Ok(None);
         }
         let object = self.managed(name)?;
@@ -383,6 +386,27 @@ impl<'a> Execution<'a> {
         let executed = execution.create();
         self.staged.replace(execution.staged.take());
         executed
+    }
+
+    fn alter_owner(
+        &self,
+        kind: &str,
+        name: &str,
+        if_exists: bool,
+        user: Option<&str>,
+    ) -> Result<Executed> {
+        if if_exists && self.session.find(name).is_err() {
+            return Ok(Executed::message(format!("{name} does not exist")));
+        }
+        let object = self.managed(name)?;
+        if !owners::is_kind(object, kind) {
+            let (name, kind) = (&object.name, object.kind());
+            let why = format!("{name} is a {kind}: use ALTER {} {name}", kind.to_uppercase());
+            return Err(Error::invalid_arg(why));
+        }
+        let new = owners::transfer(self.session, object, user)?;
+        let message = format!("{} belongs to {}", new.name, new.owner.principal());
+        if new == *object { Ok(Executed::message(message)) } else { self.commit(new, message) }
     }
 
     fn commit(&self, object: Object, message: String) -> Result<Executed> {

@@ -7,10 +7,7 @@ use serde_json::json;
 use wellhead_broker::extension::{CLUSTER, Kind, Operation};
 use wellhead_client::admin::{Acl, AclFilter, Quota, ScramChange};
 
-pub(super) const SECURED: [(&str, &str); 2] = [
-    ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
-    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-];
+pub(super) const SECURED: [(&str, &str); 1] = [("listeners", "SASL_PLAINTEXT://127.0.0.1:0")];
 
 pub(super) fn log_in(broker: &Broker, root: &User, name: &str) -> User {
     root.admin.set_password(name, "hunter2", TIMEOUT).unwrap();
@@ -21,6 +18,11 @@ pub(super) fn log_in(broker: &Broker, root: &User, name: &str) -> User {
         ("sasl.username", name),
         ("sasl.password", "hunter2"),
     ])
+}
+
+pub(super) fn delete_user(root: &User, name: &str) {
+    let changes = [1, 2].map(|mechanism| (name.to_owned(), ScramChange::Delete { mechanism }));
+    root.admin.alter_scram(&changes, TIMEOUT).unwrap().remove(0).1.unwrap();
 }
 
 pub(super) fn allow(root: &User, user: &str, operation: Operation, name: &str) {
@@ -58,10 +60,16 @@ fn a_query_has_the_current_acls_of_its_creator() {
 
     allow(&root, "bob", Operation::Create, CLUSTER);
     let replace = TOTALS.replace("CREATE", "CREATE OR REPLACE");
-    for statement in ["PAUSE totals", "DROP TABLE totals", "EXPLAIN totals", &replace] {
+    let statements = ["PAUSE totals", "DROP TABLE totals", "EXPLAIN totals"];
+    for statement in statements.into_iter().chain(["SELECT * FROM totals"]) {
+        bob.refused(statement, "has no stream, table, query or sink totals");
+    }
+    assert_eq!(bob.run("DROP TABLE IF EXISTS totals").message, "totals does not exist");
+    assert!(bob.query("totals").is_null() && bob.column("SHOW TABLES", "name").is_empty());
+    allow(&root, "bob", Operation::Describe, "totals");
+    for statement in statements.into_iter().chain([&*replace]) {
         assert_eq!(bob.refused(statement, "another owner"), Code::CLUSTER_AUTHORIZATION_FAILED);
     }
-    assert!(bob.query("totals").is_null() && bob.column("SHOW TABLES", "name").is_empty());
     bob.refused("SELECT * FROM totals", "on TOPIC totals");
     allow(&root, "bob", Operation::Read, "totals");
     assert_eq!(bob.column("SELECT * FROM totals", "n"), [1]);
@@ -80,19 +88,16 @@ fn a_query_has_the_current_acls_of_its_creator() {
     ann.await_state("totals", "running", "");
     assert_eq!(root.order("tea", 4)["n"], 7);
 
-    for mechanism in [1, 2] {
-        let delete = ("ann".to_owned(), ScramChange::Delete { mechanism });
-        root.admin.alter_scram(&[delete], TIMEOUT).unwrap();
-    }
+    delete_user(&root, "ann");
     root.await_state("totals", "failed", "User:ann was deleted");
-    root.run(&replace);
+    root.run("ALTER TABLE totals OWNER TO CURRENT_USER");
     assert_eq!(root.order("tea", 8)["n"], 15);
 }
 
 #[test]
 fn a_query_has_the_quotas_of_its_creator() {
     let directory = tempfile::tempdir().unwrap();
-    let (broker, root) = open(directory.path(), &SECURED[..1]);
+    let (broker, root) = open(directory.path(), &[SECURED[0], ("super.users", "User:ann")]);
     root.run(ORDERS);
     log_in(&broker, &root, "ann").run(COPIES);
     // Four seconds of the quota, of which one is the burst. Random text resists compression.
@@ -143,7 +148,7 @@ fn the_server_opens_only_its_own_registry_and_stores_no_secret() {
     let url = registry.registry_url().unwrap();
     let with_password = url.replace("://", "://node:hunter2@");
     let property = ("wellhead.queries.schema.registry.url", with_password.as_str());
-    let (broker, root) = open(directory.path(), &[SECURED[0], SECURED[1], property]);
+    let (broker, root) = open(directory.path(), &[SECURED[0], property]);
     let in_avro = TOTALS.replace(" AS SELECT", " WITH (format = 'avro') AS SELECT");
     root.run(ORDERS);
     let ann = log_in(&broker, &root, "ann");
@@ -186,7 +191,7 @@ fn a_sink_needs_a_connection_that_lists_its_owner() {
             ("wellhead.connection.lake.url", &*url),
             ("wellhead.connection.lake.principals", users),
         ];
-        open(directory.path(), &[SECURED, connection].concat())
+        open(directory.path(), &[&SECURED[..], &connection].concat())
     };
     let sink = |name| format!("CREATE SINK {name} FROM orders WITH (connection = 'lake')");
     let (broker, root) = open_for("User:ann");
@@ -195,6 +200,7 @@ fn a_sink_needs_a_connection_that_lists_its_owner() {
     allow(&root, "*", Operation::Read, "orders");
     log_in(&broker, &root, "bob").refused(&sink("a"), "User:bob");
     assert_eq!(log_in(&broker, &root, "ann").run(&sink("a")).message, "Created sink a");
+    root.refused("ALTER SINK a OWNER TO bob", "a keeps its owner, because User:bob");
     root.refused(&sink("b"), "the sink a already writes");
     root.refused("DROP STREAM orders", "DROP SINK a first");
     drop((root, broker));
@@ -369,5 +375,6 @@ fn an_undeclared_topic_needs_only_read_and_shows_nothing_without_it() {
         assert!(found.message().contains(error), "{found}");
         allow(&root, "ann", operation, "wages");
     }
+    allow(&root, "ann", Operation::Read, "high");
     assert_eq!(ann.select("SELECT * FROM high")[0]["secret"], 1);
 }

@@ -10,6 +10,7 @@ mod isolation;
 mod loans;
 mod lookups;
 mod names;
+mod owners;
 mod pipeline_edits;
 mod pipelines;
 mod programs;

@@ -33,6 +33,8 @@ struct Client<'a> {
     server: &'a Server,
     socket: &'a mut Socket,
     identity: Identity,
+    /// As of the login.
+    password_deletions: u64,
     key: CancelKey<'a>,
     backend: Backend,
     /// What the settings mean for each statement.
@@ -74,6 +76,7 @@ pub fn run(
     let mut client = Client {
         server,
         socket,
+        password_deletions: server.host.password_deletions(&identity),
         identity,
         key,
         backend,
@@ -119,7 +122,9 @@ impl Client<'_> {
     }
 
     fn handle(&mut self, mut frame: Frame) -> SqlResult<()> {
-        if self.server.host.is_deleted(&self.identity) {
+        let (host, identity) = (&self.server.host, &self.identity);
+        if host.is_deleted(identity) || host.password_deletions(identity) > self.password_deletions
+        {
             let why = format!("{} was deleted", self.identity.principal());
             return Err(SqlError::fatal(INVALID_AUTHORIZATION, why));
         }

@@ -222,9 +222,9 @@ impl TokenCursor<'_> {
     fn add_column(&mut self) -> Result<Statement> {
         let table = self.name("a table")?;
         if !self.accept("ADD") {
-            return Err(
-                self.unexpected("ALTER TABLE can only ADD COLUMN: use CREATE OR REPLACE TABLE")
-            );
+            return Err(self.unexpected(
+                "ALTER TABLE can only ADD COLUMN or set OWNER TO: use CREATE OR REPLACE TABLE",
+            ));
         }
         self.accept("COLUMN");
         let if_not_exists = self.accept_all(&["IF", "NOT", "EXISTS"]);

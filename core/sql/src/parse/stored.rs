@@ -1,5 +1,5 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
-//! pipelines, PAUSE, RESUME, SKIP, REPLAY and pull queries.
+//! pipelines, PAUSE, RESUME, SKIP, REPLAY, OWNER TO and pull queries.
 
 use super::cursor::{TokenCursor, is_word, offset};
 use crate::syntax::{CreateQuery, CreateSink, RecoveryAction, Statement};
@@ -58,6 +58,8 @@ impl SimpleSelect {
 impl TokenCursor<'_> {
     pub fn cluster_statement(&mut self) -> Result<Statement> {
         if let Some(statement) = self.pipeline_statement()? {
+            return Ok(statement);
+        } else if let Some(statement) = self.alter_owner()? {
             return Ok(statement);
         } else if self.postgres.is_some()
             && let Some(statement) = self.postgres_statement()?
@@ -125,6 +127,32 @@ impl TokenCursor<'_> {
             return Ok(Statement::DryRun(Box::new(self.cluster_statement()?)));
         }
         self.prompt_statement()
+    }
+
+    /// None for any other statement.
+    fn alter_owner(&mut self) -> Result<Option<Statement>> {
+        const KINDS: [&str; 7] =
+            ["table", "materialized view", "view", "stream", "sink", "query", "pipeline"];
+        let token = |at: usize| &self.p.peek_nth_token_ref(at).token;
+        // OWNER follows ALTER MATERIALIZED VIEW IF EXISTS schema.name at the latest.
+        let mut ahead = (2..=8).take_while(|at| *token(*at) != Token::SemiColon);
+        let sets_owner = self.at_word("ALTER")
+            && ahead.any(|at| is_word(token(at), "OWNER") && is_word(token(at + 1), "TO"));
+        if !(sets_owner && self.accept("ALTER")) {
+            return Ok(None);
+        }
+        let words = |kind: &'static str| kind.split(' ').collect::<Vec<_>>();
+        let Some(kind) = KINDS.into_iter().find(|kind| self.accept_all(&words(kind))) else {
+            let kinds = KINDS.join(", ").to_uppercase();
+            return Err(self.unexpected(format!("only these have an owner: {kinds}")));
+        };
+        let if_exists = self.accept_all(&["IF", "EXISTS"]);
+        let name = self.name(&format!("a {kind}"))?;
+        ["OWNER", "TO"].iter().try_for_each(|word| self.expect(word))?;
+        let is_caller =
+            ["CURRENT_USER", "CURRENT_ROLE", "SESSION_USER"].iter().any(|word| self.accept(word));
+        let owner = if is_caller { None } else { Some(self.word("a user")?) };
+        Ok(Some(Statement::AlterOwner { kind, name, if_exists, owner }))
     }
 
     fn named_insert(&mut self, replace: bool) -> Result<Statement> {

@@ -105,6 +105,14 @@ pub enum Statement {
         definition: String,
         if_not_exists: bool,
     },
+    /// `ALTER kind name OWNER TO owner`. No owner stands for CURRENT_USER.
+    AlterOwner {
+        /// As the statement has it, in lower case, such as `materialized view`.
+        kind: &'static str,
+        name: String,
+        if_exists: bool,
+        owner: Option<String>,
+    },
     /// DROP in the dialect `postgres`, which also deletes a topic that its CREATE has made.
     DropWithData {
         kind: Kind,
@@ -209,6 +217,7 @@ impl Statement {
                 | S::DropPipeline { .. }
                 | S::Change(_)
                 | S::AddColumn { .. }
+                | S::AlterOwner { .. }
                 | S::DropWithData { .. }
         )
     }

@@ -126,7 +126,8 @@ impl MetadataImage {
         Decision { records, response: Ok(deleted) }
     }
 
-    /// Returns one result per user, in order of first appearance.
+    /// Returns one result per user, in order of first appearance. A deleted user's delegation
+    /// tokens and, unlike in Kafka, its ACLs go with it, so that no namesake inherits them.
     pub fn alter_users(
         &self,
         requests: &[AlterUser],
@@ -164,12 +165,26 @@ impl MetadataImage {
             };
             positions.get(name.as_str()).is_some_and(|position| response[*position].1.is_ok())
         });
-        records.extend(self.remove_tokens_of_deleted_users(&records));
+        let deleted = self.deleted_principals(&records);
+        let acls = self.acls.iter().filter(|(_, acl)| deleted.contains(&acl.principal));
+        let acls: Vec<_> = acls.map(|(id, _)| Record::RemoveAcl { id }).collect();
+        if acls.len() > METADATA_RECORDS_PER_REQUEST_MAX {
+            let why = format!(
+                "the deleted users have more than {METADATA_RECORDS_PER_REQUEST_MAX} ACLs; nothing \
+                 was changed. Delete their ACLs first"
+            );
+            let refused = |(name, _)| (name, Err(api_error(Code::POLICY_VIOLATION, why.clone())));
+            let response = response.into_iter().map(refused).collect();
+            return Decision { records: Vec::new(), response };
+        }
+        let tokens = (self.tokens.iter())
+            .filter(|(_, t)| deleted.contains(&t.owner) || deleted.contains(&t.requester));
+        records.extend(tokens.map(|(id, _)| Record::RemoveToken { id: id.clone() }).chain(acls));
         Decision { records, response }
     }
 
-    /// Removes the delegation tokens owned or requested by users who lose their last credential.
-    fn remove_tokens_of_deleted_users(&self, changes: &[Record]) -> Vec<Record> {
+    /// The principals of the users who lose their last credential.
+    fn deleted_principals(&self, changes: &[Record]) -> BTreeSet<String> {
         let (mut removals, mut kept) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
         for change in changes {
             match change {
@@ -179,12 +194,11 @@ impl MetadataImage {
             }
         }
         removals.retain(|name, count| self.users[*name].len() == *count && !kept.contains(name));
-        let deleted = |principal: &str| {
-            principal.strip_prefix("User:").is_some_and(|name| removals.contains_key(name))
-        };
-        let orphans =
-            self.tokens.iter().filter(|(_, t)| deleted(&t.owner) || deleted(&t.requester));
-        orphans.map(|(id, _)| Record::RemoveToken { id: id.clone() }).collect()
+        // The ACLs of `User:*` are everyone's.
+        removals.remove(wellhead_auth::acl::ANY);
+        let mut principals = BTreeSet::new();
+        principals.extend(removals.keys().map(|name| Principal::user(name).to_string()));
+        principals
     }
 
     fn alter_user(&self, one: &AlterUser) -> Result<Record, Error> {

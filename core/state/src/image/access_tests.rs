@@ -118,6 +118,43 @@ fn a_user_is_changed_whole_or_not_at_all() {
 }
 
 #[test]
+fn acls_go_with_a_users_last_credential() {
+    let (mut image, mut rng) = (MetadataImage::new(settings()), Rng::seeded(1));
+    let alter = |name: &str, mechanism, is_set: bool| AlterUser {
+        name: name.into(),
+        mechanism,
+        new: is_set.then(|| NewPassword { salt: vec![1], salted: vec![2], iterations: 4096 }),
+    };
+    for (user, count) in [("ann", 1), ("*", 1), ("bob", 10_000), ("bob", 1)] {
+        let first = image.acls().iter().count();
+        let acl = |i: usize| Acl {
+            kind: Kind::Topic,
+            name: i.to_string(),
+            pattern: Pattern::Literal,
+            principal: format!("User:{user}"),
+            host: "*".into(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        };
+        let made = image.create_acls((first..first + count).map(acl).map(Ok).collect(), &mut rng);
+        replayed(&mut image, made);
+    }
+    let mut apply = |changes: &[AlterUser]| {
+        let decision = image.alter_users(changes);
+        let outcome = replayed(&mut image, decision).remove(0).1.map_err(|e| e.code);
+        (outcome, image.acls().iter().count())
+    };
+
+    let users = [alter("ann", 1, true), alter("*", 1, true), alter("bob", 1, true)];
+    assert_eq!(apply(&users), (Ok(()), 10_003));
+    assert_eq!(apply(&[alter("ann", 1, false), alter("ann", 2, true)]), (Ok(()), 10_003));
+    assert_eq!(apply(&[alter("*", 1, false)]), (Ok(()), 10_003));
+    assert_eq!(apply(&[alter("bob", 1, false)]), (Err(Code::POLICY_VIOLATION), 10_003));
+    assert_eq!(apply(&[alter("ann", 2, false)]), (Ok(()), 10_002));
+    assert!(image.acls().iter().all(|(_, acl)| acl.principal != "User:ann"));
+}
+
+#[test]
 fn the_most_special_quota_counts() {
     let mut image = MetadataImage::new(settings());
     let entity = |parts: &[(&str, Option<&str>)]| {

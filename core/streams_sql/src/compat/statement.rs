@@ -93,6 +93,7 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
         S::ExplainScript(_)
         | S::Change(_)
         | S::AddColumn { .. }
+        | S::AlterOwner { .. }
         | S::DropWithData { .. }
         | S::CreatePipeline(_)
         | S::DropPipeline { .. }

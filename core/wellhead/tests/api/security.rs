@@ -11,7 +11,6 @@ use wellhead_net::http::{HttpEndpoint, HttpRequest};
 use wellhead_net::tls;
 
 const SOON: Duration = Duration::from_secs(20);
-const STANDARD: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 fn open(dir: &Path, properties: &[(&str, &str)]) -> Broker {
     Broker::start(dir, properties.iter().copied()).unwrap()
@@ -75,6 +74,7 @@ fn each_sasl_mechanism_authenticates_only_valid_users() {
         &[
             ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
             ("listener.name.sasl_plaintext.plain.sasl.jaas.config", line),
+            ("super.users", "User:ann;User:tom"),
         ],
     );
 
@@ -122,7 +122,11 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(
         dir.path(),
-        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("connections.max.reauth.ms", "4000")],
+        &[
+            ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+            ("connections.max.reauth.ms", "4000"),
+            ("super.users", "User:ann"),
+        ],
     );
     let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
     owner.create_topics(&[topic("t")], SOON, false).unwrap();
@@ -165,7 +169,7 @@ fn an_expiring_session_reauthenticates_on_the_same_connection() {
 }
 
 #[test]
-fn access_is_denied_by_default_once_an_acl_exists() {
+fn access_is_denied_unless_an_acl_allows_it() {
     let dir = tempfile::tempdir().unwrap();
     let broker = open(
         dir.path(),
@@ -180,7 +184,8 @@ fn access_is_denied_by_default_once_an_acl_exists() {
     }
 
     let of = |user| as_user(&broker, "SCRAM-SHA-256", user, "pw");
-    assert!(try_both(&of("bob"), "secrets").0.is_ok(), "there are no entries yet");
+    let (sent, listed) = try_both(&of("bob"), "secrets");
+    assert_eq!((sent.unwrap_err().code, listed.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
 
     let acl = |name: &str, operation, kind| Acl {
         resource_type: kind,
@@ -239,13 +244,67 @@ fn access_is_denied_by_default_once_an_acl_exists() {
 
     drop((owner, admin));
     broker.close().unwrap();
-    let broker = open(
-        dir.path(),
-        &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0"), ("authorizer.class.name", STANDARD)],
-    );
+    let broker = open(dir.path(), &[("listeners", "SASL_PLAINTEXT://127.0.0.1:0")]);
     let of = |user| as_user(&broker, "SCRAM-SHA-256", user, "pw");
     assert!(try_both(&of("ann"), "orders").0.is_ok() && try_both(&of("bob"), "orders").0.is_err());
+
+    // Deleting the last ACL opens nothing.
+    let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
+    assert_eq!(owner.delete_acls(&[AclFilter::default()], SOON).unwrap()[0].acls.len(), 3);
+    let (sent, listed) = try_both(&of("bob"), "orders");
+    assert_eq!((sent.unwrap_err().code, listed.unwrap()), (Code::TOPIC_AUTHORIZATION_FAILED, 0));
+    drop(owner);
     broker.close().unwrap();
+}
+
+#[test]
+fn the_metrics_of_a_secured_node_need_describe_on_the_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let broker = open(
+        dir.path(),
+        &[
+            ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+            ("sasl.jaas.config", "PlainLoginModule required user_ann=pw user_eve=pw;"),
+            ("wellhead.admin.listener", "127.0.0.1:0"),
+        ],
+    );
+    let owner = Admin::new([("bootstrap.servers", broker.embedded_address())]).unwrap();
+    owner.create_topics(&[topic("salaries")], SOON, false).unwrap();
+    let describe_cluster = Acl {
+        resource_type: 4,
+        name: "kafka-cluster".into(),
+        pattern: 3,
+        principal: "User:ann".into(),
+        host: "*".into(),
+        operation: 8,
+        permission: 3,
+    };
+    owner.create_acls(&[describe_cluster], SOON).unwrap().remove(0).unwrap();
+
+    let get = |login: &str, path| {
+        let url = format!("http://{login}{}", broker.admin_addr().unwrap());
+        let request = HttpRequest { method: "GET", path, ..HttpRequest::default() };
+        let response = HttpEndpoint::parse(&url).unwrap().request(&request, None).unwrap();
+        (response.status, String::from_utf8(response.body).unwrap().contains("salaries"))
+    };
+    assert_eq!(
+        ["", "ann:wrong@", "eve:pw@", "ann:pw@"].map(|login| get(login, "/metrics")),
+        [(401, false), (401, false), (403, false), (200, true)]
+    );
+    assert_eq!(["/healthz", "/readyz", "/restartz"].map(|path| get("", path)), [(200, false); 3]);
+    drop(owner);
+    broker.close().unwrap();
+}
+
+#[test]
+fn an_open_listener_for_other_hosts_is_refused_before_anything_is_written() {
+    let parent = tempfile::tempdir().unwrap();
+    let dir = parent.path().join("data");
+    let error = Broker::start(&dir, [("listeners", "0.0.0.0:0")]).unwrap_err();
+    for part in ["the listener 0.0.0.0:0", "--tls --sasl", "127.0.0.1", "--allow-unauthenticated"] {
+        assert!(error.message().contains(part), "{error}");
+    }
+    assert!(!dir.exists());
 }
 
 #[test]

@@ -286,7 +286,8 @@ pub const ROWS: &[Property] = &[
         Kind::List,
         "",
         "The HTTP address for /metrics (Prometheus), /healthz and /readyz, as HOST:PORT; \
-         disabled by default. The prefix https:// enables TLS.",
+         disabled by default. The prefix https:// enables TLS. On a secured node, /metrics needs \
+         credentials.",
     ),
     row(
         "wellhead.partial.request.ms",
@@ -458,8 +459,8 @@ pub const ROWS: &[Property] = &[
             "kafka.security.authorizer.AclAuthorizer",
         ]),
         "",
-        "Enforces ACLs even while none exist: access then needs an ACL or super.users. If \
-         unset, enforcement starts with the first ACL.",
+        "Enforces ACLs although no listener authenticates its clients. A node with SASL or client \
+         certificates always enforces them.",
     ),
     row(
         "super.users",
@@ -472,6 +473,13 @@ pub const ROWS: &[Property] = &[
         Kind::Bool,
         "false",
         "Whether all users can access a resource that has no ACL.",
+    ),
+    row(
+        "wellhead.allow.unauthenticated",
+        Kind::Bool,
+        "false",
+        "Whether a listener that other hosts can reach may serve clients without authentication. \
+         Otherwise the node refuses to start with such a listener.",
     ),
     row(
         "wellhead.audit.log.file",

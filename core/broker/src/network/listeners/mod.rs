@@ -150,7 +150,7 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
                       add one for clients";
         return Err(invalid_value("listeners", &texts.listeners, reason));
     }
-    let protocols = protocols(&texts.protocols, &listeners)?;
+    let protocols = protocols(&texts.protocols)?;
 
     // An unnamed listener matches any name.
     if !listeners.is_empty() && listeners.iter().all(|l| l.name.is_some()) {
@@ -168,12 +168,9 @@ pub fn read(texts: &ListenerProperties) -> Result<Vec<Listener>> {
         for a in &advertised {
             a.name.as_deref().map_or(Ok(()), |n| known("advertised.listeners", &a.text, n))?;
         }
-        // Release 0.1.0 ignored this property.
         let name = texts.inter_broker.trim().to_ascii_uppercase();
-        if !name.is_empty()
-            && let Err(e) = known("inter.broker.listener.name", &texts.inter_broker, &name)
-        {
-            tracing::warn!("{}. The value is ignored", e.message());
+        if !name.is_empty() {
+            known("inter.broker.listener.name", &texts.inter_broker, &name)?;
         }
     }
 
@@ -202,7 +199,7 @@ pub(crate) fn read_controllers(texts: &ListenerProperties) -> Result<Vec<Listene
         items(&texts.listeners).map(|t| Entry::read("listeners", t)).collect();
     let mut entries = entries?;
     entries.retain(|e| items(&texts.controllers).any(|n| e.name == Some(n.to_ascii_uppercase())));
-    let protocols = protocols(&texts.protocols, &entries)?;
+    let protocols = protocols(&texts.protocols)?;
     let open = |entry: Entry| {
         let protocol = protocol_of(&entry, &protocols).unwrap_or_default();
         entry.open(protocol, None)
@@ -221,29 +218,19 @@ fn invalid_value(property: &str, text: &str, reason: &str) -> Error {
 }
 
 /// Which protocol each name stands for. A protocol's own name stands for it unless the map says
-/// otherwise. A malformed entry is an error if it could be meant for one of the `listeners`, which
-/// must not fall back to plaintext. Others get a warning: release 0.1.0 ignored this property.
-fn protocols(map: &str, listeners: &[Entry]) -> Result<BTreeMap<String, SecurityProtocol>> {
+/// otherwise.
+fn protocols(map: &str) -> Result<BTreeMap<String, SecurityProtocol>> {
     let names = SecurityProtocol::ALL.map(|(name, _)| name).join(", ");
     let mut out: BTreeMap<String, SecurityProtocol> =
         SecurityProtocol::ALL.into_iter().map(|(name, p)| (name.to_owned(), p)).collect_btree();
     for pair in items(map) {
+        let invalid = |reason: &str| invalid_value("listener.security.protocol.map", pair, reason);
         let upper = pair.to_ascii_uppercase();
-        let reason =
-            match upper.rsplit_once(':').map(|(n, p)| (n.trim(), SecurityProtocol::find(p.trim())))
-            {
-                Some((name, Some(protocol))) => {
-                    out.insert(name.to_owned(), protocol);
-                    continue;
-                }
-                Some(_) => format!("expected one of {names} after the colon"),
-                None => "expected NAME:PROTOCOL".to_owned(),
-            };
-        let error = invalid_value("listener.security.protocol.map", pair, &reason);
-        if listeners.iter().filter_map(|l| l.name.as_deref()).any(|name| upper.starts_with(name)) {
-            return Err(error);
-        }
-        tracing::warn!("{}. No listener uses this entry, so it is ignored", error.message());
+        let (name, protocol) =
+            upper.rsplit_once(':').ok_or_else(|| invalid("expected NAME:PROTOCOL"))?;
+        let protocol = SecurityProtocol::find(protocol.trim())
+            .ok_or_else(|| invalid(&format!("expected one of {names} after the colon")))?;
+        out.insert(name.trim().to_owned(), protocol);
     }
     Ok(out)
 }
@@ -460,6 +447,7 @@ mod tests {
             ("EXTERNAL://:1", "", "EXTERNAL:TLS", "SASL_SSL after the colon"),
             ("PLAINTEXT://:1", "", "plaintext:TLS", "SASL_SSL after the colon"),
             ("PLAINTEXT://:1", "", "PLAINTEXT=SSL", "NAME:PROTOCOL"),
+            ("PLAINTEXT://:1", "", "UNUSED:TLS", "SASL_SSL after the colon"),
             (
                 "PLAINTEXT://:1",
                 "EXTERNAL://h:1",
@@ -477,8 +465,6 @@ mod tests {
             inter_broker: "INTERNAL".into(),
             ..texts("PLAINTEXT://127.0.0.1:1", "", "")
         };
-        assert_eq!(read(&wrong).expect("release 0.1.0 started with it").len(), 1);
-        let unused = texts("PLAINTEXT://127.0.0.1:1", "", "EXTERNAL:TLS,OTHER");
-        assert_eq!(read(&unused).expect("release 0.1.0 started with it").len(), 1);
+        assert!(read(&wrong).unwrap_err().message().contains("there is no listener INTERNAL"));
     }
 }

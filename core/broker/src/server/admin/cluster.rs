@@ -120,7 +120,7 @@ pub fn restart_safety(node: &Node) -> Result<(), String> {
     let (me, voters) = (node.node_id(), voters(node));
     let changing = cluster.quorum.status().changing;
     let image = node.metadata.image();
-    let mut reasons = partition_risks(&image, me);
+    let mut reasons = partition_risks(&image, me, !node.enforces_acls());
     if !image.node(me).is_some_and(|b| b.active() && b.epoch == cluster.broker_epoch()) {
         reasons.push("the node is fenced".to_owned());
     }
@@ -135,7 +135,7 @@ pub fn restart_safety(node: &Node) -> Result<(), String> {
     if reasons.is_empty() { Ok(()) } else { Err(reasons.join("\n")) }
 }
 
-fn partition_risks(image: &MetadataImage, me: i32) -> Vec<String> {
+fn partition_risks(image: &MetadataImage, me: i32, may_name_topics: bool) -> Vec<String> {
     let (mut behind, mut offline, mut below_min_isr) = (Vec::new(), Vec::new(), Vec::new());
     for topic in image.topics() {
         let rules = image.rules(topic);
@@ -158,7 +158,8 @@ fn partition_risks(image: &MetadataImage, me: i32) -> Vec<String> {
     ];
     let reasons = risks.iter().filter_map(|(partitions, risk)| {
         let (topic, index) = partitions.first()?;
-        Some(format!("{} partition(s) {risk}, such as {topic}-{index}", partitions.len()))
+        let example = may_name_topics.then(|| format!(", such as {topic}-{index}"));
+        Some(format!("{} partition(s) {risk}{}", partitions.len(), example.unwrap_or_default()))
     });
     reasons.collect()
 }

@@ -1,6 +1,11 @@
 //! The admin HTTP listener: `/metrics` (OpenMetrics, for Prometheus), `/healthz`, `/readyz` and
-//! `/restartz`. It is read-only and exposes no secrets, but it shows topic and group names.
+//! `/restartz`. It is read-only and exposes no secrets.
+//!
+//! The metrics name topics and groups, so a secured node requires Describe on the cluster for them,
+//! as Kafka does for listing all groups and log directories. Health checks need no credentials, and
+//! name no topic there.
 
+mod access;
 mod cluster;
 mod key_index;
 pub(crate) mod lag;
@@ -65,6 +70,9 @@ async fn handle(node: &Arc<Node>, request: &Request<Incoming>, connections: usiz
     }
     match request.uri().path() {
         "/metrics" => {
+            if let Some(refusal) = access::refusal(node, request).await {
+                return refusal;
+            }
             let by_topic =
                 request.uri().query().is_some_and(|q| q.split('&').any(|p| p == "by=topic"));
             let page = snapshot::gather(node, connections, by_topic).await;

@@ -188,6 +188,7 @@ impl<E: Extension> ExtendedBroker<E> {
     /// would return, or its warnings. A missing directory is fine; one that is in use is an error.
     pub fn inspect(dir: &Path, properties: &[(String, String)]) -> Result<Vec<String>> {
         let mut config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        exposure::check(&config)?;
         SettingsChange::prepare(dir, &mut config, BrokerKind::Server)?;
         join::adopt_node_id(dir, &mut config)?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
@@ -219,8 +220,8 @@ impl<E: Extension> ExtendedBroker<E> {
     pub fn owner_login(dir: &Path) -> Result<(String, String)> {
         owner::credentials(dir)
     }
-    /// The client configuration for connecting to the node in `dir` as its owner. None if its
-    /// listener is plaintext.
+    /// The client configuration for connecting to the node in `dir` as its owner. None if all its
+    /// listeners are plaintext.
     pub fn owner_access(dir: &Path) -> Result<Option<Access>> {
         owner::access(dir, None)
     }
@@ -261,9 +262,11 @@ impl<E: Extension> ExtendedBroker<E> {
     pub fn rotate_cluster_secret(dir: &Path, skip: &[i32]) -> Result<(String, Vec<i32>)> {
         rotate_secret(dir, skip)
     }
-    /// The warnings about unauthenticated listeners that a node with these properties logs.
+    /// Describes the listeners in these properties that other hosts can use without
+    /// authentication, or that receive passwords unencrypted.
     pub fn listener_warnings(properties: &[(String, String)]) -> Result<Vec<String>> {
-        Ok(exposure::unauthenticated(&Config::read(properties.iter().map(|(k, v)| (k, v)))?))
+        let config = Config::read(properties.iter().map(|(k, v)| (k, v)))?;
+        Ok([exposure::unauthenticated(&config), exposure::unencrypted(&config)].concat())
     }
 
     /// The value for a client's `bootstrap.servers`: the first TCP address, or else the embedded
@@ -348,6 +351,7 @@ impl Instance {
         install_extension: InstallExtension,
         kind: BrokerKind,
     ) -> Result<Arc<Self>> {
+        exposure::check(&config)?;
         let dir = &config.resolve_dirs(dir);
         close_if_removed(&canonical(dir).to_string_lossy());
         check_ports_free(&config)?;
@@ -624,9 +628,15 @@ fn serve_controller_listeners(node: &Arc<Node>) -> Result<Option<Server>> {
 
 fn warn_about_security(node: &Node) {
     for warning in
-        [exposure::unauthenticated(&node.config), exposure::uncertified(&node.config)].concat()
+        [exposure::unencrypted(&node.config), exposure::uncertified(&node.config)].concat()
     {
         tracing::warn!("{warning}");
+    }
+    if node.config.authorizer.locks_everyone_out(&node.metadata.image()) {
+        tracing::warn!(
+            "no ACL exists, so all users are denied. Create an administrator with `wellhead user \
+             add NAME --admin --data DIR`, and give the others access with `wellhead acl grant`"
+        );
     }
     rotation::warn_if_unfinished(node);
 }

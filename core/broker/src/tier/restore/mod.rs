@@ -93,6 +93,11 @@ impl Call {
 }
 
 impl Options {
+    /// Such a job restores nothing, and reads only what the cluster itself has uploaded.
+    pub(crate) fn verifies_own_backup(&self) -> bool {
+        self.verify && self.connection.is_none() && self.cluster.is_none()
+    }
+
     fn target(&self) -> Option<&str> {
         self.new_name.as_deref().or(self.topic.as_deref())
     }

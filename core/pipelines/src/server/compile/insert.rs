@@ -35,7 +35,11 @@ impl Compiler<'_> {
             _ => match self.same_query(statement)? {
                 Some(same) => (same.name.clone(), false, true),
                 None => {
-                    match insert.predecessor(&stored.inserts(), owner, &self.request.inserts)? {
+                    match insert.predecessor(
+                        &self.session.inserts(),
+                        owner,
+                        &self.request.inserts,
+                    )? {
                         Some(old) => (old.to_owned(), true, false),
                         None => (self.free_name(&into), false, false),
                     }
@@ -60,7 +64,7 @@ impl Compiler<'_> {
             return Err(Error::invalid_arg(why));
         }
 
-        let orphans = insert.orphans(&stored.inserts(), owner, &self.request.inserts);
+        let orphans = insert.orphans(&self.session.inserts(), owner, &self.request.inserts);
         let overlap = orphans.last().filter(|_| old.is_none()).map(|other| {
             format!(
                 "Warning: {other} also inserts from these sources into {into}, and both now run. \
