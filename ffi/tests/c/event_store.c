@@ -50,7 +50,7 @@ int main(int argc, char **argv) {
     int32_t more = 0;
     OK(wh_event_store_read_page(store, "bob", -1, NULL, 1, WAIT_MS, &state, &more, &batches[0], &v,
                                 &err));
-    CHECK(more == 1 && v.record_count == 1 && v.records[0].header_count == 4);
+    CHECK(more == 1 && v.record_count == 1 && v.records[0].header_count == 5);
 
     uint64_t follower = 0;
     OK(wh_event_store_follow(store, "bob", -1, state.version, WAIT_MS, &follower, &err));
