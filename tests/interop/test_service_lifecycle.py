@@ -31,7 +31,9 @@ MIGRATION = """
       FROM accounts GROUP BY account;
     CREATE MATERIALIZED VIEW totals AS
       SELECT count(*) AS accounts, sum(events) AS events, sum(cents) AS cents FROM balances;
-    CREATE SINK archive FROM accounts WITH (connection = 'lake', commit_interval = '1 second');
+    -- A strict sink would wait for an operator after a restore that has lost records.
+    CREATE SINK archive FROM accounts
+      WITH (connection = 'lake', commit_interval = '1 second', strict = false);
 """
 GRANTS = [
     "write accounts receipts",
@@ -55,6 +57,9 @@ class Bank:
         self.program, self.lake = program, lake
         self.payments: list[dict[str, Any]] = []
         self.unsent: list[int] = []
+        # The sink also keeps the rows of payments that a disaster has lost.
+        self.rows: list[tuple[int, str, int]] = []
+        self.may_repeat_rows = False
 
     def migrate(self, **settings: object) -> None:
         argument = json.dumps(settings | {"migration": MIGRATION})
@@ -85,23 +90,35 @@ class Bank:
         assert sorted(set(self.ask("send_receipts"))) == self.unsent
         self.unsent = []
         self.pay()
+        self.check()
 
+    def check(self) -> None:
         by_account = sorted(self.payments, key=lambda payment: payment["Account"])
         assert self.ask("histories", accounts=ACCOUNTS) == by_account
         cents = sum(payment["Cents"] for payment in self.payments)
         totals = {"Accounts": len(ACCOUNTS), "Events": len(self.payments), "Cents": cents}
         until(lambda: self.ask("totals"), lambda found: found == totals)
-        rows = [(p["Number"], p["Account"], abs(p["Cents"])) for p in self.payments]
-        assert until(self.archived, lambda found: set(found) >= set(rows)) == rows
+        rows = until(self.archived, lambda found: set(found) >= set(self.rows))
+        assert (sorted(set(rows)) if self.may_repeat_rows else rows) == self.rows
+
+    def accept_losses(self, uploaded: int) -> None:
+        """Checks that only payments from this number on are lost, and continues without them."""
+        kept = self.ask("histories", accounts=ACCOUNTS)
+        self.payments = [p for p in self.payments if p["Number"] < uploaded or p in kept]
+        sent = set(self.ask("send_receipts"))
+        assert {number for number in self.unsent if number < uploaded} <= sent <= set(self.unsent)
+        self.unsent, self.may_repeat_rows = [], True
+        self.check()
 
     def pay(self) -> None:
-        first, balances = len(self.payments), []
-        for number, account in enumerate(ACCOUNTS, first):
+        balances = []
+        for number, account in enumerate(ACCOUNTS, len(self.rows)):
             cents = -(number + 1) if number % 3 == 2 else 100 * (number + 1)
             self.payments.append({"Account": account, "Number": number, "Cents": cents})
             self.unsent.append(number)
+            self.rows.append((number, account, abs(cents)))
             balances.append(sum(p["Cents"] for p in self.payments if p["Account"] == account))
-        assert self.ask("pay", payments=self.payments[first:]) == balances
+        assert self.ask("pay", payments=self.payments[-len(ACCOUNTS) :]) == balances
 
     def archived(self) -> list[tuple[int, str, int]]:
         files = (self.lake / "accounts").glob("*.parquet")
@@ -163,14 +180,18 @@ def grow_and_secure(first: Server, home: Path, stack: ExitStack) -> list[Server]
     return nodes
 
 
+def start(nodes: list[Server]) -> None:
+    # No seed of a new cluster listens until all of them have started.
+    with ThreadPoolExecutor(len(nodes)) as threads:
+        list(threads.map(Server.start, nodes))
+    await_cluster(nodes)
+
+
 def restore(nodes: list[Server]) -> None:
     """Replaces the stopped cluster with an empty one that has its token, and restores that."""
     for node in nodes:
         shutil.rmtree(node.data)
-    # No seed listens until all of them have started.
-    with ThreadPoolExecutor(len(nodes)) as threads:
-        list(threads.map(Server.start, nodes))
-    await_cluster(nodes)
+    start(nodes)
     report = as_owner(nodes[0], "cluster", "restore", "--resume", "--execute")
     assert "continue from the restore point" in report
     await_cluster(nodes)
@@ -214,7 +235,16 @@ def test_a_service_keeps_its_totals_from_a_directory_to_a_restored_cluster(progr
         with bank.running(client=credentials(nodes, tmp_path)):
             bank.work()
 
+        # The restored cluster uploads a point of its own. It then works on, and all nodes crash.
         assert [node.stop() for node in nodes] == [0, 0, 0]
+        uploaded = len(bank.rows)
+        start(nodes)
+        with bank.running(client=credentials(nodes, tmp_path)):
+            bank.pay()
+            bank.check()
+        for node in nodes:
+            node.stop(signal.SIGKILL)
         restore(nodes)
         with bank.running(client=credentials(nodes, tmp_path)):
+            bank.accept_losses(uploaded)
             bank.work()
