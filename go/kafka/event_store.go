@@ -30,7 +30,8 @@ type EventStore struct {
 	ownAdmin *AdminClient
 }
 
-// EventStoreOptions configures OpenEventStore. The topic's settings apply only if it is created.
+// EventStoreOptions configures OpenEventStore. The topic's settings apply only if it is created,
+// or has never had a record.
 type EventStoreOptions struct {
 	// MustExist makes a missing topic an error.
 	MustExist bool
