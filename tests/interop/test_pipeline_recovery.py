@@ -44,7 +44,7 @@ def test_a_sink_rewinds_after_its_node_is_restored_from_a_backup(tmp_path: Path)
         node.start()
         insert(nodes, range(3, 9))
         sql(nodes, "RESUME s")
-        expect_rows(nodes, tmp_path, list(range(9)), "truncated: the sink continues at offset 1")
+        expect_rows(nodes, tmp_path, list(range(9)), "truncated to offset 1.")
 
 
 def test_a_sink_rewinds_to_the_divergence_after_an_unclean_election(tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_a_sink_rewinds_to_the_divergence_after_an_unclean_election(tmp_path: Pa
         nodes.each_partition("t", lambda leader, _: leader == isr[0])
         insert(nodes, range(6, 12))
         sql(nodes, "RESUME s")
-        expect_rows(nodes, tmp_path, list(range(12)), "truncated: the sink continues at offset 3")
+        expect_rows(nodes, tmp_path, list(range(12)), "truncated to offset 3.")
 
 
 def test_a_query_leaves_a_frozen_node_and_counts_each_record_once(tmp_path: Path) -> None:

@@ -30,8 +30,8 @@ impl Task {
             ),
             _ if self.policy.is_mirror() => REFILLS.to_owned(),
             _ => format!(
-                "the log was truncated: the sink continues at offset {to}. The rows of the lost \
-                 records stay in the target, and repeat if they are produced again"
+                "the log was truncated to offset {to}. If the sink continues there, the rows of \
+                 the lost records stay in the target, and repeat if they are produced again"
             ),
         };
         let cause = format!("{} [{partition}]: {change}", self.policy.topic);

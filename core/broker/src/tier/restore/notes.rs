@@ -53,7 +53,9 @@ impl Restore {
             }),
             (!self.queries.is_empty()).then(|| {
                 if options.resume {
-                    "Stored queries and sinks that were running run again at once.".to_owned()
+                    "Stored queries and sinks that were running run again at once. A strict sink \
+                     waits if it had written records that are lost."
+                        .to_owned()
                 } else {
                     "Stored queries and sinks are paused. RESUME each, or add --resume.".to_owned()
                 }
