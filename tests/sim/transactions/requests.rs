@@ -1,6 +1,6 @@
 //! The requests of the transactional clients, each with its API version.
 
-use super::{COMPACTED, FSYNC, PAGE_CACHE, Protocol, Record, TopicPartition};
+use super::{COMPACTED, DEAD_LETTERS, FSYNC, PAGE_CACHE, Protocol, Record, TopicPartition};
 use wellhead_record::{BatchBuilder, BuilderOptions, NO_HEADERS};
 use wellhead_wire::messages::*;
 
@@ -195,7 +195,7 @@ pub fn create_topic(
         ("cleanup.policy", if partition == COMPACTED { "compact" } else { "delete" }),
         ("min.cleanable.dirty.ratio", "0.01"),
         ("delete.retention.ms", "50"),
-        ("errors.deadletterqueue.group.enable", "true"),
+        ("errors.deadletterqueue.group.enable", &*(partition == DEAD_LETTERS).to_string()),
     ]
     .map(|(name, value)| create_topics_request::CreatableTopicConfig {
         name: name.into(),
