@@ -144,7 +144,8 @@ def test_a_reader_may_wait_for_another_users_query(secured, tmp_path):
         wellhead.QueryClient(config=secured.config) as ann,
     ):
         db.execute(VIEWS)
-        failure(KafkaError.TOPIC_AUTHORIZATION_FAILED, ann.wait_for, "bank", deposit(store, "ann"))
+        with pytest.raises(ValueError, match="has no stream, table, query or sink bank"):
+            ann.wait_for("bank", deposit(store, "ann"))
         secured.grant("read", "topic", "bank")
         for total in range(2, 6):
             ann.wait_for("bank", deposit(store, "ann"))

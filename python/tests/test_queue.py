@@ -120,9 +120,9 @@ def test_a_queue_of_release_0_3_is_recognized(admin, fill, topic, group):
         assert group_id in share_groups(admin)
 
 
-@pytest.mark.parametrize("limit", ["retention.ms", "retention.bytes"])
-def test_retention_waits_for_every_queue_unless_the_topic_asks_for_expiry(tmp_path, limit):
-    config = {f"log.{limit}": 0, "log.retention.check.interval.ms": 20}
+@pytest.mark.parametrize(("limit", "least"), [("retention.ms", 1), ("retention.bytes", 0)])
+def test_retention_waits_for_every_queue_unless_the_topic_asks_for_expiry(tmp_path, limit, least):
+    config = {f"log.{limit}": least, "log.retention.check.interval.ms": 20}
     with (
         wellhead.Broker(tmp_path, config=config) as broker,
         AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin,

@@ -129,10 +129,9 @@ fn queries_gain_replicas_and_fail_over_and_every_node_answers_pull_queries() {
     for (total, node) in (1..).zip(&nodes) {
         assert_eq!(connect(node).order("tea", 1)["n"], total);
     }
-    until("three replicas of what the statements created", || {
+    until("three replicas of every topic", || {
         let topics = user.admin.metadata(None, TIMEOUT).unwrap().topics;
-        let factor = |name: &str| if name == "existing" { 1 } else { 3 };
-        topics.iter().all(|t| t.partitions.iter().all(|p| p.isr.len() == factor(&t.name)))
+        topics.iter().all(|t| t.partitions.iter().all(|p| p.isr.len() == 3))
     });
     let owner = user.query("totals")["node"].take();
     nodes.retain(|node| owner != node.node().node_id());
