@@ -330,7 +330,7 @@ def test_a_replaced_disk_waits_for_the_bucket_and_continues_its_archive(site, mo
     monkeypatch.setenv("WELLHEAD_TOKEN", first.run(f"cluster token --data {first.data}").strip())
     second = site.start(small, name="second", args=["--join", first.address])
     until(lambda: first.attempt("topic create u --replication-factor 2").returncode == 0, WAIT_S)
-    first.run("topic create t -p 2 -c unclean.leader.election.enable=true")
+    first.run("topic create t -p 2 --replication-factor 1 -c unclean.leader.election.enable=true")
     for n in range(12):
         first.write(f"t -p {n % 2}", [n])
     first.wait_for_upload("t")
