@@ -7,7 +7,7 @@
 
 use super::{
     Broker, Endpoint, FeatureRange, Partition, PartitionChange, Rate, Record, Resource, Token,
-    normalize_directories,
+    controller_state, normalize_directories,
 };
 use wellhead_auth::acl::{Acl, Kind, Operation, Pattern, Permission};
 use wellhead_auth::scram::{Credential, Mechanism};
@@ -109,7 +109,7 @@ fn to_kafka(record: &Record) -> MetadataRecord {
         Record::RemoveTopic { id } => RemoveTopicRecord { topic_id: *id }.into(),
         Record::Config { resource, name, value } => ConfigRecord {
             resource_type: resource.type_id(),
-            resource_name: resource.name().to_owned(),
+            resource_name: controller_state::stored_name(resource, name).to_owned(),
             name: name.clone(),
             value: value.clone(),
         }
@@ -363,7 +363,8 @@ fn from_kafka(m: MetadataRecord) -> MetadataEntry {
         }
         MetadataRecord::Config(c) => Resource::from_type(c.resource_type, c.resource_name).map_or(
             MetadataEntry::Ignored,
-            |resource| {
+            |stored| {
+                let resource = controller_state::resource_of(stored, &c.name);
                 MetadataEntry::Record(Record::Config { resource, name: c.name, value: c.value })
             },
         ),

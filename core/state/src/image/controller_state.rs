@@ -3,12 +3,16 @@
 //! It is stored as ConfigRecords of a broker resource whose name is no broker id. Apache Kafka's
 //! brokers and older nodes keep such records without acting on them, and clients reach only
 //! what `desired` exposes. Keys that begin with `topic/ID/` are removed with that topic.
-use super::{MetadataImage, Record, Resource};
+use super::{MetadataImage, Record, Resource, factors};
 use std::ops::Bound;
 use std::sync::Arc;
 use wellhead_base::TopicId;
 
 const RESOURCE: &str = "wellhead";
+/// The controller of Kafka 4 stops at a broker resource whose name is not a number. Any client can
+/// cause a factor mark, so marks are stored under this name, and a node can still return to Kafka.
+/// The other keys stay where earlier releases read them.
+const NUMERIC_RESOURCE: &str = "-1";
 
 impl Record {
     /// Sets a key of the controller's state; `None` removes it.
@@ -71,6 +75,24 @@ impl MetadataImage {
         if state.is_empty() {
             self.brokers.remove(RESOURCE);
         }
+    }
+}
+
+/// The resource name under which a config is stored.
+pub(super) fn stored_name<'a>(resource: &'a Resource, key: &str) -> &'a str {
+    match resource {
+        Resource::Broker(name) if name == RESOURCE && factors::is_key(key) => NUMERIC_RESOURCE,
+        _ => resource.name(),
+    }
+}
+
+/// Reverses [`stored_name`].
+pub(super) fn resource_of(stored: Resource, key: &str) -> Resource {
+    match stored {
+        Resource::Broker(name) if name == NUMERIC_RESOURCE && factors::is_key(key) => {
+            Resource::Broker(RESOURCE.to_owned())
+        }
+        other => other,
     }
 }
 

@@ -82,6 +82,27 @@ impl Topic {
     }
 }
 
+/// Whether a key of the controller's state holds a mark.
+pub(super) fn is_key(key: &str) -> bool {
+    key.starts_with("topic/") && key.ends_with("/factor")
+}
+
 fn key(topic: TopicId) -> String {
     format!("topic/{topic}/factor")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::codec::{MetadataEntry, decode, encode_records};
+    use super::*;
+
+    #[test]
+    fn a_mark_is_stored_without_the_resource_name_that_kafka_refuses() {
+        for mark in [Some(FactorMark::Explicit), None] {
+            let record = Record::factor_mark(TopicId::default(), mark);
+            let stored = encode_records(std::slice::from_ref(&record)).remove(0);
+            assert!(!String::from_utf8_lossy(&stored).contains(MetadataImage::CONTROLLER_STATE));
+            assert_eq!(decode(&stored).unwrap(), MetadataEntry::Record(record));
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //! metadata, and the topic property `wellhead.purpose` overrides both.
 //!
 //! A declaration is controller state, not a topic config. Tools that manage a topic's configs
-//! therefore neither see it as drift nor remove it, and Apache Kafka ignores it.
+//! therefore neither see it as drift nor remove it.
 
 use super::key_index::partitioner;
 use super::{DEAD_LETTER_OPT_IN, Decision, MetadataImage, Record, Topic, api_error, is_internal};
