@@ -822,7 +822,8 @@ fn members_that_start_together_are_one_generation() {
     // round passes.
     let one_generation = |round: usize| {
         let group = format!("trio{round}");
-        let mut clients: Vec<Client> = (0..4).map(|_| node.client()).collect();
+        // Each member also has a bootstrap connection, which still counts after its join.
+        let mut clients: Vec<Client> = (0..6).map(|_| node.client()).collect();
         assert_eq!(
             clients[3].find(&group),
             0,
