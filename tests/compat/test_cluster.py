@@ -66,5 +66,7 @@ def lost(want: Json, found: Json, topic: str, mine: set[str]) -> list[str]:
     """What of a topic is not there any more, a line each."""
     before, now = want["topics"][topic], found["topics"][topic]
     configs = {k: v for k, v in before["configs"].items() if k not in mine}
+    # A topic that had none gains this setting with its third replica.
+    configs.setdefault("min.insync.replicas", "2")
     then = {"id": before["id"], "configs": configs, "partitions": before["partitions"]}
     return differences(then, {k: now[k] for k in then}, topic)
