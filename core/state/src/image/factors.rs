@@ -64,7 +64,7 @@ impl MetadataImage {
         }
     }
 
-    /// Whether nobody has chosen a `min.insync.replicas` for a topic with these configs.
+    /// Whether `min.insync.replicas` is unset, at every level, for a topic with these configs.
     pub fn lacks_min_isr(&self, configs: &BTreeMap<String, String>) -> bool {
         let is_dynamic = |node| self.broker_configs(node).is_some_and(|c| c.contains_key(MIN_ISR));
         !(configs.contains_key(MIN_ISR)
