@@ -16,6 +16,7 @@ use pyo3::prelude::*;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::thread::JoinHandle;
 use std::time::Duration;
 use wellhead::streams::Schema;
 use wellhead::streams::sql::{Catalog, OneOffQuery};
@@ -129,19 +130,26 @@ impl Engine for PythonQueryEngine {
         let (to, receiver) = sync_channel(1);
         let work = move || rows.map(Some).chain([None]).all(|batch| to.send(batch).is_ok());
         let thread = std::thread::Builder::new().name("wellhead-answer".to_owned());
-        thread.stack_size(STACK_BYTES).spawn(work).map_err(|e| {
+        let thread = thread.stack_size(STACK_BYTES).spawn(work).map_err(|e| {
             Error::new(Code::CRIT_SYS_RESOURCE, format!("cannot start a thread: {e}"))
         })?;
-        let (receiver, cancellation) = (Some(receiver), program.cancellation.clone());
-        Ok(Box::new(ResultBatches { sink, memory, receiver, run, cancellation, query: q }))
+        let (reader, cancellation) =
+            (Some(Reader { receiver, thread }), program.cancellation.clone());
+        Ok(Box::new(ResultBatches { sink, memory, reader, run, cancellation, query: q }))
     }
+}
+
+/// The thread that reads a result from the package.
+struct Reader {
+    /// The last message is None.
+    receiver: Receiver<Option<Result<RecordBatch, ArrowError>>>,
+    thread: JoinHandle<bool>,
 }
 
 struct ResultBatches<'a> {
     sink: ResultSink,
     memory: MemoryLimit,
-    /// The last message is None.
-    receiver: Option<Receiver<Option<Result<RecordBatch, ArrowError>>>>,
+    reader: Option<Reader>,
     run: Arc<Run>,
     cancellation: Cancellation,
     query: &'a OneOffQuery,
@@ -168,8 +176,8 @@ impl ResultStream for ResultBatches<'_> {
         self.sink.output.types.clone()
     }
     fn next(&mut self, keep_going: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
-        while let Some(receiver) = &self.receiver {
-            let rows = match receiver.recv_timeout(CANCEL_CHECK_INTERVAL) {
+        while let Some(reader) = &self.reader {
+            let rows = match reader.receiver.recv_timeout(CANCEL_CHECK_INTERVAL) {
                 Ok(Some(Ok(batch))) => self.sink.push(&batch)?,
                 Ok(Some(Err(e))) => return Err(self.fail(&e.to_string())),
                 Ok(None) => break,
@@ -182,7 +190,8 @@ impl ResultStream for ResultBatches<'_> {
                 return Ok(rows);
             }
         }
-        self.receiver = None;
+        // As in `wait::run`, a fork after the query must not meet a thread that is still ending.
+        let _ = self.reader.take().map(|reader| reader.thread.join());
         self.sink.finish()
     }
     fn warnings(&self) -> Vec<String> {

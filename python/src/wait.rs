@@ -132,6 +132,9 @@ impl InterruptibleWait {
 
 /// Runs blocking work on a new thread and waits with the GIL released. If a signal handler raises,
 /// the work continues detached.
+///
+/// The thread has ended when its result is returned. The destructors of its thread-local values
+/// take locks of other libraries, such as OpenSSL's, which a fork would otherwise leave held.
 pub fn run<T: Send + 'static>(
     py: Python<'_>,
     work: impl FnOnce() -> T + Send + 'static,
@@ -145,7 +148,7 @@ pub fn run_with_stack<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
     let (tx, rx) = mpsc::sync_channel(1);
-    std::thread::Builder::new()
+    let thread = std::thread::Builder::new()
         .name("wellhead-call".into())
         .stack_size(stack_bytes)
         .spawn(move || {
@@ -162,7 +165,10 @@ pub fn run_with_stack<T: Send + 'static>(
         });
         rx = back;
         match received {
-            Ok(v) => return Ok(v),
+            Ok(v) => {
+                let _ = py.detach(|| thread.join());
+                return Ok(v);
+            }
             Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return Err(PyRuntimeError::new_err(
                     "wellhead: an internal error ended this call (a panic; please report it)",

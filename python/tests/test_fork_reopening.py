@@ -142,6 +142,30 @@ in_child(query)
     assert printed == ["[(7, 2)]", "[(5,)]", "[(7, 2)]", "True"]
 
 
+def test_the_thread_of_a_statement_has_ended_before_a_fork_can_follow(python, tmp_path):
+    """OpenSSL, which pyarrow loads, takes a lock as a thread ends. A child needs it to exit."""
+    script = """
+import ctypes, time
+libc, key, ended = ctypes.CDLL(None), ctypes.c_ulong(), []
+
+@ctypes.CFUNCTYPE(None, ctypes.c_void_p)
+def destructor(value):
+    time.sleep(0.1)
+    ended.append(value)
+
+def mark_the_thread(event, args):
+    if event == "import" and args[0] == "wellhead._executor":
+        assert threading.get_ident() != threading.main_thread().ident
+        libc.pthread_setspecific(key, ctypes.c_void_p(7))
+
+libc.pthread_key_create(ctypes.byref(key), destructor)
+sys.addaudithook(mark_the_thread)
+db.execute("SELECT 1")
+print(ended)
+"""
+    assert run_on(python, tmp_path, BOOTSTRAPS["directory"], script) == ["[7]"]
+
+
 def test_a_pool_forks_while_the_parents_threads_use_the_objects(python, tmp_path):
     script = """
 stop = threading.Event()
