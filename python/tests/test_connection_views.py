@@ -141,6 +141,13 @@ def test_a_load_keeps_microseconds(db, tmp_path, kind):
     assert rows(db, "SELECT at FROM times WHERE n = 0") == [(MOMENT.replace(microsecond=123000),)]
 
 
+def test_a_comment_ends_at_a_carriage_return(db):
+    db.execute("CREATE TABLE t (id int PRIMARY KEY); -- rows\rINSERT INTO t VALUES (1), (2), (3)")
+    db.execute("CREATE MATERIALIZED VIEW v AS SELECT id FROM t -- it's\rWHERE id < 3")
+    assert db.execute("DELETE FROM t -- which?\rWHERE id = ?", [1]).rowcount == 1
+    assert rows(db, "SELECT id FROM v") == [(2,)]
+
+
 def test_a_window_reads_a_time_with_microseconds(db):
     db.load([{"at": MOMENT.isoformat()}], "times")
     query = "SELECT count(*) AS n FROM TUMBLE(times, at, INTERVAL '1 hour') GROUP BY window_start"

@@ -1,12 +1,11 @@
 //! The tokens of a statement, for decisions that precede binding.
 
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
-use wellhead_streams::sql::Dialect;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use wellhead_expr::expr::text::valid_tokens;
 
 /// Without whitespace and comments. They end at an invalid token, which the parser reports.
 pub fn tokenize(text: &str) -> Vec<TokenWithSpan> {
-    let mut tokens = Vec::new();
-    let _ = Tokenizer::new(&Dialect, text).tokenize_with_location_into_buf(&mut tokens);
+    let (mut tokens, _) = valid_tokens(text);
     tokens.retain(|t| !matches!(t.token, Token::Whitespace(_)));
     tokens
 }

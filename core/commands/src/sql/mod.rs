@@ -1,7 +1,6 @@
 //! `wellhead sql`: reads statements from a prompt, a file, standard input or the arguments.
 //! `session` executes them, and `terminal` and `print` show their results.
 
-mod comments;
 mod dry_run;
 mod error;
 mod history;
@@ -149,7 +148,7 @@ fn parameters(arguments: &[String]) -> Result<Parameters> {
 /// The script to run; `None` for an interactive prompt.
 fn script(args: &Sql) -> Result<Option<String>> {
     if !args.execute.is_empty() {
-        return Ok(Some(comments::with_line_feeds(&args.execute.join(";\n"))));
+        return Ok(Some(args.execute.join(";\n")));
     }
     match &args.file {
         Some(p) if p.as_os_str() != "-" => read_file(p).map(Some),
@@ -169,7 +168,7 @@ fn read(from: &mut dyn Read, name: &str) -> Result<String> {
         ))
         .hint("Split the script, or use `wellhead load` for bulk data."));
     }
-    Ok(comments::with_line_feeds(&text))
+    Ok(text)
 }
 fn read_file(path: &Path) -> Result<String> {
     let mut file = std::fs::File::open(path)

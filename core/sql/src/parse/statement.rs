@@ -3,9 +3,9 @@
 use super::cursor::{TokenCursor, is_word, offset};
 use super::pipeline::ends_in_pipeline;
 use crate::syntax::{Kind, Parsed, Show, Statement, to_position};
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
-use wellhead_expr::expr::text::Sql;
+use wellhead_expr::expr::text::valid_tokens;
 use wellhead_expr::types::nearest;
 
 /// Which statements a script can have.
@@ -29,10 +29,11 @@ pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
 /// Whether the text ends with a semicolon outside quotes, comments and pipelines. If not, a prompt
 /// should read more input.
 pub fn is_complete(text: &str) -> bool {
-    match Tokenizer::new(&Sql, text).tokenize() {
-        Ok(words) => {
-            let words: Vec<_> =
-                words.iter().filter(|t| !matches!(t, Token::Whitespace(_))).collect();
+    let (tokens, outcome) = valid_tokens(text);
+    match outcome {
+        Ok(()) => {
+            let words = tokens.iter().map(|t| &t.token);
+            let words: Vec<_> = words.filter(|t| !matches!(t, Token::Whitespace(_))).collect();
             words.last() == Some(&&Token::SemiColon) && !ends_in_pipeline(&words)
         }
         // An unterminated token needs more input. Any other error should be reported now.

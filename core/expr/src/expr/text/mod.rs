@@ -10,17 +10,19 @@ pub mod nested_type;
 mod postgres;
 mod source;
 mod sugar;
+mod tokens;
 mod unicode;
 
 pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
 pub use dialect::{Sql, grammar};
 pub use source::SourceText;
+pub use tokens::valid_tokens;
 
 use super::{DEPTH_MAX, Expr};
 use sqlparser::ast;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use wellhead_base::{Error, Result};
 
 /// The maximum length of an expression. The AST of `a + b + c` is as deep as it is long, and is
@@ -35,8 +37,9 @@ const UNION_ADVICE: &str = "list rows with VALUES, or read many files with a pat
 
 #[doc(hidden)]
 pub fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
-    let tokens = Tokenizer::new(&Sql, text).tokenize_with_location();
-    tokens.map_err(|e| SourceText(text).parser(e.into(), Location { line: 1, column: 1 }))
+    let (tokens, outcome) = valid_tokens(text);
+    outcome.map_err(|e| SourceText(text).parser(e.into(), Location { line: 1, column: 1 }))?;
+    Ok(tokens)
 }
 
 pub fn parser<'a>(text: &'a str, _dialect: &'a Sql) -> Result<Parser<'a>> {

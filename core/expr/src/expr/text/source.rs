@@ -1,10 +1,10 @@
 //! Adds the line, the column and an excerpt of the SQL text to errors, and finds the start position
 //! of any expression.
 
-use super::{DEPTH_MAX, Sql};
+use super::{DEPTH_MAX, tokenize};
 use sqlparser::ast::{self, Expr as E};
 use sqlparser::parser::ParserError;
-use sqlparser::tokenizer::{Location, Token, Tokenizer};
+use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::Error;
 
 #[derive(Clone, Copy)]
@@ -56,7 +56,7 @@ impl SourceText<'_> {
         if before.is_empty() {
             return Some(first);
         }
-        let tokens = Tokenizer::new(&Sql, self.0).tokenize_with_location().ok()?;
+        let tokens = tokenize(self.0).ok()?;
         let tokens: Vec<_> =
             tokens.into_iter().filter(|t| !matches!(t.token, Token::Whitespace(_))).collect();
         let mut at = tokens.partition_point(|t| t.span.start < first);
