@@ -387,7 +387,6 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/boundary.rs", 7),
     ("ffi/src/broker.rs", 4),
     ("ffi/src/consumer.rs", 14),
-    ("ffi/src/deprecated.rs", 4),
     ("ffi/src/driver.rs", 10),
     ("ffi/src/event_store.rs", 8),
     ("ffi/src/follower.rs", 3),

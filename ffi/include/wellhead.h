@@ -560,9 +560,6 @@ enum wh_code {
 // milliseconds; -1 when there is none.
 #define WH_OFFSETS_FOR_TIMES 2
 
-// Deprecated: use WH_BORROW_ENDED.
-#define WH_LOAN_ENDED (1 << 31)
-
 // wh_process_call: rows of the input.
 #define WH_PROCESS_ROWS 0
 
@@ -1268,46 +1265,6 @@ int32_t wh_set_credentials(uint64_t client,
                            const struct wh_property *properties_ptr,
                            size_t property_count,
                            struct wh_error *err);
-
-// Deprecated: use wh_consumer_borrow.
-//
-// # Safety
-// As wh_consumer_borrow.
-int32_t wh_consumer_lend(uint64_t consumer,
-                         size_t max_records,
-                         size_t max_bytes,
-                         uint64_t back,
-                         uint64_t *batch,
-                         struct wh_view *view,
-                         struct wh_error *err);
-
-// Deprecated: use wh_set_credentials.
-//
-// # Safety
-// As wh_set_credentials.
-int32_t wh_set_login(uint64_t client,
-                     const struct wh_property *properties_ptr,
-                     size_t property_count,
-                     struct wh_error *err);
-
-// Deprecated: use wh_driver_dropped_records.
-//
-// # Safety
-// As wh_driver_dropped_records.
-int32_t wh_driver_told(uint64_t driver,
-                       uint64_t *batch,
-                       struct wh_view *view,
-                       struct wh_error *err);
-
-// Deprecated: use wh_streams_dropped_records.
-//
-// # Safety
-// As wh_streams_dropped_records.
-int32_t wh_streams_told(uint64_t program,
-                        int32_t timeout_ms,
-                        uint64_t *batch,
-                        struct wh_view *view,
-                        struct wh_error *err);
 
 // Creates a test driver for a JSON plan. Topics have one partition unless `partitions` lists
 // another count. The wall clock starts at 0.

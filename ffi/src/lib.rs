@@ -22,7 +22,6 @@ pub mod broker;
 pub mod c_strings;
 pub mod consumer;
 pub mod credentials;
-pub mod deprecated;
 pub mod driver;
 mod driver_handle;
 pub mod event_store;

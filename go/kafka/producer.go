@@ -172,7 +172,7 @@ func (p *Producer) open(s *settings) error {
 		timeoutMs := s.number(60_000, "transaction.timeout.ms")
 		p.transactionTimeout = time.Duration(timeoutMs) * time.Millisecond
 		// The library has validated the value.
-		p.strictTransactions, _ = s.isTrue("wellhead.transaction.strict", restoresRelease3())
+		p.strictTransactions, _ = s.isTrue("wellhead.transaction.strict", false)
 	}
 	w, err := newWaiter(handle)
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -44,15 +43,7 @@ type WorkerOptions struct {
 	// minutes.
 	JobTimeout time.Duration
 	// ShutdownTimeout is how long the handlers' contexts outlast Run's. The default is 8 seconds.
-	// With WELLHEAD_COMPAT=0.3, the default is no limit.
 	ShutdownTimeout time.Duration
-}
-
-func (o WorkerOptions) shutdownTimeout() time.Duration {
-	if restoresRelease3() {
-		return cmp.Or(o.ShutdownTimeout, math.MaxInt64)
-	}
-	return cmp.Or(o.ShutdownTimeout, defaultShutdownTimeout)
 }
 
 // Run calls handler for each message. The message is accepted if the handler returns nil, rejected
@@ -64,7 +55,7 @@ func (c *ShareConsumer) Run(ctx context.Context, o WorkerOptions, handler ShareH
 		return errorf(ErrInvalidArg, "Run needs a handler, and options that are not negative")
 	}
 	o.JobTimeout = cmp.Or(o.JobTimeout, defaultJobTimeout)
-	o.ShutdownTimeout = o.shutdownTimeout()
+	o.ShutdownTimeout = cmp.Or(o.ShutdownTimeout, defaultShutdownTimeout)
 	pool, e := cabi.PoolNew(c.handle, max(o.Workers, 1), max(o.JobTimeout.Milliseconds(), 1))
 	if e != nil {
 		return check(e)

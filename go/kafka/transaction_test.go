@@ -104,6 +104,27 @@ func TestTransactionAbortsOnErrorPanicAndCancellation(t *testing.T) {
 	f.wantCommitted(p)
 }
 
+// KAFKA-9279: a transaction committed without a record that the producer had rejected.
+func TestOnlyAStrictTransactionFailsAfterAHandledRejection(t *testing.T) {
+	for _, isStrict := range []bool{true, false} {
+		f := newTxnFixture(t)
+		p := f.producer(ConfigMap{"wellhead.transaction.strict": isStrict})
+		large := f.message(string(make([]byte, 2_000_000)))
+		invalid := map[ErrorCode]*Message{ErrMsgSizeTooLarge: large, ErrInvalidArg: {}}
+		for code, rejected := range invalid {
+			err := p.Transaction(t.Context(), func() error {
+				wantCode(t, p.Produce(rejected, nil), code)
+				return nil
+			})
+			if isStrict {
+				wantKind(t, err, code, "abortable")
+			} else {
+				must(t, err)
+			}
+		}
+	}
+}
+
 // KAFKA-9279: the commit succeeded without the message.
 func TestTransactionFailsAfterARejectedMessage(t *testing.T) {
 	f := newTxnFixture(t)

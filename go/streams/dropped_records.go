@@ -12,8 +12,8 @@ import (
 	"github.com/wellhead-io/wellhead/go/kafka"
 )
 
-// DropReason is a string type that says why records are missing from a result.
-type DropReason = Fate
+// DropReason says why records are missing from a result.
+type DropReason string
 
 const (
 	// Unreadable records could not be decoded.

@@ -19,16 +19,14 @@ type Rows interface{ node() nodeRef }
 type Result struct {
 	// Rows is the relation of the last SELECT or CREATE ... AS, or nil.
 	Rows Rows
-	// Told holds the output of the last SHOW or DESCRIBE.
-	//
-	// Deprecated: Use [Result.Listing].
-	Told [][2]string
 	// Text is the output of the last EXPLAIN.
 	Text string
+
+	listing [][2]string
 }
 
 // Listing returns the output of the last SHOW or DESCRIBE, as pairs of name and description.
-func (r *Result) Listing() [][2]string { return r.Told }
+func (r *Result) Listing() [][2]string { return r.listing }
 
 // Stream returns Rows, or an error if it is not a stream.
 func (r *Result) Stream() (*Stream, error) {
@@ -207,7 +205,7 @@ func (b *Builder) SQLParams(ctx context.Context, statements string,
 			}
 		}
 		if a.Rows != nil {
-			out.Told = a.Rows
+			out.listing = a.Rows
 		}
 		if a.Text != "" {
 			out.Text = a.Text

@@ -17,7 +17,6 @@ mod callbacks;
 mod cancellation;
 #[cfg(feature = "full")]
 mod command;
-mod compat;
 #[cfg(feature = "full")]
 mod connection;
 #[cfg(feature = "full")]
@@ -72,7 +71,6 @@ mod _wellhead {
     #[pymodule_export]
     use super::command::_command;
     #[pymodule_export]
-    use super::compat::_is_restored;
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::connection::{_bootstrap_servers, Connection, Rows, SessionSettings, Subscription};

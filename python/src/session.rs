@@ -103,18 +103,6 @@ impl Script {
         all.map(|i| i.0).filter(|name| !is_file(name)).collect()
     }
 
-    /// The names that `declared` lacks, if the script is a single query or DESCRIBE.
-    fn undeclared_inputs(&self, declared: Option<&SqlCatalog>) -> Vec<String> {
-        let [only] = &*self.statements else { return Vec::new() };
-        let mut names = match &only.statement {
-            Statement::Describe(name) => vec![name.clone()],
-            Statement::OneOff { .. } | Statement::Select(_) => self.inputs(),
-            _ => Vec::new(),
-        };
-        names.retain(|name| declared.is_none_or(|catalog| catalog.0.name_of(name).is_none()));
-        names
-    }
-
     fn __len__(&self) -> usize {
         self.statements.len()
     }

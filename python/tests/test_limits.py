@@ -16,12 +16,12 @@ pa = pytest.importorskip("pyarrow")
 
 
 def test_text_tables_escape_control_characters() -> None:
-    from wellhead.notebook._answer import Answer
+    from wellhead.notebook._answer import QueryResult
 
     rows = pa.record_batch({"\x07": ["\x1b[2J\n\x9b"], "n": [1]})
     want = [r"\u{7}             n", "----------------  -", r"\u{1b}[2J \u{9b}  1"]
     assert str(Frame(_Frame.of(rows, []))).splitlines() == want
-    assert repr(Answer(pa.table(rows))).splitlines()[:3] == want
+    assert repr(QueryResult(pa.table(rows))).splitlines()[:3] == want
 
 
 def test_copy_escapes_formulas(tmp_path: Path) -> None:

@@ -206,6 +206,14 @@ def test_a_text_files_dates_and_microseconds_reach_arrow(broker, tmp_path):
     assert rows == [{"day": datetime.date(2024, 1, 31), "at": at}]
 
 
+def test_a_replacing_load_names_an_oversized_row(broker, topic):
+    wellhead.load([{"text": "old"}], topic, broker)
+    rows = [{"text": "x" * 2_000_000}, {"text": "a"}]
+    for strict, place in [(True, "row 1 "), (False, "line 1: ")]:
+        with pytest.raises(ValueError, match=f"{place}.*message.max.bytes"):
+            wellhead.load(rows, topic, broker, replace=True, strict=strict)
+
+
 def test_replace_deletes_earlier_records_only_after_a_complete_load(broker, tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("n\n1\n")

@@ -54,7 +54,7 @@ def test_what_a_program_reads_elsewhere_is_told_and_not_lost():
     n.late().to("late")
     d = TestDriver(app)
     d.pipe_all("clicks", [ROWS[0], ROWS[1], ROWS[3], ROWS[4]])
-    assert [(r.fate, r.count) for r in d.dropped_records(strict=True)] == [("dead_letter", 1), ("aside", 1)]
+    assert [(r.kind, r.count) for r in d.dropped_records(strict=True)] == [("dead_letter", 1), ("late_output", 1)]
 
 
 PROGRAM = """
@@ -70,7 +70,7 @@ PROGRAM = """
         with app:
             app.wait_running()
             app.catch_up()
-        print([(r.fate, r.source, r.count) for r in app.dropped_records()])
+        print([(r.kind, r.source, r.count) for r in app.dropped_records()])
 """
 
 

@@ -316,6 +316,17 @@ def test_a_caught_rejection_leaves_the_transaction_open(
     assert committed() == [b"dead letter"]
 
 
+def test_a_caught_rejection_fails_a_strict_transaction(transactional, committed, topic):
+    producer = transactional(**{"wellhead.transaction.strict": True})
+    with fails("abortable", KafkaError.MSG_SIZE_TOO_LARGE), producer.transaction():
+        producer.produce(topic, "debit")
+        with pytest.raises(KafkaException, match="message.max.bytes"):
+            producer.produce(topic, bytes(2_000_000))
+    with producer.transaction():
+        producer.produce(topic, "next")
+    assert committed() == [b"next"]
+
+
 @pytest.mark.parametrize("by_block", [False, True])
 def test_a_rewind_without_a_committed_offset_skips_nothing(
     transactional: Factory, consumer: Factory, fill: Factory, topic: str, by_block: bool

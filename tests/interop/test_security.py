@@ -26,7 +26,7 @@ def wellhead(*args, stdin=None) -> str:
 @pytest.fixture(scope="module")
 def guarded(tmp_path_factory):
     """What an operator types: a node with TLS and logins, and its first user."""
-    s = Server(tmp_path_factory.mktemp("guarded") / "data", ["--tls", "--login"])
+    s = Server(tmp_path_factory.mktemp("guarded") / "data", ["--tls", "--sasl"])
     said = wellhead("user", "add", "ann", "--admin", "--data", s.data, "-b", s.address, stdin="ann's password\n")
     assert "Set the password of ann." in said
     s.authority = s.data / "tls-authority.pem"
@@ -211,7 +211,7 @@ def test_a_cluster_whose_nodes_encrypt(tmp_path):
     import wellhead as wh
     from wellhead.admin import AdminClient, NewTopic
 
-    nodes = Nodes(tmp_path, 3, ["--tls", "--login"])
+    nodes = Nodes(tmp_path, 3, ["--tls", "--sasl"])
     try:
         first = nodes.all[0]
         wellhead("user", "add", "ann", "--data", first.data, "-b", first.address, stdin="pw\n")
@@ -274,7 +274,7 @@ class GuardedKafka(Kafka):
 @pytest.fixture(scope="module")
 def both(tmp_path_factory, jvm):
     kafka = GuardedKafka(tmp_path_factory.mktemp("guarded-kafka") / "node")
-    ours = Server(tmp_path_factory.mktemp("guarded-ours") / "data", ["--login", "-c", f"authorizer.class.name={STANDARD}", "-c", "super.users=User:root", "-c", "group.initial.rebalance.delay.ms=0"])
+    ours = Server(tmp_path_factory.mktemp("guarded-ours") / "data", ["--sasl", "-c", f"authorizer.class.name={STANDARD}", "-c", "super.users=User:root", "-c", "group.initial.rebalance.delay.ms=0"])
     wellhead("user", "add", "root", "--data", ours.data, "-b", ours.address, stdin="roots\n")
     kafka.start(jvm)
     yield kafka.guarded, ours.address

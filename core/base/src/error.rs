@@ -181,10 +181,6 @@ impl Error {
     pub fn location(&self) -> Option<&ErrorLocation> {
         self.location.as_deref()
     }
-    #[deprecated(since = "0.3.0", note = "use `location`")]
-    pub fn place(&self) -> Option<&ErrorLocation> {
-        self.location()
-    }
     /// The human-readable message.
     pub fn message(&self) -> &str {
         self.message.as_deref().unwrap_or_else(|| self.code.description())

@@ -7,7 +7,7 @@ pub mod build_info;
 pub mod cancellation;
 pub mod codes;
 #[doc(hidden)]
-pub mod compat;
+mod compat;
 pub mod env;
 pub mod error;
 pub mod fnv;

@@ -12,9 +12,6 @@ use std::task::{Context, Poll};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogContext(u64);
 
-#[deprecated(since = "0.3.0", note = "use `LogContext`")]
-pub type Speaker = LogContext;
-
 pub const NO_CLIENT: LogContext = LogContext(0);
 
 thread_local! {
@@ -34,10 +31,6 @@ impl LogContext {
     /// Makes this context current whenever `work` is polled.
     pub fn scope<T>(self, work: impl Future<Output = T> + Send + 'static) -> Scoped<T> {
         Scoped { context: self, work: Box::pin(work) }
-    }
-    #[deprecated(since = "0.3.0", note = "use `scope`")]
-    pub fn says<T>(self, work: impl Future<Output = T> + Send + 'static) -> Scoped<T> {
-        self.scope(work)
     }
 }
 

@@ -65,9 +65,3 @@ pub use task::blocking::Blocking;
 pub use tier::{TierEnv, restore::protocol as restore};
 pub use wellhead_log::raise_open_files_limit;
 pub use wellhead_state::placement;
-
-/// The former name of [`repair`].
-#[deprecated(since = "0.3.0", note = "renamed to `repair`; `give_up` is `repair::skip_corrupt`")]
-pub mod care {
-    pub use super::repair::{skip_corrupt as give_up, *};
-}

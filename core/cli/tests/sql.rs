@@ -180,7 +180,7 @@ fn run_continuous_queries(s: &Server) {
     );
 
     let out = s.ok(&format!(
-        "{queries} TERMINATE made_large_1; DROP STREAM large DELETE TOPIC; SHOW TABLES; SHOW \
+        "{queries} TERMINATE create_large_1; DROP STREAM large DELETE TOPIC; SHOW TABLES; SHOW \
          STREAMS; SHOW TOPICS; DESCRIBE totals"
     ));
     assert!(

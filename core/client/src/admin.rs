@@ -64,9 +64,6 @@ pub use transactions::{ProducerState, TransactionDescription, TransactionListing
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::task::{AnyFuture, AnyValue};
 
-#[deprecated(since = "0.3.0", note = "use `PartitionReassignment`")]
-pub type Moving = PartitionReassignment;
-
 /// A topic to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
@@ -248,10 +245,6 @@ impl Admin {
     pub fn watch_connection_errors(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
         self.inner.cluster.on_connection_error(listener);
         self.inner.cluster.probe();
-    }
-    #[deprecated(since = "0.3.0", note = "use `watch_connection_errors`")]
-    pub fn watch_troubles(&self, listener: impl Fn(Error) + Send + Sync + 'static) {
-        self.watch_connection_errors(listener);
     }
     /// Returns the client's statistics and resets their windows. Does not block.
     pub fn stats(&self) -> Stats {

@@ -12,7 +12,6 @@ use crate::security::{self, PropertySource, SaslAuthenticator};
 use crate::stats::ClientInstance;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::compat::{self, Case};
 use wellhead_base::lock::Mutex;
 use wellhead_base::process::PerProcess;
 use wellhead_base::props::{Properties, client::TABLE, find};
@@ -174,7 +173,6 @@ impl Config {
     pub fn read<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Config> {
-        compat::check()?;
         let props = Properties::read(&[TABLE], resolve_paths(pairs))?;
         let c = Config { props, shared_sasl: None };
         if !c.text("plugin.library.paths").is_empty() {
@@ -308,11 +306,7 @@ impl Config {
             id: id.into(),
             timeout_ms: timeout_ms as i32,
             version_max: self.int("wellhead.transaction.version") as i16,
-            is_strict: if self.is_set("wellhead.transaction.strict") {
-                self.flag("wellhead.transaction.strict")
-            } else {
-                Case::RejectedSends.is_restored()
-            },
+            is_strict: self.flag("wellhead.transaction.strict"),
             propagation_max_ms: self.int("topic.metadata.propagation.max.ms").min(timeout_ms / 2),
         }))
     }

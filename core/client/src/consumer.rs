@@ -423,10 +423,6 @@ impl Consumer {
     pub fn close_without_commit(&self, timeout: Duration) -> Result<()> {
         self.end(timeout, false)
     }
-    #[deprecated(since = "0.3.0", note = "use `close_without_commit`")]
-    pub fn give_up(&self, timeout: Duration) -> Result<()> {
-        self.close_without_commit(timeout)
-    }
     fn end(&self, timeout: Duration, commits: bool) -> Result<()> {
         self.inner().cluster.check_not_forked()?;
         let inner = self.inner().clone();
@@ -484,10 +480,6 @@ impl Consumer {
     /// Identifies this client's log lines.
     pub fn log_context(&self) -> LogContext {
         self.inner().cluster.log_context
-    }
-    #[deprecated(since = "0.3.0", note = "use `log_context`")]
-    pub fn speaker(&self) -> LogContext {
-        self.log_context()
     }
     pub fn client_id(&self) -> &str {
         &self.inner().cluster.cfg.client_id

@@ -66,10 +66,6 @@ impl TopicPartitionOffset {
     pub fn typed_offset(&self) -> Offset {
         self.offset.into()
     }
-    #[deprecated(since = "0.3.0", note = "use `typed_offset`")]
-    pub fn place(&self) -> Offset {
-        self.typed_offset()
-    }
     /// The leader epoch of the record before the offset, where it is known.
     pub fn leader_epoch(&self) -> Option<i32> {
         known(self.leader_epoch)

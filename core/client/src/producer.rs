@@ -215,11 +215,6 @@ pub fn flush_dropped_producers(timeout: Duration) -> usize {
     lost
 }
 
-#[deprecated(since = "0.3.0", note = "use `flush_dropped_producers`")]
-pub fn finish_forgotten(timeout: Duration) -> usize {
-    flush_dropped_producers(timeout)
-}
-
 impl Producer {
     /// Creates a producer from librdkafka-style properties, without waiting for a broker. An
     /// unknown name or invalid value fails with `INVALID_ARG`.
@@ -419,18 +414,10 @@ impl Producer {
             self.0.core.cluster.probe();
         }
     }
-    #[deprecated(since = "0.3.0", note = "use `watch_connection_errors`")]
-    pub fn watch_troubles(&self, at_once: bool) {
-        self.watch_connection_errors(at_once);
-    }
     /// Returns the `TRANSPORT`, `RESOLVE` and `ALL_BROKERS_DOWN` errors since the last call. Like
     /// reports, they wake `poll_reports` and `event_fd`. Does not block.
     pub fn take_connection_errors(&self) -> Vec<Error> {
         self.0.core.reports.take_connection_errors()
-    }
-    #[deprecated(since = "0.3.0", note = "use `take_connection_errors`")]
-    pub fn take_troubles(&self) -> Vec<Error> {
-        self.take_connection_errors()
     }
     /// Enables or disables delivery reports. Without them, only `outstanding` and `flush` show
     /// progress.
@@ -580,17 +567,9 @@ impl Producer {
         self.0.core.flushing.fetch_add(1, Ordering::AcqRel);
         self.0.core.notify.notify_one();
     }
-    #[deprecated(since = "0.3.0", note = "use `disable_linger`")]
-    pub fn hurry(&self) {
-        self.disable_linger();
-    }
     /// Identifies this client's log lines.
     pub fn log_context(&self) -> LogContext {
         self.0.core.cluster.log_context
-    }
-    #[deprecated(since = "0.3.0", note = "use `log_context`")]
-    pub fn speaker(&self) -> LogContext {
-        self.log_context()
     }
     /// client.id, or the default.
     pub fn client_id(&self) -> &str {

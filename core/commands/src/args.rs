@@ -128,9 +128,6 @@ pub struct Serve {
     /// Let other hosts connect without authentication; otherwise such a listener is refused
     #[arg(long)]
     pub allow_unauthenticated: bool,
-    /// Deprecated alias of --sasl
-    #[arg(long)]
-    pub login: bool,
     /// Serve /metrics, /healthz, /readyz and /restartz at this address [default: nowhere]
     #[arg(long, value_name = "HOST:PORT")]
     pub admin: Option<String>,
@@ -305,9 +302,6 @@ pub struct Doctor {
     /// Discard the corrupt records of this partition. Without --execute, only list their offsets
     #[arg(long, value_name = "TOPIC-PARTITION", group = "repair")]
     pub skip_corrupt: Option<String>,
-    /// Deprecated alias of --skip-corrupt
-    #[arg(long, value_name = "TOPIC-PARTITION", group = "repair")]
-    pub give_up: Option<String>,
     /// Apply --skip-corrupt; a copy of the corrupt bytes is kept
     #[arg(long, requires = "repair")]
     pub execute: bool,
@@ -325,7 +319,6 @@ impl Doctor {
             tls_name: Vec::new(),
             sasl: false,
             allow_unauthenticated: false,
-            login: false,
             admin: None,
             console: NodeConsole::default(),
             ingest: None,
@@ -644,13 +637,6 @@ pub fn read(
     let args: Vec<_> = args.into_iter().map(Into::into).collect();
     let matches = command.try_get_matches_from_mut(&args)?;
     let mut cli = Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command))?;
-    match &mut cli.command {
-        Command::Serve(serve) => serve.sasl |= serve.login,
-        Command::Doctor(doctor) if doctor.give_up.is_some() => {
-            doctor.skip_corrupt = doctor.give_up.take();
-        }
-        _ => {}
-    }
     if !cli.global.property.is_empty() {
         cli.global.property = crate::global::all_properties(self::command(), &args)?;
         if let Command::Serve(serve) = &mut cli.command {
@@ -664,22 +650,14 @@ pub fn read(
 mod tests {
     use super::*;
 
-    #[test]
-    fn deprecated_flags_are_aliases() {
-        for flag in ["--sasl", "--login"] {
-            let command = read(["wellhead", "serve", flag]).unwrap().command;
-            assert!(matches!(command, Command::Serve(Serve { sasl: true, .. })), "{flag}");
-        }
-        for flag in ["--skip-corrupt", "--give-up"] {
-            let command = read(["wellhead", "doctor", flag, "t-0", "--execute"]).unwrap().command;
-            let Command::Doctor(doctor) = command else { panic!("{command:?}") };
-            assert_eq!(doctor.skip_corrupt.as_deref(), Some("t-0"));
-        }
-        assert!(read(["wellhead", "doctor", "--execute"]).is_err());
-    }
-
     fn parse(line: &str) -> Result<Cli, clap::Error> {
         read(line.split_whitespace())
+    }
+
+    #[test]
+    fn only_a_repair_can_be_executed() {
+        let error = parse("wellhead doctor --execute").unwrap_err();
+        assert_eq!(error.kind(), clap::error::ErrorKind::MissingRequiredArgument);
     }
 
     #[test]
@@ -717,13 +695,13 @@ mod tests {
             "wellhead sql --data d -e SHOW -e DROP",
             "wellhead bench produce --embedded",
             "wellhead bench latency -n 100 --durability page-cache",
-            "wellhead serve --tls --login --listen 0.0.0.0:9092",
+            "wellhead serve --tls --sasl --listen 0.0.0.0:9092",
             "wellhead user add ann --admin --data d",
             "wellhead acl grant ann read orders group:g -X sasl.username=a",
             "wellhead acl revoke ann",
             "wellhead acl list --json",
             "wellhead doctor --data d -c node.id=2 -X client.id=x --quick",
-            "wellhead doctor --give-up t-0 --execute",
+            "wellhead doctor --skip-corrupt t-0 --execute",
             "wellhead completions bash",
             "wellhead man d",
         ] {

@@ -125,7 +125,6 @@ fn log(command: &Command) {
 
 fn dispatch(cli: Cli) -> CommandResult {
     log(&cli.command);
-    wellhead_base::compat::check()?;
 
     let mut global = cli.global;
     let file = global.client_config.clone().or_else(|| {

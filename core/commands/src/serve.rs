@@ -304,7 +304,6 @@ mod tests {
             tls_name: Vec::new(),
             sasl: false,
             allow_unauthenticated: false,
-            login: false,
             admin: None,
             ingest: None,
             postgres: None,

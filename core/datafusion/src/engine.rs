@@ -116,10 +116,6 @@ impl Engine {
         let execution = Execution::start(&self.runtime, stream, program.cancellation);
         Ok(QueryResult { execution, sink, warnings: program.warnings, memory })
     }
-    #[deprecated(since = "0.3.0", note = "use `execute`")]
-    pub fn ask(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<QueryResult> {
-        self.execute(q, catalog)
-    }
 
     /// The physical plan as text.
     pub fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
@@ -271,9 +267,5 @@ impl QueryResult {
     /// Unreadable rows and other warnings. They are complete after the last batch.
     pub fn warnings(&self) -> &QueryWarnings {
         &self.warnings
-    }
-    #[deprecated(since = "0.3.0", note = "use `warnings`")]
-    pub fn told(&self) -> &QueryWarnings {
-        self.warnings()
     }
 }

@@ -102,10 +102,6 @@ pub fn parse(text: &str) -> Option<i64> {
 pub fn parse_lenient(text: &str) -> Option<i64> {
     read(text, true)
 }
-#[deprecated(since = "0.3.0", note = "use `parse_lenient`")]
-pub fn parse_typed(text: &str) -> Option<i64> {
-    parse_lenient(text)
-}
 
 #[inline]
 fn read(text: &str, lenient: bool) -> Option<i64> {

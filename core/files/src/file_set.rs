@@ -19,7 +19,6 @@ use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef, TimeUnit};
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use wellhead_base::compat::Case;
 use wellhead_base::paths::WorkingDir;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::{Field, Type};
@@ -125,9 +124,8 @@ impl FileSet {
         not_dates.extend(folders.columns.iter().map(|(name, _)| name.clone()));
         not_dates.retain(|name| !given.date_columns.contains(name));
 
-        let has_dates = !Case::InferredTypes.is_restored();
         let logical = |f: &Field| match &f.ty {
-            Type::Timestamp if has_dates && !not_dates.contains(&f.name) => SqlType::Date,
+            Type::Timestamp if !not_dates.contains(&f.name) => SqlType::Date,
             ty => ty.into(),
         };
         let logical_types = fields.iter().map(logical).collect();

@@ -10,7 +10,6 @@ mod arrow;
 mod avro;
 mod batch;
 mod csv;
-mod deprecated;
 mod encoding;
 mod event_time;
 mod file_set;
@@ -48,8 +47,6 @@ mod zip;
 #[doc(hidden)]
 pub use arrow::type_of;
 pub use arrow::{Table, convert, uuids};
-#[expect(deprecated)]
-pub use deprecated::{About, As, Folders, Found, Packing, Together, Told, about, unmarked};
 #[doc(hidden)]
 pub use encoding::decode;
 pub use encoding::strip_bom;

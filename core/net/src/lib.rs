@@ -29,8 +29,6 @@ pub use address::Address;
 pub use connection::{ConnectOptions, Connection, Family, Response};
 pub use error::NetError;
 pub use frame::{Frame, Part};
-#[allow(deprecated)]
-pub use runtime::aside;
 pub use runtime::{check_not_forked, pid_check, runtime, spawn_blocking};
 pub use server::{
     ClientSoftware, ConnectionQuotas, Endpoint, Impersonation, Peer, Server, ServerOptions,

@@ -54,13 +54,6 @@ pub async fn spawn_blocking<T: Send + 'static>(
     spawn_blocking_on(&runtime()?, call).await
 }
 
-#[deprecated(since = "0.3.0", note = "use `spawn_blocking`")]
-pub async fn aside<T: Send + 'static>(
-    call: impl FnOnce() -> T + Send + 'static,
-) -> wellhead_base::Result<T> {
-    spawn_blocking(call).await
-}
-
 /// Like [`spawn_blocking`], on the thread pool of `runtime`.
 pub async fn spawn_blocking_on<T: Send + 'static>(
     runtime: &Handle,

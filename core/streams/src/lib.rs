@@ -13,8 +13,6 @@
 //! Hidden modules are public for the bindings and benchmarks, and are not a stable API.
 
 pub mod run;
-#[deprecated(since = "0.3.0", note = "use `dropped`")]
-pub mod told;
 
 /// Aggregate functions.
 pub mod agg {
@@ -28,10 +26,9 @@ pub mod limits {
 
 /// The API for user-defined functions.
 pub mod ops {
-    #[allow(deprecated)]
     pub use wellhead_streams_engine::ops::{
-        AnyError, BatchedFn, CallReason, ChunkFn, Clock, Counters, ForeachFn, Functions, Gave,
-        MapFn, Passed, ProcessFn, Processor, ProcessorOutput, State, Why, batched,
+        AnyError, BatchedFn, CallReason, ChunkFn, Clock, Counters, ForeachFn, Functions, MapFn,
+        ProcessFn, Processor, ProcessorOutput, State, batched,
     };
     #[doc(hidden)]
     pub use wellhead_streams_engine::{
@@ -44,10 +41,7 @@ pub mod ops {
 pub mod plan {
     #[doc(hidden)]
     pub use wellhead_streams_plan::JsonText;
-    #[allow(deprecated)]
-    pub use wellhead_streams_plan::released::{
-        Checked, CheckedNode, NOT_WHOLE, Node, NodeKind, NodeOp, Plan,
-    };
+    pub use wellhead_streams_plan::released::{Checked, CheckedNode, Node, NodeKind, NodeOp, Plan};
     pub use wellhead_streams_plan::{
         Agg, Aggregate, Diff, Edge, Emit, FRACTIONAL_MS, Frame, FrameBound, FrameExclusion, How,
         Join, Kind, NodeId, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction,
@@ -58,17 +52,15 @@ pub mod plan {
 
 /// Streaming SQL: a catalog or a session compiles statements into a plan.
 pub mod sql {
-    #[allow(deprecated)]
     pub use wellhead_streams_sql::compat::{
-        Answer, Column, From, Item, Join, Place, Places, Query, QueryPositions, Question,
-        Statement, Windowed, Written, ended, parse, parse_one, parse_placed, parse_script,
-        parse_with_positions, rows_of,
+        Column, From, Item, Join, Query, QueryPositions, Statement, Windowed, parse, parse_one,
+        parse_script, parse_with_positions,
     };
     #[doc(hidden)]
-    pub use wellhead_streams_sql::compat::{WindowFunction, WindowTable, clauses, stored};
+    pub use wellhead_streams_sql::compat::{clauses, stored};
     #[doc(hidden)]
     pub use wellhead_streams_sql::{
-        BoundedPlan, Definition, Dialect, SYNONYMS, memory, names, offset, table_position,
+        BoundedPlan, Definition, SYNONYMS, memory, names, offset, table_position,
     };
     pub use wellhead_streams_sql::{
         Catalog, EncodedRecord, Entry, Kind, OneOffQuery, Options, Position, QueryResult, Session,

@@ -17,7 +17,6 @@ use crate::types::nearest;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
-use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::ProducerRecord;
 
@@ -35,9 +34,6 @@ pub type InputRecord<'a> = (Option<&'a [u8]>, Option<&'a [u8]>, i64);
 
 /// An output record with its headers.
 pub type RecordWithHeaders = (Record, Vec<(String, Option<Vec<u8>>)>);
-
-#[allow(deprecated)]
-pub use crate::compat::deprecated::{Headed, Piped};
 
 /// Runs a plan synchronously, without a broker.
 pub struct TestDriver {
@@ -186,16 +182,10 @@ impl TestDriver {
             timestamp_ms: if batch.times[i] < 0 { 1 } else { batch.times[i] },
             ..ProducerRecord::to(&batch.topic)
         };
-        let mut rejection = TopicLimits::DEFAULT.reject(&record, self.wall_ms);
-        let is_restored = rejection.is_some() && Case::UnwritableRows.is_restored();
-        if is_restored {
-            // The driver of release 0.3 had no limits, and failed only if it could not encode.
-            rejection = TopicLimits::NONE.reject(&record, self.wall_ms);
-        }
-        if let Some(letter) = rejection {
+        if let Some(letter) = TopicLimits::DEFAULT.reject(&record, self.wall_ms) {
             let letter = letter.at(RecordPosition::of(batch.origin.as_deref(), i));
             let rules = SinkRules::by_topic(self.engine.plan())[&*batch.topic];
-            if rules.is_strict || is_restored {
+            if rules.is_strict {
                 return Err(Error::new(Code::BAD_MSG, letter.to_string()));
             }
             tracing::warn!(target: "wellhead_streams::driver", "{letter}");

@@ -8,7 +8,7 @@
 //! - `erasure`: what an event store's erasure does to a stream.
 //! - `evolve`: state migration after a topology change.
 //! - `dropped`, `dead_letters`: late, unreadable and skipped records.
-//! - `compat`: deprecated names, and the formats of earlier releases.
+//! - `compat`: the interfaces and formats of earlier releases.
 //! - `driver`: runs a plan in a test.
 
 pub mod advice;

@@ -205,8 +205,6 @@ pub enum Rows {
     Table(Table),
     Global(Global),
 }
-#[deprecated(since = "0.3.0", note = "renamed to `SqlResult`")]
-pub type Ran = SqlResult;
 
 /// The result of [`Builder::sql`].
 pub struct SqlResult {

@@ -47,8 +47,6 @@ mod values;
 #[cfg(test)]
 mod writers_tests;
 
-#[doc(hidden)]
-pub use crate::expr::text::Sql as Dialect;
 pub use backend::OptimizerVersion;
 pub use catalog::{
     Catalog, Entry, Executed, QueryResult, execute, execute_after, execute_optimized, reads,
@@ -72,10 +70,8 @@ pub use {
     wellhead_sql::syntax::table_position,
 };
 
-use crate::expr::Expr;
 use crate::format::Format;
 use crate::types::{Schema, Type};
-use wellhead_base::Result;
 use wellhead_expr::{chunk, expr, types};
 #[cfg(test)]
 use wellhead_expr::{chunk::Chunk, types::Field};

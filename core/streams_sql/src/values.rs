@@ -15,7 +15,6 @@ use arrow_array::{
     types::TimestampMillisecondType,
 };
 use std::sync::Arc;
-use wellhead_base::compat::Case;
 use wellhead_base::{Error, Result};
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::SqlType;
@@ -66,8 +65,7 @@ pub(super) fn encode(
     let deletes = is_table(entry)
         && schema.key_len() < schema.len()
         && at.iter().all(|i| *i < schema.key_len());
-    let nulls_delete = is_table(entry) && Case::NullInserts.is_restored();
-    encode_cells(entry, schema, &cells, RecordForm { deletes, nulls_delete, repeats_key: false })
+    encode_cells(entry, schema, &cells, RecordForm { deletes, repeats_key: false })
 }
 
 fn sink_of(entry: &Entry) -> Result<&plan::Sink> {
@@ -84,8 +82,6 @@ fn is_table(entry: &Entry) -> bool {
 #[derive(Clone, Copy)]
 pub(super) struct RecordForm {
     pub deletes: bool,
-    /// A row whose values are all null is a tombstone.
-    pub nulls_delete: bool,
     /// A JSON value has the key's columns too.
     pub repeats_key: bool,
 }
@@ -95,7 +91,7 @@ pub(super) fn encode_cells(
     entry: &Entry,
     schema: &Arc<Schema>,
     cells: &[ArrayRef],
-    RecordForm { deletes, nulls_delete, repeats_key }: RecordForm,
+    RecordForm { deletes, repeats_key }: RecordForm,
 ) -> Result<Vec<EncodedRecord>> {
     let (sink, rows) = (sink_of(entry)?, cells.first().map_or(0, |column| column.len()));
     let (key, value) = plan::sink_columns(sink, schema)?;
@@ -149,8 +145,7 @@ pub(super) fn encode_cells(
     let written =
         encode(&sink.format, &value)?.into_iter().enumerate().map(|(row, bytes)| EncodedRecord {
             key: keys.next().filter(|_| !null(&key, row)),
-            value: (!(deletes || (no_payload || nulls_delete) && null(&value, row)))
-                .then_some(bytes),
+            value: (!(deletes || no_payload && null(&value, row))).then_some(bytes),
             timestamp: time.map(|t| &cells[t]).filter(|c| c.is_valid(row)).map(|c| {
                 match c.data_type() {
                     arrow_schema::DataType::Int64 => c.as_primitive::<Int64Type>().value(row),
@@ -160,7 +155,7 @@ pub(super) fn encode_cells(
         });
 
     let written: Vec<EncodedRecord> = written.collect();
-    check_round_trip(entry, schema, cells, &written, deletes || nulls_delete)?;
+    check_round_trip(entry, schema, cells, &written, deletes)?;
     Ok(written)
 }
 

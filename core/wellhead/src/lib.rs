@@ -74,8 +74,6 @@ pub use wellhead_pipelines as pipelines;
 pub mod query {
     pub use wellhead_datafusion::{Engine, QueryResult};
     pub use wellhead_query::cache::ScanCache;
-    #[deprecated(since = "0.3.0", note = "use `QueryResult`")]
-    pub type Answer = QueryResult;
 }
 /// SQL on a cluster's topics, with the names and results of `wellhead sql`.
 #[cfg(feature = "streams")]
@@ -119,14 +117,3 @@ pub mod sql {
 pub use wellhead_streams as streams;
 
 // Names of earlier releases.
-#[cfg(feature = "broker")]
-#[allow(deprecated)]
-pub use wellhead_broker::care;
-#[allow(deprecated)]
-pub use wellhead_client::producer::finish_forgotten;
-#[allow(deprecated)]
-pub use wellhead_net::aside;
-#[deprecated(since = "0.3.0", note = "use `ErrorLocation`")]
-pub type ErrorPlace = ErrorLocation;
-#[deprecated(since = "0.3.0", note = "use `BorrowedBatch`")]
-pub type Loan = BorrowedBatch;

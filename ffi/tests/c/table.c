@@ -135,7 +135,6 @@ static void every_bad_argument(const world *w) {
     OPENS(wh_consumer_new);
     OPENS(wh_admin_new);
     BAD(wh_set_credentials, INVALID_ARG, producer, NULL, 1);
-    BAD(wh_set_login, INVALID_ARG, producer, NULL, 1); /* deprecated alias */
     BAD(wh_set_credentials, INVALID_ARG, producer, (const wh_property *)odd, 1);
     BAD(wh_set_credentials, INVALID_ARG, producer, NULL, 0);
     for (int i_ = 0; i_ < 4; i_++)
@@ -263,13 +262,11 @@ static void every_bad_argument(const world *w) {
     ANSWERS(wh_streams_sql, TEXT(TABLE_PLAN), T, 0, TEXT("SELECT v FROM rows"));
     ANSWERS(wh_streams_metrics, program, 0);
     ANSWERS(wh_streams_dropped_records, program, 0);
-    ANSWERS(wh_streams_told, program, 0); /* deprecated alias */
     ANSWERS(wh_streams_table_json, program, 0, 0);
     ANSWERS(wh_driver_read, driver, T, 1, 1);
     ANSWERS(wh_driver_table_json, driver, 0);
     ANSWERS(wh_driver_metrics, driver);
     ANSWERS(wh_driver_dropped_records, driver);
-    ANSWERS(wh_driver_told, driver); /* deprecated alias */
     const wh_function no_name = {.name = NULL, .name_len = 3}, bad_function = {.name = bad_text, .name_len = 2}, no_call = {.name = T, .name_len = 1},
                       both = {.name = T, .name_len = 1, .call = (wh_function_call)odd, .process = (wh_process_call)odd};
     const wh_function *const no_functions[] = {&no_name, &bad_function, &no_call, &both, NULL, (const wh_function *)odd};
@@ -378,7 +375,6 @@ static void every_bad_argument(const world *w) {
     BAD(wh_producer_send, INVALID_ARG, producer, "t", NULL, 1, NULL, 0, 0);
     BAD(wh_producer_send, INVALID_ARG, producer, "\xff", NULL, 0, NULL, 0, 0);
     BAD(wh_consumer_borrow, INVALID_ARG, consumer, 1, 1, 0, NULL, &o.v);
-    BAD(wh_consumer_lend, INVALID_ARG, consumer, 1, 1, 0, NULL, &o.v); /* deprecated alias */
     BAD(wh_stats, INVALID_ARG, producer, NULL, &o.v);
     BAD(wh_consumer_borrow, INVALID_ARG, consumer, 1, 1, 12345, &o.b, &o.v);
     BAD(wh_consumer_subscribe_to, INVALID_ARG, consumer, NULL, 1);

@@ -109,11 +109,6 @@ func (c *SerializerConfig) UsesRegisteredSchema() bool {
 	return c.UseSchemaID > 0 || c.UseLatestVersion || len(c.UseLatestWithMetadata) != 0
 }
 
-// IsChosen reports whether the configuration selects a registered schema.
-//
-// Deprecated: Use [SerializerConfig.UsesRegisteredSchema].
-func (c *SerializerConfig) IsChosen() bool { return c.UsesRegisteredSchema() }
-
 // GetID returns the ID of a message's schema.
 //
 // Deprecated: Use GetSchemaID, which also returns the GUID.

@@ -211,7 +211,7 @@ func TestPatternsOfTags(t *testing.T) {
 	}
 }
 
-func TestDeprecatedIsChosen(t *testing.T) {
-	equal(t, NewSerializerConfig().IsChosen(), false)
-	equal(t, (&SerializerConfig{UseLatestVersion: true}).IsChosen(), true)
+func TestUsesRegisteredSchema(t *testing.T) {
+	equal(t, NewSerializerConfig().UsesRegisteredSchema(), false)
+	equal(t, (&SerializerConfig{UseLatestVersion: true}).UsesRegisteredSchema(), true)
 }

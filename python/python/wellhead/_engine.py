@@ -10,7 +10,7 @@ from ._frames import with_index_columns
 from ._large import datafusion
 from ._large import pyarrow as pa
 from ._topic_table import TopicTable
-from ._told import DroppedRecords, left_out, require_none_lost
+from ._dropped import DroppedRecords, left_out, require_none_lost
 from ._wellhead import _Program, _sql_names, _Told
 from .streams._polars import typed
 

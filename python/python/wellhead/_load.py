@@ -15,7 +15,6 @@ from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple,
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._callbacks import synchronous
 from ._conf import _text
-from ._deprecated import RenamedAttribute
 from ._frames import with_index_columns
 from ._progress import Counter, running
 from ._record_classes import is_record_class, to_builtin
@@ -65,10 +64,6 @@ class Loaded:
     `notices`: how the topic's stored schema changed, and how a replacement affects its readers.
     `sql`: the SQL statement that declares the topic.
     """
-
-    already_there = RenamedAttribute[int]("already_loaded")
-    left_out = RenamedAttribute[int]("dropped")
-    understood = RenamedAttribute[List[Tuple[str, str, str, str]]]("inferred")
 
     def __init__(self, topic: Optional[str], found: Dict[str, Any]) -> None:
         files = found["files"]

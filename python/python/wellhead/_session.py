@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from . import _compat_inference
 from ._topic_table import TopicTable, _Cluster, _Topic
 from ._wellhead import KafkaException, _Catalog, _Script
 
@@ -32,9 +31,6 @@ class Session:
 
     def execute(self, script: _Script) -> dict[str, Any]:
         """Returns the fields of `Executed` in src/session.rs."""
-        inferred = self._compat_tables(script)
-        self.tables = {**self.tables, **inferred}
-
         cluster, topics, inputs = self.cluster, [], {name.lower() for name in script.inputs()}
         for name, table in self.tables.items() if script.one_off() is None else ():
             if inputs and name.lower() not in inputs:
@@ -47,8 +43,7 @@ class Session:
             topics.append((name, json.dumps(topic.source), list(topic.columns.items())))
         client = cluster.properties()
         executed = script.execute(client, self.timeout, self.declared, list(self.tables), topics)
-        # A notebook's later cells must not take inferred tables for declarations.
-        self.declared = self.declared if inferred else executed["declared"]
+        self.declared = executed["declared"]
         self.warnings = executed["warnings"]
         for warning in self.warnings if self.logs else ():
             logging.getLogger("wellhead").warning(warning)
@@ -99,21 +94,6 @@ class Session:
         for name, why in executed["missing"]:
             tables[name] = self._fallback(name, ValueError(script.relocate(why)))
         return executed["catalog"], tables
-
-    def _compat_tables(self, script: _Script) -> dict[str, TopicTable]:
-        """With WELLHEAD_COMPAT=0.3, the topics of a single query as that release read them."""
-        names = script.undeclared_inputs(self.declared) if _compat_inference.is_enabled() else []
-        names = [name for name in names if _lookup(self.tables, name) is None]
-        if not names:
-            return {}
-
-        tables = {}
-        for name, topic in _compat_inference.find_topics(self.cluster, names, self.timeout).items():
-            if source := _compat_inference.infer_source(self.cluster, topic, self.timeout):
-                relation = {"source": source | {"strict": self.strict}}
-                inferred = _Topic(self.cluster, relation.copy, self.logs)
-                tables[name] = TopicTable(inferred, ["*"], self.timeout)
-        return tables
 
     def _fallback(self, name: str, error: Exception) -> Any:
         for table in (self.variable(name), _lookup(self.tables, name)):

@@ -4,7 +4,6 @@ import json
 import logging
 from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
 
-from . import _compat_inference
 from ._broker import Bootstrap
 from ._parameters import AsOf, as_of_ms
 from ._sql import sql
@@ -64,12 +63,6 @@ def table(
     def resolve() -> Dict[str, Any]:
         if schema is not None or format not in (None, "json"):
             relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
-        elif (
-            time_ms is None
-            and _compat_inference.is_enabled()
-            and (found := _compat_inference.infer_source(cluster, topic, timeout, key, key_format))
-        ):
-            relation = {"source": found}
         else:
             relation = _resolve(cluster, topic, timeout, time_ms)
         source = relation["source"]

@@ -16,9 +16,8 @@ from ._broker import (
     resolve_bootstrap,
 )
 from ._conf import _text, resolve_paths
-from ._deprecated import warn_renamed
 from ._progress import counted, running
-from ._told import DroppedRecords, left_out
+from ._dropped import DroppedRecords, left_out
 from ._wellhead import (
     KafkaException,
     TopicPartition,
@@ -231,11 +230,6 @@ class TopicTable:
         KafkaException if there are any.
         """
         return left_out(self._topic.told.json(), strict)
-
-    def told(self, *, strict: bool = False) -> List[DroppedRecords]:
-        """Deprecated alias of `dropped_records`."""
-        warn_renamed("told()", "dropped_records()")
-        return self.dropped_records(strict=strict)
 
     def dataset(self) -> Any:
         """Returns a `pyarrow.dataset.Dataset`, so that a query decodes only the columns it uses.

@@ -16,5 +16,5 @@ with app:
         app.wait_running(120)
         if command.strip() == "catch up":
             app.catch_up(120)
-        lost = sum(entry.count for entry in app.told() if "retention" in entry.reason)
+        lost = sum(entry.count for entry in app.dropped_records() if "retention" in entry.reason)
         print(json.dumps({**app.metrics(120), "lost": lost}), flush=True)

@@ -10,7 +10,6 @@ use super::group_configs::{
 use super::{Admin, AlterOp, ConfigChange, ConfigEntry, GroupType, ResourceType};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use wellhead_base::compat::Case;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::messages::DescribeConfigsRequest;
@@ -127,7 +126,7 @@ impl QueueSetup<'_> {
         }
         let changes = self.accepted_changes()?;
         let is_new = admin.ensure_topic(&queue.topic, queue.partitions, &[], timeout)?;
-        if !is_new && queue.partitions > 0 && !Case::QueuePartitions.is_restored() {
+        if !is_new && queue.partitions > 0 {
             admin.grow_topic(&queue.topic, queue.partitions, timeout)?;
         }
         if !is_new

@@ -94,10 +94,6 @@ impl Admin {
             .await
         })
     }
-    #[deprecated(since = "0.3.0", note = "use `list_reassignments`")]
-    pub fn moves(&self, timeout: Duration) -> Result<Vec<PartitionReassignment>> {
-        self.list_reassignments(timeout)
-    }
 
     /// The voters of the metadata quorum, of which a majority must be up. Fails with
     /// `UNSUPPORTED_FEATURE` before Kafka 3.3.
@@ -114,10 +110,6 @@ impl Admin {
             })
             .await
         })
-    }
-    #[deprecated(since = "0.3.0", note = "use `describe_quorum`")]
-    pub fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
-        self.describe_quorum(timeout)
     }
 
     /// Unregisters a broker that is permanently stopped and has no replicas.

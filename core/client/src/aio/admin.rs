@@ -396,10 +396,6 @@ impl AsyncAdmin {
     ) -> Result<Vec<PartitionReassignment>> {
         self.call(move |a| a.list_reassignments(timeout)).await
     }
-    #[deprecated(since = "0.3.0", note = "use `list_reassignments`")]
-    pub async fn moves(&self, timeout: Duration) -> Result<Vec<PartitionReassignment>> {
-        self.list_reassignments(timeout).await
-    }
     /// Like [`Admin::voters`].
     pub async fn voters(&self, timeout: Duration) -> Result<Vec<i32>> {
         self.call(move |a| a.voters(timeout)).await
@@ -407,10 +403,6 @@ impl AsyncAdmin {
     /// Like [`Admin::describe_quorum`].
     pub async fn describe_quorum(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
         self.call(move |a| a.describe_quorum(timeout)).await
-    }
-    #[deprecated(since = "0.3.0", note = "use `describe_quorum`")]
-    pub async fn keepers(&self, timeout: Duration) -> Result<(Vec<i32>, Vec<i32>)> {
-        self.describe_quorum(timeout).await
     }
     /// Like [`Admin::unregister_broker`].
     pub async fn unregister_broker(&self, id: i32, timeout: Duration) -> Result<()> {

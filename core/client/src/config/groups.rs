@@ -1,7 +1,6 @@
 //! The settings of the consumer group protocol (KIP-848) and of share consumers (KIP-932).
 
 use super::{Backoff, Config};
-use wellhead_base::compat::Case;
 use wellhead_base::{Code, Error, Result, TopicId};
 
 #[derive(Clone, Debug)]
@@ -18,10 +17,6 @@ pub(crate) struct ShareConfig {
     pub record_limit: bool,
     pub poll_records_max: usize,
     pub max_poll_interval_ms: i64,
-    /// A queue's locks are renewed for a poll loop too, and not only for a pool.
-    pub renews_polled_jobs: bool,
-    /// A handler that has timed out frees its place in the pool.
-    pub replaces_timed_out_handlers: bool,
     pub fetch_wait_ms: i32,
     pub fetch_bytes: i32,
     pub fetch_min_bytes: i32,
@@ -95,8 +90,6 @@ impl Config {
                 i32::MAX as usize
             },
             max_poll_interval_ms: self.int("max.poll.interval.ms"),
-            renews_polled_jobs: !Case::PolledJobs.is_restored(),
-            replaces_timed_out_handlers: !Case::TimedOutHandlers.is_restored(),
             fetch_wait_ms: self.int("fetch.wait.max.ms") as i32,
             fetch_bytes: self.int("fetch.max.bytes") as i32,
             fetch_min_bytes: self.int("fetch.min.bytes") as i32,

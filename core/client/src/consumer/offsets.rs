@@ -54,10 +54,6 @@ impl Consumer {
             outcome => outcome,
         }
     }
-    #[deprecated(since = "0.3.0", note = "use `commit_async_with_event`")]
-    pub fn commit_async_told(&self, offsets: Option<&[TopicPartitionOffset]>) -> Result<()> {
-        self.commit_async_with_event(offsets)
-    }
     fn to_commit(
         &self,
         offsets: Option<&[TopicPartitionOffset]>,

@@ -92,10 +92,6 @@ impl Consumer {
         });
         Ok(found?.unwrap_or_default())
     }
-    #[deprecated(since = "0.3.0", note = "use `poll_borrowed`")]
-    pub fn poll_loan(&self, timeout: Duration) -> Result<(Vec<Event>, Option<BorrowedBatch>)> {
-        self.poll_borrowed(timeout)
-    }
 
     /// The async form of `poll_borrowed`, without a timeout. Cancel-safe.
     pub(crate) async fn next_borrowed(&self) -> Result<(Vec<Event>, Option<BorrowedBatch>)> {
@@ -147,10 +143,6 @@ impl Consumer {
     pub fn next_priority_event(&self) -> Result<Option<Event>> {
         self.wait_for(Duration::ZERO, |s| s.next_priority_event())
     }
-    #[deprecated(since = "0.3.0", note = "use `next_priority_event`")]
-    pub fn next_urgent(&self) -> Result<Option<Event>> {
-        self.next_priority_event()
-    }
 
     /// Returns up to `max` available records and EOFs, and no other events. Does not block. `done`
     /// selects when their offsets are stored (with `enable.auto.offset.store`).
@@ -201,10 +193,6 @@ impl Consumer {
             Some(batches)
         });
         Ok(found?.unwrap_or_default())
-    }
-    #[deprecated(since = "0.3.0", note = "use `borrow_batches`")]
-    pub fn lend(&self, max: usize) -> Result<Vec<BorrowedBatch>> {
-        self.borrow_batches(max)
     }
 
     /// Marks all records returned by [`Self::take`] as processed.

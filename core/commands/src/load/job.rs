@@ -15,7 +15,6 @@ use wellhead::admin::{NewTopic, OffsetSpec};
 use wellhead::streams::topic_schema::{SqlType, TopicSchema};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
-use wellhead_base::compat::Case;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{
     BadRow, Column, Finding, Input, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
@@ -148,11 +147,9 @@ impl Outcome {
 
         // CSV fields are positional, so the key's column is among them.
         let among = matches!(self.format, Some(Format::Csv { .. }));
-        let has_dates = !Case::InferredTypes.is_restored();
         let mut columns = Vec::new();
         for c in &self.columns {
-            let is_timestamp = scaled == Some(c) || !has_dates && c.field.ty == Type::Timestamp;
-            let ty = if is_timestamp { SqlType::Timestamp } else { c.sql_type() };
+            let ty = if scaled == Some(c) { SqlType::Timestamp } else { c.sql_type() };
             columns.push(syntax::Column::new(c.field.name.clone(), ty, key(c) && !among));
         }
         if among {

@@ -16,7 +16,6 @@ use wellhead::streams::run::{App, Config, DroppedRecords, ExistingOutput, HeldRe
 use wellhead::streams::sql::Catalog;
 use wellhead::streams::topic_schema::{self, Types};
 use wellhead::{Admin, Code, Error};
-use wellhead_base::compat::Case;
 use wellhead_base::props::nearest;
 use wellhead_session::identity::local::{QueryRequest, SessionIdentities};
 use wellhead_session::identity::plan_topics::{sink, sources};
@@ -190,11 +189,7 @@ impl ContinuousQueries {
 
         self.identities.started.insert(identity.application);
         self.identities.declared.extend(creates.map(|name| (name.to_owned(), text.clone())));
-        let word = match creates {
-            Some(_) if Case::QueryIds.is_restored() => "made",
-            Some(_) => "create",
-            None => "insert",
-        };
+        let word = if creates.is_some() { "create" } else { "insert" };
         let base = format!("{word}_{into}").replace(['.', '-'], "_");
         // One more than there are queries is enough to have one free.
         let id = (1..=self.running.len() + 1)
@@ -342,9 +337,7 @@ impl ContinuousQueries {
 
     /// TERMINATE.
     pub fn terminate(&mut self, id: &str) -> Outcome {
-        // Scripts for releases up to 0.3.0 have the prefix `made_`.
-        let current = id.strip_prefix("made_").map_or(id.to_owned(), |id| format!("create_{id}"));
-        let Some(at) = self.running.iter().position(|q| q.id == id || q.id == current) else {
+        let Some(at) = self.running.iter().position(|q| q.id == id) else {
             let near = nearest(self.running.iter().map(|q| q.id.as_str()), id)
                 .map_or_default(|n| format!("; did you mean {n}?"));
             return Err(Error::invalid_arg(format!("there is no query {id}{near}")).into());

@@ -166,14 +166,6 @@ impl Column {
             Ok(())
         })
     }
-    /// Appends `source[from..to]`. Returns `None` without appending if the value is longer than 16
-    /// bytes, or starts within 16 bytes of the end of `source`.
-    #[deprecated(note = "use `bytes` or `byte_ranges`")]
-    pub fn short(&mut self, source: &[u8], from: usize, to: usize) -> Option<()> {
-        let ColumnData::Bytes(..) = &self.data else { return None };
-        let value = source.get(from..)?.first_chunk::<16>()?.get(..to.checked_sub(from)?)?;
-        self.bytes(value).ok()
-    }
     /// Like `bytes` for each range of `source`. The ranges must not overlap.
     #[inline]
     pub fn byte_ranges(

@@ -18,10 +18,6 @@ impl Position {
         }
         e.reworded(format!("{e} (line {}, column {})", self.line, self.column)).into_positioned()
     }
-    #[deprecated(since = "0.3.0", note = "use `annotate`")]
-    pub fn of(self, e: &Error) -> Error {
-        self.annotate(e)
-    }
 }
 
 /// Splits a message at its position, which follows " (line ". None if the error has no line.

@@ -68,11 +68,6 @@ pub use wellhead_expr::decode::quoted;
 use wellhead_expr::decode::{BASE64, not_utf8, to_base64};
 use wellhead_expr::types::{Field, Type};
 
-/// Deprecated: use [`AvroHeader`].
-pub use avro::AvroHeader as AvroHead;
-#[deprecated(since = "0.3.0", note = "use `JsonRenderer`")]
-pub type Whole = JsonRenderer;
-
 /// The serialization format of a record key or value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
@@ -342,10 +337,6 @@ impl Format {
             other => Ok(other),
         }
     }
-    #[deprecated(since = "0.3.0", note = "use `for_source`")]
-    pub fn read(self, declared: bool) -> Result<Format> {
-        self.for_source(declared)
-    }
     /// Prepares the format for a sink. A Protobuf schema must already be registered; other schemas
     /// are generated from the columns.
     pub fn for_sink(self) -> Result<Format> {
@@ -357,10 +348,6 @@ impl Format {
             }
             other => Ok(other),
         }
-    }
-    #[deprecated(since = "0.3.0", note = "use `for_sink`")]
-    pub fn written(self) -> Result<Format> {
-        self.for_sink()
     }
     /// Infers the columns: one called `name` for single-column formats, or those of the schema.
     /// Returns `None` if columns must be declared, as for JSON and CSV. Fails if the schema is

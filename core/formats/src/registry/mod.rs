@@ -148,10 +148,6 @@ impl Registry {
     pub fn redacted_url(&self) -> &str {
         &self.redacted_url
     }
-    #[deprecated(since = "0.3.0", note = "use `redacted_url`")]
-    pub fn shown(&self) -> &str {
-        self.redacted_url()
-    }
 
     /// Sends a request, and retries after transport errors, 429 and 5xx.
     fn request(
@@ -254,17 +250,9 @@ impl Registry {
         let all = self.versions(subject, "")?;
         Ok((!all.is_empty()).then_some(all))
     }
-    #[deprecated(since = "0.3.0", note = "use `subject_versions`")]
-    pub fn of_subject(&self, subject: &str) -> Result<Option<Vec<Arc<RegisteredSchema>>>> {
-        self.subject_versions(subject)
-    }
     /// A subject's soft-deleted versions, which existing records may still use.
     pub fn deleted_versions(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         self.versions(subject, "?deleted=true&deletedOnly=true")
-    }
-    #[deprecated(since = "0.3.0", note = "use `deleted_versions`")]
-    pub fn deleted_of(&self, subject: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
-        self.deleted_versions(subject)
     }
     fn versions(&self, subject: &str, query: &str) -> Result<Vec<Arc<RegisteredSchema>>> {
         let path = format!("/subjects/{}/versions", encoded(subject));

@@ -51,10 +51,6 @@ impl AsyncApp {
     pub async fn dropped_records(&self, timeout: Duration) -> Result<DroppedRecords> {
         self.call(move |app| app.dropped_records(timeout)).await
     }
-    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub async fn told(&self, timeout: Duration) -> Result<DroppedRecords> {
-        self.dropped_records(timeout).await
-    }
     /// As [`App::commit`].
     pub async fn commit(&self, timeout: Duration) -> Result<()> {
         self.call(move |app| app.commit(timeout)).await

@@ -60,8 +60,6 @@ mod upstream;
 mod worker;
 mod writer;
 
-#[allow(deprecated)]
-pub use crate::told::{self, Told};
 pub use aio::AsyncApp;
 #[doc(hidden)]
 pub use compaction::CleanupPolicy;
@@ -245,14 +243,6 @@ pub enum ExistingOutput {
     Refused,
     /// Recreate the topic and delete the predecessor's state.
     Replaced,
-}
-
-/// Deprecated name of [`ExistingOutput`]. A re-export keeps `use Former::*` working.
-pub use ExistingOutput as Former;
-
-#[deprecated(since = "0.3.0", note = "renamed to `default_topic_config`")]
-pub fn settings_of(table: bool) -> Vec<(String, String)> {
-    default_topic_config(table)
 }
 
 /// The policy for a topology edit that requires a store to be recomputed.
@@ -585,10 +575,6 @@ impl App {
         }
         Ok(())
     }
-    #[deprecated(since = "0.3.0", note = "renamed to `check_not_in_callback`")]
-    pub fn outside(&self) -> Result<()> {
-        self.check_not_in_callback()
-    }
     /// Waits until the application is running. Fails if it has stopped or failed, or with
     /// TIMED_OUT.
     pub fn wait_running(&self, timeout: Duration) -> Result<()> {
@@ -660,10 +646,6 @@ impl App {
             }
             other => other,
         }
-    }
-    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self, timeout: Duration) -> Result<DroppedRecords> {
-        self.dropped_records(timeout)
     }
     /// Commits and waits for the result. Group errors (REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID,
     /// ILLEGAL_GENERATION, FENCED_INSTANCE_ID) are not fatal: the partitions' next owner resumes

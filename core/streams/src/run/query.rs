@@ -432,10 +432,6 @@ impl Query {
     pub fn dropped_records(&self) -> DroppedRecords {
         self.engine.dropped_records()
     }
-    #[deprecated(since = "0.3.0", note = "renamed to `dropped_records`")]
-    pub fn told(&self) -> DroppedRecords {
-        self.dropped_records()
-    }
     /// The columns of the rows.
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
@@ -454,14 +450,6 @@ impl Query {
         should_continue: impl FnMut() -> bool,
     ) -> Result<Option<Chunk>> {
         self.finish(limit, should_continue)
-    }
-    #[deprecated(since = "0.3.0", note = "renamed to `into_result`")]
-    pub fn answer(
-        self,
-        limit: usize,
-        should_continue: impl FnMut() -> bool,
-    ) -> Result<Option<Chunk>> {
-        self.into_result(limit, should_continue)
     }
     /// Like `into_result`, but keeps the query for `dropped_records`.
     pub fn finish(

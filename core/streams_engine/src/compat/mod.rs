@@ -1,4 +1,4 @@
-//! What exists only for earlier releases: their names, and the formats that they wrote.
+//! What exists only for earlier releases: their interfaces, and the formats that they wrote.
 //!
 //! Where a current format extends an earlier one, its reader handles both:
 //!
@@ -6,7 +6,6 @@
 //! - `Store::set_retained_since` allows for a shorter retention of closed windows.
 //! - `Checkpoint` has a default for each entry that a commit may lack.
 
-pub(crate) mod deprecated;
 pub(crate) mod dropped;
 pub(crate) mod layouts;
 pub mod operators;

@@ -51,10 +51,6 @@ impl Cx<'_> {
     pub fn emit_late(&mut self, chunk: Chunk) {
         self.out.extend((!chunk.is_empty()).then_some((1, chunk)));
     }
-    #[deprecated(since = "0.3.0", note = "renamed to `emit_late`")]
-    pub fn aside(&mut self, chunk: Chunk) {
-        self.emit_late(chunk);
-    }
 }
 
 /// See [`ops::Operator`].

@@ -7,7 +7,6 @@ use crate::plan::properties::is_append_only;
 use crate::plan::{Checked, Kind, NodeKind, NodeOp};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use wellhead_base::Code;
 use wellhead_client::ProducerRecord;
 use wellhead_record::{BatchBuilder, BuilderOptions, Codec, HEADER_LEN, record_size_max};
 
@@ -122,17 +121,12 @@ impl TopicLimits {
             return None;
         }
         let mut letter = DeadLetter::from_placeholder(record.value.or(record.key))
-            .or_else(|| Some(DeadLetter::of_record(record, &self.violation(record, now_ms)?.1)))?;
+            .or_else(|| Some(DeadLetter::of_record(record, &self.violation(record, now_ms)?)))?;
         letter.sink = Some(record.topic.to_owned());
         Some(letter)
     }
 
-    /// The code with which a producer would fail for a rejected record.
-    pub fn error_code(&self, record: &ProducerRecord<'_>, now_ms: i64) -> Code {
-        self.violation(record, now_ms).map_or(Code::BAD_MSG, |(code, _)| code)
-    }
-
-    fn violation(&self, record: &ProducerRecord<'_>, now_ms: i64) -> Option<(Code, String)> {
+    fn violation(&self, record: &ProducerRecord<'_>, now_ms: i64) -> Option<String> {
         let (time, bytes) = (record.timestamp_ms, record_bytes(record));
         if !self.timestamps(now_ms).contains(&time) {
             let (side, config) =
@@ -142,25 +136,21 @@ impl TopicLimits {
                  unit, or raise the topic's message.timestamp.{config}.max.ms",
                 format_duration(time.saturating_sub(now_ms).saturating_abs())
             );
-            return Some((Code::INVALID_TIMESTAMP, text));
+            return Some(text);
         }
         if record.key.is_none() && self.is_compacted {
             let text = "it has no key, which a compacted topic requires; give every row a key, or \
                         set the topic's cleanup.policy to delete";
-            return Some((Code::INVALID_RECORD, text.to_owned()));
+            return Some(text.to_owned());
         }
         if bytes > self.record_bytes {
             let max = self.record_bytes;
-            let text = format!("it has {bytes} bytes; raise message.max.bytes, which is {max}");
-            return Some((Code::MSG_SIZE_TOO_LARGE, text));
+            return Some(format!("it has {bytes} bytes; raise message.max.bytes, which is {max}"));
         }
         let bytes = self.codecs.iter().map(|codec| batch_bytes(record, *codec)).max()?;
         (bytes > self.batch_bytes).then(|| {
             let max = self.batch_bytes;
-            let text = format!(
-                "it has {bytes} bytes; raise the topic's max.message.bytes, which is {max}"
-            );
-            (Code::MSG_SIZE_TOO_LARGE, text)
+            format!("it has {bytes} bytes; raise the topic's max.message.bytes, which is {max}")
         })
     }
 }

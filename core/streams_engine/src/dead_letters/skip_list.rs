@@ -23,8 +23,6 @@ pub struct SkipList {
     names: BTreeSet<String>,
     /// None if nothing would restart the application with it.
     pub oversized: Option<Arc<OversizedRecords>>,
-    /// An unwritable or oversized row that is not listed is an error, whatever its source.
-    pub is_strict: bool,
     /// It decides how errors tell the user to skip a record, or to change a limit.
     pub front_end: FrontEnd,
 }

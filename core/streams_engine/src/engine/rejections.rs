@@ -140,8 +140,7 @@ impl RowRejector {
     fn of(shared: &ExecutionPlan, input: usize, at: usize) -> RowRejector {
         RowRejector {
             rejections: shared.rejections.clone(),
-            is_strict: shared.plan.has_strict_source(at)
-                || shared.rejections.policy.skipped.is_strict,
+            is_strict: shared.plan.has_strict_source(at),
             is_only_result: is_only_result(shared, input),
         }
     }

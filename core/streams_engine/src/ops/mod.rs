@@ -46,8 +46,6 @@ mod window_slots;
 #[cfg(test)]
 mod window_tests;
 
-#[allow(deprecated)]
-pub use crate::compat::deprecated::{Gave, Passed};
 pub use batched::{BatchedFn, CallReason, ProcessorOutput, batched};
 pub use functions::{AnyError, ChunkFn, ForeachFn, Functions, MapFn};
 pub(crate) use join::{AuditSummary, Lookahead, LookupInputs, SharedLookahead};
@@ -68,9 +66,6 @@ use crate::plan::{
 use crate::state::{Store, TableStore};
 use std::collections::HashMap;
 use wellhead_base::{Code, Error, Result};
-
-/// Deprecated name of [`CallReason`]. A re-export keeps `use Why::*` working.
-pub use CallReason as Why;
 
 /// The context of an operator call.
 #[doc(hidden)]

@@ -10,9 +10,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-#[deprecated(since = "0.3.0", note = "renamed to `FRACTIONAL_MS`")]
-pub const NOT_WHOLE: i64 = i64::MIN;
-
 /// The logical plan (topology), which all language bindings and SQL build.
 ///
 /// As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`. A node's inputs are the

@@ -77,8 +77,7 @@ impl Catalog {
         deletes: bool,
     ) -> Result<Vec<EncodedRecord>> {
         let o = &self.objects[self.object(into)?];
-        let form =
-            RecordForm { deletes, nulls_delete: false, repeats_key: o.declaration.is_some() };
+        let form = RecordForm { deletes, repeats_key: o.declaration.is_some() };
         values::encode_cells(&o.entry, &o.schema, fields, form)
     }
 

@@ -8,7 +8,6 @@
 //! frozen in terms of the public one: [`recorded`] and `is_basic`. `tests/tidy.rs` checks that.
 
 pub mod clauses;
-mod deprecated;
 mod display;
 #[cfg(test)]
 mod edit_tests;
@@ -24,12 +23,6 @@ pub mod stored;
 mod tests;
 mod types;
 
-pub use deprecated::{WindowFunction, WindowTable};
 pub(crate) use query::is_basic;
 pub use statement::{parse, parse_one, parse_script, parse_with_positions};
 pub use types::{Column, From, Item, Join, Query, QueryPositions, Statement, Windowed};
-
-/// Deprecated: use [`QueryResult`].
-pub use crate::QueryResult as Answer;
-#[allow(deprecated)]
-pub use deprecated::{Place, Places, Question, Written, ended, parse_placed, rows_of};

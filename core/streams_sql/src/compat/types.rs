@@ -125,10 +125,6 @@ impl From {
     pub fn qualifier(&self) -> &str {
         self.alias.as_deref().unwrap_or(&self.name)
     }
-    #[deprecated(since = "0.3.0", note = "use `qualifier`")]
-    pub fn shown(&self) -> &str {
-        self.qualifier()
-    }
 }
 
 /// A JOIN clause.

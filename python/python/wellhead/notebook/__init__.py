@@ -14,12 +14,12 @@ from typing import Any
 from .. import _progress
 
 try:
-    from ._answer import Answer, QueryResult
+    from ._answer import QueryResult
     from ._live import live, plot
 except ImportError as e:
     raise ImportError(f'{e}: pip install "wellhead[notebook]"') from e
 
-__all__ = ["Answer", "QueryResult", "live", "plot"]
+__all__ = ["QueryResult", "live", "plot"]
 
 
 def load(shell: Any) -> None:

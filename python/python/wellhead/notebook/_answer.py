@@ -3,9 +3,8 @@
 from html import escape
 from typing import Any, Dict, Iterator, List, Sequence, Tuple
 
-from .._deprecated import RenamedAttribute
 from .._text import table_lines
-from .._told import DroppedRecords
+from .._dropped import DroppedRecords
 from ..streams._frame import _cell
 
 #: Rows that a cell shows.
@@ -20,15 +19,12 @@ class QueryResult:
     line displayed below the rows.
     """
 
-    told = RenamedAttribute[List[DroppedRecords]]("dropped_records")
-    said = RenamedAttribute[str]("caption")
-
     def __init__(
-        self, table: Any, told: Sequence[DroppedRecords] = (), warnings: Sequence[str] = ()
+        self, table: Any, dropped: Sequence[DroppedRecords] = (), warnings: Sequence[str] = ()
     ) -> None:
         self._table = table
         #: Rows that are in no answer, and why.
-        self.dropped_records = list(told)
+        self.dropped_records = list(dropped)
         #: Other notes on the result, such as the count of overflows.
         self.warnings = list(warnings)
         #: What stands below the rows.
@@ -91,10 +87,6 @@ class QueryResult:
 
     def _repr_html_(self) -> str:
         return html(self.columns, self._cells(), self._foot())
-
-
-#: Deprecated alias.
-Answer = QueryResult
 
 
 def html(names: Sequence[str], rows: Sequence[Sequence[str]], foot: Sequence[str]) -> str:

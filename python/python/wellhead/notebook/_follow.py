@@ -12,7 +12,7 @@ import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-igno
 
 from .._frames import with_index_columns
 from .._session import Session
-from .._told import DroppedRecords, left_out
+from .._dropped import DroppedRecords, left_out
 from .._wellhead import _Query, _Script
 from ..streams._frame import Frame
 

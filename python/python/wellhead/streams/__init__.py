@@ -17,7 +17,7 @@ evaluates expressions itself, and passes whole batches to Python functions (`map
 `TestDriver` runs a topology without a broker. See docs/reference/streams.md.
 """
 
-from .._told import DroppedRecords, LeftOut
+from .._dropped import DroppedRecords
 from . import functions as functions
 from ._app import App, Diff
 from ._driver import Record, TestDriver
@@ -76,7 +76,6 @@ __all__ = [
     "Frame",
     "GlobalTable",
     "Grouped",
-    "LeftOut",  # deprecated
     "DroppedRecords",
     "LiveView",
     "Record",

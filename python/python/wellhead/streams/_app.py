@@ -12,9 +12,8 @@ from .. import _live
 from .._broker import Broker, borrow, give_back, registry_of, resolve_bootstrap, same_cluster
 from .._callbacks import refuse_generator
 from .._conf import _text, resolve_paths
-from .._deprecated import warn_renamed
 from .._sigterm import Sigterm
-from .._told import DroppedRecords, left_out
+from .._dropped import DroppedRecords, left_out
 from .._wellhead import (
     KafkaError,
     KafkaException,
@@ -532,13 +531,6 @@ class App:
         with `dead_letters()` or `late()`.
         """
         return left_out(self._running().told(timeout), strict)
-
-    def told(
-        self, *, strict: bool = False, timeout: Optional[float] = 10.0
-    ) -> List[DroppedRecords]:
-        """Deprecated alias of `dropped_records`."""
-        warn_renamed("told()", "dropped_records()")
-        return self.dropped_records(strict=strict, timeout=timeout)
 
     def table_view(self, table: _Rows, timeout: Optional[float] = 10.0) -> Frame:
         """Returns the rows of a table, sorted by key. See `Table.frame`."""

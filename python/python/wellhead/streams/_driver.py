@@ -5,9 +5,8 @@ import json
 import struct
 from typing import Any, Callable, Dict, Iterable, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Union
 
-from .._deprecated import warn_renamed
 from .._record_classes import to_builtin
-from .._told import DroppedRecords, left_out
+from .._dropped import DroppedRecords, left_out
 from .._wellhead import _TestDriver
 from ._app import App
 from ._formats import format_name
@@ -136,11 +135,6 @@ class TestDriver:
     def dropped_records(self, *, strict: bool = False) -> List[DroppedRecords]:
         """Reports the records dropped so far. See `App.dropped_records`."""
         return left_out(self._driver.told(), strict)
-
-    def told(self, *, strict: bool = False) -> List[DroppedRecords]:
-        """Deprecated alias of `dropped_records`."""
-        warn_renamed("told()", "dropped_records()")
-        return self.dropped_records(strict=strict)
 
     def restart(self, app: Optional[App] = None) -> None:
         """Simulates a crash after a commit, and restores the state from the changelogs.

@@ -141,12 +141,8 @@ def bool_or(of: Any) -> Aggregation:
     return _aggregation("bool_or", of)
 
 
-def string_agg(of: Any, between: str = ",", *, separator: Optional[str] = None) -> Aggregation:
-    """Concatenates strings with `separator` (default ","), which may be passed positionally.
-
-    The keyword `between` is a deprecated alias of `separator`.
-    """
-    separator = between if separator is None else separator
+def string_agg(of: Any, separator: str = ",") -> Aggregation:
+    """Concatenates strings with `separator`."""
     return _aggregation("string_agg", of, reduce=lit(separator)._json)
 
 

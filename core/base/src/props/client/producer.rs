@@ -111,7 +111,7 @@ pub const ROWS: &[Property] = &[
         Bool,
         "false",
         "Fail the open transaction if a send rejects its record, even if the program handles that \
-         error. QUEUE_FULL never fails it. With WELLHEAD_COMPAT=0.3, the default is true.",
+         error. QUEUE_FULL never fails it.",
     ),
     row(
         Producer,

@@ -141,7 +141,7 @@ impl ShareState {
     pub(super) fn renews(&self, id: u64, batch: &DeliveredBatch, now_ms: i64) -> bool {
         let active_ms = if id > self.latest_poll { self.active_ms } else { batch.active_ms };
         let is_active = now_ms - active_ms <= self.cfg.max_poll_interval_ms;
-        batch.pooled || batch.is_queue && self.cfg.renews_polled_jobs && is_active
+        batch.pooled || batch.is_queue && is_active
     }
 
     pub(super) fn renew_due_locks(&mut self, now_ms: i64) {

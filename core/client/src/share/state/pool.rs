@@ -289,8 +289,7 @@ impl Pool {
                 self.isolation = Some(Isolation::Running(self.waiting[suspect].job.id()));
                 self.start(suspect, cx);
             }
-            let replaces = cx.consumer.cfg.replaces_timed_out_handlers;
-            let free = self.workers - if replaces { self.running.len() } else { self.handlers() };
+            let free = self.workers - self.running.len();
             if free == 0 || cx.process.reserved || !matches!(self.phase, Phase::Working) {
                 return self.set_demand(0, cx);
             }

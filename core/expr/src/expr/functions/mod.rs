@@ -116,10 +116,6 @@ pub fn deterministic_alternative(name: &str) -> Option<&'static str> {
         _ => return None,
     })
 }
-#[deprecated(since = "0.3.0", note = "use `deterministic_alternative`")]
-pub fn of_questions(name: &str) -> Option<&'static str> {
-    deterministic_alternative(name)
-}
 /// Resolves an alias. An unknown name is returned unchanged.
 pub fn canonical(name: &str) -> &str {
     lookup(name).map_or(name, |f| f.name)

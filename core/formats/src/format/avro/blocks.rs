@@ -42,10 +42,6 @@ impl Blocks {
     pub fn truncated_timestamps(&self) -> Vec<&str> {
         self.reader.truncated_timestamps()
     }
-    #[deprecated(since = "0.3.0", note = "use `truncated_timestamps`")]
-    pub fn shortened(&self) -> Vec<&str> {
-        self.truncated_timestamps()
-    }
 
     /// Decodes `count` records. The count is untrusted, so memory is bounded by the data instead.
     pub fn decode(&mut self, mut block: &[u8], count: usize) -> Block {

@@ -69,10 +69,6 @@ impl Registered {
     pub fn fetch_schemas(self) -> Result<Registered> {
         self.load_schemas(false)
     }
-    #[deprecated(since = "0.3.0", note = "use `fetch_schemas`")]
-    pub fn found(self) -> Result<Registered> {
-        self.fetch_schemas()
-    }
     /// With declared columns, the subject need not exist yet.
     pub(super) fn load_schemas(mut self, declared: bool) -> Result<Registered> {
         let registry = Registry::at(&self.registry)?;

@@ -1,9 +1,8 @@
 //! Reads what earlier releases have stored, and runs beside their processes.
 //!
 //! An application whose processes and data all come from this release passes these checks without
-//! effect, unless it asks for an earlier behaviour or was built without TLS.
+//! effect, unless it was built without TLS.
 
-pub mod deleted_group;
 pub mod empty_keys;
 mod expired_offsets;
 pub mod legacy_group;

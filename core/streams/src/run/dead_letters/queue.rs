@@ -207,14 +207,7 @@ impl DeadLetterQueue {
             return row_id.map_or(Ok(()), |id| self.store()?.remove(&id, out));
         }
         let deletes = row_id.is_some();
-        if self.settings.skipped.is_strict {
-            let limits = self.limits_of(record.topic, i64::MAX)?;
-            let code = limits.error_code(record, self.clock.wall_ms());
-            letter.check_skipped(&self.settings.skipped, deletes).map_err(|mut e| {
-                e.code = code;
-                e
-            })?;
-        } else if self.sinks[record.topic].is_strict {
+        if self.sinks[record.topic].is_strict {
             letter.check_skipped(&self.settings.skipped, deletes)?;
         }
         count_unwritable(&mut self.dropped.borrow_mut(), &letter);

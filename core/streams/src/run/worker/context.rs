@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::btree::CollectBTree;
-use wellhead_base::compat::Case;
 use wellhead_base::env::Clock;
 use wellhead_base::{Error, Result};
 use wellhead_client::admin::OffsetSpec;
@@ -76,13 +75,10 @@ impl Context {
 
         let (cluster, shutdown) = (Rc::<dyn Cluster>::from(cluster), status.shutdown.clone());
         let skipped = Arc::make_mut(&mut settings.dead_letters.skipped);
-        skipped.is_strict = cluster.supervision().is_none()
-            && settings.dead_letters.topic.is_none()
-            && Case::UnwritableRows.is_restored();
         skipped.front_end = cluster.front_end();
         skipped.oversized = match cluster.supervision() {
             Some(node) => Some(node.oversized.clone()),
-            None => (!settings.fixed_identity && !skipped.is_strict).then(Arc::default),
+            None => (!settings.fixed_identity).then(Arc::default),
         };
 
         let is_pipeline = cluster.supervision().is_some_and(|node| node.is_pipeline);

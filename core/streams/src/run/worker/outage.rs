@@ -62,10 +62,6 @@ impl Outages {
         self.member_id = group.map(|group| group.member_id.clone());
     }
 
-    pub fn has_started(&self) -> bool {
-        self.has_started
-    }
-
     /// Whether the worker starts again after an error. With a fixed identity its supervisor decides
     /// that, because a start fences any successor.
     pub fn outlasts(&mut self, cx: &Context, e: &Error, running: Option<&mut ActiveTasks>) -> bool {

@@ -5,13 +5,11 @@ use super::assignment::Assignment;
 use super::deployed_topics::DeployedTopics;
 use super::drops::Drops;
 use super::{Worker, WorkerState};
-use crate::run::compat::deleted_group;
 use crate::run::writer::RecordWriter;
 use crate::run::{ExistingOutput, Supervision, sink_ownership, topics};
 use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
-use wellhead_base::compat::Case;
 
 impl Worker {
     /// Prepares topics, state, clients and global tables. None: call it again later.
@@ -45,12 +43,6 @@ impl Worker {
         self.outages.on_connected();
         self.outages.remove_abandoned_member(&self.cx)?;
 
-        if !self.outages.has_started()
-            && self.cx.cluster.supervision().is_none()
-            && Case::DeletedGroups.is_restored()
-        {
-            deleted_group::start_over(self.cx.connection(), &self.cx.config.application)?;
-        }
         if self.cx.config.former != ExistingOutput::Joined {
             // A statement that cannot run replaces nothing.
             topics::sources(&*self.cx.cluster, &self.cx.plan, &self.cx.config)?;

@@ -8,7 +8,7 @@ from ._text import printable
 from ._wellhead import KafkaError, KafkaException
 
 #: Rows of these kinds are where the program wanted them.
-_TAKEN = ("dead_letter", "aside")
+_TAKEN = ("dead_letter", "late_output")
 
 
 @dataclass(frozen=True)
@@ -16,13 +16,12 @@ class DroppedRecords:
     """Records from one source that were dropped for the same kind of reason.
 
     `source` is the topic, or the operator that produced the rows. `reason`, `partition` and
-    `offset` describe the first of the `count` records. `str()` returns a one-line summary. `fate`
-    is deprecated: use `kind`.
+    `offset` describe the first of the `count` records. `str()` returns a one-line summary.
     """
 
-    #: `unreadable`, `late` or `skipped` (without a key or a value where one is needed). What a
-    #: program reads by `dead_letters()` or `late()` is told too, as `dead_letter` and `aside`.
-    fate: str
+    #: "unreadable", "late" or "skipped" (no key or value). Records that the topology handles with
+    #: `dead_letters()` or `late()` are "dead_letter" or "late_output" instead.
+    kind: str
     #: The topic; of rows that an operator made before, that operator.
     source: str
     count: int
@@ -32,15 +31,6 @@ class DroppedRecords:
     offset: Optional[int]
     text: str
 
-    @property
-    def kind(self) -> str:
-        """Why the records were dropped: "unreadable", "late" or "skipped" (no key or value).
-
-        Records that the topology handles with `dead_letters()` or `late()` are "dead_letter" or
-        "late_output" instead.
-        """
-        return "late_output" if self.fate == "aside" else self.fate
-
     def __repr__(self) -> str:
         names = ("kind", "source", "count", "reason", "partition", "offset")
         return f"DroppedRecords({', '.join(f'{n}={getattr(self, n)!r}' for n in names)})"
@@ -49,19 +39,14 @@ class DroppedRecords:
         return printable(self.text)
 
 
-#: Deprecated alias. Pickles from earlier releases refer to it in this module.
-LeftOut = DroppedRecords
-
-
 def left_out(told: str, strict: bool) -> List[DroppedRecords]:
     """What the engine tells, as JSON. `strict`: KafkaException where something is lost."""
     out = []
     for e in json.loads(told):
         first = e["first"]
         where = first.get("partition"), first.get("offset")
-        out.append(
-            DroppedRecords(e["fate"], e["source"], e["count"], first["reason"], *where, e["text"])
-        )
+        kind = "late_output" if e["fate"] == "aside" else e["fate"]
+        out.append(DroppedRecords(kind, e["source"], e["count"], first["reason"], *where, e["text"]))
     if strict:
         require_none_lost(out)
     return out
@@ -69,6 +54,6 @@ def left_out(told: str, strict: bool) -> List[DroppedRecords]:
 
 def require_none_lost(dropped: List[DroppedRecords]) -> None:
     """Raises KafkaException for the records that the application does not handle."""
-    lost = [str(r) for r in dropped if r.fate not in _TAKEN]
+    lost = [str(r) for r in dropped if r.kind not in _TAKEN]
     if lost:
         raise KafkaException(KafkaError(KafkaError._BAD_MSG, "\n".join(lost)))
