@@ -82,6 +82,11 @@ pub(crate) struct Aborted {
 /// The first offset of each transaction that has no marker yet, by producer id.
 pub(crate) type OpenTransactions = BTreeMap<i64, i64>;
 
+/// A key of [`OpenTransactions`] that is no producer id. Its value is the end of a chunk that the
+/// writer could not read, so transactions that began below it may be missing. A restore finds them
+/// in that chunk once it has been put back or uploaded again.
+pub(crate) const INCOMPLETE_BELOW: i64 = -1;
+
 /// One state of an archive. The manifest with the highest number is the current one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -234,7 +239,8 @@ impl Manifest {
         unlisted
     }
 
-    /// Lowers the end to `offset`, or at most to the start of the last chunk.
+    /// Lowers the end to `offset`, or at most to the start of the last chunk. `open` then lacks the
+    /// transactions that have ended since that offset.
     pub(crate) fn trim_end(&mut self, offset: i64) {
         let Some(last) = self.entries.last_mut().filter(|last| offset < last.offsets.end) else {
             return;

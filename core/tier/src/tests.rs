@@ -3,6 +3,7 @@
 mod faults;
 mod keys;
 mod restore;
+mod transactions;
 
 use crate::*;
 use bytes::Bytes;

@@ -11,8 +11,8 @@ use super::verify::list_chunks;
 use super::{Extent, patiently};
 use crate::archive::Archive;
 use crate::chunk::{ChunkContext, Footer, NewChunk, open_at};
-use crate::codec::{self, damaged, unavailable};
-use crate::manifest::{Aborted, Entry, Manifest, ObjectId};
+use crate::codec::{self, Intact, damaged, unavailable};
+use crate::manifest::{Aborted, Entry, INCOMPLETE_BELOW, Manifest, ObjectId, OpenTransactions};
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use std::ops::Range;
@@ -170,14 +170,21 @@ impl Extent {
         chunks: &[Entry],
     ) -> Result<Arc<[Aborted]>> {
         let end = self.offsets.end;
-        let open = match chunks.iter().rfind(|chunk| !self.salvages || !self.is_damaged(chunk)) {
+        let last = chunks.iter().rfind(|chunk| !self.salvages || !self.is_damaged(chunk));
+        let (mut open, at) = match last {
             Some(last) if last.offsets.end < listed.end || last.last_crc.is_none() => {
-                let _memory = source.store.reserve_upload(last.index.end).await;
-                let (batches, footer) = patiently(|| source.try_read_chunk(last)).await??;
-                open_at(&batches, footer.open, end)
+                (open_after(source, last, None).await??, last.offsets.end)
             }
-            _ => listed.open.clone(),
+            _ => (listed.open.clone(), end),
         };
+        if let Some(below) = open.remove(&INCOMPLETE_BELOW).filter(|below| *below > listed.start) {
+            match replay_open(source, listed, below..at).await? {
+                Ok(complete) => open = complete,
+                // The restore reports the lost chunk.
+                Err(_) if self.salvages => {}
+                Err(error) => return Err(error),
+            }
+        }
         let open = open.into_iter().map(|(producer_id, first)| Aborted {
             producer_id,
             first,
@@ -185,6 +192,48 @@ impl Extent {
         });
         let earlier = listed.aborted.iter().map(|a| Aborted { last: a.last.min(end - 1), ..*a });
         Ok(open.chain(earlier).filter(|a| a.first < end).collect())
+    }
+}
+
+/// The transactions that are open at a chunk's end. `before` overrides those of its footer.
+async fn open_after(
+    source: &Archive,
+    chunk: &Entry,
+    before: Option<OpenTransactions>,
+) -> Result<Intact<OpenTransactions>> {
+    let _memory = source.store.reserve_upload(chunk.index.end).await;
+    let read = patiently(|| source.try_read_chunk(chunk)).await?;
+    Ok(read.map(|(batches, footer)| {
+        open_at(&batches, before.unwrap_or(footer.open), chunk.offsets.end)
+    }))
+}
+
+/// The transactions that are open at the end of `offsets`, whose chunks have incomplete footers. It
+/// replays the batches from the last complete footer before them.
+async fn replay_open(
+    source: &Archive,
+    listed: &Manifest,
+    mut offsets: Range<i64>,
+) -> Result<Intact<OpenTransactions>> {
+    loop {
+        let from = offsets.start - 1;
+        let (chunks, mut lost_pages) = list_chunks(source, listed, from..offsets.end).await?;
+        if let Some(lost) = lost_pages.pop() {
+            return Ok(Err(lost.error));
+        }
+        let mut open = None;
+        for chunk in &chunks {
+            match open_after(source, chunk, open).await? {
+                Ok(after) => open = Some(after),
+                damaged => return Ok(damaged),
+            }
+        }
+
+        let mut open = open.unwrap_or_default();
+        match open.remove(&INCOMPLETE_BELOW) {
+            Some(below) if below > listed.start && below <= from => offsets.start = below,
+            _ => return Ok(Ok(open)),
+        }
     }
 }
 

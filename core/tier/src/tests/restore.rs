@@ -35,7 +35,7 @@ fn target<'a>(f: &Fixture, keeps_local: bool, copied_bytes: &'a AtomicU64) -> Co
     }
 }
 
-async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
+pub(super) async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
     let copied_bytes = AtomicU64::new(0);
     let target = target(f, keeps_local, &copied_bytes);
     extent.copy(&target, Rng::seeded(2)).await.unwrap();
@@ -44,7 +44,7 @@ async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
 }
 
 /// Removes the chunk with this offset from the bucket, and returns it.
-async fn lose_chunk(f: &Fixture, offset: i64) -> (Range<i64>, String, Bytes) {
+pub(super) async fn lose_chunk(f: &Fixture, offset: i64) -> (Range<i64>, String, Bytes) {
     let reader = f.reader(0).await;
     let chunk = reader::wait_for(|| reader.chunk_at(offset)).await.unwrap();
     let name = reader.archive.chunk_path(&chunk);

@@ -4,7 +4,7 @@
 //! differ, an unclean leader unlists those chunks and keeps their objects, and any other leader
 //! stops.
 
-use super::{Writer, WriterSettings, log_error};
+use super::{SCAN_BYTES, Writer, WriterSettings, log_error};
 use crate::codec::unavailable;
 use crate::manifest::Manifest;
 use crate::restore::CatchUp;
@@ -13,8 +13,6 @@ use wellhead_base::bugs::{self, Bug};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{PartitionLog, ReadUpTo};
 use wellhead_record::{BatchRef, Batches};
-
-const SCAN_BYTES: usize = 1 << 20;
 
 impl Writer {
     /// Returns the current manifest, once it is ours. The log may then delete what it lists. Fails
@@ -150,7 +148,7 @@ impl Writer {
             self.archive.path()
         );
         manifest.kept.push(oldest..manifest.number + 1);
-        Ok(())
+        self.reopen_transactions(&mut manifest.open, manifest.entries.last()).await
     }
 }
 

@@ -47,6 +47,9 @@ use wellhead_base::env::{Clock, Rng};
 use wellhead_base::{Code, Error, Result};
 use wellhead_log::{LogError, PartitionLog};
 
+/// The size of the reads that scan the log.
+const SCAN_BYTES: usize = 1 << 20;
+
 /// What the metadata says about a partition.
 #[derive(Debug, Clone)]
 pub struct WriterSettings {

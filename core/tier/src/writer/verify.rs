@@ -1,14 +1,16 @@
 //! Reads chunks back before the log deletes their records, and uploads lost ones again.
 
-use super::{Writer, WriterSettings, log_error};
+use super::{SCAN_BYTES, Writer, WriterSettings, log_error};
 use crate::archive::Archive;
 use crate::chunk::{Footer, open_at};
 use crate::codec::unavailable;
 use crate::key_table;
-use crate::manifest::{Entry, Manifest, OpenTransactions};
+use crate::manifest::{Entry, INCOMPLETE_BELOW, Manifest, OpenTransactions};
+use std::collections::BTreeSet;
+use std::ops::Range;
 use wellhead_base::{Error, Result};
 use wellhead_log::{PartitionLog, ReadUpTo};
-use wellhead_record::{BatchRef, crc32c};
+use wellhead_record::{BatchRef, Batches, NO_PRODUCER_ID, crc32c};
 
 /// Bounds the time for which a backlog of deletions holds up uploads.
 const CHUNKS_MAX: usize = 8;
@@ -156,11 +158,11 @@ impl Writer {
         let limit = self.with_log(move |log| batch_end(log, end - 1)).await?;
         let mut head = Manifest { entries: vec![next.entries[index].clone()], end, ..next.clone() };
         head.trim_end(from);
-        if from == next.entries[index].offsets.start
-            && let Some(open) = self.open_after(&next.entries[..index]).await?
-        {
-            // The manifest lacks the transactions that have ended since.
-            head.open = open;
+        let before = head.entries.last().or(next.entries[..index].last()).cloned();
+        self.reopen_transactions(&mut head.open, before.as_ref()).await?;
+        if !head.open.is_empty() {
+            let open = head.open;
+            head.open = self.with_log(move |log| without_unmarked(log, open, from..limit)).await?;
         }
 
         self.needs_sweep = true;
@@ -176,19 +178,28 @@ impl Writer {
         self.commit(next, settings).await.map(drop)
     }
 
-    /// The transactions that are open at the end of these entries. None if the last chunk is lost.
-    async fn open_after(&self, entries: &[Entry]) -> Result<Option<OpenTransactions>> {
-        let last = match entries.last() {
-            Some(page) if page.is_page => {
-                self.archive.try_get_page(page).await?.ok().and_then(|mut chunks| chunks.pop())
-            }
-            last => last.cloned(),
+    /// Adds the transactions that [`Manifest::trim_end`] has left out of `open`. `last` is the
+    /// entry before the new end.
+    pub(super) async fn reopen_transactions(
+        &self,
+        open: &mut OpenTransactions,
+        last: Option<&Entry>,
+    ) -> Result<()> {
+        let Some(last) = last else { return Ok(()) };
+        let chunk = if last.is_page {
+            self.archive.try_get_page(last).await?.ok().and_then(|mut chunks| chunks.pop())
+        } else {
+            Some(last.clone())
         };
-        let Some(last) = last else { return Ok(None) };
-
-        let _memory = self.archive.store.reserve_upload(last.index.end).await;
-        let read = self.archive.try_read_chunk(&last).await?.ok();
-        Ok(read.map(|(batches, footer)| open_at(&batches, footer.open, last.offsets.end)))
+        if let Some(chunk) = chunk {
+            let _memory = self.archive.store.reserve_upload(chunk.index.end).await;
+            if let Ok((batches, footer)) = self.archive.try_read_chunk(&chunk).await? {
+                *open = open_at(&batches, footer.open, chunk.offsets.end);
+                return Ok(());
+            }
+        }
+        open.insert(INCOMPLETE_BELOW, last.offsets.end);
+        Ok(())
     }
 }
 
@@ -208,7 +219,7 @@ impl Archive {
         };
         let chunk = chunk.clone();
         let check = move || {
-            let part = |at: &std::ops::Range<u64>| content.get(at.start as usize..at.end as usize);
+            let part = |at: &Range<u64>| content.get(at.start as usize..at.end as usize);
             let footer =
                 part(&chunk.index).and_then(|f| Footer::decode(&name, f, chunk.bytes).ok());
             let is_intact = footer.is_some_and(|footer| {
@@ -222,6 +233,33 @@ impl Archive {
         };
         store.blocking(check).await
     }
+}
+
+/// A catch-up turns markers into empty batches. If the log has one within `offsets`, this keeps
+/// only the transactions that have a batch there. The others would never end, and a restore would
+/// abort their committed records.
+fn without_unmarked(
+    log: &PartitionLog,
+    mut open: OpenTransactions,
+    offsets: Range<i64>,
+) -> Result<OpenTransactions> {
+    let (mut next, mut producers, mut is_converted) = (offsets.start, BTreeSet::new(), false);
+    while next < offsets.end {
+        let bytes = log.read(next, SCAN_BYTES, ReadUpTo::LogEnd, true)?.to_bytes()?;
+        let batches = Batches::new(&bytes).map_while(Result::ok);
+        next = offsets.end;
+        for batch in batches.take_while(|batch| batch.base_offset() < offsets.end) {
+            producers.insert(batch.producer_id());
+            is_converted |= batch.producer_id() == NO_PRODUCER_ID
+                && batch.record_count() == 0
+                && !batch.is_redacted();
+            next = batch.last_offset() + 1;
+        }
+    }
+    if is_converted {
+        open.retain(|id, _| *id != INCOMPLETE_BELOW && producers.contains(id));
+    }
+    Ok(open)
 }
 
 /// The end of the first batch that holds `offset` or a later one.
