@@ -134,7 +134,7 @@ impl LogFile {
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
-    fn close(&self) {
+    pub(crate) fn close(&self) {
         // A file that is being opened or was just pinned stays open and uncounted, which is
         // harmless.
         let Some(mut handle) = self.handle.try_lock() else { return };

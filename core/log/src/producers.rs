@@ -5,6 +5,10 @@
 //! An unknown producer may start at any sequence, since its records may have been deleted. A known
 //! one must continue its sequence, or start a higher epoch at 0.
 //!
+//! A snapshot from before the first segment lacks the batches that were deleted in between. Its
+//! producers are *outdated* until they append again: their epochs and known batches still count,
+//! but they may continue at any sequence.
+//!
 //! Producers expire by the wall-clock time of their last append. Record timestamps would expire a
 //! producer that backfills old events. A producer with an open transaction never expires.
 //!
@@ -75,6 +79,8 @@ struct ProducerEntry {
     txn_first_offset: i64,
     /// Changes when guards are invalidated.
     guard_generation: u32,
+    /// It may have had later batches than these.
+    is_outdated: bool,
 }
 
 impl ProducerEntry {
@@ -87,6 +93,7 @@ impl ProducerEntry {
             coordinator_epoch: -1,
             txn_first_offset: -1,
             guard_generation: 0,
+            is_outdated: false,
         }
     }
     fn describe(&self, producer_id: i64) -> ActiveProducer {
@@ -106,6 +113,7 @@ impl ProducerEntry {
         if h.producer_epoch > self.epoch || h.producer_epoch < self.epoch && !h.is_marker() {
             self.epoch = h.producer_epoch;
             self.batches.clear();
+            self.is_outdated = false;
         }
         self.last_timestamp = h.max_timestamp;
         self.last_seen_ms = None;
@@ -113,6 +121,7 @@ impl ProducerEntry {
             // A transaction marker: it bumps the epoch and has no sequence.
             return;
         }
+        self.is_outdated = false;
         if self.batches.len() == PRODUCER_BATCHES_RETAINED {
             self.batches.pop_front();
         }
@@ -307,6 +316,11 @@ impl ProducerStateManager {
         })
     }
 
+    /// Batches after this state have been deleted, and cannot be replayed.
+    pub(crate) fn mark_outdated(&mut self) {
+        self.map.values_mut().for_each(|entry| entry.is_outdated = true);
+    }
+
     pub(crate) fn invalidate_guards(&mut self, producer_id: i64) {
         if let Some(entry) = self.map.get_mut(&producer_id) {
             entry.guard_generation = entry.guard_generation.wrapping_add(1);
@@ -408,6 +422,8 @@ impl ProducerStateManager {
 
         let mut count = 0i32;
         let mut ids: Vec<_> = self.map.keys().copied().collect();
+        // The format cannot mark an outdated producer, which is therefore unknown after a restart.
+        ids.retain(|id| !self.map[id].is_outdated);
         ids.sort_unstable();
         for id in ids {
             let e = &self.map[&id];
@@ -562,7 +578,8 @@ fn check(entry: &ProducerEntry, h: &BatchHeader) -> Result<(), AppendError> {
     }
     let last = entry.batches.back().filter(|_| h.producer_epoch == entry.epoch);
     let next = last.map_or(0, |last| last.last_sequence.wrapping_add(1) & i32::MAX);
-    if entry.epoch == -1 || h.base_sequence == next { Ok(()) } else { Err(out_of_order(h, next)) }
+    let is_unknown = entry.epoch == -1 || entry.is_outdated;
+    if is_unknown || h.base_sequence == next { Ok(()) } else { Err(out_of_order(h, next)) }
 }
 
 fn check_epoch(entry: &ProducerEntry, id: i64, epoch: i16) -> Result<(), AppendError> {

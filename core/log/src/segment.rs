@@ -241,6 +241,16 @@ impl Segment {
         }
         Ok(())
     }
+    /// Removes the offset and time indexes of a retired segment, and closes its files, since an
+    /// open file keeps its space.
+    pub(crate) fn release_space(&self, disk: &dyn Disk) -> Result<(), LogError> {
+        self.log.close();
+        for file in [self.index.file(), self.time.file()] {
+            file.close();
+            remove_if_exists(disk, file.path())?;
+        }
+        Ok(())
+    }
     /// Nothing of it is opened by its path any more.
     pub(crate) fn retire(&self) {
         self.log.retire();

@@ -1,5 +1,10 @@
 //! Retention by time and size, and DeleteRecords (KIP-107). Only whole segments are deleted; the
 //! log start offset may lie within a segment.
+//!
+//! A durable producer snapshot precedes each deletion. If a full disk has no space for it, even in
+//! the reserve, the deletion makes that space in steps, and tries the snapshot after each: first
+//! the segments' indexes go, and then one segment at a time, oldest first. So a segment goes before
+//! the snapshot only if nothing else can. [`crate::producers`] says what a crash then leaves.
 
 use super::PartitionLog;
 use crate::config::LogConfig;
@@ -147,6 +152,7 @@ impl PartitionLog {
         if let Some(e) = self.failed() {
             return Err(e);
         }
+        self.retry_overdue_snapshot()?;
         let mut log = self.log()?;
         if let Some(now_ms) = now_ms {
             log.expire_producers(now_ms, config.producer_id_expiration_ms);
@@ -207,7 +213,7 @@ impl PartitionLog {
         }
         let end_before = log.end();
         drop(log);
-        self.persist_producers();
+        self.persist_producers()?;
         let mut log = self.log()?;
         // Nothing but an append can have come between, to the active segment or one behind it.
         if drop_count == view.segments.len() && log.end() != end_before {
@@ -308,7 +314,7 @@ impl PartitionLog {
         let whole = view.segments.windows(2).take_while(|w| w[1].base <= before).count();
         drop(log);
         if whole > 0 {
-            self.persist_producers();
+            self.persist_producers()?;
         }
         self.drop_segments(self.log()?, whole)?;
         Ok(before)
@@ -335,24 +341,36 @@ impl PartitionLog {
         if whole == 0 {
             return Err(full);
         }
-        self.persist_producers();
+        self.persist_producers()?;
         self.drop_segments(self.log()?, whole)?;
         self.record_start(start)
     }
 
-    /// Snapshots the producer state before segments are deleted. A failure does not stop the
-    /// deletion, which frees space on a full disk.
-    pub(super) fn persist_producers(&self) {
-        if self.log().is_ok_and(|log| !log.producers().is_empty())
-            && let Err(e) = self.take_durable_snapshot()
-        {
-            tracing::warn!("cannot write the producer snapshot of {}: {e}", self.path().display());
-            if e.is_full()
-                && let Err(e) = self.rely_on_newest_snapshot()
-            {
-                tracing::warn!("{e}");
+    /// Snapshots the producer state before segments are deleted. A lack of space is no error, since
+    /// the deletion frees space. The snapshot is then overdue.
+    pub(super) fn persist_producers(&self) -> Result<(), LogError> {
+        let has_producers = !self.log()?.producers().is_empty();
+        let is_overdue = match if has_producers { self.take_durable_snapshot() } else { Ok(()) } {
+            Ok(()) => false,
+            Err(e) if e.is_full() => {
+                if !self.log()?.is_snapshot_overdue {
+                    let path = self.path().display();
+                    tracing::warn!("the producer snapshot of {path} waits for space: {e}");
+                }
+                self.rely_on_newest_snapshot().or_else(|e| e.is_full().then_some(()).ok_or(e))?;
+                true
             }
+            Err(e) => return Err(e),
+        };
+        self.log()?.is_snapshot_overdue = is_overdue;
+        Ok(())
+    }
+
+    fn retry_overdue_snapshot(&self) -> Result<(), LogError> {
+        if self.log()?.is_snapshot_overdue {
+            self.persist_producers()?;
         }
+        Ok(())
     }
 
     /// The snapshot of the last roll covers the sealed segments, but is not synced.
@@ -377,16 +395,30 @@ impl PartitionLog {
                 let _ = self.record_start(start);
             }
         }
-        let dropped = log.drop_first(&self.syncer, count)?;
+        let (dropped, needs_space) =
+            (log.drop_first(&self.syncer, count)?, log.is_snapshot_overdue);
         drop(log);
-        let mut done = RetentionStats::default();
-        for (i, s) in dropped.iter().enumerate() {
-            if let Err(e) = s.remove_files(&*self.folder.store.disk) {
-                self.log()?.keep_leftovers(&dropped[i..]);
-                return Err(e);
+        let (disk, mut done) = (&*self.folder.store.disk, RetentionStats::default());
+        let mut remove = || {
+            if needs_space {
+                // A file with unsynced bytes cannot be closed.
+                self.dir.sync_now(&self.syncer)?;
+                dropped.iter().try_for_each(|s| s.release_space(disk))?;
+                self.retry_overdue_snapshot()?;
             }
-            done.segments_deleted += 1;
-            done.bytes_deleted += s.size();
+            for s in &dropped {
+                s.remove_files(disk)?;
+                done.segments_deleted += 1;
+                done.bytes_deleted += s.size();
+                if needs_space {
+                    self.retry_overdue_snapshot()?;
+                }
+            }
+            Ok(())
+        };
+        if let Err(e) = remove() {
+            self.log()?.keep_leftovers(&dropped[done.segments_deleted..]);
+            return Err(e);
         }
         if done.segments_deleted > 0 {
             self.syncer.request_sync(true);

@@ -37,7 +37,7 @@ impl PartitionLog {
         self.log()?.drop_first(&self.syncer, 0)?;
         // A crash must not lower the start, nor make recovery scan either segment.
         self.flush_to(next.base)?;
-        self.persist_producers();
+        self.persist_producers()?;
         self.record_start(view.log_start)?;
         self.dir.checkpoint()?;
 
@@ -48,7 +48,7 @@ impl PartitionLog {
             remove_if_exists(disk, &copy)?;
             return Err(e);
         }
-        self.persist_producers();
+        self.persist_producers()?;
         tracing::info!("freed {from} bytes of {} on a full disk", old.log.path().display());
         Ok(())
     }

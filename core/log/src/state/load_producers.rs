@@ -36,6 +36,10 @@ pub(super) fn load_producers(
         }
     }
 
+    if at < segments[0].base {
+        producers.mark_outdated();
+    }
+
     let in_files =
         segments.iter().map(|s| s.aborted.read_file(disk)).collect::<Result<Vec<_>, _>>()?;
     let mut aborted = in_files.clone();

@@ -43,6 +43,8 @@ pub(crate) struct LogState {
     snapshot_durable: Option<i64>,
     /// The newest snapshot does not match the transaction indexes, which were rebuilt or compacted.
     pub(crate) snapshot_outdated: bool,
+    /// A full disk had no space for the durable snapshot that a deletion of segments needs.
+    pub(crate) is_snapshot_overdue: bool,
     /// Dropped segments whose files could not be removed yet, in offset order.
     leftovers: Vec<Arc<Segment>>,
     erasure_file: ErasureFile,

@@ -185,6 +185,116 @@ fn a_producer_keeps_its_sequence_if_its_segments_go_without_space_for_a_snapshot
     }
 }
 
+/// What a deletion can free before the segment with a producer's last batch.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Spare {
+    Indexes,
+    OlderSegment,
+    Nothing,
+}
+
+fn small_segments() -> LogConfig {
+    LogConfig { segment_bytes: 10_000, index_interval_bytes: 1, ..LogConfig::default() }
+}
+
+/// Returns whether the batch was appended, and was no duplicate.
+fn send(p: &PartitionLog, base_sequence: i32) -> Result<bool, Code> {
+    let options =
+        BuilderOptions { producer_id: 1, producer_epoch: 0, base_sequence, ..Default::default() };
+    let end = p.log_end_offset();
+    append(p, batch_of(options, NOW, &[(None, Some("v"))]), AppendOrigin::Client)?;
+    Ok(p.log_end_offset() > end)
+}
+
+/// A full disk without a reserve. The snapshots have sequence 0, and the last sealed segment has
+/// sequence 1, since its roll could not write one. The active segment has one record.
+fn rolled_without_snapshot(spare: Spare) -> (SimDisk, Fixture, LogDir, Arc<PartitionLog>) {
+    let sim = SimDisk::new();
+    let options =
+        LogDirOptions { commit: CommitMode::Manual, journal_bytes: 0, ..Default::default() };
+    let f = Fixture::on(sim.disk(), "/data".into(), options, None);
+    let dir = f.open();
+    let p = log(&dir, small_segments());
+    let append_plain = |bytes| append(&p, batch(&[&"x".repeat(bytes)]), AppendOrigin::Client);
+    send(&p, 0).unwrap();
+    for _ in 0..2 {
+        append_plain(6_000).unwrap();
+    }
+    if spare != Spare::OlderSegment {
+        p.delete_records(2).unwrap();
+    }
+
+    send(&p, 1).unwrap();
+    for _ in 0..if spare == Spare::Indexes { 30 } else { 0 } {
+        append_plain(1).unwrap();
+    }
+    sim.inject(Op::Rename, 1, Fault::Enospc);
+    append_plain(6_000).unwrap();
+    sim.set_chaos(Chaos { capacity: Some(sim.bytes()), ..Chaos::default() }, 0);
+    (sim, f, dir, p)
+}
+
+#[test]
+fn a_power_failure_at_any_step_of_freeing_a_full_disk_sets_no_sequence_back() {
+    for spare in [Spare::Indexes, Spare::OlderSegment, Spare::Nothing] {
+        for step in 0.. {
+            let mut is_complete = false;
+            for seed in 0..6 {
+                let (sim, f, dir, p) = rolled_without_snapshot(spare);
+                sim.power_off_at(sim.changes() + step);
+                let freed = PartitionLog::raise_starts(&[(&p, p.log_end_offset() - 1)]).remove(0);
+                is_complete = !sim.is_off();
+                assert!(!is_complete || freed.is_ok() && p.size_bytes() < 7_000, "{freed:?}");
+                if seed == 0 {
+                    sim.kill();
+                } else {
+                    sim.power_cut(seed + 6 * step);
+                }
+                drop((p, dir));
+                sim.set_chaos(Chaos::default(), 0);
+
+                let (dir, case) = (f.open(), format!("{spare:?}, step {step}, seed {seed}"));
+                let p = log(&dir, small_segments());
+                assert_eq!(send(&p, 0), Ok(false), "{case}");
+                // Without any space, the batch has to go before its snapshot can be written.
+                if spare != Spare::Nothing || is_complete {
+                    assert_eq!(send(&p, 1), Ok(false), "{case}");
+                }
+                assert_eq!(send(&p, 2), Ok(true), "{case}");
+                assert_eq!(send(&p, 4), Err(Code::OUT_OF_ORDER_SEQUENCE_NUMBER), "{case}");
+            }
+            if is_complete {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn retention_writes_the_snapshot_later_if_others_take_the_freed_space() {
+    let (sim, f, dir, p) = rolled_without_snapshot(Spare::Nothing);
+    sim.set_chaos(Chaos { capacity: Some(0), ..Chaos::default() }, 0);
+    p.set_config(LogConfig { retention_bytes: 1, ..small_segments() });
+    assert_eq!(p.retain(NOW).unwrap().segments_deleted, 1);
+    sim.set_chaos(Chaos::default(), 0);
+    assert_eq!(p.retain(NOW).unwrap().segments_deleted, 0);
+
+    sim.power_cut(1);
+    drop((p, dir));
+    assert_eq!(send(&log(&f.open(), small_segments()), 1), Ok(false));
+}
+
+#[test]
+fn segments_stay_while_their_snapshot_fails_for_another_reason_than_space() {
+    let (sim, _f, _dir, p) = rolled_without_snapshot(Spare::Nothing);
+    sim.set_chaos(Chaos::default(), 0);
+    p.set_config(LogConfig { retention_bytes: 1, ..small_segments() });
+    sim.inject(Op::Rename, 1, Fault::Eio);
+    let error = p.retain(NOW).unwrap_err();
+    assert!(error.to_string().contains(".snapshot"), "{error}");
+    assert_eq!(p.retain(NOW).unwrap().segments_deleted, 1);
+}
+
 /// A replica's full disk. Its only segment has two large records below the log start, an aborted
 /// transaction from offset 2 to 3, and two records above the high watermark.
 fn pinned_segment(tail_bytes: usize) -> (SimDisk, Fixture, LogDir, Arc<PartitionLog>) {
