@@ -1,7 +1,7 @@
 //! Reads an archive's batches by offset, through the cache.
 //!
 //! All readers share each download. A reader's second fetch from one starts the read-ahead of
-//! further downloads and footers.
+//! further downloads and footers, in offset order, as far as the cache finds room on the link.
 
 use crate::archive::{Archive, decode_page};
 use crate::cache::{Cache, Download, Key};
@@ -9,7 +9,6 @@ use crate::chunk::{Block, Footer};
 use crate::codec::{damaged, unavailable};
 use crate::manifest::{Aborted, Entry, Manifest};
 use bytes::Bytes;
-use futures_util::future::join_all;
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
@@ -149,21 +148,24 @@ impl Reader {
             let Ok(next) = wait_for(|| self.chunk_at(end)).await else { break };
             (chunk, position) = (next, 0);
         }
-        let reader = &self;
-        let prefetch = |(chunk, positions): (Entry, Range<u64>)| async move {
-            let Ok(footer) = wait_for(|| reader.footer(&chunk)).await else { return };
+        // Only starts their downloads.
+        wanted.iter().for_each(|(chunk, _)| drop(self.footer(chunk)));
+
+        for (chunk, positions) in wanted {
+            let Ok(footer) = wait_for(|| self.footer(&chunk)).await else { return };
             let mut next = footer.blocks.partition_point(|b| b.bytes.start < positions.start);
             let mut start = next.checked_sub(1).map_or(offset, |before| footer.blocks[before].end);
-            while start < reader.local_start
+            while start < self.local_start
                 && footer.blocks.get(next).is_some_and(|b| b.bytes.start < positions.end)
             {
                 let range = footer.range_of(next, range_bytes);
                 (next, start) = (range.end, footer.blocks[range.end - 1].end);
-                let (key, download) = reader.blocks_download(&chunk, &footer.blocks[range]);
-                reader.archive.store.batches.prefetch(&key, &download);
+                let (key, download) = self.blocks_download(&chunk, &footer.blocks[range]);
+                if !self.archive.store.batches.prefetch(&key, &download) {
+                    return;
+                }
             }
-        };
-        join_all(wanted.into_iter().map(prefetch)).await;
+        }
     }
 
     pub(crate) fn aborted_within<'a>(

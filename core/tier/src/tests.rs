@@ -3,6 +3,7 @@
 mod faults;
 mod keys;
 mod restore;
+mod slow_link;
 mod transactions;
 
 use crate::*;
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::env::{ManualClock, Rng};
@@ -41,6 +42,10 @@ struct Memory {
     damages_pages: AtomicBool,
     damages_chunk_tables: AtomicBool,
     damages_page_tables: AtomicBool,
+    /// The bytes per second that all downloads share. 0 is no limit.
+    link_rate: AtomicU64,
+    /// Each download holds a clone.
+    transfers: Arc<()>,
 }
 
 impl Memory {
@@ -52,6 +57,16 @@ impl Memory {
             sleep(if self.stalls.load(Relaxed) { Duration::from_hours(24) } else { LATENCY }).await;
             Ok(f(&mut self.objects.lock()))
         })
+    }
+
+    async fn transfer(&self, bytes: usize) {
+        let (_transfer, mut left) = (self.transfers.clone(), bytes as f64);
+        while let rate @ 1.. = self.link_rate.load(Relaxed)
+            && left > 0.0
+        {
+            sleep(Duration::from_millis(10)).await;
+            left -= rate as f64 / 100.0 / (Arc::strong_count(&self.transfers) - 1) as f64;
+        }
     }
 
     fn count(&self, folder: &str) -> usize {
@@ -84,9 +99,14 @@ impl Bucket for Memory {
         name: &'a str,
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        self.respond(move |objects| {
+        let response = self.respond(move |objects| {
             let (all, Range { start, end }) = (objects.get(name)?, range.unwrap_or(0..u64::MAX));
             Some(all.slice(all.len().min(start as usize)..all.len().min(end as usize)))
+        });
+        Box::pin(async move {
+            let content = response.await?;
+            self.transfer(content.as_ref().map_or(0, Bytes::len)).await;
+            Ok(content)
         })
     }
     fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::restore::{CopyTarget, Extent, Goal, PartitionCut};
-use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Clock;
 
 const COPY: TopicId = TopicId([8; 16]);
