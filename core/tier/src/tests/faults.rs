@@ -115,3 +115,30 @@ async fn a_failed_upload_leaks_nothing_if_no_other_follows() {
     writer.sweep(&f.settings).await.unwrap();
     assert_eq!(f.bucket.count("/data/"), objects);
 }
+
+#[tokio::test(start_paused = true)]
+async fn records_that_are_deleted_before_or_during_their_upload_cause_no_error() {
+    for is_during in [false, true] {
+        let mut f = Fixture::new(1 << 20, 2000);
+        f.settings.keeps_local = true;
+        let log = f.log("t", 0);
+        append(&log, 0, 2);
+        let mut writer = f.writer(&log, 0).await;
+        f.upload_all(&mut writer, &log).await;
+        append(&log, 0, 10);
+
+        let delete = async {
+            if is_during {
+                sleep(LATENCY / 2).await;
+            }
+            log.delete_records(8).unwrap();
+        };
+        let ((), uploaded) = tokio::join!(biased; delete, writer.upload(&f.settings, is_during));
+        assert_eq!(uploaded, Ok(()));
+        assert_eq!(read_all(&f.reader(0).await).await, in_epoch(0, 0..2));
+
+        assert!(writer.rewrites(&f.settings));
+        writer.upload(&f.settings, true).await.unwrap();
+        assert_eq!(read_all(&f.reader(0).await).await, in_epoch(0, 8..12));
+    }
+}

@@ -7,8 +7,8 @@ use crate::chunk::{ChunkContext, NewChunk};
 use crate::codec::unavailable;
 use crate::manifest::{Aborted, Manifest};
 use std::ops::Range;
-use wellhead_base::Result;
 use wellhead_base::bugs::{self, Bug};
+use wellhead_base::{Code, Error, Result};
 use wellhead_log::{LogError, PartitionLog, ReadSlice, ReadUpTo};
 use wellhead_record::Batches;
 
@@ -37,8 +37,16 @@ impl Writer {
     }
 
     /// Commits the next chunk, if the log has stable batches beyond the archive. With `rewrite`,
-    /// commits the whole log in place of all chunks.
+    /// commits the whole log in place of all chunks. If the log deletes the records meanwhile,
+    /// nothing is committed, and the next upload begins at the log's new start.
     pub async fn upload(&mut self, settings: &WriterSettings, rewrite: bool) -> Result<()> {
+        match self.try_upload(settings, rewrite).await {
+            Err(error) if error.code == Code::OFFSET_OUT_OF_RANGE && settings.keeps_local => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn try_upload(&mut self, settings: &WriterSettings, rewrite: bool) -> Result<()> {
         let current = self.claim(settings).await?;
         let (mut next, offsets) =
             (Manifest::clone(&current), self.log.offsets().map_err(log_error)?);
@@ -50,6 +58,10 @@ impl Writer {
             next.restart_at(offsets.log_start);
             next.cleaned_to = self.log.cleaner_offset();
         } else if next.end < offsets.log_start {
+            if settings.keeps_local {
+                // The start has risen since the caller decided against a rewrite.
+                return Ok(());
+            }
             self.check_gap(next.end..offsets.log_start, settings)?;
         }
 
@@ -121,7 +133,8 @@ impl Writer {
     ) -> Result<bool> {
         let (from, max_bytes) = (next.end.max(within.start), settings.chunk_bytes as usize);
         let store = self.archive.store.clone();
-        let (slice, limit) = self.with_log(move |log| stable_slice(log, from, max_bytes)).await?;
+        let (slice, limit) =
+            self.read_log(from, move |log| stable_slice(log, from, max_bytes)).await?;
         let limit = limit.min(within.end);
         if slice.is_empty() {
             return Ok(false);
@@ -142,7 +155,7 @@ impl Writer {
             arrivals.windows(next.entries.last().and_then(|last| last.arrived_ms))
         };
         let build = move |log: &_| build_chunk(log, context, &slice, limit, &windows);
-        let chunk = self.with_log(build).await?;
+        let chunk = self.read_log(from, build).await?;
         let Some(NewChunk { content, mut entry, epochs, open, data_end, has_gaps }) = chunk else {
             return Ok(false);
         };
@@ -158,6 +171,18 @@ impl Writer {
         next.push(entry, &epochs);
         (next.open, next.data_end) = (open, data_end.or(next.data_end));
         Ok(true)
+    }
+
+    /// A read that fails because the log has deleted offset `from` gives `OFFSET_OUT_OF_RANGE`.
+    async fn read_log<T: Send + 'static>(
+        &self,
+        from: i64,
+        read: impl FnOnce(&PartitionLog) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        self.with_log(read).await.map_err(|error| {
+            let is_deleted = self.log.log_start_offset() > from;
+            if is_deleted { Error::new(Code::OFFSET_OUT_OF_RANGE, error.message()) } else { error }
+        })
     }
 }
 
