@@ -39,6 +39,7 @@ struct Memory {
     objects: Mutex<BTreeMap<String, Bytes>>,
     overwrites: AtomicBool,
     stalls: AtomicBool,
+    damages_manifests: AtomicBool,
     damages_pages: AtomicBool,
     damages_chunk_tables: AtomicBool,
     damages_page_tables: AtomicBool,
@@ -78,7 +79,8 @@ impl Bucket for Memory {
     fn create<'a>(&'a self, name: &'a str, content: Bytes) -> BoxFuture<'a, Result<bool>> {
         self.respond(move |objects| {
             let is_page = name.contains("/data/") && content.starts_with(b"wellhead-tier");
-            let is_damaged = is_page && self.damages_pages.load(Relaxed);
+            let is_damaged = is_page && self.damages_pages.load(Relaxed)
+                || name.contains("/manifests/") && self.damages_manifests.load(Relaxed);
             let mut content = content.slice(usize::from(is_damaged)..);
             // The key table follows a chunk's batches, and begins a page.
             let table: usize = Batches::new(&content).map_while(Result::ok).map(|b| b.len()).sum();

@@ -47,11 +47,13 @@ impl Extent {
     pub async fn copy(&self, target: &CopyTarget<'_>, mut rng: Rng) -> Result<()> {
         let archive = &target.archive;
         let Some((source, manifest)) = &self.source else {
-            return patiently(|| archive.initialize(&target.first)).await;
+            return write_manifest(archive, &target.first).await;
         };
         let (mut listed, mut attempts, mut progress) = (manifest.clone(), 1, None);
         if target.is_resumed {
             if !patiently(|| archive.manifest_numbers()).await?.is_empty() {
+                // The interruption may have come before the manifest was read back.
+                patiently(|| archive.try_load()).await??;
                 target.copied_bytes.fetch_add(self.bytes(), Ordering::Relaxed);
                 return Ok(());
             }
@@ -84,7 +86,7 @@ impl Extent {
             }
         };
 
-        patiently(|| archive.initialize(&copy)).await?;
+        write_manifest(archive, &copy).await?;
         if has_progress || target.is_resumed || attempts > 1 {
             // The archive's purge repeats a failed deletion.
             let _ = archive.store.delete_folder(&archive.progress_folder()).await;
@@ -292,6 +294,16 @@ async fn copy_chunk(
     patiently(|| target.archive.check_upload(&new.entry)).await?;
     target.copied_bytes.fetch_add(bytes, Ordering::Relaxed);
     Ok(new)
+}
+
+/// Writes the first manifest and reads it back. A damaged one is deleted, so that the next copy can
+/// take its number.
+async fn write_manifest(archive: &Archive, first: &Manifest) -> Result<()> {
+    patiently(|| archive.initialize(first)).await?;
+    let Err(error) = patiently(|| archive.try_load()).await? else { return Ok(()) };
+    let numbers = [first.number];
+    patiently(|| archive.delete_manifests(&numbers)).await?;
+    Err(error)
 }
 
 async fn fold_pages(archive: &Archive, copy: &mut Manifest, rng: &mut Rng) -> Result<()> {

@@ -206,3 +206,25 @@ async fn an_interrupted_copy_continues_at_its_recorded_progress() {
     second.archive.load().await.unwrap();
     assert_eq!(read_all(&second.archive.reader(i64::MAX).unwrap()).await, in_epoch(3, 5..100));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_reads_back_its_pages_and_its_manifest_and_can_be_repeated() {
+    let f = Fixture::new(1 << 20, 4000);
+    source(&f).await;
+    let extent = Extent::of(&f.store, ID, 0, Goal::default()).await.unwrap();
+    let copied_bytes = AtomicU64::new(0);
+    let target = CopyTarget { is_resumed: true, ..target(&f, false, &copied_bytes) };
+    let (bucket, mut rng) = (&f.bucket, Rng::seeded(2));
+    for (fault, folder) in
+        [(&bucket.damages_page_tables, "/data/"), (&bucket.damages_manifests, "/manifests/")]
+    {
+        fault.store(true, Relaxed);
+        let error = extent.copy(&target, Rng::seeded(rng.next_u64())).await.unwrap_err();
+        let message = error.message();
+        assert!(message.contains(folder) && message.contains("is damaged"), "{error}");
+        fault.store(false, Relaxed);
+    }
+
+    extent.copy(&target, rng).await.unwrap();
+    assert_eq!(read_all(&target.archive.reader(i64::MAX).unwrap()).await, in_epoch(3, 5..100));
+}
