@@ -3,6 +3,8 @@
 mod faults;
 mod keys;
 mod restore;
+mod slow_link;
+mod transactions;
 
 use crate::*;
 use bytes::Bytes;
@@ -11,7 +13,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use wellhead_base::env::{ManualClock, Rng};
@@ -37,9 +39,14 @@ struct Memory {
     objects: Mutex<BTreeMap<String, Bytes>>,
     overwrites: AtomicBool,
     stalls: AtomicBool,
+    damages_manifests: AtomicBool,
     damages_pages: AtomicBool,
     damages_chunk_tables: AtomicBool,
     damages_page_tables: AtomicBool,
+    /// The bytes per second that all downloads share. 0 is no limit.
+    link_rate: AtomicU64,
+    /// Each download holds a clone.
+    transfers: Arc<()>,
 }
 
 impl Memory {
@@ -53,6 +60,16 @@ impl Memory {
         })
     }
 
+    async fn transfer(&self, bytes: usize) {
+        let (_transfer, mut left) = (self.transfers.clone(), bytes as f64);
+        while let rate @ 1.. = self.link_rate.load(Relaxed)
+            && left > 0.0
+        {
+            sleep(Duration::from_millis(10)).await;
+            left -= rate as f64 / 100.0 / (Arc::strong_count(&self.transfers) - 1) as f64;
+        }
+    }
+
     fn count(&self, folder: &str) -> usize {
         self.objects.lock().keys().filter(|name| name.contains(folder)).count()
     }
@@ -62,7 +79,8 @@ impl Bucket for Memory {
     fn create<'a>(&'a self, name: &'a str, content: Bytes) -> BoxFuture<'a, Result<bool>> {
         self.respond(move |objects| {
             let is_page = name.contains("/data/") && content.starts_with(b"wellhead-tier");
-            let is_damaged = is_page && self.damages_pages.load(Relaxed);
+            let is_damaged = is_page && self.damages_pages.load(Relaxed)
+                || name.contains("/manifests/") && self.damages_manifests.load(Relaxed);
             let mut content = content.slice(usize::from(is_damaged)..);
             // The key table follows a chunk's batches, and begins a page.
             let table: usize = Batches::new(&content).map_while(Result::ok).map(|b| b.len()).sum();
@@ -83,9 +101,14 @@ impl Bucket for Memory {
         name: &'a str,
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        self.respond(move |objects| {
+        let response = self.respond(move |objects| {
             let (all, Range { start, end }) = (objects.get(name)?, range.unwrap_or(0..u64::MAX));
             Some(all.slice(all.len().min(start as usize)..all.len().min(end as usize)))
+        });
+        Box::pin(async move {
+            let content = response.await?;
+            self.transfer(content.as_ref().map_or(0, Bytes::len)).await;
+            Ok(content)
         })
     }
     fn list<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<Vec<String>>> {

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::restore::{CopyTarget, Extent, Goal, PartitionCut};
-use std::sync::atomic::AtomicU64;
 use wellhead_base::env::Clock;
 
 const COPY: TopicId = TopicId([8; 16]);
@@ -35,7 +34,7 @@ fn target<'a>(f: &Fixture, keeps_local: bool, copied_bytes: &'a AtomicU64) -> Co
     }
 }
 
-async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
+pub(super) async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
     let copied_bytes = AtomicU64::new(0);
     let target = target(f, keeps_local, &copied_bytes);
     extent.copy(&target, Rng::seeded(2)).await.unwrap();
@@ -44,7 +43,7 @@ async fn copy(f: &Fixture, extent: &Extent, keeps_local: bool) -> Arc<Archive> {
 }
 
 /// Removes the chunk with this offset from the bucket, and returns it.
-async fn lose_chunk(f: &Fixture, offset: i64) -> (Range<i64>, String, Bytes) {
+pub(super) async fn lose_chunk(f: &Fixture, offset: i64) -> (Range<i64>, String, Bytes) {
     let reader = f.reader(0).await;
     let chunk = reader::wait_for(|| reader.chunk_at(offset)).await.unwrap();
     let name = reader.archive.chunk_path(&chunk);
@@ -206,4 +205,26 @@ async fn an_interrupted_copy_continues_at_its_recorded_progress() {
     assert_eq!(f.bucket.count("/progress/"), 0);
     second.archive.load().await.unwrap();
     assert_eq!(read_all(&second.archive.reader(i64::MAX).unwrap()).await, in_epoch(3, 5..100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_reads_back_its_pages_and_its_manifest_and_can_be_repeated() {
+    let f = Fixture::new(1 << 20, 4000);
+    source(&f).await;
+    let extent = Extent::of(&f.store, ID, 0, Goal::default()).await.unwrap();
+    let copied_bytes = AtomicU64::new(0);
+    let target = CopyTarget { is_resumed: true, ..target(&f, false, &copied_bytes) };
+    let (bucket, mut rng) = (&f.bucket, Rng::seeded(2));
+    for (fault, folder) in
+        [(&bucket.damages_page_tables, "/data/"), (&bucket.damages_manifests, "/manifests/")]
+    {
+        fault.store(true, Relaxed);
+        let error = extent.copy(&target, Rng::seeded(rng.next_u64())).await.unwrap_err();
+        let message = error.message();
+        assert!(message.contains(folder) && message.contains("is damaged"), "{error}");
+        fault.store(false, Relaxed);
+    }
+
+    extent.copy(&target, rng).await.unwrap();
+    assert_eq!(read_all(&target.archive.reader(i64::MAX).unwrap()).await, in_epoch(3, 5..100));
 }
