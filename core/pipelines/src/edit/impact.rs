@@ -3,7 +3,7 @@
 //! A table can correct its rows in place, and a reader of its current rows just follows. The
 //! records of a stream, or the earlier rows of a table, can only be deleted and written again.
 
-use super::fallback::{Fallbacks, Obstacle, Refusal};
+use super::obstacle::{Obstacle, Refusal};
 use crate::catalog::{Catalog, Job, Object, Work, from_stored};
 use std::collections::BTreeSet;
 use wellhead_streams::edit::{InputChanges, OutputChange, StateChange, reads_history};
@@ -31,8 +31,6 @@ pub struct Impact {
     pub output: OutputChange,
     /// Whether the rows that it has written must follow the edit.
     pub backfills: bool,
-    /// `backfill = true` or an edited INSERT asks for that, so it has no fallback.
-    pub is_required: bool,
     /// Its new key or types cannot read the records that it has written.
     pub breaks_schema: bool,
     /// The query for whose sake it is refilled, if that is another one.
@@ -48,29 +46,20 @@ pub struct Edit<'a> {
     /// The sinks that store their rows, and the streams that are about to get a table as a reader.
     pub needs_rows: &'a dyn Fn(&Object) -> bool,
     pub breaks_schema: &'a dyn Fn(&Object) -> bool,
-    pub fallbacks: &'a Fallbacks,
-}
-
-impl Edit<'_> {
-    /// The option `backfill`, or its fallback.
-    fn backfill(&self, query: &Object) -> Option<bool> {
-        let falls_back = self.fallbacks.new_rows_only.contains_key(&query.id);
-        query.edit.backfill.or(falls_back.then_some(false))
-    }
 }
 
 /// Returns the affected jobs, each after its inputs. `after` is `before` with the new definitions.
 pub fn assess(before: &Catalog, after: &Catalog, edit: &Edit<'_>) -> Result<Vec<Impact>, Refusal> {
     let mut all = downstream(before, after);
     choose_backfills(before, &mut all, edit);
-    compare_plans(before, &mut all, edit);
-    all.iter().try_for_each(|impact| impact.check_old_rows(edit))?;
+    compare_plans(before, &mut all);
+    all.iter().try_for_each(Impact::check_old_rows)?;
     let Some(version) = edit.version else { return Ok(all) };
     choose_refills(&mut all);
     for at in 0..all.len() {
-        follow_refills(before, &mut all, at, edit)?;
+        follow_refills(before, &mut all, at)?;
         if all[at].action == Action::Refill {
-            refill_other_writers(after, &mut all, at, edit)?;
+            refill_other_writers(after, &mut all, at)?;
         }
     }
     let refills = all.iter().filter(|impact| impact.action == Action::Refill);
@@ -114,7 +103,6 @@ impl Impact {
             state: StateChange::default(),
             output: OutputChange::default(),
             backfills: false,
-            is_required: false,
             breaks_schema: false,
             refilled_for: None,
             details: Vec::new(),
@@ -146,13 +134,16 @@ impl Impact {
         Refusal::Obstacle(Obstacle { why: why.into(), ..self.obstacle() })
     }
 
+    /// The refusal of a replay from partial input that would reset its totals.
+    pub fn lost_totals(&self, why: String) -> Refusal {
+        Refusal::Other(Obstacle { why, ..self.obstacle() }.to_lost_totals_error())
+    }
+
     fn obstacle(&self) -> Obstacle {
         self.refilled_for.clone().unwrap_or_else(|| Obstacle {
-            query: self.object.id,
             name: self.object.name.clone(),
             kind: self.object.kind(),
             why: String::new(),
-            is_required: self.is_required,
             breaks_schema: self.breaks_schema,
         })
     }
@@ -177,17 +168,14 @@ impl Impact {
         self.backfills && !self.output.is_empty()
     }
 
-    /// Refuses to keep rows that are unreadable, or unasked, a table's rows that lack a column.
-    fn check_old_rows(&self, edit: &Edit<'_>) -> Result<(), Refusal> {
-        let is_rewritten = self.state.has_all_rows || self.state.incompatibility.is_some();
-        let leaves_nulls = self.is_table() && !is_rewritten && !self.output.added.is_empty();
-        match edit.fallbacks.new_rows_only.get(&self.object.id) {
-            Some(why) if leaves_nulls || self.breaks_schema => Err(self.refusal(why)),
-            _ if self.breaks_schema && !self.backfills => Err(self.refusal(
+    /// Refuses to keep rows that are unreadable.
+    fn check_old_rows(&self) -> Result<(), Refusal> {
+        if self.breaks_schema && !self.backfills {
+            return Err(self.refusal(
                 "that takes an edited statement without backfill = false, and a finalized upgrade",
-            )),
-            _ => Ok(()),
+            ));
         }
+        Ok(())
     }
 
     /// Settles the action, given the topics that are refilled, and stores it in the object.
@@ -241,23 +229,17 @@ fn choose_backfills(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
         let plans = old.and_then(|old| checked_plan(old)).zip(writer.plan.as_ref());
         let change = plans.map(|(old, new)| OutputChange::between(&old, new, &InputChanges::new()));
         let breaks_schema = (edit.breaks_schema)(object);
-        let mut readers = all.iter().filter(|reader| reader.backfills && reader.reads(writer));
         let default = writer.is_table()
             || breaks_schema
             || change.is_some_and(|change| !change.renamed.is_empty())
             || (edit.needs_rows)(object)
-            || readers.clone().next().is_some();
-        let backfills = edit.version.is_some() && edit.backfill(object).unwrap_or(default);
-        let is_required = object.edit.backfill == Some(true)
-            || object.kind() == "query" && old.is_some_and(|old| old.statement != object.statement)
-            || readers.any(|reader| reader.is_required);
-        let writer = &mut all[at];
-        (writer.backfills, writer.is_required) = (backfills, is_required);
-        writer.breaks_schema = breaks_schema;
+            || all.iter().any(|reader| reader.backfills && reader.reads(writer));
+        let backfills = edit.version.is_some() && object.edit.backfill.unwrap_or(default);
+        (all[at].backfills, all[at].breaks_schema) = (backfills, breaks_schema);
     }
 }
 
-fn compare_plans(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
+fn compare_plans(before: &Catalog, all: &mut [Impact]) {
     let mut changes = InputChanges::new();
     for impact in all {
         let Some(old) = before.get(impact.object.id) else { continue };
@@ -276,7 +258,7 @@ fn compare_plans(before: &Catalog, all: &mut [Impact], edit: &Edit<'_>) {
             }
         }
         impact.output.rows |= impact.breaks_schema;
-        let declines = edit.backfill(&impact.object) == Some(false);
+        let declines = impact.object.edit.backfill == Some(false);
         let is_edited = **old != impact.object;
         let leaves_rows = !impact.is_table() || impact.state.replay_reason.is_some();
         let edit = &mut impact.object.edit;
@@ -324,12 +306,7 @@ fn choose_refills(all: &mut [Impact]) {
 }
 
 /// A reader of a refilled topic gets all rows again, so it must start over too.
-fn follow_refills(
-    before: &Catalog,
-    all: &mut [Impact],
-    at: usize,
-    edit: &Edit<'_>,
-) -> Result<(), Refusal> {
+fn follow_refills(before: &Catalog, all: &mut [Impact], at: usize) -> Result<(), Refusal> {
     let (reader, object) = (&all[at], &all[at].object);
     let Some(writer) = all.iter().find(|w| w.action == Action::Refill && reader.reads(w)) else {
         return Ok(());
@@ -342,7 +319,7 @@ fn follow_refills(
             let why = format!("{twice}: drop the sink first, and create it again {target}");
             return Err(writer.refusal(why));
         }
-    } else if edit.backfill(object) == Some(false) {
+    } else if object.edit.backfill == Some(false) {
         return Err(writer.refusal(format!("{twice}, because it does not backfill")));
     } else if !reader.is_table() && reader.action != Action::Refill {
         (all[at].action, all[at].refilled_for) = (Action::Refill, Some(writer.obstacle()));
@@ -351,18 +328,13 @@ fn follow_refills(
 }
 
 /// A refill empties the topic, so all queries that write it start over.
-fn refill_other_writers(
-    catalog: &Catalog,
-    all: &mut [Impact],
-    at: usize,
-    edit: &Edit<'_>,
-) -> Result<(), Refusal> {
+fn refill_other_writers(catalog: &Catalog, all: &mut [Impact], at: usize) -> Result<(), Refusal> {
     let Some(topic) = all[at].topic.clone() else { return Ok(()) };
     for (other, _) in catalog.jobs().filter(|(_, job)| job.writes.contains(&topic)) {
         let (name, is_writer) =
             (&other.name, |i: &Impact| i.object.id == other.id && i.topic == all[at].topic);
         let found = all.iter().position(is_writer);
-        let Some(found) = found.filter(|_| edit.backfill(other) != Some(false)) else {
+        let Some(found) = found.filter(|_| other.edit.backfill != Some(false)) else {
             let why = format!("that would delete the rows that {name} has written to {topic}");
             return Err(all[at].refusal(why));
         };

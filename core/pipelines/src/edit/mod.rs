@@ -7,12 +7,12 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `impact` | which queries continue, rebuild their state or refill their topic |
-//! | `fallback` | what they do if that is impossible |
-//! | `report` | the same in words |
+//! | `obstacle` | the refusal if that is impossible |
+//! | `report` | the impact in words |
 //! | `sequence` | the order in which they stop and start |
 
-pub mod fallback;
 pub mod impact;
+pub mod obstacle;
 pub mod report;
 pub mod sequence;
 

@@ -9,13 +9,8 @@ pub struct Report {
     pub warnings: Vec<String>,
 }
 
-/// Adds one job. `is_replaced`: its definition changes. `obstacle`: why it does not backfill.
-pub fn describe(
-    report: &mut Report,
-    impact: &Impact,
-    is_replaced: bool,
-    obstacle: Option<&String>,
-) {
+/// Adds one job. `is_replaced`: its definition changes.
+pub fn describe(report: &mut Report, impact: &Impact, is_replaced: bool) {
     let Impact { object, state, .. } = impact;
     let (name, kind) = (&object.name, object.kind());
     let fate = match impact.replay_reason() {
@@ -35,14 +30,7 @@ pub fn describe(
         }
         None => "kept; it continues with the new definition".to_owned(),
     };
-    let warning = obstacle
-        .map(|why| {
-            format!(
-                "the edit of {name} applies to new rows only, unlike a fresh run, because {why}"
-            )
-        })
-        .or_else(|| warning(impact, is_replaced))
-        .map(|warning| format!("Warning: {warning}"));
+    let warning = warning(impact, is_replaced).map(|warning| format!("Warning: {warning}"));
     report.fates.push(format!("  {kind} {name}: {fate}"));
     report.fates.extend(impact.details.iter().map(|line| format!("    {line}")));
     report.warnings.extend(warning);

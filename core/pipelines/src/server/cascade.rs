@@ -5,7 +5,6 @@ use super::compile::{Compiled, Dependent, compile};
 use super::replace::is_unchanged;
 use super::session::Session;
 use crate::catalog::{Object, ObjectId, columns_of};
-use crate::edit::fallback::Fallbacks;
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
@@ -21,7 +20,6 @@ pub struct Cascade<'a> {
     pub request: &'a Execute,
     /// False if the statement is the stored one, and only a release or a schema has changed.
     pub is_edited: bool,
-    pub fallbacks: &'a Fallbacks,
 }
 
 impl Cascade<'_> {
@@ -47,10 +45,7 @@ impl Cascade<'_> {
             let compiled = match edited {
                 Some(Ok(new)) => Ok(new),
                 Some(Err(e)) => self.recompile(old).map_err(|_| e),
-                None => match self.fallbacks.kept_definitions.get(&old.id) {
-                    Some(why) => Err(Error::invalid_arg(why.clone())),
-                    None => self.recompile(old),
-                },
+                None => self.recompile(old),
             };
             failed.remove(&old.id);
             let new = compiled.unwrap_or_else(|e| {
@@ -66,13 +61,6 @@ impl Cascade<'_> {
 
     pub fn is_replaced(&self, object: &Object) -> bool {
         self.before.catalog.get(object.id).is_none_or(|old| **old != *object)
-    }
-
-    /// Whether release 0.3 accepts the replacement of this object.
-    pub fn is_released_edit(&self, old: &Object) -> bool {
-        old.topic().is_some()
-            && self.type_change(&old.name).is_none()
-            && self.before.dependent_of(old).and(self.breaking_change(&old.name)).is_none()
     }
 
     /// The statements of the script that replace stored objects.

@@ -7,8 +7,8 @@
 use super::cascade::Cascade;
 use super::replace::{applications_of, check_lookups};
 use crate::catalog::Member;
-use crate::edit::fallback::Refusal;
 use crate::edit::impact::{Action, Impact, checked_plan};
+use crate::edit::obstacle::Refusal;
 use std::collections::BTreeMap;
 use wellhead_base::Error;
 use wellhead_session::identity::stored::is_same_definition;
@@ -110,6 +110,7 @@ fn check_totals(job: &Impact, edits: &Edits, why: String) -> Result<(), Refusal>
     }
     match reset.next() {
         Some(_) if job.object.edit.backfill != Some(false) => Err(job.refusal(why)),
+        _ if edits.values().any(|edit| edit.resets_totals) => Err(job.lost_totals(why)),
         _ => Ok(()),
     }
 }

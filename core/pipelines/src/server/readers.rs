@@ -3,8 +3,8 @@
 use super::node::{Node, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::PREFIX;
-use crate::edit::fallback::Refusal;
 use crate::edit::impact::Impact;
+use crate::edit::obstacle::Refusal;
 use crate::protocol::try_again;
 use std::collections::BTreeSet;
 use wellhead_base::{Code, Result};

@@ -7,8 +7,8 @@ use super::session::Session;
 use super::statements::on_planner_thread;
 use super::{readers, replace};
 use crate::catalog::Object;
-use crate::edit::fallback::{Fallbacks, Refusal};
 use crate::edit::impact::{Action, Impact, checked_plan};
+use crate::edit::obstacle::Refusal;
 use crate::protocol::{Execute, Executed, Files, NodeRequest, try_again};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Kind, Operation};
@@ -121,7 +121,6 @@ fn rebuild_queries(
         after: session.clone(),
         request: &Execute { request_id: request.request_id, ..Execute::default() },
         is_edited: true,
-        fallbacks: &Fallbacks::default(),
     };
     let mut lines = Vec::new();
     for query in queries.iter().filter(|_| !is_restore) {

@@ -8,15 +8,15 @@ use super::renames;
 use super::session::Session;
 use super::{pipeline_edit, readers, refill, scale_out, sink};
 use crate::catalog::{Object, ObjectId};
-use crate::edit::fallback::{Fallbacks, Refusal};
 use crate::edit::impact::{self, Action, Edit, Impact, checked_plan};
+use crate::edit::obstacle::Refusal;
 use crate::edit::report::{Report, describe};
 use crate::edit::sequence;
 use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::ClientAccess;
 use wellhead_session::identity::stored::is_same_definition;
-use wellhead_streams::edit::{MatchRules, differs_in_unused_columns, output_edits};
+use wellhead_streams::edit::{MatchRules, OutputEdit, differs_in_unused_columns, output_edits};
 use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
 
@@ -56,33 +56,17 @@ pub fn plan(
 ) -> Result<(Vec<Object>, String)> {
     let mut new = new.clone();
     new.edit.has_stale_rows |= old.is_some_and(|old| recovers_rows(session, old, &new));
-    let (new, mut fallbacks) = (&new, Fallbacks::default());
-    // Each query has at most two fallbacks.
-    loop {
-        let mut cascade = Cascade {
-            before: session,
-            after: session.clone(),
-            request,
-            is_edited: is_edited(old, new),
-            fallbacks: &fallbacks,
-        };
-        let warnings = cascade.run(new)?;
-        match assess(&cascade, feeding) {
-            Ok((jobs, report)) => {
-                let verb = if old.is_some() { "Replaced" } else { "Created" };
-                let title = format!("{verb} {} {}", new.kind(), new.name);
-                let lines = [vec![title], report.fates, report.warnings, warnings].concat();
-                return Ok((changed_objects(&cascade, jobs, &new.name)?, lines.join("\n")));
-            }
-            Err(Refusal::Other(e)) => return Err(e),
-            Err(Refusal::Obstacle(obstacle)) => {
-                let is_released = old.is_some_and(|old| cascade.is_released_edit(old));
-                if !is_released || !fallbacks.add(&obstacle, new) {
-                    return Err(obstacle.to_error());
-                }
-            }
-        }
-    }
+    let is_edited = is_edited(old, &new);
+    let mut cascade = Cascade { before: session, after: session.clone(), request, is_edited };
+    let warnings = cascade.run(&new)?;
+    let (jobs, report) = assess(&cascade, feeding).map_err(|refusal| match refusal {
+        Refusal::Obstacle(obstacle) => obstacle.to_error(),
+        Refusal::Other(e) => e,
+    })?;
+    let verb = if old.is_some() { "Replaced" } else { "Created" };
+    let title = format!("{verb} {} {}", new.kind(), new.name);
+    let lines = [vec![title], report.fates, report.warnings, warnings].concat();
+    Ok((changed_objects(&cascade, jobs, &new.name)?, lines.join("\n")))
 }
 
 /// Whether the edit asks for the rows that were dropped, or that the former budget has left out. No
@@ -99,7 +83,7 @@ pub fn assess(
     cascade: &Cascade<'_>,
     feeding: &[ObjectId],
 ) -> Result<(Vec<Impact>, Report), Refusal> {
-    let Cascade { before: session, after, request, is_edited, fallbacks } = cascade;
+    let Cascade { before: session, after, request, is_edited } = cascade;
     // A script that is only repeated after an upgrade must neither fail nor delete records.
     let backfills = *is_edited && session.node.host.standard_sql_enabled()?;
     let edit = Edit {
@@ -110,13 +94,16 @@ pub fn assess(
                 was.key != is.key || unreadable_column(&was, &is).is_some()
             })
         },
-        fallbacks,
     };
     let mut jobs = impact::assess(&session.catalog, &after.catalog, &edit)?;
 
+    // The caller can decline the backfill of the first job, but not that of another user's query.
+    for job in jobs.iter().filter(|job| cascade.is_replaced(&job.object)) {
+        session.check_may_manage(&job.object).map_err(|e| jobs[0].refusal(e.message()))?;
+    }
+
     let mut report = Report::default();
     for job in jobs.iter_mut().filter(|job| cascade.is_replaced(&job.object)) {
-        session.check_may_manage(&job.object).map_err(|e| job.refusal(e.message()))?;
         await_drops(session, &job.object)?;
         check_stream_columns(cascade, job)?;
         scale_out::check_edit(session, job)?;
@@ -146,13 +133,9 @@ pub fn assess(
     }
 
     for job in &jobs {
-        let (id, is_replaced) = (job.object.id, cascade.is_replaced(&job.object));
-        let obstacle = fallbacks.new_rows_only.get(&id);
-        if obstacle.is_some()
-            || session.may_manage(&job.object) && (is_replaced || jobs.iter().any(|w| job.reads(w)))
-        {
-            let obstacle = obstacle.filter(|_| !fallbacks.kept_definitions.contains_key(&id));
-            describe(&mut report, job, is_replaced, obstacle);
+        let is_replaced = cascade.is_replaced(&job.object);
+        if session.may_manage(&job.object) && (is_replaced || jobs.iter().any(|w| job.reads(w))) {
+            describe(&mut report, job, is_replaced);
         }
     }
     Ok((jobs, report))
@@ -219,31 +202,33 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String
     // A stream may have the only copy of a table's earlier rows.
     let repeats_output = job.action == Action::Refill && object.edit.backfill.is_none();
     let (_access, applications) = applications_of(session, object)?;
-    match applications.lost_input(
-        &application,
-        plan,
-        &object.edit.state_version(),
-        repeats_output,
-    )? {
+    let version = object.edit.state_version();
+    let lost = applications.lost_input(&application, plan, &version, repeats_output)?;
+    let edits = if lost.is_some() { edits_without_backfill(session, job) } else { Vec::new() };
+    let is_own_edit = job.refilled_for.is_none() && !job.breaks_schema;
+    match lost {
+        Some(why) if is_own_edit && edits.iter().any(|edit| edit.resets_totals) => {
+            return Err(job.lost_totals(why));
+        }
         Some(why) if object.edit.backfill != Some(false) => {
             return Err(job.refusal(why));
         }
         lost => job.object.edit.is_partial = lost.is_some(),
     }
-    if job.object.edit.is_partial && job.action == Action::Continue && keeps_totals(session, job) {
+    let keeps_totals = !edits.is_empty() && edits.iter().all(|e| e.replayed_topics.is_empty());
+    if job.action == Action::Continue && keeps_totals {
         (job.state.incompatibility, job.state.migrates) = (None, true);
         return Ok(None);
     }
     check_lookups(&applications, job, plan)
 }
 
-/// Whether the state continues without a replay, once its new aggregates may start empty.
-fn keeps_totals(session: &Session<'_>, job: &Impact) -> bool {
+/// What would become of each result, if new aggregates may start empty.
+fn edits_without_backfill(session: &Session<'_>, job: &Impact) -> Vec<OutputEdit> {
     let old = session.catalog.get(job.object.id).and_then(|old| checked_plan(old));
     let rules = MatchRules::default().adding_aggregates(true);
-    old.zip(job.plan.as_ref()).is_some_and(|(old, new)| {
-        output_edits(&old, new, rules).values().all(|edit| edit.replayed_topics.is_empty())
-    })
+    let plans = old.zip(job.plan.as_ref());
+    plans.map_or_default(|(old, new)| output_edits(&old, new, rules).into_values().collect())
 }
 
 /// A client with the rights of the query's owner. It needs the access for as long as it is used.

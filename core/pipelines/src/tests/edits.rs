@@ -31,16 +31,44 @@ fn an_edit_that_needs_expired_input_is_refused_unless_its_state_can_continue() {
     assert_eq!(user.order("tea", 2)["m"], 3);
     let required = edit("WITH (backfill = true)", "sum(n)", "WHERE n > 1");
     user.refused(&required, "no longer has all of the offsets");
-    user.says(&edit("", "sum(n)", "WHERE n > 2"), &["new rows only", "no longer has"]);
-    assert_eq!(user.order("tea", 2)["m"], 3);
+    user.refused(&edit("", "sum(n)", "WHERE n > 2"), "TABLE totals WITH (backfill = false)");
+    assert_eq!(user.order("tea", 2)["m"], 5);
     user.refused(&edit("", "sum(n * 2)", ""), "WITH (backfill = false)");
     user.refused(&edit("", "sum(n * 2)", ""), "count only the input that is left");
     let with = "WITH (backfill = false)";
     user.says(&edit(with, "sum(n)", "WHERE n > 1"), &["new rows only"]);
-    assert_eq!(user.order("tea", 4)["m"], 7);
+    assert_eq!(user.order("tea", 4)["m"], 9);
     user.refused(&required, "no longer has");
     user.says(&edit(with, "sum(n * 2)", ""), &["only the records that its sources still have"]);
     assert_eq!(user.order("tea", 8)["m"], 32);
+}
+
+#[test]
+fn declining_a_backfill_never_resets_an_unchanged_aggregate() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    let members = NewTopic { name: "members".into(), partitions: 1, ..NewTopic::default() };
+    user.admin.create_topics(&[NewTopic { replication: 1, ..members }], TIMEOUT, false).unwrap();
+    let query = |more| format!("SELECT club, count(*) AS n {more} FROM members GROUP BY club");
+    let alone = |with, more| format!("CREATE OR REPLACE TABLE clubs {with} AS {};", query(more));
+    let piped = |with, more| {
+        let table = format!("CREATE TABLE piped AS {};", query(more));
+        format!("CREATE OR REPLACE PIPELINE p {with} AS BEGIN {table} END;")
+    };
+    user.run("CREATE TABLE members (id int KEY, club string, age int)");
+    user.run(&(alone("", "") + &piped("", "")));
+    user.run("INSERT INTO members VALUES (1, 'chess', 20), (2, 'chess', 30)");
+    user.client.catch_up(TIMEOUT).unwrap();
+    user.expire("members");
+
+    let (declined, more) = ("WITH (backfill = false)", ", avg(age) AS age");
+    for edit in [alone("", more), alone(declined, more), piped(declined, more)] {
+        user.refused(&edit, "would lose their totals");
+    }
+    user.run("INSERT INTO members VALUES (3, 'chess', 40)");
+    for table in ["clubs", "piped"] {
+        assert_eq!(user.table(table), json!([{"club": "chess", "n": 3}]));
+    }
 }
 
 #[test]
@@ -81,7 +109,8 @@ fn a_dry_run_reports_on_the_dependents_and_changes_nothing() {
              CREATE QUERY q WITH (backfill = false) AS INSERT INTO {insert}"
         );
         user.refused(&format!("{other}; {required}"), error);
-        user.says(&format!("{other}; {filter}"), &["new rows only", error]);
+        user.refused(&format!("{other}; {filter}"), error);
+        user.says(&format!("{other}; {}", required.replace("true", "false")), &["new rows only"]);
     }
     user.refused("EXPLAIN SCRIPT DROP TABLE best;\n PAUSE best", "(line 2, column 2)");
     assert_eq!(user.values("__wellhead_catalog"), before);
@@ -151,7 +180,8 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
 
     user.run("INSERT INTO sold VALUES ('cake', 1)");
     let edit = |with| format!("CREATE OR REPLACE STREAM sold {with} AS SELECT * FROM orders");
-    user.says(&edit(""), &["new rows only", "may be from another producer"]);
+    user.refused(&edit(""), "may be from another producer");
+    user.says(&edit("WITH (backfill = false)"), &["new rows only"]);
     assert_eq!(user.select("SELECT count(*) AS c FROM sold"), json!([{"c": 3}]));
     user.says(&format!("EXPLAIN {}", edit("WITH (backfill = true)")), &["sold: rebuilt"]);
 }
@@ -168,7 +198,7 @@ fn a_refill_that_would_repeat_rows_for_a_group_must_be_requested() {
     let edit = |with| {
         format!("CREATE OR REPLACE STREAM copies {with} AS SELECT item, -n AS n FROM orders")
     };
-    user.says(&edit(""), &["copies: kept", "(billing) would get its rows twice"]);
+    user.refused(&edit(""), "(billing) would get its rows twice");
     let explain = |with| format!("EXPLAIN {}", edit(with));
     user.says(&explain("WITH (backfill = true)"), &["(billing) get its rows twice"]);
     user.says(&explain("WITH (backfill = false)").replace("-n", "n + 1"), &["new rows only"]);
@@ -225,7 +255,7 @@ fn a_declaration_replaces_the_inferred_schema_of_a_query() {
 }
 
 #[test]
-fn without_its_input_only_an_edit_that_release_3_got_right_goes_ahead() {
+fn an_edit_is_refused_for_a_dependent_without_its_input_until_that_declines_the_backfill() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     let orders = |with| {
@@ -247,8 +277,11 @@ fn without_its_input_only_an_edit_that_release_3_got_right_goes_ahead() {
 
     let retimed = orders(", timestamp = 'at'");
     user.refused(&[&retimed, days].concat(), "no longer has");
-    user.says(&retimed, &["days keeps its definition"]);
-    user.says(&orders(", grace = '1h'"), &["days applies to new rows only"]);
+    user.refused(&retimed, "no longer has");
+    let lenient = orders(", grace = '1h'");
+    user.refused(&lenient, "TABLE days WITH (backfill = false)");
+    let declined = days.replace("days AS", "days WITH (backfill = false) AS");
+    user.says(&(lenient + &declined), &["days applies to new rows only"]);
     user.run("INSERT INTO orders VALUES ('tea', 2, 1000)");
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.select("SELECT sum(n) AS n FROM days"), json!([{"n": 3}]));

@@ -170,5 +170,5 @@ fn a_refill_does_not_give_a_match_to_a_row_that_preceded_the_table() {
     user.run("CREATE TABLE totals AS SELECT item, sum(p) AS n FROM sold GROUP BY item");
     user.write_tea("sales", "{}", 1_000);
     user.write_tea("prices", r#"{"p":1}"#, 9_000);
-    user.says(&sold(2), &["sold: kept", "before its first record"]);
+    user.refused(&sold(2), "before its first record");
 }

@@ -92,7 +92,9 @@ fn a_later_reader_of_a_renamed_column_gets_its_values_or_is_refused() {
     assert_eq!(user.select("SELECT m FROM copies"), json!([{"m": 1}]));
 
     user.run("INSERT INTO copies VALUES ('cake', 1)");
-    user.says(&rename("w"), &["new rows only"]);
+    user.refused(&rename("w"), "may be from another producer");
+    let declined = rename("w").replace("copies AS", "copies WITH (backfill = false) AS");
+    user.says(&declined, &["new rows only"]);
     let reader =
         |with, value| format!("EXPLAIN CREATE TABLE t {with} AS SELECT {value} FROM copies");
     user.refused(&reader("", "sum(w)"), "w was renamed");

@@ -189,6 +189,13 @@ fn plan_migration(
     })
 }
 
+/// Whether both stores compute one of their aggregates for the same groups.
+pub(super) fn shares_aggregate(old: &StoreLayout, new: &StoreLayout) -> bool {
+    old.kind == new.kind
+        && same_key(&old.key, &new.key).is_ok()
+        && new.aggregates.iter().any(|aggregate| find_aggregate(old, aggregate, &[]).is_ok())
+}
+
 /// Keys are never converted, because their bytes decide their partition.
 fn same_key(old: &[Column], new: &[Column]) -> Result<(), String> {
     if old.iter().map(|c| (&c.origin, &c.ty)).eq(new.iter().map(|c| (&c.origin, &c.ty))) {

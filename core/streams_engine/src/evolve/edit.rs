@@ -111,8 +111,6 @@ pub struct StateChange {
     pub incompatibility: Option<String>,
     /// Why a table needs a replay of its sources to equal a fresh run.
     pub replay_reason: Option<String>,
-    /// Whether all rows of the new table can be written from the state.
-    pub has_all_rows: bool,
     /// The topics that the old plan did not read from their beginning, and the new one does.
     pub new_sources: BTreeSet<String>,
 }
@@ -135,7 +133,6 @@ impl StateChange {
             .or_else(|| incompatibility.clone())
             .or_else(|| replay_reason(old, new).map(str::to_owned)),
             incompatibility,
-            has_all_rows: has_all_rows(old, new),
             new_sources,
         }
     }

@@ -1,6 +1,8 @@
 //! Predicts what a deployment does for each result of an edited plan, if `state.version` stays.
 
 use super::{InputChanges, OutputChange, results, source_of};
+use crate::evolve::compare::shares_aggregate;
+use crate::evolve::layout::logged_stores;
 use crate::evolve::seeds::{has_all_rows, has_computed_store};
 use crate::evolve::{MatchRules, StoreChange, compare_with, cut_at, describe, seeds};
 use crate::plan::{Checked, Kind, SourceKind, released};
@@ -15,6 +17,8 @@ pub struct OutputEdit {
     /// A store behind it is computed again, from these topics and from the rows of kept tables.
     pub rebuilds: bool,
     pub replayed_topics: BTreeSet<String>,
+    /// An aggregate that it had before is computed again from those topics.
+    pub resets_totals: bool,
     /// Only the rebuild of another result's store makes that necessary.
     pub is_collateral: bool,
     /// An aggregate behind it starts empty.
@@ -48,6 +52,18 @@ pub fn output_edits(
         (rebuilt, cut) = (stores(&|_| true), new.clone());
     }
 
+    let (old_stores, mut replayed_stores) = (logged_stores(old), logged_stores(new));
+    replayed_stores.retain(|(at, _)| {
+        let above = cut.ancestors([*at]);
+        rebuilt.contains(at) && new.sources().any(|(source, _)| above.contains(&source))
+    });
+    let resets_totals = |topic: &str, above: &BTreeSet<usize>| {
+        let before = old.ancestors(results(old).filter(|(_, t)| *t == topic).map(|(at, _)| at));
+        replayed_stores.iter().filter(|(at, _)| above.contains(at)).any(|(_, is)| {
+            old_stores.iter().any(|(at, was)| before.contains(at) && shares_aggregate(was, is))
+        })
+    };
+
     let mut outputs = OutputChange::of_topics(old, new, &InputChanges::new());
     let edit = |(sink, topic): (usize, &str)| {
         let (above, change) = (new.ancestors([sink]), outputs.remove(topic));
@@ -59,6 +75,7 @@ pub fn output_edits(
         let edit = OutputEdit {
             rebuilds,
             replayed_topics: sources.map(|(_, source)| source.topic.clone()).collect_btree(),
+            resets_totals: resets_totals(topic, &above),
             is_collateral: rebuilds && above.is_disjoint(&changed),
             adds_aggregates: !above.is_disjoint(&extended),
             leaves_old_rows: !is_rewritten && change.as_ref().is_none_or(|c| !c.is_empty()),
