@@ -7,9 +7,10 @@ import json
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -31,9 +32,7 @@ MIGRATION = """
       FROM accounts GROUP BY account;
     CREATE MATERIALIZED VIEW totals AS
       SELECT count(*) AS accounts, sum(events) AS events, sum(cents) AS cents FROM balances;
-    -- A strict sink would wait for an operator after a restore that has lost records.
-    CREATE SINK archive FROM accounts
-      WITH (connection = 'lake', commit_interval = '1 second', strict = false);
+    CREATE SINK archive FROM accounts WITH (connection = 'lake', commit_interval = '1 second');
 """
 GRANTS = [
     "write accounts receipts",
@@ -101,9 +100,11 @@ class Bank:
         rows = until(self.archived, lambda found: set(found) >= set(self.rows))
         assert (sorted(set(rows)) if self.may_repeat_rows else rows) == self.rows
 
-    def accept_losses(self, uploaded: int) -> None:
+    def accept_losses(self, uploaded: int, operator_sql: Callable[[str], str]) -> None:
         """Checks that only payments from this number on are lost, and continues without them."""
         kept = self.ask("histories", accounts=ACCOUNTS)
+        if any(payment not in kept for payment in self.payments):
+            skip_lost_records(operator_sql)
         self.payments = [p for p in self.payments if p["Number"] < uploaded or p in kept]
         sent = set(self.ask("send_receipts"))
         assert {number for number in self.unsent if number < uploaded} <= sent <= set(self.unsent)
@@ -130,6 +131,21 @@ def as_owner(node: Server, *words: str, stdin: str = "") -> str:
     return node.run(*words, "--data", node.data, stdin=stdin).stdout
 
 
+def as_operator(nodes: list[Server], home: Path, statement: str) -> str:
+    client = credentials(nodes, home, "operator")
+    del client["bootstrap.servers"]
+    flags = [f"-X{name}={value}" for name, value in client.items()]
+    return nodes[0].run("sql", "--server", "--json", "-e", statement, *flags).stdout
+
+
+def skip_lost_records(sql: Callable[[str], str]) -> None:
+    """The sink is as strict as its source, so it waits until an operator accepts the loss."""
+    skip = "SKIP 'accounts/loss-1' IN archive"
+    sink = json.loads(until(lambda: sql("SHOW SINKS"), lambda shown: skip in shown))
+    assert sink["state"] == "waiting"
+    sql(skip)
+
+
 def await_cluster(nodes: list[Server]) -> None:
     """Waits until all three nodes vote, and each has every partition in sync."""
 
@@ -147,15 +163,15 @@ def await_cluster(nodes: list[Server]) -> None:
     until(observe, is_whole)
 
 
-def credentials(nodes: list[Server], home: Path) -> dict[str, str]:
+def credentials(nodes: list[Server], home: Path, user: str = "bank") -> dict[str, str]:
     authority = shutil.copy(nodes[0].data / "tls-authority.pem", home / "ca.pem")
     return {
         "bootstrap.servers": ",".join(node.address for node in nodes),
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": str(authority),
         "sasl.mechanism": "SCRAM-SHA-512",
-        "sasl.username": "bank",
-        "sasl.password": "bank-secret",
+        "sasl.username": user,
+        "sasl.password": f"{user}-secret",
     }
 
 
@@ -175,6 +191,7 @@ def grow_and_secure(first: Server, home: Path, stack: ExitStack) -> list[Server]
     await_cluster(nodes)
 
     as_owner(first, "user", "add", "bank", stdin="bank-secret\n")
+    as_owner(first, "user", "add", "operator", "--admin", stdin="operator-secret\n")
     for grant in GRANTS:
         as_owner(first, "acl", "grant", "bank", *grant.split())
     return nodes
@@ -246,5 +263,5 @@ def test_a_service_keeps_its_totals_from_a_directory_to_a_restored_cluster(progr
             node.stop(signal.SIGKILL)
         restore(nodes)
         with bank.running(client=credentials(nodes, tmp_path)):
-            bank.accept_losses(uploaded)
+            bank.accept_losses(uploaded, partial(as_operator, nodes, tmp_path))
             bank.work()

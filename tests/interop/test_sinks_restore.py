@@ -198,7 +198,7 @@ def test_sinks_follow_the_restored_history(site: Site) -> None:
     site.expect_numbers("events", 0, 1, 2, 10, 11, 20, 21, 22)
     site.expect_files(0, 1, 2, 10, 11, 20, 21, 22)
     for sink in ("events_db", "events_lake"):
-        new.expect_status(sink, "running", "offset 3. The rows of the lost records stay")
+        new.expect_status(sink, "running", "offset 3. If the sink continues there, the rows")
 
     site.receiver.expect(0, 1, 2, 10, 11, 20, 21, 22)
     new.close()

@@ -1,6 +1,7 @@
 //! Where a sink starts, when it commits, and how it treats a record that it cannot write.
 
 use crate::relation::TopicOffsets;
+use crate::target::Checkpoint;
 use std::collections::BTreeMap;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::expr::col;
@@ -28,7 +29,8 @@ pub struct Policy {
     pub timestamp_max_ms: Option<u64>,
     /// Wait at a record that cannot be written, instead of dropping it.
     pub strict: bool,
-    /// The records at which the sink does not wait if they fail, as `TOPIC-PARTITION@OFFSET`.
+    /// The records at which the sink does not wait if they fail, as `TOPIC-PARTITION@OFFSET`, and
+    /// the losses that it accepts, as `TOPIC/loss-NUMBER`.
     pub skipped: Vec<String>,
     /// Changes with each REPLAY statement.
     pub replay_token: u64,
@@ -53,12 +55,19 @@ impl Policy {
         self.is_table && self.mode == WriteMode::Upsert
     }
 
-    pub fn check_may_lose(&self, cause: &str) -> Result<()> {
-        if !self.strict {
+    /// A strict sink waits when a partition has lost records, until a SKIP accepts that.
+    pub fn check_may_lose(&self, at: &Checkpoint, partition: i32, cause: &str) -> Result<()> {
+        if !self.strict || at.may_lose.contains(&partition) {
             return Ok(());
         }
-        let message = format!("{cause}; to continue, replace the sink with strict = false");
+        let (loss, name) = (self.next_loss(at), col(&self.name));
+        let message = format!("{cause}. To accept this loss, run SKIP '{loss}' IN {name}");
         Err(Error::new(Code::BAD_MSG, message))
+    }
+
+    /// What a SKIP calls the next loss. Losses are numbered because a restore reuses offsets.
+    pub fn next_loss(&self, at: &Checkpoint) -> String {
+        format!("{}/loss-{}", self.topic, at.skipped_losses.saturating_add(1))
     }
 
     pub fn check_may_drop(&self, partition: i32, offset: i64, cause: &str) -> Result<()> {

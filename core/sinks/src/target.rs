@@ -169,6 +169,12 @@ pub struct Checkpoint {
     /// The token of the last REPLAY statement that took effect.
     #[serde(default)]
     pub replay_token: u64,
+    /// How many losses SKIP has accepted.
+    #[serde(default)]
+    pub skipped_losses: u32,
+    /// The partitions that the sink has not continued since the last of those.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub may_lose: BTreeSet<i32>,
     /// The dead letters that the target stores itself.
     #[serde(default)]
     pub rejected: u64,

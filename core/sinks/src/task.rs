@@ -61,9 +61,10 @@ pub struct Status {
     pub warning: Option<String>,
     /// The dropped records that a replay would try again.
     pub dead_letters: u64,
-    /// The offsets and deferred rows that remain to be written. None until the target was read.
+    /// The offsets and deferred rows that remain to be written. None until the target was read,
+    /// and while the sink waits at a truncation, since other records have its offsets then.
     pub lag: Option<u64>,
-    /// The next offset to write, by partition.
+    /// The next offset to write, by partition. Empty until the target was read.
     pub offsets: BTreeMap<i32, i64>,
     /// Signs that the declaration does not fit the records, and transactions that were awaited or
     /// split.
@@ -84,6 +85,8 @@ pub struct Task {
     session: Option<Session>,
     /// The partitions whose history has not been compared with the log since the last seek.
     unvalidated: BTreeSet<i32>,
+    /// The partitions at whose truncation a strict sink waits.
+    diverged: BTreeSet<i32>,
     /// Halved while a rejected row is searched for.
     poll_records: usize,
     /// The record that the source returns next, during a replay.
@@ -128,6 +131,7 @@ impl Task {
             committed,
             session,
             unvalidated,
+            diverged: BTreeSet::new(),
             replay_position: None,
             end_offsets: Vec::new(),
             lag_due_ms: 0,
@@ -150,7 +154,8 @@ impl Task {
             dropped: committed.map_or(0, |c| c.dropped),
             warning: committed.and_then(|c| c.deferral_cause.clone().or(c.warning.clone())),
             dead_letters: committed.map_or(0, |c| c.dead_letters.count() + c.rejected),
-            lag: committed.map(|c| self.unwritten_offsets(c) + c.deferred),
+            lag: (committed.filter(|_| self.diverged.is_empty()))
+                .map(|c| self.unwritten_offsets(c) + c.deferred),
             offsets: committed.map_or_default(|c| c.offsets.clone()),
             input_warnings: (self.alignment.warnings(&self.policy.topic))
                 .chain(self.source.warnings())
@@ -330,6 +335,8 @@ impl Task {
 
         if stored.topic_id != topic.id {
             next.former_topic_id = Some(std::mem::replace(&mut next.topic_id, topic.id));
+            self.diverged.clear();
+            next.may_lose.clear();
             next.offsets.clear();
             next.histories.clear();
             next.histories_ahead.clear();
@@ -366,7 +373,7 @@ impl Task {
                 session.target_checked_ms = now_ms;
             }
             if now_ms - session.started_ms >= RECOVERY_INTERVAL_MS {
-                (self.state, self.backoff_ms) = (State::Running, 0);
+                self.report_progress();
             }
             return Ok(session);
         }
@@ -389,9 +396,16 @@ impl Task {
         if self.align(&session.next, now_ms)? {
             self.commit(&mut session.next)?;
             (session.commit_at_ms, session.target_checked_ms) = (None, now_ms);
-            (self.state, self.backoff_ms) = (State::Running, 0);
+            self.report_progress();
         }
         Ok(session)
+    }
+
+    /// Neither silence nor the progress of other partitions ends the wait at a truncation.
+    fn report_progress(&mut self) {
+        if self.diverged.is_empty() {
+            (self.state, self.backoff_ms) = (State::Running, 0);
+        }
     }
 
     /// Commits the offsets of the rows that were sent. If that fails, they are sent again.
@@ -445,7 +459,10 @@ impl Task {
             if let (Err(_), Some(before)) = (&accepted, before) {
                 *next = before;
             }
-            if !accepted? {
+            if accepted? {
+                self.diverged.remove(&input.partition());
+                next.may_lose.remove(&input.partition());
+            } else {
                 halted.insert(input.partition());
             }
         }

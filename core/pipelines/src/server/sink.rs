@@ -155,8 +155,10 @@ pub fn stores_rows(node: &Node, object: &Object) -> bool {
 /// A sink's counts are those of its checkpoint, and are known once it has read that.
 pub fn report(sink: &wellhead_sinks::Status, status: &mut Status) {
     status.warnings = super::dead_letters::summary(&sink.input_warnings);
-    status.offsets = sink.offsets.iter().map(|(partition, offset)| (*partition, *offset)).collect();
-    if sink.lag.is_some() {
+    // Without a lag, the offsets do not say which records retention may delete.
+    let offsets = sink.offsets.iter().filter(|_| sink.lag.is_some());
+    status.offsets = offsets.map(|(partition, offset)| (*partition, *offset)).collect();
+    if !sink.offsets.is_empty() {
         status.dead_letters = Some(sink.dead_letters);
         (status.dropped, status.written, status.lag) = (sink.dropped, Some(sink.written), sink.lag);
     }

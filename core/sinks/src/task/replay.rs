@@ -66,7 +66,7 @@ impl Task {
         Ok(())
     }
 
-    /// Acts on the statements since the checkpoint: CREATE OR REPLACE and REPLAY.
+    /// Acts on the statements since the checkpoint: CREATE OR REPLACE, SKIP and REPLAY.
     pub(super) fn apply_statements(&mut self, next: &mut Checkpoint) {
         let policy = &self.policy;
         let old_columns = std::mem::replace(&mut next.columns, policy.columns.clone());
@@ -78,6 +78,11 @@ impl Task {
                      again, choose another path or table",
                 );
             }
+        }
+        // One restore truncates many partitions, so a SKIP covers all of them.
+        while next.skipped_losses < u32::MAX && policy.skipped.contains(&policy.next_loss(next)) {
+            next.skipped_losses += 1;
+            next.may_lose.extend(next.offsets.keys());
         }
         if [0, next.replay_token].contains(&policy.replay_token) {
             return;

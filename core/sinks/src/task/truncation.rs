@@ -2,7 +2,7 @@
 //!
 //! After a truncation, the target has rows of records that the topic no longer has. A mirror is
 //! refilled, which gives each key its remaining value, and repaired, which deletes the other keys.
-//! Any other sink rewinds to the divergence.
+//! Any other sink rewinds to the divergence. A strict sink first waits for a SKIP.
 
 use super::Task;
 use crate::bugs::{self, Bug};
@@ -35,7 +35,11 @@ impl Task {
             ),
         };
         let cause = format!("{} [{partition}]: {change}", self.policy.topic);
-        self.policy.check_may_lose(&cause)?;
+        if offset < from {
+            self.check_may_rewind(next, partition, &cause)?;
+        } else {
+            self.policy.check_may_lose(next, partition, &cause)?;
+        }
         next.dead_letters.truncate(partition, to);
         next.record_dropped((to - from).max(0) as u64, &cause);
 
@@ -61,11 +65,17 @@ impl Task {
                 .is_some()
         {
             let cause = format!("{} [{partition}]: {REFILLS}", self.policy.topic);
-            self.policy.check_may_lose(&cause)?;
+            self.check_may_rewind(next, partition, &cause)?;
             next.warn(&cause);
             request_refill(next);
         }
         Ok(())
+    }
+
+    fn check_may_rewind(&mut self, next: &Checkpoint, partition: i32, cause: &str) -> Result<()> {
+        let checked = self.policy.check_may_lose(next, partition, cause);
+        self.diverged.extend(checked.is_err().then_some(partition));
+        checked
     }
 }
 
