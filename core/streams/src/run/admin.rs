@@ -261,8 +261,10 @@ impl Applications {
             let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
             for (tp, extent) in connection.log_extents(partitions)? {
                 let position = &committed[&tp];
-                if needs_history && checkpoint(position).get(commit_log::HISTORY_LOST).is_some() {
-                    return Ok(Some(format!("{topic} was deleted and created again")));
+                if let Some(reason) = commit_log::lost_history(position)
+                    && (needs_history || commit_log::is_not_restored(position))
+                {
+                    return Ok(Some(reason));
                 } else if let Some(reason) = missing_records(source, position, &extent) {
                     return Ok(Some(reason));
                 } else if needs_history

@@ -56,6 +56,8 @@ const ID_SCOPE: &str = "scope";
 pub const RECREATED: &str = "recreated";
 /// Records of a deleted topic of the same name were processed. Later commits keep it.
 pub const HISTORY_LOST: &str = "lost";
+/// The value of `HISTORY_LOST` that a cluster's restore sets if the bucket lacks the records.
+const NOT_RESTORED: i64 = 2;
 
 /// The generation and the sequence number of a commit.
 type CommitVersion = (i64, i64);
@@ -63,6 +65,19 @@ type CommitVersion = (i64, i64);
 /// None if an operator or an earlier release committed.
 pub fn version_of(offset: &TopicPartitionOffset) -> Option<CommitVersion> {
     parse_version(offset.metadata.as_deref()?)
+}
+
+/// Why the topic lacks the records that were processed, if they were those of an earlier topic.
+pub fn lost_history(offset: &TopicPartitionOffset) -> Option<String> {
+    let topic = &offset.topic;
+    Some(match checkpoint(offset).get(HISTORY_LOST)? {
+        NOT_RESTORED => format!("the cluster was restored without the records of {topic}"),
+        _ => format!("{topic} was deleted and created again"),
+    })
+}
+
+pub fn is_not_restored(offset: &TopicPartitionOffset) -> bool {
+    checkpoint(offset).get(HISTORY_LOST) == Some(NOT_RESTORED)
 }
 
 fn parse_version(metadata: &str) -> Option<CommitVersion> {

@@ -3,6 +3,9 @@
 //! A query continues if the point has its state and its results. Any other one is rebuilt from its
 //! input, and so is a query whose input is thereby written again from its beginning. State that
 //! cannot be computed again is kept, even if the results are incomplete.
+//!
+//! An input is *lost* if it is restored empty, and no query writes all of it again. Its readers'
+//! offsets say so, and a reader stops instead of replacing its restored rows by a replay.
 
 use super::super::role::{QUERY_PREFIX, Role};
 use super::notes::some_of;
@@ -29,6 +32,8 @@ struct Query {
     is_rebuilt: bool,
     /// It reads its input from the beginning, since its stream is restored empty.
     starts_over: bool,
+    /// The lost inputs on which its restored state or results depend.
+    lost_inputs: BTreeSet<String>,
 }
 
 /// What a restore needs of `pipelines::catalog::Object`.
@@ -79,6 +84,11 @@ impl Queries {
         self.0.get(application).is_some_and(|query| query.starts_over)
     }
 
+    /// Whether what is restored of a query was computed from records that this topic will lack.
+    pub fn has_lost(&self, application: &str, topic: &str) -> bool {
+        self.0.get(application).is_some_and(|query| query.lost_inputs.contains(topic))
+    }
+
     /// Whether a topic has the state of a query that is rebuilt, or that no longer exists.
     pub fn discards(&self, topic: &str) -> bool {
         let owner = application_of(topic).filter(|_| Role::of(topic) != Role::Source);
@@ -98,7 +108,9 @@ impl Queries {
         let omits_erasure = |name: &&String| {
             topics.get(name.as_str()).is_some_and(|t| t.extents.iter().any(|e| e.omits_erasure))
         };
-        let needs_expired = self.needing_expired_input(&has_expired, &is_empty);
+        let is_gone =
+            |name: &str| has_expired(name) || is_empty(name) && self.writers(name).next().is_none();
+        let needs_expired = self.needing_expired_input(&is_gone, &is_empty);
 
         let (mut lost, mut notes) = (BTreeMap::new(), Vec::new());
         for (application, query) in self.0.iter().filter(|(_, query)| !query.is_sink) {
@@ -138,7 +150,12 @@ impl Queries {
             lost.insert(application, format!("{input} is written again"));
         }
 
+        let lost_inputs = self.lost_inputs(&lost, &has_expired, &is_empty);
         for (application, query) in &mut self.0 {
+            let has_results = query.results.iter().any(|name| !is_empty(name));
+            if !query.is_sink && (has_results || !lost.contains_key(application)) {
+                query.lost_inputs = &query.reads & &lost_inputs;
+            }
             let Some(reason) = lost.get(application) else {
                 let inputs = query.reads.iter().filter(|name| is_empty(name)).cloned();
                 notes.extend(some_of(inputs).map(|names| {
@@ -151,6 +168,14 @@ impl Queries {
                 && !query.results.is_empty()
                 && query.results.iter().all(|name| is_empty(name));
 
+            if let Some(inputs) = some_of(query.lost_inputs.iter().cloned()) {
+                notes.push(format!(
+                    "{} must be rebuilt, since {reason}. If its results depend on the lost records \
+                     of {inputs}, it keeps them and fails.",
+                    query.name
+                ));
+                continue;
+            }
             notes.push(
                 match some_of(query.reads.iter().filter(|name| has_expired(name)).cloned()) {
                     Some(inputs) => format!(
@@ -165,10 +190,37 @@ impl Queries {
         notes
     }
 
-    /// The queries whose rebuild, or that of a query below them, would need expired records.
+    fn writers(&self, topic: &str) -> impl Iterator<Item = (&String, &Query)> {
+        self.0.iter().filter(move |(_, query)| query.results.contains(topic))
+    }
+
+    /// The empty inputs that the `rebuilt` queries do not write again from all of their own input.
+    fn lost_inputs(
+        &self,
+        rebuilt: &BTreeMap<String, String>,
+        has_expired: &dyn Fn(&str) -> bool,
+        is_empty: &dyn Fn(&str) -> bool,
+    ) -> BTreeSet<String> {
+        let mut lost = BTreeSet::<String>::new();
+        loop {
+            let is_partial = |(application, writer): (&String, &Query)| {
+                !rebuilt.contains_key(application)
+                    || writer.reads.iter().any(|name| has_expired(name) || lost.contains(name))
+            };
+            let next = self.0.values().flat_map(|query| &query.reads).find(|name| {
+                is_empty(name)
+                    && !lost.contains(*name)
+                    && (self.writers(name).next().is_none() || self.writers(name).any(is_partial))
+            });
+            let Some(name) = next else { return lost };
+            lost.insert(name.clone());
+        }
+    }
+
+    /// The queries whose rebuild, or that of a query below them, would need records that are gone.
     fn needing_expired_input(
         &self,
-        has_expired: &dyn Fn(&str) -> bool,
+        is_gone: &dyn Fn(&str) -> bool,
         is_empty: &dyn Fn(&str) -> bool,
     ) -> BTreeSet<String> {
         let mut found = BTreeSet::<String>::new();
@@ -179,7 +231,7 @@ impl Queries {
             let next = self.0.iter().find(|(application, query)| {
                 !query.is_sink
                     && !found.contains(*application)
-                    && (query.reads.iter().any(|name| has_expired(name))
+                    && (query.reads.iter().any(|name| is_gone(name))
                         || query.results.iter().any(is_needed))
             });
             let Some((application, _)) = next else { return found };
@@ -238,6 +290,7 @@ impl Query {
             is_table,
             is_rebuilt: false,
             starts_over: false,
+            lost_inputs: BTreeSet::new(),
         };
         (application(id), query)
     }

@@ -4,6 +4,7 @@
 //! they expect, and for the queries that are rebuilt. A record that cannot be decoded is left to
 //! its coordinator.
 
+use super::super::role::QUERY_PREFIX;
 use super::plan::Restore;
 use super::queries::{Queries, application};
 use serde_json::Value;
@@ -63,6 +64,15 @@ impl Ends {
     fn of(&self, topic: TopicId, partition: i32) -> Option<(i64, bool)> {
         self.offsets.get(&topic)?.get(usize::try_from(partition).ok()?).copied()
     }
+
+    /// Whether a group is a streams application that depends on the records of an empty topic.
+    fn has_lost(&self, group: &str, topic: &str) -> bool {
+        if group.starts_with(QUERY_PREFIX) {
+            return self.queries.has_lost(group, topic);
+        }
+        let commits = self.ids.get(format!("{group}-streams-commits").as_str());
+        commits.is_some_and(|id| self.offsets.contains_key(id))
+    }
 }
 
 /// New records reuse the offsets beyond the restored end, and the group must not skip them.
@@ -80,8 +90,11 @@ fn lower_offset(ends: &Ends, key: &[u8], value: &[u8]) -> Option<RecordEdit> {
         Some((end, _)) => (end.min(committed.offset), committed.topic_id),
         None => (0, id),
     };
-    let metadata =
+    let mut metadata =
         if is_rebuilt { without_plan(&committed.metadata) } else { committed.metadata.to_string() };
+    if ends.of(id, partition).is_none() && ends.has_lost(&group, &topic) {
+        metadata = with_lost_records(&metadata, committed.offset);
+    }
     let commit_timestamp = committed.commit_ms;
     if key_type(key).ok()? == LegacyOffsetCommitKey::API_KEY {
         return set_value(&LegacyOffsetCommitValue { offset, metadata, commit_timestamp }, 0);
@@ -134,8 +147,13 @@ fn pause_query(
     }
     let mut object: serde_json::Map<String, Value> = serde_json::from_slice(value).ok()?;
     object.get("job").filter(|_| key.starts_with(b"object/"))?.get("work")?;
-    if queries.is_rebuilt(&application(object.get("id")?.as_u64()?)) {
+    let application = application(object.get("id")?.as_u64()?);
+    if queries.is_rebuilt(&application) {
         let edit = object.entry("edit").or_insert_with(|| serde_json::Map::new().into());
+        // Such a version would tell the query that it needs none of the topic's earlier records.
+        if let Some(versions) = edit.get_mut("source_versions").and_then(Value::as_object_mut) {
+            versions.retain(|topic, _| !queries.has_lost(&application, topic));
+        }
         edit.as_object_mut()?.insert("version".to_owned(), revision.into());
     }
     if let Some(desired) = object.get_mut("desired").filter(|d| pauses && **d == "running") {
@@ -149,6 +167,16 @@ fn pause_query(
 fn without_plan(metadata: &str) -> String {
     let entries = metadata.split(' ').map(|e| if e.starts_with("plan=") { "plan=0" } else { e });
     entries.collect::<Vec<_>>().join(" ")
+}
+
+/// Adds `streams::run::commit_log::NOT_RESTORED`, if the application has processed any record.
+fn with_lost_records(metadata: &str, offset: i64) -> String {
+    let value = |name| metadata.split(' ').find_map(|e| e.strip_prefix(name)?.parse::<i64>().ok());
+    if offset <= value("from=").unwrap_or(0).max(0) && value("lost=").is_none() {
+        return metadata.to_owned();
+    }
+    let others = metadata.split(' ').filter(|entry| !entry.starts_with("lost="));
+    ["lost=2"].into_iter().chain(others).collect::<Vec<_>>().join(" ")
 }
 
 fn set_value(value: &impl Message, version: i16) -> Option<RecordEdit> {

@@ -15,6 +15,7 @@ mod letters;
 mod partial;
 mod reconcile;
 mod replay;
+mod restored;
 mod seeds;
 mod sink_diff;
 pub(super) mod target;
@@ -23,7 +24,7 @@ mod version;
 pub use discover::sample;
 pub use joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 
-use super::commit_log::{CommitLog, HISTORY_LOST};
+use super::commit_log::{CommitLog, lost_history};
 use super::commit_metadata::consumed;
 use super::dead_letters::DeadLetterQueue;
 use super::manifest::{
@@ -303,6 +304,7 @@ impl Deployer<'_> {
         waiting: bool,
     ) -> Result<StartOutcome> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
+        self.check_restored_rows(observed, &target)?;
         self.check_rebuilds(observed, &target)?;
         let members = cluster.members(application)?.len();
         let repeats = members == 0 && self.widen_rebuild(observed, &mut target)?;
@@ -532,8 +534,8 @@ impl Deployer<'_> {
     ) -> Result<Option<String>> {
         for source in history_sources(plan, store) {
             let mut inputs = observed.inputs().filter(|o| *o.topic == source.topic);
-            if inputs.any(|o| checkpoint(o).get(HISTORY_LOST).is_some()) {
-                return Ok(Some(format!("{} was deleted and created again", source.topic)));
+            if let Some(reason) = inputs.find_map(lost_history) {
+                return Ok(Some(reason));
             }
             let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {

@@ -37,8 +37,8 @@ pub struct Inputs {
     floors: BTreeMap<TopicPartition, i64>,
     /// Where each source partition was first read; -1 if that is not known.
     first_offsets: BTreeMap<TopicPartition, i64>,
-    /// The inputs whose commits have `HISTORY_LOST`.
-    lost_histories: BTreeSet<TopicPartition>,
+    /// The inputs whose commits have `HISTORY_LOST`, with its value.
+    lost_histories: BTreeMap<TopicPartition, i64>,
     /// The inputs that were fetched after the topic ids were checked.
     verified: BTreeSet<TopicPartition>,
     /// Partitions that are paused, since too many of their rows wait for others.
@@ -77,7 +77,7 @@ impl Inputs {
 
     /// Whether records of a deleted topic of this name were processed.
     pub fn has_lost_history(&self, topic: &str) -> bool {
-        self.lost_histories.iter().any(|tp| *tp.topic == *topic)
+        self.lost_histories.keys().any(|tp| *tp.topic == *topic)
     }
 
     /// The engine's backlog counts as new input.
@@ -130,7 +130,8 @@ impl Inputs {
                         report_rewind(cx, tp, old, o.offset)?;
                         active.dirty = true;
                     }
-                    self.lost_histories.extend(checkpoint.get(HISTORY_LOST).map(|_| tp.clone()));
+                    let lost = checkpoint.get(HISTORY_LOST);
+                    self.lost_histories.extend(lost.map(|value| (tp.clone(), value)));
                     first = checkpoint.get(FIRST_OFFSET).unwrap_or(-i64::from(latest));
                     active.dirty |=
                         checkpoint.get(GENERATION) != active.topics.deployment().generation;
@@ -370,7 +371,7 @@ impl Inputs {
             .checkpoint(&tp.topic, tp.partition, offset)
             .with(FIRST_OFFSET, self.first_offsets.get(tp).copied())
             .with(SYNCED, synced_ms)
-            .with(HISTORY_LOST, self.lost_histories.contains(tp).then_some(1))
+            .with(HISTORY_LOST, self.lost_histories.get(tp).copied())
     }
 
     /// Reports records before `offset` that were deleted before they were read.
