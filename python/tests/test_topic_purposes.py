@@ -186,6 +186,40 @@ def test_a_limit_of_time_waits_for_unread_input(tmp_path, limit, reader):
             assert len(list((tmp_path / "lake").rglob("*.parquet"))) == 1
 
 
+def run_program(node):
+    """It has no state, and so no plan topic."""
+    app = App("reader", node.address)
+    app.sql("CREATE STREAM t (n int); CREATE STREAM copy AS SELECT n FROM t")
+    with app:
+        app.catch_up(60)
+    return app
+
+
+@pytest.mark.parametrize("progress", ["offsets", "expired offsets", "none"])
+def test_retention_waits_for_a_stopped_program_until_it_is_reset(node, progress):
+    create_topic(node.admin, "t")
+    app = run_program(node)
+    if progress != "none":
+        node.write_old("t")
+        run_program(node)
+    if progress == "expired offsets":
+        node.run("group", "delete", "reader")
+    node.write_old("t")
+    node.await_retention()
+    first, end = node.first_and_next("t")
+    assert first < end
+    assert "reader" in node.run("streams", "list").split()
+
+    run_program(node)
+    heard(lambda: log_start(node.admin, "t"), end.__eq__)
+    node.write_old("t")
+    node.await_retention()
+    assert node.first_and_next("t") == (end, end + 1)
+    app.reset()
+    heard(lambda: log_start(node.admin, "t"), (end + 1).__eq__)
+    assert node.describe("t")["purposes"] == []
+
+
 def test_a_limit_of_size_waits_for_no_reader(node):
     create_topic(node.admin, "t", {"retention.bytes": "0"})
     with wellhead.connect(node.address) as db:

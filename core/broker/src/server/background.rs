@@ -214,7 +214,7 @@ fn apply_retention(node: &Node, queues: &QueueOffsets) {
             needs_space: partition.full_replicas(node.clock.mono_ms()) > 0,
             bounds: unfinished.retention_bounds(node, &partition.log),
         };
-        scope.bounds.by_time = unread.first_offset(node, &partition.log).min(scope.bounds.by_time);
+        scope.bounds.by_time = unread.first_offset(node, &partition).min(scope.bounds.by_time);
         if is_suspended && guessed_retention::governs(node, &partition.log) {
             scope.bounds.by_time = 0;
         }

@@ -3,6 +3,7 @@
 use super::Admin;
 use super::call::{AdminCall, outcome};
 use crate::cluster::{BrokerConnection, RequestClass, Target};
+use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_wire::headers::encode_request_header;
@@ -15,14 +16,26 @@ impl Admin {
     pub fn extension_request(&self, body: &[u8], timeout: Duration) -> Result<Vec<u8>> {
         self.run("sending a statement", timeout, |call| send(call, body.to_vec()))
     }
+
+    /// Whether the broker stores and runs queries.
+    #[doc(hidden)]
+    pub fn has_extension(&self, timeout: Duration) -> Result<bool> {
+        self.run("reading the broker's APIs", timeout, |mut call| async move {
+            Ok(connect(&mut call).await?.versions.supports(EXTENSION_API_KEY))
+        })
+    }
 }
 
-pub(crate) async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
-    let connect = |call: AdminCall| async move {
+async fn connect(call: &mut AdminCall) -> Result<Arc<BrokerConnection>> {
+    let attempt = |call: AdminCall| async move {
         call.ensure_brokers().await?;
         call.bounded(call.cluster.connection(Target::Any, RequestClass::Control)).await
     };
-    let connection = call.retry(connect).await?;
+    call.retry(attempt).await
+}
+
+pub(crate) async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> {
+    let connection = connect(&mut call).await?;
     if !connection.versions.supports(EXTENSION_API_KEY) {
         let reason = format!(
             "the broker at {} does not store queries: that needs Wellhead 0.3 or later on all \

@@ -1,61 +1,89 @@
-//! Tells retention how far the stored queries and sinks have read their input.
+//! Tells retention how far the stored queries, sinks and streams programs have read their input.
+//!
+//! A program is known by its commit topic, so a reset, which deletes that, releases its input.
 
-use super::node::Node;
-use crate::catalog::Object;
+use super::node::{Node, PrincipalAdmin};
+use super::readers::COMMITS_SUFFIX;
+use crate::catalog::{Job, Object, PREFIX};
 use crate::protocol::{QueryState, Status};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use wellhead_base::Result;
+use wellhead_base::{Code, Result};
 use wellhead_broker::extension::{FirstUnread, Identity};
 use wellhead_client::Admin;
+use wellhead_streams::run::admin::Applications;
 
 /// Retention of all topics waits for this, and so does the node's shutdown.
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The next offset to read, by topic and partition.
-type Positions = BTreeMap<(String, i32), i64>;
+/// The next offset to read, by topic and partition. A partition that its topic lacks is unread.
+type Positions = BTreeMap<String, BTreeMap<i32, i64>>;
 
 /// Lowers each offset to the position of the partition's slowest reader.
 pub fn lower(node: &Node, offsets: &mut FirstUnread) -> Result<()> {
     let synced = node.sync(None)?;
-    let mut readers: Vec<_> = synced.catalog.jobs().collect();
-    readers.retain(|(_, job)| job.reads.iter().any(|topic| offsets.contains_key(topic)));
-    if readers.is_empty() {
+    let mut jobs: Vec<_> = synced.catalog.jobs().collect();
+    jobs.retain(|(_, job)| job.reads.iter().any(|topic| offsets.contains_key(topic)));
+    let topics = node.host.topics_with_prefix("");
+    let applications = topics.iter().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX));
+    let programs: Vec<_> = applications.filter(|name| !name.starts_with(PREFIX)).collect();
+    if jobs.is_empty() && programs.is_empty() {
         return Ok(());
     }
 
-    let client = node.admin(&Identity::node())?;
-    for (reader, job) in readers {
-        let status = synced.statuses.get(&reader.id).cloned().unwrap_or_default();
-        let positions = match job.reads.first().filter(|_| reader.is_sink()) {
-            Some(topic) => sink_positions(topic, &status),
-            None => query_positions(&client.admin, reader)?,
-        };
-        // A query commits no offsets for a global table.
-        let is_current =
-            !reader.is_sink() && status.state == QueryState::Running && !status.is_behind;
-        let without_position = if is_current { i64::MAX } else { 0 };
-
-        for (topic, partitions) in offsets.iter_mut().filter(|(t, _)| job.reads.contains(*t)) {
-            for (partition, first) in partitions {
-                let position = positions.get(&(topic.clone(), *partition));
-                *first = position.copied().unwrap_or(without_position).min(*first);
-            }
+    let (client, mut readers) = (node.admin(&Identity::node())?, Vec::new());
+    for (object, job) in jobs {
+        let status = synced.statuses.get(&object.id).cloned().unwrap_or_default();
+        readers.push(job_positions(&client.admin, object, job, &status)?);
+    }
+    for program in programs {
+        readers.push(program_positions(&client, program)?);
+    }
+    for (topic, positions) in readers.iter().flatten() {
+        for (partition, first) in offsets.get_mut(topic).into_iter().flatten() {
+            *first = positions.get(partition).copied().unwrap_or(0).min(*first);
         }
     }
     Ok(())
 }
 
-fn query_positions(admin: &Admin, query: &Object) -> Result<Positions> {
-    let committed =
-        admin.list_group_offsets(&query.id.application(), None, false, OFFSETS_TIMEOUT)?;
-    let known = committed.into_iter().filter(|at| at.offset >= 0);
-    Ok(known.map(|at| ((at.topic.to_string(), at.partition), at.offset)).collect())
+fn job_positions(admin: &Admin, object: &Object, job: &Job, status: &Status) -> Result<Positions> {
+    if object.is_sink() {
+        // A sink's offsets are in its target, so only a sink that reads them can tell them.
+        let is_active = matches!(status.state, QueryState::Running | QueryState::Waiting);
+        let offsets = status.offsets.iter().filter(|_| is_active).map(|(p, offset)| (*p, *offset));
+        return Ok(job.reads.iter().map(|t| (t.clone(), offsets.clone().collect())).collect());
+    }
+    let mut positions = group_positions(admin, &object.id.application())?;
+    positions.retain(|topic, _| job.reads.contains(topic));
+    // A query commits no offsets for a global table.
+    if status.state != QueryState::Running || status.is_behind {
+        job.reads.iter().for_each(|topic| _ = positions.entry(topic.clone()).or_default());
+    }
+    Ok(positions)
 }
 
-/// A sink's offsets are in its target, so only a sink that reads them can tell them.
-fn sink_positions(topic: &str, status: &Status) -> Positions {
-    let is_active = matches!(status.state, QueryState::Running | QueryState::Waiting);
-    let offsets = status.offsets.iter().filter(|_| is_active);
-    offsets.map(|(partition, offset)| ((topic.to_owned(), *partition), *offset)).collect()
+fn program_positions(client: &PrincipalAdmin, application: &str) -> Result<Positions> {
+    let mut positions = group_positions(&client.admin, application)?;
+    // The offsets of a stopped program expire as early as its input would.
+    if positions.is_empty() {
+        let applications = Applications::new(&client.access.properties(), OFFSETS_TIMEOUT)?;
+        positions = match applications.recorded_offsets(application) {
+            // Such a program cannot start either until it is reset.
+            Err(e) if e.code == Code::BAD_MSG => Positions::new(),
+            recorded => recorded?,
+        };
+    }
+    positions.retain(|topic, _| !(topic.starts_with(application) && topic.ends_with("-changelog")));
+    Ok(positions)
+}
+
+fn group_positions(admin: &Admin, group: &str) -> Result<Positions> {
+    let mut positions = Positions::new();
+    for at in admin.list_group_offsets(group, None, false, OFFSETS_TIMEOUT)? {
+        if at.offset >= 0 {
+            positions.entry(at.topic.to_string()).or_default().insert(at.partition, at.offset);
+        }
+    }
+    Ok(positions)
 }

@@ -1,4 +1,4 @@
-//! Rebuilds of programs that read a stored table, whose offsets have transaction markers.
+//! Programs beside stored queries: their rebuilds, and the retention of their input.
 
 use super::*;
 use serde_json::json;
@@ -49,4 +49,24 @@ fn only_a_result_that_needs_compacted_records_cannot_be_rebuilt() {
     assert_eq!(sum(&user, "united", UNION, 10), Ok(json!(60)));
     let refused = sum(&user, "history", CHANGES, 100).unwrap_err();
     assert!(refused.message().contains("totals has been compacted"), "{refused}");
+}
+
+#[test]
+fn a_broker_without_stored_queries_keeps_the_input_of_a_program() {
+    let directory = tempfile::tempdir().unwrap();
+    let properties = SMALL.into_iter().chain([("group.initial.rebalance.delay.ms", "0")]);
+    let broker = wellhead_broker::Broker::start(directory.path(), properties).unwrap();
+    let user = User::new(&[("bootstrap.servers", &broker.embedded_address())]);
+    user.produce(&ProducerRecord::to("orders").value(br#"{"n":1}"#));
+
+    let builder = Builder::new();
+    builder.sql("CREATE STREAM orders (n int); CREATE STREAM s AS SELECT n FROM orders").unwrap();
+    let id = ("application.id".to_owned(), "copy".to_owned());
+    let config = Config::from_pairs(user.properties.iter().cloned().chain([id])).unwrap();
+    let app = App::start(&builder.plan().unwrap(), Functions::default(), config).unwrap();
+    app.catch_up(TIMEOUT).and(app.stop(TIMEOUT)).unwrap();
+
+    let topic = [ConfigResource { kind: ResourceType::Topic, name: "orders".into() }];
+    let (_, found) = user.admin.describe_config(&topic, "retention.ms", TIMEOUT).unwrap().remove(0);
+    assert_eq!(found.unwrap()[0].value.as_deref(), Some("-1"));
 }

@@ -176,16 +176,17 @@ impl Applications {
         Connection { cluster: &self.cluster, clock: &self.clock, shutdown: &self.shutdown }
     }
 
-    /// The applications that have a recorded plan or state, by name.
+    /// The applications that have a recorded plan, commits or state, by name.
     pub fn list(&self) -> Result<Vec<Description>> {
         let (topics, groups) = (topics::existing(&self.cluster)?, self.cluster.groups()?);
         let mut names: BTreeSet<&str> = groups.iter().map(String::as_str).collect_btree();
         names.retain(|group| topics.keys().any(|topic| internal_name(group, topic).is_some()));
         names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(manifest::TOPIC_SUFFIX)));
+        names.extend(topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX)));
         let mut out = Vec::new();
         for name in names {
             let found = find(self.connection(), name)?;
-            if found.has_plan || !found.internal.is_empty() {
+            if found.has_plan || found.commit_topic.is_some() || !found.internal.is_empty() {
                 out.push(self.description(name, found)?);
             }
         }
@@ -195,7 +196,7 @@ impl Applications {
     /// Fails with `GROUP_ID_NOT_FOUND` if the cluster has nothing of the application.
     pub fn describe(&self, application: &str) -> Result<Description> {
         let found = find(self.connection(), application)?;
-        if !found.has_plan && found.committed.is_empty() {
+        if !found.has_plan && found.commit_topic.is_none() && found.committed.is_empty() {
             let text = format!("the streams application {application} does not exist");
             return Err(Error::new(Code::GROUP_ID_NOT_FOUND, text));
         }
@@ -306,6 +307,13 @@ impl Applications {
     ) -> Result<Option<String>> {
         let plan = &Checked::from(plan);
         Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
+    }
+
+    /// By topic and partition, the positions that outlast the group's offsets. A source in which
+    /// the application has yet to commit is listed without partitions.
+    #[doc(hidden)]
+    pub fn recorded_offsets(&self, application: &str) -> Result<commit_log::Offsets> {
+        CommitLog::recorded_offsets(self.connection(), application)
     }
 
     /// The producer ids with which an application has committed, since release 0.5.

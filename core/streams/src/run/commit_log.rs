@@ -207,6 +207,7 @@ pub struct CommitLog {
     next_offset: i64,
     assembler: FragmentAssembler,
     records: BTreeMap<Vec<u8>, CommitRecord>,
+    registration: Option<CommitRecord>,
     /// The last one that this process has recorded.
     producer_id: Option<i64>,
 }
@@ -221,6 +222,7 @@ impl CommitLog {
             next_offset: 0,
             assembler: FragmentAssembler::default(),
             records: BTreeMap::new(),
+            registration: None,
             producer_id: None,
         }
     }
@@ -228,6 +230,33 @@ impl CommitLog {
     /// An application's committed positions.
     pub fn load(connection: Connection<'_>, application: &str) -> Result<CommittedOffsets> {
         CommitLog::new(application).resolve(connection, &connection.group_offsets(application)?)
+    }
+
+    /// The recorded positions by topic, without waiting for a transaction. A source that the
+    /// application has only registered has none. A record counts only with the topic's current id,
+    /// which a writer without any access to that topic does not know.
+    pub fn recorded_offsets(connection: Connection<'_>, application: &str) -> Result<Offsets> {
+        let mut log = CommitLog::new(application);
+        log.read(connection, false)?;
+        let records = || log.records.values().chain(&log.registration);
+        let names = records().flat_map(|record| record.topic_ids.keys().cloned());
+        let ids = topics::ids(connection.cluster, names.collect_btree())?;
+        let is_current = |record: &CommitRecord, topic: &str| {
+            ids.get(topic).is_some_and(|id| record.topic_ids.get(topic) == Some(id))
+        };
+
+        let mut offsets = Offsets::new();
+        if let Some(record) = &log.registration {
+            let sources = record.progress.iter().flat_map(|progress| &progress.sources);
+            let sources = sources.filter(|topic| is_current(record, topic));
+            offsets.extend(sources.map(|topic| (topic.clone(), BTreeMap::new())));
+        }
+        for (partition, record) in log.latest() {
+            for at in record.offsets(partition).filter(|at| is_current(record, &at.topic)) {
+                offsets.entry(at.topic.to_string()).or_default().insert(partition, at.offset);
+            }
+        }
+        Ok(offsets)
     }
 
     /// The producer ids of an application's transactions, as far as they are recorded.
@@ -406,6 +435,9 @@ impl CommitLog {
         connection.read(ranges, |set| {
             set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(|(key, value)| {
                 self.assembler.push(key, value, |value| {
+                    if key == REGISTRATION_KEY {
+                        self.registration = value.and_then(CommitRecord::parse);
+                    }
                     match value.filter(|_| key.starts_with(KEY_PREFIX.as_bytes())) {
                         Some(value) => drop(values.insert(key.to_vec(), value.to_vec())),
                         None => drop((values.remove(key), self.records.remove(key))),

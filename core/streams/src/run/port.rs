@@ -138,6 +138,10 @@ pub trait Cluster {
         false
     }
     fn set_topic_config(&self, topic: &str, name: &str, value: &str) -> Result<()>;
+    /// False only if the broker is known to run no stored queries.
+    fn runs_stored_queries(&self) -> bool {
+        true
+    }
     /// Declares what a topic is for, and returns a warning if retention conflicts with that.
     fn declare_purpose(&self, _topic: &str, _purpose: Purpose) -> Option<String> {
         None
@@ -540,6 +544,9 @@ impl Cluster for KafkaCluster {
         self.admin_request(move |admin, timeout| {
             set_topic_config(admin, &topic, &name, &value, timeout)
         })
+    }
+    fn runs_stored_queries(&self) -> bool {
+        self.admin_request(|admin, timeout| admin.has_extension(timeout)).unwrap_or(true)
     }
     fn declare_purpose(&self, topic: &str, purpose: Purpose) -> Option<String> {
         let topic = topic.to_owned();
