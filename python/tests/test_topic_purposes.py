@@ -320,7 +320,7 @@ def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
 
 
 @pytest.mark.parametrize(("created", "wanted"), [(3, 3), (1, 3), (3, -1)])
-def test_a_migration_may_run_before_the_stores_first_start(node, created, wanted):
+def test_a_migration_may_run_before_the_stores_first_start(node, caplog, created, wanted):
     with wellhead.connect(node.address) as db:
         db.execute(f"""CREATE STREAM t (k text KEY, n bigint) WITH (partitions = {created});
             CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n FROM t GROUP BY 1""")
@@ -331,6 +331,9 @@ def test_a_migration_may_run_before_the_stores_first_start(node, created, wanted
                 store.append("a", [{"n": 5}], expected=NEW)
         assert db.execute("SELECT count(*), sum(n) FROM totals").fetchall() == [(6, 30)]
     assert len(node.describe("t")["partitions"]) == 3
+    assert "starts empty" not in caplog.text and "no longer uses" not in caplog.text
+    topics = node.admin.list_topics(timeout=30).topics
+    assert sum(topic.endswith("-changelog") for topic in topics) == 1
 
 
 def test_a_topic_with_records_in_several_partitions_stays_as_it_is(node):

@@ -3,7 +3,7 @@
 //!
 //! Internal topics change only while the group has no members. A change writes new topics and then
 //! commits once, so a crash at any point leaves the old generation intact. It is deleted only when
-//! a stored query was rebuilt from its sources.
+//! a stored query was rebuilt from its sources, or has had no input.
 //! docs/guides/state.md describes it for users.
 
 mod attempts;
@@ -709,6 +709,12 @@ impl Deployer<'_> {
         if !observed.has_state() && !lost_offsets {
             return;
         }
+        if !self.has_had_input(observed) {
+            if self.connection.cluster.supervision().is_some() {
+                self.retire_topics(observed, target, true);
+            }
+            return;
+        }
         for (store, reason) in
             target.rebuilds.iter().filter(|(store, _)| !target.is_source_table(store))
         {
@@ -725,7 +731,20 @@ impl Deployer<'_> {
                 );
             }
         }
-        self.retire_topics(observed, target);
+        self.retire_topics(observed, target, self.is_backfill(target));
+    }
+
+    /// False if the offsets are missing only because the sources have had no record to commit.
+    fn has_had_input(&self, observed: &ObservedState) -> bool {
+        let options = observed.recorded.options(&self.config.application);
+        let is_unwritten = |store: &String| {
+            let changelog = options.changelog_topic(store);
+            observed.topics.get(&changelog).is_some_and(|count| {
+                let extents = self.connection.log_extents(partitions_of(&changelog, *count));
+                extents.is_ok_and(|extents| extents.values().all(|extent| extent.end == 0))
+            })
+        };
+        !observed.committed.is_empty() || !observed.recorded.stores.keys().all(is_unwritten)
     }
 
     /// Whether a statement or a replaced source has made a stored query start over.
@@ -733,8 +752,9 @@ impl Deployer<'_> {
         target.replays_all && self.connection.cluster.supervision().is_some()
     }
 
-    /// Names the previous generation's topics. A backfill, which may recur daily, deletes them.
-    fn retire_topics(&self, observed: &ObservedState, target: &TargetState) {
+    /// Deletes or names the previous generation's topics. A backfill may recur daily, and empty
+    /// topics have nothing to verify.
+    fn retire_topics(&self, observed: &ObservedState, target: &TargetState, deletes: bool) {
         let application = &self.config.application;
         let [used, mut unused] = [&target.manifest, &observed.recorded].map(|manifest| {
             let tables = SourceTable::all(&target.plan, manifest, application, &observed.counts);
@@ -743,7 +763,7 @@ impl Deployer<'_> {
             topics
         });
         unused.retain(|topic| !used.contains(topic) && observed.topics.contains_key(topic));
-        if self.is_backfill(target) {
+        if deletes {
             unused.retain(|topic| self.connection.cluster.delete_topic(topic).is_err());
         }
         if !unused.is_empty() {
