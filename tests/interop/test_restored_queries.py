@@ -1,4 +1,4 @@
-"""Stored queries and strict sinks after a restore that lacks records which they had processed."""
+"""Queries and strict sinks after a restore that lacks records which they had processed."""
 
 import json
 import shutil
@@ -9,7 +9,9 @@ from typing import Any
 
 import pyarrow.parquet
 import pytest
-from testkit import Server, until
+from testkit import PATIENCE_S, Server, until
+from wellhead import KafkaException
+from wellhead.streams import App
 
 SMALL = {
     "offsets.topic.num.partitions": 1,
@@ -118,6 +120,26 @@ def test_restored_state_continues_and_is_not_rebuilt_from_less(
         until(lambda: node.stored("counts"), counted(a=3, b=2).__eq__)
         edit = COUNTS.format("t WHERE k <> 'c'").replace("CREATE", "CREATE OR REPLACE")
         assert "restored without the records of t" in node.sql(edit, status=1)
+
+
+def test_a_program_does_not_rebuild_its_restored_rows_from_less(tmp_path: Path) -> None:
+    def run(node: Node, version: str) -> None:
+        app = App("counter", node.address, config={"state.version": version})
+        app.sql(f"{SOURCES['stream']}; {COUNTS.format('t')}")
+        with app:
+            app.catch_up(PATIENCE_S)
+
+    with Node(tmp_path, "old", tiers_all=True) as old:
+        old.create("t", False)
+        old.run("produce", "t", "-K", "=", stdin='1={"k": "a"}\n2={"k": "b"}\n')
+        run(old, "1")
+    with Node(tmp_path, "new", tiers_all=True) as new:
+        new.restore()
+        new.run("produce", "t", "-K", "=", stdin='3={"k": "a"}\n')
+        run(new, "1")
+        with pytest.raises(KafkaException, match=f"{NOT_RESTORED} t.*streams reset counter"):
+            run(new, "2")
+        assert new.stored("counts") == counted(a=2, b=1)
 
 
 def test_a_strict_sink_waits_after_each_restore_until_its_loss_is_skipped(tmp_path: Path) -> None:
