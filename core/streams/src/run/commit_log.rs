@@ -56,6 +56,8 @@ const ID_SCOPE: &str = "scope";
 pub const RECREATED: &str = "recreated";
 /// Records of a deleted topic of the same name were processed. Later commits keep it.
 pub const HISTORY_LOST: &str = "lost";
+/// The value of `HISTORY_LOST` that a cluster's restore sets if the bucket lacks the records.
+const NOT_RESTORED: i64 = 2;
 
 /// The generation and the sequence number of a commit.
 type CommitVersion = (i64, i64);
@@ -63,6 +65,19 @@ type CommitVersion = (i64, i64);
 /// None if an operator or an earlier release committed.
 pub fn version_of(offset: &TopicPartitionOffset) -> Option<CommitVersion> {
     parse_version(offset.metadata.as_deref()?)
+}
+
+/// Why the topic lacks the records that were processed, if they were those of an earlier topic.
+pub fn lost_history(offset: &TopicPartitionOffset) -> Option<String> {
+    let topic = &offset.topic;
+    Some(match checkpoint(offset).get(HISTORY_LOST)? {
+        NOT_RESTORED => format!("the cluster was restored without the records of {topic}"),
+        _ => format!("{topic} was deleted and created again"),
+    })
+}
+
+pub fn is_not_restored(offset: &TopicPartitionOffset) -> bool {
+    checkpoint(offset).get(HISTORY_LOST) == Some(NOT_RESTORED)
 }
 
 fn parse_version(metadata: &str) -> Option<CommitVersion> {
@@ -192,6 +207,7 @@ pub struct CommitLog {
     next_offset: i64,
     assembler: FragmentAssembler,
     records: BTreeMap<Vec<u8>, CommitRecord>,
+    registration: Option<CommitRecord>,
     /// The last one that this process has recorded.
     producer_id: Option<i64>,
 }
@@ -206,6 +222,7 @@ impl CommitLog {
             next_offset: 0,
             assembler: FragmentAssembler::default(),
             records: BTreeMap::new(),
+            registration: None,
             producer_id: None,
         }
     }
@@ -213,6 +230,33 @@ impl CommitLog {
     /// An application's committed positions.
     pub fn load(connection: Connection<'_>, application: &str) -> Result<CommittedOffsets> {
         CommitLog::new(application).resolve(connection, &connection.group_offsets(application)?)
+    }
+
+    /// The recorded positions by topic, without waiting for a transaction. A source that the
+    /// application has only registered has none. A record counts only with the topic's current id,
+    /// which a writer without any access to that topic does not know.
+    pub fn recorded_offsets(connection: Connection<'_>, application: &str) -> Result<Offsets> {
+        let mut log = CommitLog::new(application);
+        log.read(connection, false)?;
+        let records = || log.records.values().chain(&log.registration);
+        let names = records().flat_map(|record| record.topic_ids.keys().cloned());
+        let ids = topics::ids(connection.cluster, names.collect_btree())?;
+        let is_current = |record: &CommitRecord, topic: &str| {
+            ids.get(topic).is_some_and(|id| record.topic_ids.get(topic) == Some(id))
+        };
+
+        let mut offsets = Offsets::new();
+        if let Some(record) = &log.registration {
+            let sources = record.progress.iter().flat_map(|progress| &progress.sources);
+            let sources = sources.filter(|topic| is_current(record, topic));
+            offsets.extend(sources.map(|topic| (topic.clone(), BTreeMap::new())));
+        }
+        for (partition, record) in log.latest() {
+            for at in record.offsets(partition).filter(|at| is_current(record, &at.topic)) {
+                offsets.entry(at.topic.to_string()).or_default().insert(partition, at.offset);
+            }
+        }
+        Ok(offsets)
     }
 
     /// The producer ids of an application's transactions, as far as they are recorded.
@@ -391,6 +435,9 @@ impl CommitLog {
         connection.read(ranges, |set| {
             set.iter().filter_map(|r| Some((r.key?, r.value))).try_for_each(|(key, value)| {
                 self.assembler.push(key, value, |value| {
+                    if key == REGISTRATION_KEY {
+                        self.registration = value.and_then(CommitRecord::parse);
+                    }
                     match value.filter(|_| key.starts_with(KEY_PREFIX.as_bytes())) {
                         Some(value) => drop(values.insert(key.to_vec(), value.to_vec())),
                         None => drop((values.remove(key), self.records.remove(key))),

@@ -3,7 +3,7 @@
 //!
 //! Internal topics change only while the group has no members. A change writes new topics and then
 //! commits once, so a crash at any point leaves the old generation intact. It is deleted only when
-//! a stored query was rebuilt from its sources.
+//! a stored query was rebuilt from its sources, or has had no input.
 //! docs/guides/state.md describes it for users.
 
 mod attempts;
@@ -15,6 +15,7 @@ mod letters;
 mod partial;
 mod reconcile;
 mod replay;
+mod restored;
 mod seeds;
 mod sink_diff;
 pub(super) mod target;
@@ -23,7 +24,7 @@ mod version;
 pub use discover::sample;
 pub use joined_tables::{has_lost_records, is_joined_table, reordered_table, replay_caveat};
 
-use super::commit_log::{CommitLog, HISTORY_LOST};
+use super::commit_log::{CommitLog, lost_history};
 use super::commit_metadata::consumed;
 use super::dead_letters::DeadLetterQueue;
 use super::manifest::{
@@ -303,6 +304,7 @@ impl Deployer<'_> {
         waiting: bool,
     ) -> Result<StartOutcome> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
+        self.check_restored_rows(observed, &target)?;
         self.check_rebuilds(observed, &target)?;
         let members = cluster.members(application)?.len();
         let repeats = members == 0 && self.widen_rebuild(observed, &mut target)?;
@@ -532,8 +534,8 @@ impl Deployer<'_> {
     ) -> Result<Option<String>> {
         for source in history_sources(plan, store) {
             let mut inputs = observed.inputs().filter(|o| *o.topic == source.topic);
-            if inputs.any(|o| checkpoint(o).get(HISTORY_LOST).is_some()) {
-                return Ok(Some(format!("{} was deleted and created again", source.topic)));
+            if let Some(reason) = inputs.find_map(lost_history) {
+                return Ok(Some(reason));
             }
             let partitions = partitions_of(&source.topic, observed.counts[&source.topic]);
             for (tp, extent) in self.connection.extents(partitions)? {
@@ -707,6 +709,12 @@ impl Deployer<'_> {
         if !observed.has_state() && !lost_offsets {
             return;
         }
+        if !self.has_had_input(observed) {
+            if self.connection.cluster.supervision().is_some() {
+                self.retire_topics(observed, target, true);
+            }
+            return;
+        }
         for (store, reason) in
             target.rebuilds.iter().filter(|(store, _)| !target.is_source_table(store))
         {
@@ -723,7 +731,20 @@ impl Deployer<'_> {
                 );
             }
         }
-        self.retire_topics(observed, target);
+        self.retire_topics(observed, target, self.is_backfill(target));
+    }
+
+    /// False if the offsets are missing only because the sources have had no record to commit.
+    fn has_had_input(&self, observed: &ObservedState) -> bool {
+        let options = observed.recorded.options(&self.config.application);
+        let is_unwritten = |store: &String| {
+            let changelog = options.changelog_topic(store);
+            observed.topics.get(&changelog).is_some_and(|count| {
+                let extents = self.connection.log_extents(partitions_of(&changelog, *count));
+                extents.is_ok_and(|extents| extents.values().all(|extent| extent.end == 0))
+            })
+        };
+        !observed.committed.is_empty() || !observed.recorded.stores.keys().all(is_unwritten)
     }
 
     /// Whether a statement or a replaced source has made a stored query start over.
@@ -731,8 +752,9 @@ impl Deployer<'_> {
         target.replays_all && self.connection.cluster.supervision().is_some()
     }
 
-    /// Names the previous generation's topics. A backfill, which may recur daily, deletes them.
-    fn retire_topics(&self, observed: &ObservedState, target: &TargetState) {
+    /// Deletes or names the previous generation's topics. A backfill may recur daily, and empty
+    /// topics have nothing to verify.
+    fn retire_topics(&self, observed: &ObservedState, target: &TargetState, deletes: bool) {
         let application = &self.config.application;
         let [used, mut unused] = [&target.manifest, &observed.recorded].map(|manifest| {
             let tables = SourceTable::all(&target.plan, manifest, application, &observed.counts);
@@ -741,7 +763,7 @@ impl Deployer<'_> {
             topics
         });
         unused.retain(|topic| !used.contains(topic) && observed.topics.contains_key(topic));
-        if self.is_backfill(target) {
+        if deletes {
             unused.retain(|topic| self.connection.cluster.delete_topic(topic).is_err());
         }
         if !unused.is_empty() {
