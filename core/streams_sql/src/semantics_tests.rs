@@ -2,7 +2,8 @@
 //! are checked against the same file.
 
 use crate::expr::Bound;
-use crate::{Chunk, Expr, Field, Format, Schema, Type};
+use crate::expr::Expr;
+use crate::{Chunk, Field, Format, Schema, Type};
 use arrow_array::ArrayRef;
 use wellhead_base::env::Rng;
 

@@ -16,7 +16,7 @@ fn session(script: &str) -> Session {
     session
 }
 
-fn edited(text: &str, edit: fn(&mut Query)) -> crate::Result<Plan> {
+fn edited(text: &str, edit: fn(&mut Query)) -> wellhead_base::Result<Plan> {
     let Statement::Select(mut q) = parse_one(text)? else { panic!("{text} is no query") };
     edit(&mut q);
     let mut session = session("");

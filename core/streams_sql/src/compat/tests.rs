@@ -1,6 +1,7 @@
 //! Table-driven tests of the canonical text of statements and of syntax errors.
 
 use super::*;
+use crate::expr::Expr;
 use crate::plan::{Emit, Window};
 use crate::*;
 
