@@ -43,6 +43,8 @@ struct Memory {
     damages_pages: AtomicBool,
     damages_chunk_tables: AtomicBool,
     damages_page_tables: AtomicBool,
+    /// If it is set, each call takes a random multiple of the latency.
+    jitter: Mutex<Option<Rng>>,
     /// The bytes per second that all downloads share. 0 is no limit.
     link_rate: AtomicU64,
     /// Each download holds a clone.
@@ -55,7 +57,9 @@ impl Memory {
         f: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T + Send + 'a,
     ) -> BoxFuture<'a, Result<T>> {
         Box::pin(async move {
-            sleep(if self.stalls.load(Relaxed) { Duration::from_hours(24) } else { LATENCY }).await;
+            let factor = self.jitter.lock().as_mut().map_or(1, |rng| 1 + rng.below(20) as u32);
+            let stalls = self.stalls.load(Relaxed);
+            sleep(if stalls { Duration::from_hours(24) } else { LATENCY * factor }).await;
             Ok(f(&mut self.objects.lock()))
         })
     }

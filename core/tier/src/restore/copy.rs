@@ -14,10 +14,12 @@ use crate::chunk::{ChunkContext, Footer, NewChunk, open_at};
 use crate::codec::{self, Intact, damaged, unavailable};
 use crate::manifest::{Aborted, Entry, INCOMPLETE_BELOW, Manifest, ObjectId, OpenTransactions};
 use bytes::Bytes;
-use futures_util::stream::{self, StreamExt, TryStreamExt};
+use futures_util::future::try_join;
+use futures_util::stream::{self, StreamExt};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::mpsc;
 use wellhead_base::Result;
 use wellhead_base::env::Rng;
 
@@ -128,16 +130,33 @@ impl Extent {
             copies.push(copy_chunk(source, chunk, last_epoch, aborted.clone(), target, object));
         }
 
-        let (mut copies, mut done) = (stream::iter(copies).buffered(CONCURRENT_CHUNKS), 0);
-        while let Some(NewChunk { entry, epochs, data_end, .. }) = copies.try_next().await? {
-            copy.push(entry, &epochs);
-            copy.data_end = data_end.or(copy.data_end);
-            done += 1;
-            if done % CONCURRENT_CHUNKS == 0 && done < count {
-                fold_pages(&target.archive, &mut copy, rng).await?;
-                write_progress(&target.archive, &copy).await;
+        // The copies hold the store's permits, so they must keep running while a page or the
+        // progress waits for one.
+        let (sender, mut copied) = mpsc::unbounded_channel();
+        let run_copies = async move {
+            let mut copies = stream::iter(copies).buffered(CONCURRENT_CHUNKS);
+            while let Some(result) = copies.next().await {
+                let has_failed = result.is_err();
+                if sender.send(result).is_err() || has_failed {
+                    break;
+                }
             }
-        }
+            Ok(())
+        };
+        let list_copies = async {
+            for done in 1..=count {
+                let NewChunk { entry, epochs, data_end, .. } =
+                    copied.recv().await.expect("each chunk has a result, up to a failure")?;
+                copy.push(entry, &epochs);
+                copy.data_end = data_end.or(copy.data_end);
+                if done % CONCURRENT_CHUNKS == 0 && done < count {
+                    fold_pages(&target.archive, &mut copy, rng).await?;
+                    write_progress(&target.archive, &copy).await;
+                }
+            }
+            Result::<()>::Ok(())
+        };
+        try_join(run_copies, list_copies).await?;
 
         fold_pages(&target.archive, &mut copy, rng).await?;
         copy.epochs.push((target.leader_epoch, end));

@@ -186,6 +186,30 @@ async fn a_copy_that_salvages_keeps_the_offsets_of_the_intact_chunks() {
     assert_eq!(read_all(&reader).await, expected);
 }
 
+/// Together they need more uploads than the store admits, also while they record their progress.
+#[tokio::test(start_paused = true)]
+async fn concurrent_copies_do_not_block_each_other() {
+    let f = Fixture::new(1 << 20, 4000);
+    source(&f).await;
+    let extent = Extent::of(&f.store, ID, 0, Goal::default()).await.unwrap();
+    *f.bucket.jitter.lock() = Some(Rng::seeded(1));
+    let copied_bytes = AtomicU64::new(0);
+    for round in 0..4 {
+        let target = |n| CopyTarget {
+            archive: Archive::unobserved(&f.store, COPY, 8 * round + n),
+            ..target(&f, false, &copied_bytes)
+        };
+        let targets: Vec<_> = (0..8).map(target).collect();
+
+        let copies = targets.iter().map(|target| extent.copy(target, Rng::seeded(2)));
+        let all = futures_util::future::try_join_all(copies);
+        tokio::time::timeout(Duration::from_hours(1), all).await.expect("a deadlock").unwrap();
+        for CopyTarget { archive, .. } in targets {
+            assert_eq!(read_all(&archive.reader(i64::MAX).unwrap()).await, in_epoch(3, 5..100));
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_copy_continues_at_its_recorded_progress() {
     let f = Fixture::new(1 << 20, 4000);
