@@ -140,12 +140,23 @@ pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec
     let source_tables = format!("{application}-{}", source_table::NAME_PREFIX);
     let is_stateless = found.internal.keys().all(|topic| topic.starts_with(&source_tables));
     let may_stay = |e: &Error| e.code == Code::TOPIC_AUTHORIZATION_FAILED && is_stateless;
-    // First, so that an interrupted reset leaves no commit without its state.
+    let refusal = |what: &str, e: Error| match e.code {
+        Code::GROUP_AUTHORIZATION_FAILED | Code::TOPIC_AUTHORIZATION_FAILED => {
+            e.reworded(format!("a reset needs the permission delete on {what}: {}", e.message()))
+        }
+        _ => e,
+    };
+
+    // If the rest is refused, the application resumes from its commit topic, which also holds back
+    // the retention of its input.
+    let group = format!("the group {application}");
+    cluster.delete_group(application).map_err(|e| refusal(&group, e))?;
+    // Before the state, so that an interrupted reset leaves no commit without it.
+    let own_topics = format!("the topics {application}-*");
     let commit_topic = match found.commit_topic.iter().try_for_each(|t| cluster.delete_topic(t)) {
         Err(e) if may_stay(&e) => CommitLog::clear(connection, application).map(|()| None)?,
-        deleted => deleted.map(|()| found.commit_topic)?,
+        deleted => deleted.map(|()| found.commit_topic).map_err(|e| refusal(&own_topics, e))?,
     };
-    cluster.delete_group(application)?;
     // The plan goes last, so that an interrupted reset can be repeated.
     let plan = found.has_plan.then(|| manifest::partition(application).topic.to_string());
     let mut topics = Vec::new();
@@ -153,7 +164,7 @@ pub(super) fn reset(connection: Connection<'_>, application: &str) -> Result<Vec
         match cluster.delete_topic(&topic) {
             Ok(()) => topics.push(topic),
             Err(e) if may_stay(&e) => tracing::warn!("{topic} was not deleted: {e}"),
-            Err(e) => return Err(e),
+            Err(e) => return Err(refusal(&own_topics, e)),
         }
     }
     Ok(topics.into_iter().chain(commit_topic).collect())
