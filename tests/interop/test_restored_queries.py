@@ -1,6 +1,7 @@
 """Queries and strict sinks after a restore that lacks records which they had processed."""
 
 import json
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -103,6 +104,11 @@ def test_rows_without_their_state_and_input_stay(tmp_path: Path, script: str, lo
         assert f"{NOT_RESTORED} {lost}." in job["error"] and "another name" in job["error"]
         assert node.rows("SELECT n FROM counts WHERE k = 'b'") == [{"n": 2}]
 
+        if name == "counts":
+            script = "DROP TABLE counts; SELECT sum(n) AS total FROM counts"
+            printed = node.run("--json", "shell", "-c", script).stdout
+            assert json.loads(printed.splitlines()[-1]) == {"total": 4}
+
 
 def test_a_query_with_nothing_to_lose_starts_over(tmp_path: Path) -> None:
     script = f"{SOURCES['stream']}; {COUNTS.format('t')}"
@@ -118,6 +124,7 @@ def test_restored_state_continues_and_is_not_rebuilt_from_less(
     script = f"{SOURCES[source]}; {COUNTS.format('t')}"
     with restored(tmp_path, script, tiers_all=True, tiered=tiered) as node:
         until(lambda: node.stored("counts"), counted(a=3, b=2).__eq__)
+        assert node.job("counts")["error"] is None
         edit = COUNTS.format("t WHERE k <> 'c'").replace("CREATE", "CREATE OR REPLACE")
         assert "restored without the records of t" in node.sql(edit, status=1)
 
@@ -140,6 +147,35 @@ def test_a_program_does_not_rebuild_its_restored_rows_from_less(tmp_path: Path) 
         with pytest.raises(KafkaException, match=f"{NOT_RESTORED} t.*streams reset counter"):
             run(new, "2")
         assert new.stored("counts") == counted(a=2, b=1)
+
+
+@pytest.mark.parametrize("source", SOURCES)
+@pytest.mark.parametrize("has_input", [True, False])
+def test_a_program_never_continues_from_a_changelog_that_is_restored_empty(
+    tmp_path: Path, source: str, has_input: bool
+) -> None:
+    def run(node: Node) -> None:
+        app = App("counter", node.address)
+        app.sql(f"{SOURCES[source]}; {COUNTS.format('t')}")
+        with app:
+            app.catch_up(PATIENCE_S)
+
+    with Node(tmp_path, "old", tiers_all=True) as old:
+        old.create("t", has_input)
+        old.run("produce", "t", "-K", "=", stdin='1={"k": "a"}\n2={"k": "b"}\n')
+        run(old)
+        untiered = ["-cremote.storage.enable=false", "-cremote.log.delete.on.disable=true"]
+        for topic in re.findall(r"counter-\S+-changelog", old.run("topic", "list").stdout):
+            old.run("topic", "alter", topic, *untiered)
+    with Node(tmp_path, "new", tiers_all=True) as new:
+        new.restore()
+        new.run("produce", "t", "-K", "=", stdin='3={"k": "a"}\n')
+        if has_input:
+            run(new)
+        else:
+            with pytest.raises(KafkaException, match=f"{NOT_RESTORED} t.*streams reset counter"):
+                run(new)
+        assert new.stored("counts") == counted(a=1 + has_input, b=1)
 
 
 def test_a_strict_sink_waits_after_each_restore_until_its_loss_is_skipped(tmp_path: Path) -> None:

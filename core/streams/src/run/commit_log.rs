@@ -57,7 +57,7 @@ pub const RECREATED: &str = "recreated";
 /// Records of a deleted topic of the same name were processed. Later commits keep it.
 pub const HISTORY_LOST: &str = "lost";
 /// The value of `HISTORY_LOST` that a cluster's restore sets if the bucket lacks the records.
-const NOT_RESTORED: i64 = 2;
+pub const NOT_RESTORED: i64 = 2;
 
 /// The generation and the sequence number of a commit.
 type CommitVersion = (i64, i64);
@@ -307,8 +307,9 @@ impl CommitLog {
             Ok(()) if exists => {}
             Ok(()) => self.read_ids(connection)?,
             Err(e) if topics::is_refusal(e) => tracing::warn!(
-                "{}: commits are not recorded, so they expire with the group's offsets, and \
-                 updating sinks are not repaired after a crash: {}",
+                "{}: commits are not recorded, so they expire with the group's offsets, retention \
+                 does not wait for unread input, and updating sinks are not repaired after a \
+                 crash: {}",
                 self.application,
                 topics::describe_refusal(e, &topic)
             ),

@@ -46,12 +46,13 @@ impl Deployer<'_> {
                  `wellhead streams reset {}`",
                 self.config.application
             ),
-            "To keep them, create the query again under another name, and combine the two. To \
-             start over, DROP it with DELETE TOPIC, and create it again",
+            "To keep them, DROP the query without DELETE TOPIC, which leaves its topic readable, \
+             and create it again under another name. To start over, DROP it with DELETE TOPIC, and \
+             create it again",
         );
         let text = format!(
             "the rows of {sink} cannot be computed again, because the cluster was restored without \
-             the records of {source}. They are unchanged, and remain readable. {remedy}"
+             the records of {source}. They are unchanged. {remedy}"
         );
         Error::new(Code::STATE, text)
     }

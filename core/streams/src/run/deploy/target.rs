@@ -2,7 +2,7 @@
 //! It does no I/O apart from the samples that it requests from its caller.
 
 use super::{history_sources, store_node};
-use crate::run::commit_log::{HISTORY_LOST, RECREATED, version_of};
+use crate::run::commit_log::{HISTORY_LOST, RECREATED, is_not_restored, version_of};
 use crate::run::commit_metadata::consumed;
 use crate::run::manifest::{
     ActiveManifest, CommittedOffsets, GENERATION, InternalTopic, Manifest, MisplacedRecord,
@@ -60,6 +60,7 @@ impl ObservedState {
     pub fn logs(&self, table: &SourceTable, partition: i32) -> bool {
         self.topics.contains_key(&*table.changelog)
             && !self.is_compacted(&table.changelog)
+            && !self.was_restored_empty(&table.changelog)
             && table.is_logged(&self.committed, partition)
     }
 
@@ -82,6 +83,11 @@ impl ObservedState {
         let mut offsets = self.committed.values().filter(|o| *o.topic == *changelog);
         !self.topics.contains_key(changelog)
             || offsets.any(|o| checkpoint(o).get(RECREATED).is_some())
+    }
+
+    /// Whether a cluster's restore has found none of a changelog's records in the bucket.
+    fn was_restored_empty(&self, changelog: &str) -> bool {
+        self.committed.values().any(|o| *o.topic == *changelog && is_not_restored(o))
     }
 
     /// Whether an offset was committed by something else than this application.
@@ -359,6 +365,8 @@ impl TargetState {
             let changelog = options.changelog_topic(&old.layout.name);
             if old.spread.partitions != new.partitions || new.partitions > 1 && !same_hash {
                 self.rebuild(&name, "its keys belong to other partitions now");
+            } else if observed.was_restored_empty(&changelog) {
+                self.recover(&name, &format!("the cluster was restored without {changelog}"));
             } else if observed.was_deleted(&changelog) && observed.has_state() {
                 self.recover(&name, &format!("its changelog {changelog} was deleted"));
             } else if observed.is_compacted(&changelog) {

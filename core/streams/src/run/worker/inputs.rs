@@ -8,7 +8,7 @@ use super::active_tasks::ActiveTasks;
 use super::context::Context;
 use super::growth::GrowthCheck;
 use super::whole_input::WholeInput;
-use crate::run::commit_log::{HISTORY_LOST, RECREATED};
+use crate::run::commit_log::{HISTORY_LOST, NOT_RESTORED, RECREATED};
 use crate::run::input::{feed_set, full_partitions, set_paused};
 use crate::run::manifest::{CommittedOffsets, FIRST_OFFSET, GENERATION, checkpoint};
 use crate::run::ranges::partition_of;
@@ -77,7 +77,7 @@ impl Inputs {
 
     /// Whether records of a deleted topic of this name were processed.
     pub fn has_lost_history(&self, topic: &str) -> bool {
-        self.lost_histories.keys().any(|tp| *tp.topic == *topic)
+        self.lost_histories.iter().any(|(tp, why)| *tp.topic == *topic && *why != NOT_RESTORED)
     }
 
     /// The engine's backlog counts as new input.
