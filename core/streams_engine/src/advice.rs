@@ -46,8 +46,8 @@ impl FrontEnd {
     pub fn keep_results(&self, for_program: &str) -> String {
         self.choose(
             for_program,
-            "Its results remain readable, but cannot continue. Create the query again under \
-             another name, and combine the two",
+            "Its results cannot continue. DROP it without DELETE TOPIC, which leaves its topic \
+             readable, and create the query again under another name",
         )
     }
 

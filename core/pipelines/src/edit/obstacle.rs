@@ -52,10 +52,13 @@ impl Obstacle {
         ))
     }
 
-    fn start_over(&self) -> &'static str {
+    fn start_over(&self) -> String {
         match self.kind {
-            "pipeline" => "use DROP PIPELINE",
-            _ => "drop its result with DELETE TOPIC",
+            "pipeline" => "use DROP PIPELINE".to_owned(),
+            "table" | "stream" => {
+                format!("use DROP {} {} DELETE TOPIC", self.kind.to_uppercase(), self.name)
+            }
+            _ => "drop its result with DROP ... DELETE TOPIC".to_owned(),
         }
     }
 }

@@ -42,6 +42,6 @@ fn warning(impact: &Impact, is_replaced: bool) -> Option<String> {
         return Some(format!("{name} continues from only the records that its sources still have"));
     }
     let is_stale = is_replaced && edit.has_stale_rows && !impact.output.is_empty();
-    let remedy = "WITH (backfill = true) computes the earlier ones again";
+    let remedy = "WITH (backfill = true) computes the earlier ones again while their input exists";
     is_stale.then(|| format!("the edit of {name} applies to new rows only. {remedy}"))
 }

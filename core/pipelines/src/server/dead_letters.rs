@@ -130,7 +130,7 @@ pub fn apply(
     let message = if is_sink && (input.is_some() || !position.contains('@') && !is_awaited) {
         return Ok(format!(
             "{name} is unchanged\nWarning: nothing is skipped, because a sink names a record like \
-             'orders-0@17': copy it from the sink's error"
+             'orders-0@17', or the loss at which it waits: copy it from the sink's error"
         ));
     } else if input.is_some() || is_awaited {
         format!("{name} skips {record}{when}")
