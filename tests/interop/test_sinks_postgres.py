@@ -2,6 +2,7 @@
 
 import json
 import random
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -170,10 +171,15 @@ def test_the_entries_of_a_bank_sum_to_zero_at_every_commit(s: Setup, client) -> 
         CREATE SINK ledger FROM {topic} WITH (connection = 'db', commit_bytes = 1)""")
     s.expect_shown("ledger", written=0)
     sums, producer = s.audit(topic), s.producer(topic, client)
+    burst_started = time.monotonic()
     for key in range(80):
         payer, payee = rng.sample(range(3), 2)
         write(producer, topic, (payer, key, -key), (payee, key, key))
         producer.commit_transaction()
+        # A sink that finds no gap between transactions for 5 seconds commits anyway, and warns.
+        if time.monotonic() - burst_started > 1:
+            s.expect_shown("ledger", written=2 * (key + 1))
+            burst_started = time.monotonic()
     s.expect_shown("ledger", written=160, warnings=None)
     assert set(sums()) == {0}
 
