@@ -174,6 +174,7 @@ def test_changes(both, engine):
             assert found.count == expected.count, report
 
 
+@pytest.mark.slow
 @ENGINES
 def test_the_listener_describes_and_sends_what_a_connection_returns(both, engine, tmp_path):
     oracle, db = both
