@@ -67,7 +67,9 @@ fn program_positions(client: &PrincipalAdmin, application: &str) -> Result<Posit
     let mut positions = group_positions(&client.admin, application)?;
     // The offsets of a stopped program expire as early as its input would.
     if positions.is_empty() {
-        let applications = Applications::new(&client.access.properties(), OFFSETS_TIMEOUT)?;
+        // A reset may delete the commit topic during the read.
+        let applications = Applications::new(&client.access.properties(), OFFSETS_TIMEOUT)?
+            .with_stall_timeout(OFFSETS_TIMEOUT);
         positions = match applications.recorded_offsets(application) {
             // Such a program cannot start either until it is reset.
             Err(e) if e.code == Code::BAD_MSG => Positions::new(),

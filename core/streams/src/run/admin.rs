@@ -183,6 +183,14 @@ impl Applications {
         })
     }
 
+    /// Limits how long a read of an application's topics may go without progress.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stall_timeout(mut self, timeout: Duration) -> Applications {
+        self.cluster.stall_timeout = timeout;
+        self
+    }
+
     fn connection(&self) -> Connection<'_> {
         Connection { cluster: &self.cluster, clock: &self.clock, shutdown: &self.shutdown }
     }

@@ -95,6 +95,10 @@ pub trait Cluster {
         partitioner: &str,
     ) -> Result<TransactionalProducer>;
     fn transaction_timeout(&self) -> &TransactionTimeout;
+    /// How long a read of a range may go without progress, for example because its topic is gone.
+    fn stall_timeout(&self) -> Duration {
+        TIMEOUT
+    }
     /// Set for a stored query.
     fn supervision(&self) -> Option<&Supervision> {
         None
@@ -217,6 +221,7 @@ pub struct KafkaCluster {
     timeout: Duration,
     shutdown: ShutdownSignal,
     transaction_timeout: TransactionTimeout,
+    pub stall_timeout: Duration,
     pub supervision: Option<Arc<Supervision>>,
 }
 
@@ -229,6 +234,7 @@ impl KafkaCluster {
         let admin = Admin::new(clients.admin().iter().cloned())?;
         Ok(KafkaCluster {
             transaction_timeout: clients.transaction_timeout(),
+            stall_timeout: TIMEOUT,
             clients,
             admin,
             brokers: Mutex::default(),
@@ -411,6 +417,9 @@ impl Cluster for KafkaCluster {
     }
     fn transaction_timeout(&self) -> &TransactionTimeout {
         &self.transaction_timeout
+    }
+    fn stall_timeout(&self) -> Duration {
+        self.stall_timeout
     }
     fn supervision(&self) -> Option<&Supervision> {
         self.supervision.as_deref()

@@ -1,6 +1,6 @@
 //! Reads bounded offset ranges of several partitions, outside the consumer group.
 
-use super::port::{Cluster, Consumer, TIMEOUT};
+use super::port::{Cluster, Consumer};
 use super::shutdown::{ShutdownSignal, stopped};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -77,7 +77,8 @@ impl<'a> Connection<'a> {
 
     /// A reader that continues during shutdown.
     pub fn reader(self, consumer: Box<dyn Consumer>) -> RangeReader<Box<dyn Consumer>> {
-        RangeReader::new(consumer, EarlyEof::Wait, TIMEOUT).with_clock(self.clock.clone())
+        let timeout = self.cluster.stall_timeout();
+        RangeReader::new(consumer, EarlyEof::Wait, timeout).with_clock(self.clock.clone())
     }
 
     pub fn read(
